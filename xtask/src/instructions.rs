@@ -60,7 +60,7 @@ fn compare(baseline: &Baseline, host: &str, cases: &[Case], counts: &[Count]) ->
     println!("{:<24} {:>12} {:>12} {:>8}", "case", "counted", "expected", "change");
     let mut failures = 0;
     for (case, (name, count)) in cases.iter().zip(counts) {
-        let judged = baseline.judge(host, name, *count);
+        let judged = baseline.compare(host, name, *count);
         let expected =
             judged.expected.map_or_else(|| "-".to_owned(), |count| format!("{count:.0}"));
         let change = judged.expected.map_or(0.0, |expected| (count / expected - 1.0) * 100.0);

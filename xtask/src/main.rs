@@ -47,8 +47,8 @@ const USAGE: &str = "usage: cargo xtask <command>
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    match words.as_slice() {
+    let args: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    match args.as_slice() {
         ["bench", arguments @ ..] => bench::run(arguments),
         ["ci", arguments @ ..] => ci::run(arguments),
         ["codegen"] => codegen::write(),

@@ -82,7 +82,7 @@ struct GoStruct {
 pub(crate) fn write(api: &str, machinery: &str) -> Result<()> {
     let mut table = Table::default();
     for root in [machinery, api] {
-        for directory in folders_with_protos(Path::new(root))? {
+        for directory in directories_with_protos(Path::new(root))? {
             table.read(&directory)?;
         }
     }
@@ -132,7 +132,7 @@ pub(crate) fn check(api: &str) -> Result<()> {
     Ok(())
 }
 
-fn folders_with_protos(root: &Path) -> Result<Vec<PathBuf>> {
+fn directories_with_protos(root: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let mut waiting = vec![root.to_owned()];
     while let Some(directory) = waiting.pop() {

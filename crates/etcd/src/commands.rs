@@ -38,10 +38,10 @@ pub(crate) static PROGRAM: Program = Program {
 };
 
 /// Runs a command if the first argument names one.
-pub(crate) fn run_if_named(words: &[OsString]) -> Option<ExitCode> {
-    let first = words.get(1)?;
+pub(crate) fn run_if_named(args: &[OsString]) -> Option<ExitCode> {
+    let first = args.get(1)?;
     PROGRAM.commands.iter().find(|command| first == command.name)?;
-    let code = PROGRAM.run(&words[1..]).map_or_else(Stop::report, |()| 0);
+    let code = PROGRAM.run(&args[1..]).map_or_else(Stop::report, |()| 0);
     Some(u8::try_from(code).map_or(ExitCode::FAILURE, ExitCode::from))
 }
 
@@ -64,7 +64,7 @@ fn man(call: &Call) -> Result<(), Stop> {
 }
 
 fn only_argument(call: &Call) -> Result<String, Stop> {
-    let argument = (call.arguments.len() == 1).then(|| call.word(0)).filter(|it| !it.is_empty());
+    let argument = (call.arguments.len() == 1).then(|| call.arg(0)).filter(|it| !it.is_empty());
     argument.ok_or_else(|| Stop::plain("expected one argument; see --help"))
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn with_server_flags() -> &'static Program {
     let convert = |flag: &'static flags::Flag| {
         let kind = match flag.kind {
             flags::Kind::Bool => Kind::Switch,
-            flags::Kind::Choice(words) => Kind::Choice(words),
+            flags::Kind::Choice(args) => Kind::Choice(args),
             _ if flag.name.ends_with("-file") || flag.name.ends_with("-dir") => Kind::Path,
             _ => Kind::Text,
         };

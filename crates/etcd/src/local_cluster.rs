@@ -128,11 +128,11 @@ impl Cluster<'_> {
     /// The shell command that starts a stopped member again.
     fn command(&self, name: &str) -> String {
         let program = std::env::args_os().next().unwrap_or_else(|| "etcd".into());
-        let words = ["--data-dir".as_ref(), self.directory.as_os_str(), name.as_ref()];
+        let args = ["--data-dir".as_ref(), self.directory.as_os_str(), name.as_ref()];
         let separator = (!self.flags.is_empty()).then_some(OsStr::new("--"));
         let flags = separator.into_iter().chain(self.flags.iter().map(OsString::as_os_str));
-        let words = [program.as_os_str(), NAME.as_ref()].into_iter().chain(words).chain(flags);
-        words.map(quoted).collect::<Vec<_>>().join(" ")
+        let args = [program.as_os_str(), NAME.as_ref()].into_iter().chain(args).chain(flags);
+        args.map(quoted).collect::<Vec<_>>().join(" ")
     }
 
     fn summary(&self) -> String {
@@ -153,13 +153,13 @@ impl Cluster<'_> {
 }
 
 /// Quotes an argument for the shell if necessary.
-fn quoted(word: &OsStr) -> String {
-    let word = word.to_string_lossy();
+fn quoted(arg: &OsStr) -> String {
+    let arg = arg.to_string_lossy();
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=,@%+".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.into_owned()
+    if !arg.is_empty() && arg.chars().all(is_plain) {
+        arg.into_owned()
     } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
+        format!("'{}'", arg.replace('\'', r"'\''"))
     }
 }
 
@@ -169,10 +169,10 @@ mod tests {
 
     #[test]
     fn words_are_quoted_for_a_shell() {
-        for (word, text) in
+        for (arg, text) in
             [("a/b.c", "a/b.c"), ("", "''"), ("a b", "'a b'"), ("it's", r"'it'\''s'")]
         {
-            assert_eq!(quoted(OsStr::new(word)), text);
+            assert_eq!(quoted(OsStr::new(arg)), text);
         }
     }
 }

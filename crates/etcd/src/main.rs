@@ -30,15 +30,15 @@ use types::with_causes;
 
 fn main() -> ExitCode {
     platform::refuse_huge_pages();
-    let words: Vec<OsString> = std::env::args_os().collect();
-    if let Some(code) = commands::run_if_named(&words) {
+    let args: Vec<OsString> = std::env::args_os().collect();
+    if let Some(code) = commands::run_if_named(&args) {
         return code;
     }
     local_cluster::end_with_parent();
-    let given = text_of(words.iter().skip(1)).and_then(|words| Ok((words, environment()?)));
-    let is_log_chosen = given.as_ref().is_ok_and(|(words, env)| config::chooses_log(words, env));
+    let given = text_of(args.iter().skip(1)).and_then(|args| Ok((args, environment()?)));
+    let is_log_chosen = given.as_ref().is_ok_and(|(args, env)| config::chooses_log(args, env));
     let is_for_people = !is_log_chosen && has_screen();
-    let outcome = given.and_then(|(words, env)| config::parse(&words, &env, &default_route_host));
+    let outcome = given.and_then(|(args, env)| config::parse(&args, &env, &default_route_host));
     match outcome {
         Ok(Outcome::Print { stdout, stderr }) => {
             // The reader may have closed the stream; that is not an error.
@@ -48,7 +48,7 @@ fn main() -> ExitCode {
         }
         Ok(Outcome::Run { config, notes }) => {
             let format = if is_for_people { Format::Readable } else { config.log_format.into() };
-            start(&words, *config, &notes, format)
+            start(&args, *config, &notes, format)
         }
         Err(error) => {
             let format = if is_for_people { Format::Readable } else { Format::Json };
@@ -71,14 +71,14 @@ enum End {
 }
 
 /// Runs the server until it stops. Ends the process after writing as much of the log as possible.
-fn start(words: &[OsString], config: Config, notes: &[Note], format: Format) -> ExitCode {
+fn start(args: &[OsString], config: Config, notes: &[Note], format: Format) -> ExitCode {
     let sink = match Sink::open(config.log_level, format, &config.log_outputs, config.log_rotation)
     {
         Ok(sink) => sink,
         Err(text) => return report_bad_settings(&ConfigError::Verify(text), format),
     };
     logging::install(sink.clone());
-    let end = serve(&sink, words, config, notes, format);
+    let end = serve(&sink, args, config, notes, format);
     sink.flush();
     match end {
         End::Code(code) => code,
@@ -90,14 +90,14 @@ fn start(words: &[OsString], config: Config, notes: &[Note], format: Format) -> 
 }
 
 /// Runs the server until it stops. Errors at startup are logged in etcd's format.
-fn serve(sink: &Sink, words: &[OsString], config: Config, notes: &[Note], format: Format) -> End {
-    let words = config::loggable(words.iter().map(|word| word.to_string_lossy().into_owned()));
+fn serve(sink: &Sink, args: &[OsString], config: Config, notes: &[Note], format: Format) -> End {
+    let args = config::loggable(args.iter().map(|arg| arg.to_string_lossy().into_owned()));
     let version = [
         ("etcd-version", Value::from(config::version::SERVER)),
         ("etch-version", Value::from(config::version::ETCH)),
     ];
     log(sink, LogLevel::Info, line!(), "starting etcd", &version);
-    log(sink, LogLevel::Info, line!(), "Running: ", &[("args", Value::from(words))]);
+    log(sink, LogLevel::Info, line!(), "Running: ", &[("args", Value::from(args))]);
     for note in notes {
         let level = match note.level {
             NoteLevel::Info => LogLevel::Info,
@@ -167,9 +167,9 @@ fn end(sink: &Sink, exit: startup::Exit) -> End {
             // The process keeps its ID, so a supervisor notices nothing.
             let error =
                 Command::new(platform::own_executable()).args(std::env::args_os().skip(1)).exec();
-            end(sink, startup::Exit::Fault(format!("restart: {error}")))
+            end(sink, startup::Exit::FatalError(format!("restart: {error}")))
         }
-        startup::Exit::Fault(text) => {
+        startup::Exit::FatalError(text) => {
             let error = [("error", Value::from(text))];
             log(sink, LogLevel::Fatal, line!(), "etcd stopped after a fatal error", &error);
             End::Code(ExitCode::FAILURE)
@@ -188,7 +188,7 @@ fn look_into_data_dir(sink: &Sink, config: &Config) -> Result<Option<DataOwner>,
         log(sink, LogLevel::Warn, line!(), "found invalid file under data directory", &fields);
     }
     if let Some(owner) = contents.owner {
-        let fields = [("data-dir", data_dir), ("dir-type", Value::from(owner.folder()))];
+        let fields = [("data-dir", data_dir), ("dir-type", Value::from(owner.directory()))];
         log(sink, LogLevel::Info, line!(), "server has been already initialized", &fields);
     }
     Ok(contents.owner)
@@ -201,8 +201,8 @@ fn report_bad_settings(error: &ConfigError, format: Format) -> ExitCode {
     match error {
         ConfigError::Syntax(_) | ConfigError::NotSupported { .. } => {
             let _ = writeln!(std::io::stderr(), "{}", text.trim_end());
-            let mistake = text.lines().next().unwrap_or_default();
-            if let Some(hint) = commands::with_server_flags().suggest_flag(mistake) {
+            let problem = text.lines().next().unwrap_or_default();
+            if let Some(hint) = commands::with_server_flags().suggest_flag(problem) {
                 cli::hint(&hint);
             }
         }
@@ -230,13 +230,13 @@ fn log(sink: &Sink, level: LogLevel, line: u32, message: &str, fields: &[(&str, 
 
 /// Converts the arguments to text. Those that are not UTF-8 are refused, because converting a path
 /// could change which file it names.
-fn text_of<'a>(words: impl Iterator<Item = &'a OsString>) -> Result<Vec<String>, ConfigError> {
-    let read = |word: &OsString| {
-        word.to_str()
+fn text_of<'a>(args: impl Iterator<Item = &'a OsString>) -> Result<Vec<String>, ConfigError> {
+    let read = |arg: &OsString| {
+        arg.to_str()
             .map(str::to_owned)
-            .ok_or_else(|| ConfigError::Verify(format!("{word:?} is not UTF-8 text")))
+            .ok_or_else(|| ConfigError::Verify(format!("{arg:?} is not UTF-8 text")))
     };
-    words.map(read).collect()
+    args.map(read).collect()
 }
 
 fn environment() -> Result<Vec<(String, String)>, ConfigError> {

@@ -37,16 +37,16 @@ enum Choice {
 }
 
 /// Runs a command line with the right API.
-pub(crate) fn run(words: &[OsString]) -> Result<(), Stop> {
+pub(crate) fn run(args: &[OsString]) -> Result<(), Stop> {
     let variable = of_variable(&std::env::var_os("ETCDCTL_API").unwrap_or_default())?;
-    let (new, old) = (v3::PROGRAM.read(words), v2::PROGRAM.read(words));
-    let api = match choose(variable, words, &new, &old) {
+    let (new, old) = (v3::PROGRAM.read(args), v2::PROGRAM.read(args));
+    let api = match choose(variable, args, &new, &old) {
         Choice::Is(api) => api,
         Choice::Ask(key) => ask(&new, key),
     };
     let request = match api {
-        Api::V2 => old.map_err(|stop| other_api::for_v2(words, stop))?,
-        Api::V3 => new.map_err(|stop| other_api::for_v3(words, stop))?,
+        Api::V2 => old.map_err(|stop| other_api::for_v2(args, stop))?,
+        Api::V3 => new.map_err(|stop| other_api::for_v3(args, stop))?,
     };
     match request {
         Request::Print(text) => print(&text),
@@ -78,26 +78,26 @@ fn of_variable(value: &OsStr) -> Result<Option<Api>, Stop> {
 }
 
 /// Whether the command exists only in v2. The first argument that names any command decides.
-fn names_v2_command(words: &[OsString]) -> bool {
-    let words = match words.first() {
-        Some(first) if first == "help" => &words[1..],
-        _ => words,
+fn names_v2_command(args: &[OsString]) -> bool {
+    let args = match args.first() {
+        Some(first) if first == "help" => &args[1..],
+        _ => args,
     };
-    let known = words.iter().find(|word| v3::PROGRAM.has(word) || v2::PROGRAM.has(word));
-    known.is_some_and(|word| !v3::PROGRAM.has(word))
+    let known = args.iter().find(|arg| v3::PROGRAM.has(arg) || v2::PROGRAM.has(arg));
+    known.is_some_and(|arg| !v3::PROGRAM.has(arg))
 }
 
 /// Whether no argument looks like a flag. v2 parses an unknown flag as an argument, so such an
 /// argument suggests a v3 command line.
 pub(crate) fn is_plain(call: &Call) -> bool {
     let end = call.separator.unwrap_or(call.arguments.len());
-    !call.arguments[..end].iter().any(|word| word.len() > 1 && word.as_encoded_bytes()[0] == b'-')
+    !call.arguments[..end].iter().any(|arg| arg.len() > 1 && arg.as_encoded_bytes()[0] == b'-')
 }
 
 /// Decides by the arguments alone. `new` and `old` are the results of parsing them for v3 and v2.
 fn choose(
     variable: Option<Api>,
-    words: &[OsString],
+    args: &[OsString],
     new: &Result<Request, Stop>,
     old: &Result<Request, Stop>,
 ) -> Choice {
@@ -106,7 +106,7 @@ fn choose(
         (Ok(Request::Run(_, call)), _) if call.name() == "template" => Choice::Is(Api::V3),
         _ if variable == Some(Api::V2) => Choice::Is(Api::V2),
         // A command that exists only in v2 is run with v2, even if `ETCDCTL_API` says v3.
-        _ if names_v2_command(words) => Choice::Is(Api::V2),
+        _ if names_v2_command(args) => Choice::Is(Api::V2),
         // An unknown subcommand of a v3 group, for which the group prints its help.
         (Err(stop), _) if stop.code() == 0 => Choice::Is(Api::V3),
         (Err(_), Ok(Request::Print(_))) => Choice::Is(Api::V2),
@@ -202,8 +202,8 @@ mod tests {
 
     /// Returns the decision for a command line if `ETCDCTL_API` is not set.
     fn chosen(line: &str) -> Choice {
-        let words: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
-        choose(None, &words, &v3::PROGRAM.read(&words), &v2::PROGRAM.read(&words))
+        let args: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
+        choose(None, &args, &v3::PROGRAM.read(&args), &v2::PROGRAM.read(&args))
     }
 
     #[test]
@@ -270,11 +270,11 @@ mod tests {
 
     #[test]
     fn the_variable_asks_nobody() {
-        let words = ["get", "/k"].map(OsString::from);
-        let (new, old) = (v3::PROGRAM.read(&words), v2::PROGRAM.read(&words));
-        assert_eq!(choose(Some(Api::V3), &words, &new, &old), Choice::Is(Api::V3));
-        let words = ["set", "/k", "v"].map(OsString::from);
-        let (new, old) = (v3::PROGRAM.read(&words), v2::PROGRAM.read(&words));
-        assert_eq!(choose(Some(Api::V3), &words, &new, &old), Choice::Is(Api::V2));
+        let args = ["get", "/k"].map(OsString::from);
+        let (new, old) = (v3::PROGRAM.read(&args), v2::PROGRAM.read(&args));
+        assert_eq!(choose(Some(Api::V3), &args, &new, &old), Choice::Is(Api::V3));
+        let args = ["set", "/k", "v"].map(OsString::from);
+        let (new, old) = (v3::PROGRAM.read(&args), v2::PROGRAM.read(&args));
+        assert_eq!(choose(Some(Api::V3), &args, &new, &old), Choice::Is(Api::V2));
     }
 }

@@ -12,7 +12,7 @@ pub(crate) const COMMAND: Command =
 const PROGRAMS: [&Program; 2] = [&v3::PROGRAM, &v2::PROGRAM];
 
 fn run(call: &Call) -> Result<(), Stop> {
-    let script = cli::script(&call.word(0), &PROGRAMS);
+    let script = cli::script(&call.arg(0), &PROGRAMS);
     print(&script.ok_or_else(|| Stop::plain("Provide the name of a shell: bash, zsh or fish"))?)
 }
 
@@ -66,8 +66,8 @@ mod tests {
                         (_, _) => format!(" --{name} "),
                     }
                 });
-                for word in names.chain(commands.iter().map(|name| format!(" {name} "))) {
-                    assert!(lines.contains(&word), "{shell} {path:?}: {word:?} is not in {lines}");
+                for arg in names.chain(commands.iter().map(|name| format!(" {name} "))) {
+                    assert!(lines.contains(&arg), "{shell} {path:?}: {arg:?} is not in {lines}");
                 }
             }
         }

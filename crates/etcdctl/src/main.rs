@@ -21,11 +21,11 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 fn main() {
-    let mut words = std::env::args_os();
-    let program = PathBuf::from(words.next().unwrap_or_default());
-    let words: Vec<OsString> = words.collect();
+    let mut args = std::env::args_os();
+    let program = PathBuf::from(args.next().unwrap_or_default());
+    let args: Vec<OsString> = args.collect();
     let run = if program.ends_with("confd") { v3::template::run_as_confd } else { choose::run };
-    let code = run(&words).map_or_else(cli::Stop::report, |()| 0);
+    let code = run(&args).map_or_else(cli::Stop::report, |()| 0);
     // Another thread may still be looking up a host name. The process must not wait for it.
     std::process::exit(code);
 }

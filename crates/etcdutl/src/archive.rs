@@ -24,5 +24,5 @@ fn url(call: &Call) -> Result<String, Stop> {
         );
         return Err(Stop::error(1, text).with_hint(&call.usage("etcdutl")));
     }
-    Ok(call.word(0))
+    Ok(call.arg(0))
 }

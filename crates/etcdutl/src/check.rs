@@ -60,7 +60,7 @@ fn run(call: &Call) -> Result<(), Stop> {
             })?,
     };
     let path = Path::new(subject);
-    let is_cluster = !path.exists() && call.word(0).contains(':');
+    let is_cluster = !path.exists() && call.arg(0).contains(':');
     let facts = if is_cluster {
         ask_cluster(call)
     } else {
@@ -89,7 +89,7 @@ fn run(call: &Call) -> Result<(), Stop> {
 
 fn ask_cluster(call: &Call) -> anyhow::Result<Facts> {
     let path = |name| call.flags.text(name).filter(|it| !it.is_empty()).map(PathBuf::from);
-    let mut config = Config::new(call.word(0).split(',').map(str::to_owned).collect());
+    let mut config = Config::new(call.arg(0).split(',').map(str::to_owned).collect());
     config.tls =
         ClientSettings { ca: path("cacert"), cert: path("cert"), key: path("key"), ..config.tls };
     config.user = match call.flags.string("user").as_str() {

@@ -7,6 +7,6 @@ pub(crate) const COMMAND: Command =
         .with_details("For example in ~/.bashrc: source <(etcdutl completion bash)");
 
 fn run(call: &Call) -> Result<(), Stop> {
-    let script = cli::script(&call.word(0), &[&crate::PROGRAM]);
+    let script = cli::script(&call.arg(0), &[&crate::PROGRAM]);
     print(&script.ok_or_else(|| Stop::plain("Provide the name of a shell: bash, zsh or fish"))?)
 }

@@ -67,16 +67,16 @@ fn main() {
         .with_max_level(tracing::Level::ERROR)
         .with_writer(std::io::stderr)
         .init();
-    let words: Vec<OsString> = std::env::args_os().skip(1).collect();
-    std::process::exit(run(&words).map_or_else(Stop::report, |()| 0));
+    let args: Vec<OsString> = std::env::args_os().skip(1).collect();
+    std::process::exit(run(&args).map_or_else(Stop::report, |()| 0));
 }
 
-fn run(words: &[OsString]) -> Result<(), Stop> {
-    if matches!(words, [word] if word == "--version" || word == "-V") {
+fn run(args: &[OsString]) -> Result<(), Stop> {
+    if matches!(args, [arg] if arg == "--version" || arg == "-V") {
         return print(concat!("etcdutl ", env!("CARGO_PKG_VERSION"), "\n"));
     }
-    let request = PROGRAM.read(words).map_err(|stop| {
-        let is_move = words.iter().any(|word| word == v2_to_v3::COMMAND.name);
+    let request = PROGRAM.read(args).map_err(|stop| {
+        let is_move = args.iter().any(|arg| arg == v2_to_v3::COMMAND.name);
         if is_move { Stop::new(MISUSED, stop.text()) } else { stop }
     });
     match request? {

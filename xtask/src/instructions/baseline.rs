@@ -40,7 +40,7 @@ pub(super) enum Verdict {
 
 /// The result of comparing an instruction count, with the expected count and the tolerance.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Judged {
+pub(super) struct Comparison {
     pub(super) verdict: Verdict,
     pub(super) expected: Option<f64>,
     pub(super) tolerance: f64,
@@ -80,7 +80,7 @@ impl Baseline {
         })
     }
 
-    pub(super) fn judge(&self, host: &str, name: &str, count: f64) -> Judged {
+    pub(super) fn compare(&self, host: &str, name: &str, count: f64) -> Comparison {
         let tolerance = self.tolerance(host).unwrap_or(f64::INFINITY);
         let expected = self.counts.get(name).copied();
         let verdict = match expected {
@@ -89,7 +89,7 @@ impl Baseline {
             Some(expected) if count < expected * (1.0 - tolerance) => Verdict::Less,
             Some(_) => Verdict::Same,
         };
-        Judged { verdict, expected, tolerance }
+        Comparison { verdict, expected, tolerance }
     }
 
     /// The tolerance for this host; `None` if the baseline is from another architecture and cannot
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn a_count_is_judged_by_the_tolerance_of_its_host() {
         let read = baseline();
-        let verdict = |host, count| read.judge(host, "get", count).verdict;
+        let verdict = |host, count| read.compare(host, "get", count).verdict;
         for (host, count, expected) in [
             (HERE, 1_000.0, Verdict::Same),
             (HERE, 1_029.0, Verdict::Same),
@@ -147,7 +147,7 @@ mod tests {
         ] {
             assert_eq!(verdict(host, count), expected, "{host} {count}");
         }
-        assert_eq!(read.judge(HERE, "txn", 1.0).verdict, Verdict::Unknown);
+        assert_eq!(read.compare(HERE, "txn", 1.0).verdict, Verdict::Unknown);
     }
 
     #[test]

@@ -10,9 +10,9 @@ use kubernetes::{Stored, Value, read, yaml};
 use proptest::prelude::*;
 
 fn samples() -> Vec<(String, Vec<u8>, String)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples");
     let mut samples = Vec::new();
-    for entry in fs::read_dir(folder).expect("samples") {
+    for entry in fs::read_dir(directory).expect("samples") {
         let path = entry.expect("a file").path();
         if path.extension().is_some_and(|end| end != "yaml") {
             let expected = fs::read_to_string(path.with_extension("yaml")).expect("YAML");

@@ -54,7 +54,7 @@ pub enum Bug {
     /// A leader confirms a read under the context that the sender of the request has chosen.
     SendersReadContext,
     /// A delayed confirmation of a read also answers later reads.
-    LateReadAnswer,
+    LateReadResponse,
     /// A member that believes it is the leader serves reads without a quorum.
     LeaderReadsLocally,
     /// A contender gets the lock although its lease expired while it waited.
@@ -80,7 +80,7 @@ pub enum Bug {
     /// A v2 event is missing in the stored history.
     LostV2Row,
     /// A restarted member relies on its own log, because its queries to the others are lost.
-    UnheardQuestions,
+    UnheardQueries,
     /// A read is not checked again although the permissions have changed while it ran.
     ReadCheckedOnce,
     /// A watcher continues after its user has lost the permission.

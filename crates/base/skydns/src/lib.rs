@@ -9,8 +9,8 @@
 mod name;
 mod record;
 
-pub use name::{BadName, check_name, key, label};
-pub use record::{BadRecord, Record};
+pub use name::{NameError, check_name, key, label};
+pub use record::{Record, RecordError};
 
 /// The default prefix under which records are stored.
 pub const PREFIX: &str = "/skydns";

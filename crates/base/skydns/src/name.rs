@@ -7,7 +7,7 @@ const NAME_MAX_BYTES: usize = 253;
 
 /// Why DNS does not allow a name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadName {
+pub enum NameError {
     /// The name is empty, or has two dots in a row.
     #[error("it has an empty label")]
     EmptyLabel,
@@ -29,22 +29,22 @@ pub enum BadName {
 ///
 /// # Errors
 /// The first rule that the name breaks.
-pub fn check_name(name: &str) -> Result<(), BadName> {
+pub fn check_name(name: &str) -> Result<(), NameError> {
     let name = name.strip_suffix('.').unwrap_or(name);
     for label in name.split('.') {
         if let Some(bad) = label.chars().find(|c| !is_allowed(*c)) {
-            return Err(BadName::Character(bad));
+            return Err(NameError::Character(bad));
         }
         match label.len() {
-            0 => return Err(BadName::EmptyLabel),
+            0 => return Err(NameError::EmptyLabel),
             1..=LABEL_MAX_BYTES => {}
-            _ => return Err(BadName::LongLabel),
+            _ => return Err(NameError::LongLabel),
         }
         if label.starts_with('-') || label.ends_with('-') {
-            return Err(BadName::Hyphen);
+            return Err(NameError::Hyphen);
         }
     }
-    if name.len() > NAME_MAX_BYTES { Err(BadName::Long) } else { Ok(()) }
+    if name.len() > NAME_MAX_BYTES { Err(NameError::Long) } else { Ok(()) }
 }
 
 fn is_allowed(c: char) -> bool {
@@ -90,13 +90,13 @@ mod tests {
         for (name, expected) in [
             ("Web.shop.lan.", Ok(())),
             ("_http._tcp.web", Ok(())),
-            ("", Err(BadName::EmptyLabel)),
-            ("a..b", Err(BadName::EmptyLabel)),
-            ("a/b", Err(BadName::Character('/'))),
-            ("wéb", Err(BadName::Character('é'))),
-            ("web-", Err(BadName::Hyphen)),
-            (&"a".repeat(64), Err(BadName::LongLabel)),
-            (&long, Err(BadName::Long)),
+            ("", Err(NameError::EmptyLabel)),
+            ("a..b", Err(NameError::EmptyLabel)),
+            ("a/b", Err(NameError::Character('/'))),
+            ("wéb", Err(NameError::Character('é'))),
+            ("web-", Err(NameError::Hyphen)),
+            (&"a".repeat(64), Err(NameError::LongLabel)),
+            (&long, Err(NameError::Long)),
         ] {
             assert_eq!(check_name(name), expected, "{name}");
         }

@@ -35,7 +35,7 @@ pub struct Record {
 /// Why a value is not a record.
 #[derive(Debug, thiserror::Error)]
 #[error("not a SkyDNS record: {0}")]
-pub struct BadRecord(serde_json::Error);
+pub struct RecordError(serde_json::Error);
 
 impl Record {
     /// Reads a record as Go does: field names in any case, `null` for a missing field, and unknown
@@ -43,11 +43,11 @@ impl Record {
     ///
     /// # Errors
     /// The value is not a JSON object, or a field has the wrong type.
-    pub fn parse(value: &[u8]) -> Result<Self, BadRecord> {
+    pub fn parse(value: &[u8]) -> Result<Self, RecordError> {
         let text = gojson::replace_broken(value);
         let mut json = serde_json::Deserializer::from_str(&text);
-        let record = json.deserialize_map(Fields).map_err(BadRecord)?;
-        json.end().map_err(BadRecord)?;
+        let record = json.deserialize_map(Fields).map_err(RecordError)?;
+        json.end().map_err(RecordError)?;
         Ok(record)
     }
 

@@ -15,7 +15,7 @@ use membership::v2_tree::{self, V2Write};
 use membership::{Change, ClusterVersion, Membership};
 use types::{Bucket, NodeId, Op};
 
-use crate::contract::{Fault, Local};
+use crate::contract::{FatalError, Local};
 use crate::position::STORAGE_VERSION;
 
 /// Key of the row with the downgrade info, in the bucket `cluster`.
@@ -144,7 +144,7 @@ impl Cluster {
         stage: Stage,
         version: ClusterVersion,
         server: ClusterVersion,
-    ) -> Result<Effect, Fault> {
+    ) -> Result<Effect, FatalError> {
         if stage == Stage::New {
             check_version(version, server)?;
         }
@@ -229,9 +229,12 @@ impl Cluster {
 }
 
 /// Returns a fault if the cluster version is higher than the version of this server.
-pub(crate) fn check_version(cluster: ClusterVersion, server: ClusterVersion) -> Result<(), Fault> {
+pub(crate) fn check_version(
+    cluster: ClusterVersion,
+    server: ClusterVersion,
+) -> Result<(), FatalError> {
     if cluster > server {
-        return Err(Fault::ClusterVersionTooHigh { cluster, server });
+        return Err(FatalError::ClusterVersionTooHigh { cluster, server });
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ use proto::raftpb::{ConfChange, ConfState, Entry, EntryType};
 use types::{Bucket, LogIndex, Op, RequestId, Term};
 
 use crate::cluster::Stage;
-use crate::contract::{Applied, ConfDecision, Fault, Reply};
+use crate::contract::{Applied, ConfDecision, FatalError, Reply};
 use crate::machine::{Machine, bad_entry};
 use crate::position::CONF_STATE;
 
@@ -28,12 +28,12 @@ impl Machine {
     ///
     /// # Errors
     /// The entry has the wrong index, is malformed, or has a type that etcd never writes.
-    pub fn check_conf_change(&self, entry: &Entry) -> Result<ConfDecision, Fault> {
+    pub fn check_conf_change(&self, entry: &Entry) -> Result<ConfDecision, FatalError> {
         let stage = self.begin(entry)?;
         match entry.entry_type {
             EntryType::ConfChange => {}
             EntryType::ConfChangeV2 => {
-                return Err(Fault::Unsupported { index: entry.index, kind: "ConfChangeV2" });
+                return Err(FatalError::Unsupported { index: entry.index, kind: "ConfChangeV2" });
             }
             EntryType::Normal => {
                 return Err(bad_entry(entry, "a normal entry was passed as a conf change"));
@@ -62,7 +62,7 @@ impl Machine {
         entry: &Entry,
         decision: ConfDecision,
         conf_state: &ConfState,
-    ) -> Result<Applied, Fault> {
+    ) -> Result<Applied, FatalError> {
         let stage = self.begin(entry)?;
         let mut applied = Applied {
             index: LogIndex(entry.index),

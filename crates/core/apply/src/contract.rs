@@ -3,7 +3,7 @@
 //! Owns:       the data types shared by the state machine and its caller.
 //! Uses:       `types`, `mvcc`, `v2store`, `membership`, `proto` for rows and replies.
 //! Never:      contains behaviour.
-//! Invariants: a `Fault` is never shown to a client; a `Reply` is the same on every member.
+//! Invariants: a `FatalError` is never shown to a client; a `Reply` is the same on every member.
 //! Source:     internals/peer-protocol.md.
 
 use std::ops::ControlFlow;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use membership::{ClusterVersion, Member, Membership, MembershipError};
-use mvcc::{DeleteReply, HistoryFault, PutReply, RangeReply, TxnReply};
+use mvcc::{DeleteReply, HistoryError, PutReply, RangeReply, TxnReply};
 use proto::etcdserverpb::AlarmMember;
 use proto::raftpb;
 use types::{
@@ -27,7 +27,7 @@ pub trait Source {
     ///
     /// # Errors
     /// The database cannot be read.
-    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryFault>;
+    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryError>;
 
     /// Calls `visit` for all rows of a bucket with keys at or above `from`, in ascending order,
     /// until `visit` returns `ControlFlow::Break`.
@@ -44,7 +44,7 @@ pub trait Source {
         bucket: Bucket,
         from: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault>;
+    ) -> Result<(), HistoryError>;
 
     /// Returns all rows of the bucket `key` as one or more consecutive runs, like those of
     /// [`crate::read_run`]. An implementation may read the runs in parallel. Together they may keep
@@ -52,7 +52,7 @@ pub trait Source {
     ///
     /// # Errors
     /// The database cannot be read, or a row is malformed.
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, Fault>;
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, FatalError>;
 }
 
 /// Settings of the state machine; they do not change while the process runs.
@@ -305,10 +305,10 @@ pub struct Frozen {
 /// The reason why this member cannot continue: a fault of the member itself or of a committed
 /// entry. The process must stop.
 #[derive(Debug, thiserror::Error)]
-pub enum Fault {
+pub enum FatalError {
     /// The database cannot be read, or it contains rows that no etcd version writes.
     #[error("read database: {0}")]
-    History(#[from] HistoryFault),
+    History(#[from] HistoryError),
     /// A row of the database has an unreadable value.
     #[error("row {key} of bucket {bucket}: {reason}")]
     BadRow {

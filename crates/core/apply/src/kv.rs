@@ -15,7 +15,7 @@ use proto::etcdserverpb::{
 use types::{EtcdError, LeaseId, Revision, limits};
 
 use crate::alarms::{put_cost, txn_cost};
-use crate::contract::{Applied, Fault, Local, Response};
+use crate::contract::{Applied, FatalError, Local, Response};
 use crate::machine::Machine;
 
 /// The reply to a v3 request, which is the same on every member.
@@ -26,7 +26,7 @@ impl Machine {
         &self,
         request: &RangeRequest,
         history: &dyn History,
-    ) -> Result<V3Result, Fault> {
+    ) -> Result<V3Result, FatalError> {
         if let Err(error) = self.alarms.check_corrupt() {
             return Ok(Err(error));
         }
@@ -40,7 +40,7 @@ impl Machine {
         request: &PutRequest,
         history: &dyn History,
         applied: &mut Applied,
-    ) -> Result<V3Result, Fault> {
+    ) -> Result<V3Result, FatalError> {
         let cost = put_cost(request);
         if let Err(error) = self.alarms.check_write(|| cost) {
             return Ok(Err(error));
@@ -59,7 +59,7 @@ impl Machine {
         request: &DeleteRangeRequest,
         history: &dyn History,
         applied: &mut Applied,
-    ) -> Result<V3Result, Fault> {
+    ) -> Result<V3Result, FatalError> {
         if let Err(error) = self.alarms.check_corrupt() {
             return Ok(Err(error));
         }
@@ -72,7 +72,7 @@ impl Machine {
         request: &TxnRequest,
         history: &dyn History,
         applied: &mut Applied,
-    ) -> Result<V3Result, Fault> {
+    ) -> Result<V3Result, FatalError> {
         let cost = txn_cost(request);
         if let Err(error) = self.alarms.check_write(|| cost) {
             return Ok(Err(error));

@@ -15,7 +15,7 @@ use proto::etcdserverpb::{DeleteRangeRequest, TxnRequest};
 use proto::raftpb::Entry;
 use types::{KeyRange, LeaseId};
 
-use crate::contract::{Applied, Fault, Reply, Response};
+use crate::contract::{Applied, FatalError, Reply, Response};
 use crate::machine::Machine;
 use crate::request::Request;
 
@@ -44,7 +44,7 @@ impl Machine {
     ///
     /// # Errors
     /// The database failed. The state machine must not be used again.
-    pub fn delete_step(&mut self, history: &dyn History) -> Result<Continued, Fault> {
+    pub fn delete_step(&mut self, history: &dyn History) -> Result<Continued, FatalError> {
         let Some(mut outcome) = self.kv.delete_step(history)? else {
             return Ok(Continued::default());
         };

@@ -7,7 +7,7 @@
 //! Never:      I/O, clocks, randomness, threads; changed rows are returned as values, and old
 //!             values are read through `mvcc::History`.
 //! Invariants: the same entries give the same rows, replies and hashes on every member; no entry is
-//!             applied twice; a failure is either a reply that all members compute, or a [`Fault`]
+//!             applied twice; a failure is either a reply that all members compute, or a [`FatalError`]
 //!             that stops this member before its state can differ.
 //! Source:     internals/peer-protocol.md; internals/disk-formats.md; docs/format/engine-rows.md.
 
@@ -33,8 +33,8 @@ mod users;
 
 pub use alarms::{Alarms, lease_cost, put_cost, txn_cost};
 pub use contract::{
-    Applied, ConfDecision, Fault, Frozen, Local, Reply, Response, Restored, Settings, SnapshotBase,
-    Source,
+    Applied, ConfDecision, FatalError, Frozen, Local, Reply, Response, Restored, Settings,
+    SnapshotBase, Source,
 };
 pub use kind::RequestKind;
 pub use large_delete::Continued;

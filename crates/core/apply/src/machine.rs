@@ -20,7 +20,7 @@ use types::{EtcdError, LogIndex, Op, RequestId, Revision, Term, TermJumps};
 
 use crate::alarms::Alarms;
 use crate::cluster::{Cluster, Effect, Stage};
-use crate::contract::{Applied, Fault, Frozen, Local, Reply, Response, Settings};
+use crate::contract::{Applied, FatalError, Frozen, Local, Reply, Response, Settings};
 use crate::kind::RequestKind;
 use crate::position::{LOWERED_FROM, TERM_JUMPS, V2Position, meta_ops, pinned_op};
 use crate::request::Request;
@@ -70,7 +70,7 @@ impl Machine {
     /// # Errors
     /// This member cannot continue: the entry has the wrong index or is malformed, or the database
     /// failed. The state machine must not be used again.
-    pub fn apply(&mut self, entry: &Entry, history: &dyn History) -> Result<Applied, Fault> {
+    pub fn apply(&mut self, entry: &Entry, history: &dyn History) -> Result<Applied, FatalError> {
         let stage = self.begin(entry)?;
         if entry.entry_type != EntryType::Normal {
             return Err(bad_entry(entry, "a conf change was passed as a normal entry"));
@@ -311,10 +311,10 @@ impl Machine {
     }
 
     /// Checks that the entry has the next index, and returns whether the entry is new or replayed.
-    pub(crate) fn begin(&self, entry: &Entry) -> Result<Stage, Fault> {
+    pub(crate) fn begin(&self, entry: &Entry) -> Result<Stage, FatalError> {
         let expected = self.applied.index.next();
         if LogIndex(entry.index) != expected {
-            return Err(Fault::OutOfOrder { expected: expected.0, found: entry.index });
+            return Err(FatalError::OutOfOrder { expected: expected.0, found: entry.index });
         }
         if LogIndex(entry.index) <= self.consistent.index {
             Ok(Stage::Replay)
@@ -373,7 +373,7 @@ impl Machine {
         fields: &InternalRaftRequest,
         history: &dyn History,
         applied: &mut Applied,
-    ) -> Result<Result<Response, EtcdError>, Fault> {
+    ) -> Result<Result<Response, EtcdError>, FatalError> {
         let (request, kind) = Request::of(fields);
         applied.kind = (stage == Stage::New).then_some(kind);
         if self.auth.is_enabled()
@@ -418,6 +418,6 @@ fn request_id(request: &InternalRaftRequest) -> RequestId {
     }
 }
 
-pub(crate) fn bad_entry(entry: &Entry, reason: &str) -> Fault {
-    Fault::BadEntry { index: entry.index, reason: reason.to_owned() }
+pub(crate) fn bad_entry(entry: &Entry, reason: &str) -> FatalError {
+    FatalError::BadEntry { index: entry.index, reason: reason.to_owned() }
 }

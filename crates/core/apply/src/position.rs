@@ -9,7 +9,7 @@
 use bytes::Bytes;
 use types::{Bucket, ClusterId, LogIndex, Op, Term};
 
-use crate::contract::{Fault, Source};
+use crate::contract::{FatalError, Source};
 use crate::machine::Position;
 
 /// Key of the row with the index of the last log entry in the database, in the bucket `meta`.
@@ -97,7 +97,7 @@ pub(crate) fn read_pinned(
     source: &dyn Source,
     key: &[u8],
     last: Position,
-) -> Result<Vec<u8>, Fault> {
+) -> Result<Vec<u8>, FatalError> {
     let row = source.get(Bucket::V2Meta, key)?.unwrap_or_default();
     Ok(row.strip_prefix(&*pin(last)).unwrap_or_default().to_vec())
 }
@@ -111,7 +111,7 @@ pub(crate) fn read_number(
     source: &dyn Source,
     bucket: Bucket,
     key: &[u8],
-) -> Result<Option<u64>, Fault> {
+) -> Result<Option<u64>, FatalError> {
     let Some(row) = source.get(bucket, key)? else { return Ok(None) };
     match read_u64(&row) {
         Some(number) => Ok(Some(number)),
@@ -120,8 +120,8 @@ pub(crate) fn read_number(
 }
 
 /// Creates the fault for a row that cannot be read.
-pub(crate) fn bad_row(bucket: Bucket, key: &[u8], reason: impl Into<String>) -> Fault {
-    Fault::BadRow {
+pub(crate) fn bad_row(bucket: Bucket, key: &[u8], reason: impl Into<String>) -> FatalError {
+    FatalError::BadRow {
         bucket: std::str::from_utf8(bucket.name()).unwrap_or("?"),
         key: key.escape_ascii().to_string(),
         reason: reason.into(),

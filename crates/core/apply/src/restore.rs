@@ -11,7 +11,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use membership::json::conf_state_from_json;
 use membership::{Membership, rows};
-use mvcc::{HistoryFault, Restorer, Run};
+use mvcc::{HistoryError, Restorer, Run};
 use planted::Bug;
 use prost::Message as _;
 use proto::leasepb;
@@ -19,7 +19,7 @@ use types::{Bucket, LeaseId, LogIndex, RevKey, Revision, Term};
 
 use crate::alarms::Alarms;
 use crate::cluster::{Cluster, DOWNGRADE_KEY, MemberRows, Replay, Stage, check_version};
-use crate::contract::{Fault, Restored, Settings, SnapshotBase, Source};
+use crate::contract::{FatalError, Restored, Settings, SnapshotBase, Source};
 use crate::machine::{Machine, Position};
 use crate::position::{
     CONF_STATE, CONSISTENT_INDEX, LOWERED_FROM, STORAGE_VERSION, TERM, TERM_JUMPS, bad_row,
@@ -54,13 +54,13 @@ impl Machine {
         source: &dyn Source,
         settings: Settings,
         base: SnapshotBase,
-    ) -> Result<(Self, Restored), Fault> {
+    ) -> Result<(Self, Restored), FatalError> {
         let mut restored = Restored::default();
         let auth = restore_auth(source, &mut restored)?;
         let consistent = restore_position(source)?;
         if consistent.index < base.index {
             let (database, snapshot) = (consistent.index.0, base.index.0);
-            return Err(Fault::BehindSnapshot { database, snapshot });
+            return Err(FatalError::BehindSnapshot { database, snapshot });
         }
         let (kv, leases) = restore_kv(source, &settings, &mut restored)?;
         let replay_from = Position { index: base.index, term: base.term };
@@ -106,7 +106,7 @@ impl Machine {
     }
 
     /// Finishes a restore with the checks that need all parts of the state.
-    fn complete(&mut self, source: &dyn Source, restored: &mut Restored) -> Result<(), Fault> {
+    fn complete(&mut self, source: &dyn Source, restored: &mut Restored) -> Result<(), FatalError> {
         if self.is_replaying() {
             return Ok(());
         }
@@ -127,7 +127,7 @@ impl Machine {
     }
 }
 
-fn restore_auth(source: &dyn Source, restored: &mut Restored) -> Result<auth::Store, Fault> {
+fn restore_auth(source: &dyn Source, restored: &mut Restored) -> Result<auth::Store, FatalError> {
     let mut store = auth::Store::default();
     for bucket in auth::BUCKETS {
         if Bug::RolesNotRestored.is_on() && bucket == Bucket::AuthRoles {
@@ -141,7 +141,7 @@ fn restore_auth(source: &dyn Source, restored: &mut Restored) -> Result<auth::St
     Ok(store)
 }
 
-fn restore_position(source: &dyn Source) -> Result<Position, Fault> {
+fn restore_position(source: &dyn Source) -> Result<Position, FatalError> {
     let index = read_number(source, Bucket::Meta, CONSISTENT_INDEX)?.unwrap_or(0);
     let term = read_number(source, Bucket::Meta, TERM)?.unwrap_or(0);
     Ok(Position { index: LogIndex(index), term: Term(term) })
@@ -151,7 +151,7 @@ fn restore_kv(
     source: &dyn Source,
     settings: &Settings,
     restored: &mut Restored,
-) -> Result<(mvcc::Store, lease::Table), Fault> {
+) -> Result<(mvcc::Store, lease::Table), FatalError> {
     let finished = read_compaction(source, FINISHED_COMPACT)?;
     let scheduled = read_compaction(source, SCHEDULED_COMPACT)?;
     let mut restorer = Restorer::new(finished, scheduled);
@@ -174,7 +174,7 @@ fn restore_kv(
 ///
 /// # Errors
 /// The database cannot be read, or a row is malformed or out of order.
-pub fn read_run(source: &dyn Source, bytes_max: usize) -> Result<Run, Fault> {
+pub fn read_run(source: &dyn Source, bytes_max: usize) -> Result<Run, FatalError> {
     collect_run(bytes_max, |add| {
         source.scan(Bucket::Key, b"", &mut |key, value| {
             add(key, value);
@@ -189,10 +189,10 @@ pub fn read_run(source: &dyn Source, bytes_max: usize) -> Result<Run, Fault> {
 /// Those of `scan`, or a row is malformed or out of order.
 pub fn collect_run(
     bytes_max: usize,
-    scan: impl FnOnce(&mut dyn FnMut(&[u8], &[u8])) -> Result<(), HistoryFault>,
-) -> Result<Run, Fault> {
+    scan: impl FnOnce(&mut dyn FnMut(&[u8], &[u8])) -> Result<(), HistoryError>,
+) -> Result<Run, FatalError> {
     let mut run = Run::new(bytes_max);
-    let mut add = |key: &[u8], value: &[u8]| -> Result<(), Fault> {
+    let mut add = |key: &[u8], value: &[u8]| -> Result<(), FatalError> {
         let (revision, tombstone) =
             RevKey::parse(key).ok_or_else(|| bad_row(Bucket::Key, key, "is not a revision"))?;
         Ok(run.push(revision, tombstone, value)?)
@@ -208,7 +208,10 @@ pub fn collect_run(
     Ok(run)
 }
 
-fn read_compaction(source: &dyn Source, key: &'static [u8]) -> Result<Option<Revision>, Fault> {
+fn read_compaction(
+    source: &dyn Source,
+    key: &'static [u8],
+) -> Result<Option<Revision>, FatalError> {
     let Some(row) = source.get(Bucket::Meta, key)? else { return Ok(None) };
     match RevKey::parse(&row) {
         Some((revision, false)) => Ok(Some(revision.main)),
@@ -216,7 +219,7 @@ fn read_compaction(source: &dyn Source, key: &'static [u8]) -> Result<Option<Rev
     }
 }
 
-fn restore_leases(source: &dyn Source, settings: &Settings) -> Result<lease::Table, Fault> {
+fn restore_leases(source: &dyn Source, settings: &Settings) -> Result<lease::Table, FatalError> {
     let mut leases = lease::Table::new();
     let ttl_min = settings.lease_ttl_min_seconds();
     visit_rows(source, Bucket::Lease, |key, value| {
@@ -232,7 +235,7 @@ fn restore_leases(source: &dyn Source, settings: &Settings) -> Result<lease::Tab
     Ok(leases)
 }
 
-fn restore_alarms(source: &dyn Source) -> Result<Alarms, Fault> {
+fn restore_alarms(source: &dyn Source) -> Result<Alarms, FatalError> {
     let mut alarms = Alarms::default();
     visit_rows(source, Bucket::Alarm, |key, _| {
         alarms.restore(key).ok_or_else(|| bad_row(Bucket::Alarm, key, "is not an alarm member"))
@@ -246,7 +249,7 @@ fn restore_cluster(
     base: &SnapshotBase,
     trust: Trust,
     restored: &mut Restored,
-) -> Result<Cluster, Fault> {
+) -> Result<Cluster, FatalError> {
     let member_rows = read_member_rows(source)?;
     let version_row = source.get(Bucket::Cluster, rows::CLUSTER_VERSION_KEY)?;
     let all_rows = member_rows
@@ -281,7 +284,7 @@ fn restore_cluster(
 
 /// Returns the members at the raft snapshot. Returns `None` when the snapshot does not contain
 /// them.
-fn members_at(base: &SnapshotBase, settings: &Settings) -> Result<Option<Membership>, Fault> {
+fn members_at(base: &SnapshotBase, settings: &Settings) -> Result<Option<Membership>, FatalError> {
     match &base.v2 {
         Some(tree) => v2::members_of(tree, settings).map(Some),
         None if base.index == LogIndex(0) => {
@@ -295,7 +298,7 @@ fn members_at(base: &SnapshotBase, settings: &Settings) -> Result<Option<Members
 
 static VERSION_KEY: Bytes = Bytes::from_static(rows::CLUSTER_VERSION_KEY);
 
-fn read_member_rows(source: &dyn Source) -> Result<MemberRows, Fault> {
+fn read_member_rows(source: &dyn Source) -> Result<MemberRows, FatalError> {
     let mut member_rows = MemberRows::new();
     for bucket in [Bucket::Members, Bucket::MembersRemoved] {
         visit_rows(source, bucket, |key, value| {
@@ -311,10 +314,10 @@ fn read_member_rows(source: &dyn Source) -> Result<MemberRows, Fault> {
 pub(crate) fn visit_rows(
     source: &dyn Source,
     bucket: Bucket,
-    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), Fault>,
-) -> Result<(), Fault> {
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), FatalError>,
+) -> Result<(), FatalError> {
     let mut outcome = Ok(());
-    let scanned: Result<(), HistoryFault> = source.scan(bucket, b"", &mut |key, value| {
+    let scanned: Result<(), HistoryError> = source.scan(bucket, b"", &mut |key, value| {
         outcome = visit(key, value);
         if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });

@@ -4,7 +4,7 @@
 //! Source:     docs/format/authors.md.
 
 use authors::Visit;
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use proto::raftpb::Entry;
 use proto::stamp::{Author, Stamp};
 use proto::v2_request::V2Request;
@@ -64,7 +64,7 @@ impl Machine {
 pub struct StampRows<'a>(pub &'a dyn Source);
 
 impl authors::Rows for StampRows<'_> {
-    fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryFault> {
+    fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryError> {
         self.0.scan(Bucket::Authors, from, visit)
     }
 }

@@ -8,7 +8,7 @@ use proto::raftpb::Entry;
 use types::NodeId;
 
 use crate::cluster::Stage;
-use crate::contract::{Applied, Fault, Local, Response};
+use crate::contract::{Applied, FatalError, Local, Response};
 use crate::machine::{Machine, bad_entry};
 use crate::request::ClusterRequest;
 
@@ -19,7 +19,7 @@ impl Machine {
         entry: &Entry,
         request: ClusterRequest<'_>,
         applied: &mut Applied,
-    ) -> Result<Response, Fault> {
+    ) -> Result<Response, FatalError> {
         let effect = match request {
             ClusterRequest::Version(set) => {
                 let version = parse_version(entry, &set.ver)?;
@@ -53,7 +53,7 @@ impl Machine {
 }
 
 /// Parses the cluster version in a log entry.
-pub(crate) fn parse_version(entry: &Entry, text: &str) -> Result<ClusterVersion, Fault> {
+pub(crate) fn parse_version(entry: &Entry, text: &str) -> Result<ClusterVersion, FatalError> {
     ClusterVersion::parse(text)
         .ok_or_else(|| bad_entry(entry, &format!("cluster version {text:?} is malformed")))
 }

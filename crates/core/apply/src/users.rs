@@ -8,7 +8,7 @@ use auth::Change;
 use proto::etcdserverpb::InternalAuthenticateRequest;
 use types::{Bucket, Op};
 
-use crate::contract::{Applied, Fault, Local, Response, Source};
+use crate::contract::{Applied, FatalError, Local, Response, Source};
 use crate::kv::V3Result;
 use crate::machine::Machine;
 use crate::position::read_number;
@@ -74,7 +74,7 @@ impl Machine {
 pub(crate) fn restore_password_revisions(
     source: &dyn Source,
     store: &auth::Store,
-) -> Result<PasswordRevisions, Fault> {
+) -> Result<PasswordRevisions, FatalError> {
     let mut revisions = PasswordRevisions::new();
     for user in store.users() {
         if let Some(revision) = read_number(source, Bucket::V2Meta, &row_key(&user.name))? {

@@ -23,7 +23,7 @@ use v2store::event_rows::{self, row_key};
 use v2store::{Event, EventLog, Lifetime, RowChange, SavedHistory, Store, event_log, history};
 
 use crate::cluster::Stage;
-use crate::contract::{Applied, Fault, Reply, Restored, Settings, SnapshotBase, Source};
+use crate::contract::{Applied, FatalError, Reply, Restored, Settings, SnapshotBase, Source};
 use crate::machine::{Machine, Position, bad_entry};
 use crate::position::{V2_POSITION, V2Position, bad_row};
 use crate::restore::{V2_ROWS_DIFFER, visit_rows};
@@ -40,7 +40,7 @@ impl Machine {
         entry: &Entry,
         request: &V2Request,
         applied: &mut Applied,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), FatalError> {
         if is_plain_put(request) {
             if let Some(id) = v2_tree::attributes_owner(&request.path) {
                 let (name, client_urls) = json::attributes_from_json(request.val.as_bytes())
@@ -140,7 +140,7 @@ pub(crate) fn restore_stored_tree(
     consistent: Position,
     base: &SnapshotBase,
     restored: &mut Restored,
-) -> Result<Option<StoredTree>, Fault> {
+) -> Result<Option<StoredTree>, FatalError> {
     let Some(position) = trusted_position(source, settings.cluster_id, consistent)? else {
         return Ok(None);
     };
@@ -168,7 +168,7 @@ fn trusted_position(
     source: &dyn Source,
     cluster_id: ClusterId,
     consistent: Position,
-) -> Result<Option<V2Position>, Fault> {
+) -> Result<Option<V2Position>, FatalError> {
     let Some(row) = source.get(Bucket::V2Meta, V2_POSITION)? else { return Ok(None) };
     Ok(V2Position::parse(&row).filter(|position| {
         position.cluster_id == cluster_id
@@ -178,7 +178,7 @@ fn trusted_position(
 }
 
 /// Builds the v2 tree from database rows that are trusted.
-fn restore_tree(source: &dyn Source, position: V2Position) -> Result<Store, Fault> {
+fn restore_tree(source: &dyn Source, position: V2Position) -> Result<Store, FatalError> {
     let mut rows = Vec::new();
     visit_rows(source, Bucket::V2, |key, value| {
         rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
@@ -193,11 +193,15 @@ type Log = (EventLog, SavedHistory, Vec<Arc<Event>>);
 
 /// Reads the v2 event history from the database. Returns `None` if it does not end at `index`, the
 /// current index of the v2 tree, or if the server that wrote the database kept no history.
-fn restore_log(source: &dyn Source, settings: &Settings, index: u64) -> Result<Option<Log>, Fault> {
+fn restore_log(
+    source: &dyn Source,
+    settings: &Settings,
+    index: u64,
+) -> Result<Option<Log>, FatalError> {
     let Some(state) = source.get(Bucket::V2Meta, event_log::STATE_KEY)? else { return Ok(None) };
     let total_at = |index| {
         let row = source.get(Bucket::V2Events, &row_key(index))?;
-        Ok::<_, Fault>(row.and_then(|row| event_rows::total_of(&row)))
+        Ok::<_, FatalError>(row.and_then(|row| event_rows::total_of(&row)))
     };
     let Some((log, past)) = EventLog::restore(&state, index, settings.v2_history, total_at)? else {
         return Ok(None);
@@ -222,7 +226,7 @@ pub(crate) fn rebuild(
     settings: &Settings,
     tree: Store,
     restored: &mut Restored,
-) -> Result<StoredTree, Fault> {
+) -> Result<StoredTree, FatalError> {
     let rows = tree.rows();
     let wanted: BTreeSet<&[u8]> = rows.iter().map(|(path, _)| path.as_bytes()).collect();
     let before = restored.ops.len();
@@ -246,7 +250,7 @@ fn write_down(
     settings: &Settings,
     tree: Store,
     restored: &mut Restored,
-) -> Result<StoredTree, Fault> {
+) -> Result<StoredTree, FatalError> {
     let mut stale = 0..0;
     visit_rows(source, Bucket::V2Events, |key, _| {
         if let Some(index) = event_rows::index_of(key).filter(|index| *index < u64::MAX) {
@@ -288,10 +292,10 @@ pub(crate) fn tree_of(members: &Membership) -> Store {
 }
 
 /// Reads the members from a v2 tree.
-pub(crate) fn members_of(tree: &Store, settings: &Settings) -> Result<Membership, Fault> {
+pub(crate) fn members_of(tree: &Store, settings: &Settings) -> Result<Membership, FatalError> {
     let leaves = tree.files(CLUSTER_SPACE);
     let mut members = Membership::from_v2_leaves(settings.cluster_id, leaves)
-        .map_err(|error| Fault::BadSnapshot { reason: error.to_string() })?;
+        .map_err(|error| FatalError::BadSnapshot { reason: error.to_string() })?;
     members.max_learners = settings.max_learners;
     Ok(members)
 }

@@ -5,7 +5,7 @@ use std::collections::BinaryHeap;
 
 use bytes::Bytes;
 use mvcc::kv::KvView;
-use mvcc::{History, HistoryFault, Store};
+use mvcc::{History, HistoryError, Store};
 use proto::etch::{Change, ChangesRequest, ChangesResponse, Place};
 use proto::stamp::Stamp;
 use types::{KeyRange, RevKey, Revision};
@@ -103,7 +103,7 @@ impl Selection {
         self,
         values: &dyn History,
         rows: &dyn Rows,
-    ) -> Result<ChangesResponse, HistoryFault> {
+    ) -> Result<ChangesResponse, HistoryError> {
         let (mut stamps, mut changes) = (Reader::new(rows, Series::V3), Vec::new());
         let oldest = self.newest.peek().map(|Reverse((at, ..))| *at);
         for Reverse((at, key, is_delete)) in self.newest.into_sorted_vec() {

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use proto::stamp::Stamp;
 use types::{Bucket, Op};
 
@@ -34,7 +34,7 @@ impl Log {
         revision: u64,
         v2_index: Option<u64>,
         ops: &mut Vec<Op>,
-    ) -> Result<Self, HistoryFault> {
+    ) -> Result<Self, HistoryError> {
         let open = |series: Series, last: u64| {
             let row = rows.get(&series.row_key(last))?;
             Ok(row.map(|row| Block::of(first_of(last), &row, |number| number <= last)))

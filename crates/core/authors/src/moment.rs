@@ -7,7 +7,7 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use proto::etch::MomentResponse;
 
 use crate::block::{Series, stamps};
@@ -41,7 +41,7 @@ pub fn find_moment(
     series: Series,
     (readable, empty): (RangeInclusive<u64>, u64),
     unix_ms: u64,
-) -> Result<MomentResponse, HistoryFault> {
+) -> Result<MomentResponse, HistoryError> {
     let mut search = TimeSearch::new(unix_ms);
     if *readable.start() <= empty {
         (search.last.revision, search.best.revision) = (empty, empty);

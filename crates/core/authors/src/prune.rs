@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use types::Op;
 
 use crate::block::{Block, Series, first_of};
@@ -31,7 +31,7 @@ impl Pruner {
     ///
     /// # Errors
     /// The rows cannot be read.
-    pub fn prune_before(&mut self, passed: u64, rows: &dyn Rows) -> Result<Vec<Op>, HistoryFault> {
+    pub fn prune_before(&mut self, passed: u64, rows: &dyn Rows) -> Result<Vec<Op>, HistoryError> {
         let (end, mut ops) = (first_of(passed), Vec::new());
         rows.scan(&Series::V3.row_key(self.next), &mut |key, row| {
             let Some(first) = Series::V3.first_in(key).filter(|first| *first < end) else {

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use proto::stamp::Stamp;
 
 use crate::block::{Series, first_of, stamps};
@@ -17,13 +17,13 @@ pub trait Rows {
     ///
     /// # Errors
     /// The database cannot be read.
-    fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryFault>;
+    fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryError>;
 
     /// Returns the value of one row.
     ///
     /// # Errors
     /// The database cannot be read.
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HistoryFault> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
         let mut found = None;
         self.scan(key, &mut |first, value| {
             found = (first == key).then(|| Bytes::copy_from_slice(value));
@@ -52,7 +52,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// The database cannot be read.
-    pub fn stamp(&mut self, number: u64) -> Result<Option<Stamp<'_>>, HistoryFault> {
+    pub fn stamp(&mut self, number: u64) -> Result<Option<Stamp<'_>>, HistoryError> {
         let first = first_of(number);
         let row = match self.last.take() {
             Some((known, row)) if known == first => row,

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use proptest::prelude::*;
 use proto::stamp::Stamp;
 use types::Op;
@@ -12,7 +12,7 @@ use crate::{Log, Pruner, Reader, Rows, Series, Visit, find_moment};
 struct Table(BTreeMap<Bytes, Bytes>);
 
 impl Rows for Table {
-    fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryFault> {
+    fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryError> {
         let _ = self.0.range(Bytes::copy_from_slice(from)..).try_for_each(|(k, v)| visit(k, v));
         Ok(())
     }

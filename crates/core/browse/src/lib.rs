@@ -16,7 +16,7 @@ mod page;
 mod pattern;
 
 pub use page::{Entry, Page, PageSize};
-pub use pattern::{BadPattern, Pattern, PatternOptions, excerpt};
+pub use pattern::{Pattern, PatternError, PatternOptions, excerpt};
 pub use source::{Fields, Row, Source};
 pub use span::Span;
 pub use view::{Totals, View};

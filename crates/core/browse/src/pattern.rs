@@ -39,7 +39,7 @@ pub struct PatternOptions {
 
 /// Why a pattern is refused.
 #[derive(Debug, thiserror::Error)]
-pub enum BadPattern {
+pub enum PatternError {
     /// It has too many bytes.
     #[error("the pattern is longer than {TEXT_MAX_BYTES} bytes")]
     TooLong,
@@ -55,14 +55,14 @@ impl Pattern {
     /// Compiles a pattern.
     ///
     /// # Errors
-    /// [`BadPattern`].
-    pub fn new(text: &str, options: PatternOptions) -> Result<Self, BadPattern> {
+    /// [`PatternError`].
+    pub fn new(text: &str, options: PatternOptions) -> Result<Self, PatternError> {
         if text.len() > TEXT_MAX_BYTES {
-            return Err(BadPattern::TooLong);
+            return Err(PatternError::TooLong);
         }
         let parsed = || ParserBuilder::new().utf8(false).build().parse(text).ok();
         if options.is_regex && parsed().is_some_and(|tree| positions(&tree) > POSITIONS_MAX) {
-            return Err(BadPattern::TooComplex);
+            return Err(PatternError::TooComplex);
         }
         let source = if options.is_regex { text.to_owned() } else { regex::escape(text) };
         let regex = RegexBuilder::new(&source)

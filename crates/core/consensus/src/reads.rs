@@ -83,11 +83,11 @@ impl ReadRounds {
     }
 
     /// Returns the reads that are completed by raft's response with this context.
-    pub(crate) fn answer(&mut self, context: &[u8]) -> Vec<RequestId> {
+    pub(crate) fn respond(&mut self, context: &[u8]) -> Vec<RequestId> {
         let Ok(context) = context.try_into().map(u64::from_be_bytes) else { return Vec::new() };
         let number = context.wrapping_sub(self.base);
         let number =
-            if Bug::LateReadAnswer.is_on() { self.issued.saturating_sub(1) } else { number };
+            if Bug::LateReadResponse.is_on() { self.issued.saturating_sub(1) } else { number };
         let mut done = Vec::new();
         if number < self.issued {
             let count = self.rounds.partition_point(|round| round.first <= number);
@@ -133,9 +133,9 @@ mod tests {
         let first = reads.start().unwrap();
         reads.push(ids(&[3]));
         let second = reads.start().unwrap();
-        assert_eq!(reads.answer(&first), ids(&[1, 2]));
-        assert_eq!(reads.answer(&first), ids(&[]));
-        assert_eq!(reads.answer(&second), ids(&[3]));
+        assert_eq!(reads.respond(&first), ids(&[1, 2]));
+        assert_eq!(reads.respond(&first), ids(&[]));
+        assert_eq!(reads.respond(&second), ids(&[3]));
     }
 
     #[test]
@@ -147,7 +147,7 @@ mod tests {
         let second = reads.start().unwrap();
         let again = reads.retry().unwrap();
         assert!(first != second && second != again);
-        assert_eq!(reads.answer(&again), ids(&[1, 2]));
+        assert_eq!(reads.respond(&again), ids(&[1, 2]));
     }
 
     #[test]
@@ -159,7 +159,7 @@ mod tests {
         let _mine = reads.start().unwrap();
         let foreign = other.start().unwrap();
         for context in [&foreign[..], b"short", b"", &[0xff; 8]] {
-            assert_eq!(reads.answer(context), ids(&[]));
+            assert_eq!(reads.respond(context), ids(&[]));
         }
     }
 
@@ -181,7 +181,7 @@ mod tests {
         let all: Vec<u64> = (0..READS_MAX as u64 + 2).collect();
         assert_eq!(reads.push(ids(&all)).len(), 2);
         let context = reads.start().unwrap();
-        assert_eq!(reads.answer(&context).len(), READS_MAX);
+        assert_eq!(reads.respond(&context).len(), READS_MAX);
         assert_eq!(reads.push(ids(&[1])).len(), 0);
     }
 
@@ -194,8 +194,8 @@ mod tests {
             contexts.extend(reads.start());
         }
         assert_eq!(contexts.len(), ROUNDS_MAX);
-        assert_eq!(reads.answer(&contexts[3]), ids(&[0, 1, 2, 3]));
+        assert_eq!(reads.respond(&contexts[3]), ids(&[0, 1, 2, 3]));
         let context = reads.start().unwrap();
-        assert_eq!(reads.answer(&context), ids(&[4, 5, 6, 7, 8, 9]));
+        assert_eq!(reads.respond(&context), ids(&[4, 5, 6, 7, 8, 9]));
     }
 }

@@ -24,7 +24,7 @@ pub enum Change {
 
 /// Why the newcomer has to wait. Each string is a member's label.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Obstacle {
+pub enum AdmissionError {
     /// The newcomer does not respond at its URLs. Its volume may have been lost since it sent the
     /// request.
     #[error(
@@ -54,7 +54,7 @@ pub enum Obstacle {
     IdleLearners(String),
 }
 
-impl Obstacle {
+impl AdmissionError {
     /// Whether it ends once it has lasted for [`SILENCE`].
     #[must_use]
     pub fn is_timed(&self) -> bool {
@@ -73,8 +73,8 @@ pub fn next_change(
     newcomer: &Identity,
     present: &[Presence],
     silent_for: Duration,
-) -> Result<Change, Obstacle> {
-    let own = present.iter().find(|it| it.id == newcomer.id).ok_or(Obstacle::Unreachable)?;
+) -> Result<Change, AdmissionError> {
+    let own = present.iter().find(|it| it.id == newcomer.id).ok_or(AdmissionError::Unreachable)?;
     let members = || membership.members.values();
     let at_address = members().find(|it| newcomer.has_url_in(&it.peer_urls));
     let Some(old) = at_address.or(members().find(|it| it.name == newcomer.name)) else {
@@ -86,11 +86,11 @@ pub fn next_change(
     };
     let is_alive = present.iter().any(|it| it.id == old.id || it.connected.contains(&old.id));
     if is_alive && !Bug::LiveMemberReplaced.is_on() {
-        Err(Obstacle::Alive(old.label()))
+        Err(AdmissionError::Alive(old.label()))
     } else if old.is_started() && old.name != newcomer.name {
-        Err(Obstacle::UrlTaken(old.label()))
+        Err(AdmissionError::UrlTaken(old.label()))
     } else if !is_alive && at_address.is_none() && silent_for < SILENCE {
-        Err(Obstacle::Silent(old.label()))
+        Err(AdmissionError::Silent(old.label()))
     } else {
         Ok(Change::Remove(old.id))
     }
@@ -103,7 +103,7 @@ fn check_direct_vote(
     newcomer: &Presence,
     present: &[Presence],
     waited: Duration,
-) -> Result<(), Obstacle> {
+) -> Result<(), AdmissionError> {
     let voters = membership.voters().count();
     // The quorum stays the same, so even a voter that never starts does no harm. This is the usual
     // case after the removal of a predecessor.
@@ -121,9 +121,9 @@ fn check_direct_vote(
         .any(|it| it.wants_vote || (it.is_automatic && !it.is_standby));
     let learners = membership.learners().map(Member::label).collect::<Vec<_>>().join(", ");
     if !newcomer.wants_vote || !keeps_quorum || expects_promotion {
-        Err(Obstacle::Learners(learners))
+        Err(AdmissionError::Learners(learners))
     } else if waited < SILENCE {
-        Err(Obstacle::IdleLearners(learners))
+        Err(AdmissionError::IdleLearners(learners))
     } else {
         Ok(())
     }

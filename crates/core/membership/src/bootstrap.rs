@@ -9,7 +9,7 @@ use types::{ClusterId, NodeId};
 use crate::{Member, ids, json};
 
 /// Term of the entries in a new cluster's log; the first election starts term 2.
-const FOUNDING_TERM: u64 = 1;
+const BOOTSTRAP_TERM: u64 = 1;
 
 /// The names and URLs in `--initial-cluster` do not define a valid cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -62,11 +62,11 @@ pub fn new_cluster(members: &[Member]) -> (Vec<Entry>, HardState) {
             context: json::conf_change_context(member, false),
         };
         let data = change.encode();
-        Entry { entry_type: EntryType::ConfChange, term: FOUNDING_TERM, index, data }
+        Entry { entry_type: EntryType::ConfChange, term: BOOTSTRAP_TERM, index, data }
     };
     let entries: Vec<Entry> = (1..).zip(&members).map(entry).collect();
     let commit = entries.len() as u64;
-    (entries, HardState { term: FOUNDING_TERM, vote: 0, commit })
+    (entries, HardState { term: BOOTSTRAP_TERM, vote: 0, commit })
 }
 
 /// Builds a member to add to a running cluster. `None` when the computed ID is 0, which is not

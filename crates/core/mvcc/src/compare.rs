@@ -12,7 +12,7 @@ use proto::etcdserverpb::Compare;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use types::{KeyRange, Revision};
 
-use crate::history::{History, HistoryFault};
+use crate::history::{History, HistoryError};
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
 use crate::store::Store;
@@ -23,7 +23,7 @@ impl Store {
         &self,
         compares: &[Compare],
         history: &dyn History,
-    ) -> Result<bool, HistoryFault> {
+    ) -> Result<bool, HistoryError> {
         for compare in compares {
             if !self.compare_holds(compare, history)? {
                 return Ok(false);
@@ -36,7 +36,7 @@ impl Store {
         &self,
         compare: &Compare,
         history: &dyn History,
-    ) -> Result<bool, HistoryFault> {
+    ) -> Result<bool, HistoryError> {
         let range = KeyRange::from_request(compare.key.clone(), compare.range_end.clone());
         let verdict = |latest: &Latest| {
             if compare.target == CompareTarget::Value as i32 {
@@ -51,16 +51,16 @@ impl Store {
 }
 
 /// Whether a compare is true for a stored pair.
-pub(crate) fn holds_for(compare: &Compare, pair: &Pair) -> Result<bool, HistoryFault> {
-    let view = KvView::parse(pair).map_err(|error| HistoryFault(error.to_string()))?;
+pub(crate) fn holds_for(compare: &Compare, pair: &Pair) -> Result<bool, HistoryError> {
+    let view = KvView::parse(pair).map_err(|error| HistoryError(error.to_string()))?;
     Ok(holds(compare, &view))
 }
 
 /// Whether a compare is true for its range, given the verdicts for all pairs in that range.
 pub(crate) fn holds_for_all(
     compare: &Compare,
-    verdicts: impl Iterator<Item = Result<bool, HistoryFault>>,
-) -> Result<bool, HistoryFault> {
+    verdicts: impl Iterator<Item = Result<bool, HistoryError>>,
+) -> Result<bool, HistoryError> {
     let mut absent = true;
     for verdict in verdicts {
         absent = false;

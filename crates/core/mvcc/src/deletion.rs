@@ -19,7 +19,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use types::{KeyRange, RevKey, Revision, limits};
 
-use crate::history::{History, HistoryFault, Metered};
+use crate::history::{History, HistoryError, Metered};
 use crate::key_entry::KeyEntry;
 use crate::kv::Pair;
 use crate::latest::Latest;
@@ -211,7 +211,7 @@ impl Store {
     pub fn delete_step(
         &mut self,
         history: &dyn History,
-    ) -> Result<Option<Outcome<DeleteStep>>, HistoryFault> {
+    ) -> Result<Option<Outcome<DeleteStep>>, HistoryError> {
         let Some(mut deletion) = self.deletion.take() else { return Ok(None) };
         let Some(mut part) = deletion.parts.pop_front() else { return Ok(None) };
         let (keys, has_more) = part.keys.take(self, self.limits.delete_at_once_keys.max(1));

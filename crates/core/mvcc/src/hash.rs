@@ -13,7 +13,7 @@ use bytes::Bytes;
 use types::{EtcdError, RevKey, Revision};
 
 use crate::compact::row_key;
-use crate::history::{History, HistoryFault};
+use crate::history::{History, HistoryError};
 use crate::store::Store;
 
 /// The result of a hash request.
@@ -56,7 +56,7 @@ impl Store {
         &self,
         revision: Revision,
         history: &dyn History,
-    ) -> Result<Result<HashReply, EtcdError>, HistoryFault> {
+    ) -> Result<Result<HashReply, EtcdError>, HistoryError> {
         match self.hash_plan(revision) {
             Ok(plan) => plan.run(history).map(Ok),
             Err(error) => Ok(Err(error)),
@@ -158,7 +158,7 @@ impl HashPlan {
     /// # Errors
     ///
     /// If the rows cannot be read.
-    pub fn run(&self, history: &dyn History) -> Result<HashReply, HistoryFault> {
+    pub fn run(&self, history: &dyn History) -> Result<HashReply, HistoryError> {
         let mut hash = first_hash();
         let mut feed = |revision: RevKey, tombstone: bool, value: &Bytes| {
             if revision.main > self.revision {

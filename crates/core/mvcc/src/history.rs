@@ -19,7 +19,7 @@ pub trait History {
     /// # Errors
     ///
     /// If the rows cannot be read, which is a fault of this member.
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault>;
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError>;
 
     /// Calls `visit` for each row from revision `from` on, in ascending order. The arguments are
     /// the revision, whether the row is a tombstone, and the stored value.
@@ -31,14 +31,14 @@ pub trait History {
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault>;
+    ) -> Result<(), HistoryError>;
 }
 
 /// Reading old revisions from the database failed. This member must stop, because its data could
 /// diverge from that of the other members.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("read key history: {0}")]
-pub struct HistoryFault(pub String);
+pub struct HistoryError(pub String);
 
 /// The information about leases that the store needs.
 pub trait LeaseView {
@@ -56,7 +56,7 @@ impl<F: Fn(LeaseId) -> bool> LeaseView for F {
 pub struct NoHistory;
 
 impl History for NoHistory {
-    fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryError> {
         Ok(None)
     }
 
@@ -64,7 +64,7 @@ impl History for NoHistory {
         &self,
         _: RevKey,
         _: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         Ok(())
     }
 }
@@ -103,7 +103,7 @@ impl<'a> Metered<'a> {
 }
 
 impl History for Metered<'_> {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         let Some(left) = self.bytes_left.get() else { return Ok(Some(Bytes::new())) };
         let row = self.history.value(revision)?;
         self.bytes_left.set(left.checked_sub(row.as_ref().map_or(0, Bytes::len)));
@@ -114,7 +114,7 @@ impl History for Metered<'_> {
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         self.history.scan(from, visit)
     }
 }

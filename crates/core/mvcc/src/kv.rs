@@ -46,7 +46,7 @@ pub struct KvView<'a> {
 /// The bytes are not a valid `KeyValue`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed key-value message at byte {0}")]
-pub struct Malformed(pub usize);
+pub struct DecodeError(pub usize);
 
 impl<'a> KvView<'a> {
     /// Parses a stored `KeyValue`. Unknown fields are skipped. If a field is repeated, its last
@@ -55,7 +55,7 @@ impl<'a> KvView<'a> {
     /// # Errors
     ///
     /// If the bytes are truncated or a field has the wrong wire type.
-    pub fn parse(bytes: &'a [u8]) -> Result<Self, Malformed> {
+    pub fn parse(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader { bytes, at: 0 };
         let mut view = Self::default();
         while reader.at < bytes.len() {
@@ -67,7 +67,7 @@ impl<'a> KvView<'a> {
                 (4, VARINT) => view.version = reader.varint()?.cast_signed(),
                 (5, LENGTH_DELIMITED) => view.value = reader.length_delimited()?,
                 (6, VARINT) => view.lease = reader.varint()?.cast_signed(),
-                (0..=6, _) => return Err(Malformed(reader.at)),
+                (0..=6, _) => return Err(DecodeError(reader.at)),
                 (_, wire_type) => reader.skip(wire_type)?,
             }
         }
@@ -124,7 +124,7 @@ impl<'a> KvView<'a> {
 /// # Errors
 ///
 /// If the bytes are not a `KeyValue`.
-pub fn key_of(stored: &Bytes) -> Result<Bytes, Malformed> {
+pub fn key_of(stored: &Bytes) -> Result<Bytes, DecodeError> {
     Ok(stored.slice_ref(KvView::parse(stored)?.key))
 }
 
@@ -161,29 +161,29 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     #[inline]
-    fn varint(&mut self) -> Result<u64, Malformed> {
-        proto::raftpb::wire::read_varint(self.bytes, &mut self.at).ok_or(Malformed(self.at))
+    fn varint(&mut self) -> Result<u64, DecodeError> {
+        proto::raftpb::wire::read_varint(self.bytes, &mut self.at).ok_or(DecodeError(self.at))
     }
 
-    fn length_delimited(&mut self) -> Result<&'a [u8], Malformed> {
-        let len = usize::try_from(self.varint()?).map_err(|_| Malformed(self.at))?;
+    fn length_delimited(&mut self) -> Result<&'a [u8], DecodeError> {
+        let len = usize::try_from(self.varint()?).map_err(|_| DecodeError(self.at))?;
         self.take(len)
     }
 
-    fn take(&mut self, len: usize) -> Result<&'a [u8], Malformed> {
-        let end = self.at.checked_add(len).ok_or(Malformed(self.at))?;
-        let field = self.bytes.get(self.at..end).ok_or(Malformed(self.at))?;
+    fn take(&mut self, len: usize) -> Result<&'a [u8], DecodeError> {
+        let end = self.at.checked_add(len).ok_or(DecodeError(self.at))?;
+        let field = self.bytes.get(self.at..end).ok_or(DecodeError(self.at))?;
         self.at = end;
         Ok(field)
     }
 
-    fn skip(&mut self, wire_type: u64) -> Result<(), Malformed> {
+    fn skip(&mut self, wire_type: u64) -> Result<(), DecodeError> {
         match wire_type {
             VARINT => self.varint().map(drop),
             FIXED64 => self.take(8).map(drop),
             LENGTH_DELIMITED => self.length_delimited().map(drop),
             FIXED32 => self.take(4).map(drop),
-            _ => Err(Malformed(self.at)),
+            _ => Err(DecodeError(self.at)),
         }
     }
 }

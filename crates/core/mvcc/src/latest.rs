@@ -13,7 +13,7 @@
 
 use types::RevKey;
 
-use crate::history::{History, HistoryFault};
+use crate::history::{History, HistoryError};
 use crate::kv::{KvView, Pair, leading_key};
 
 const STUB_MARK: u8 = 0;
@@ -122,16 +122,16 @@ impl Latest {
     /// # Errors
     ///
     /// If the row cannot be read.
-    pub fn load(&self, history: &dyn History) -> Result<Option<Pair>, HistoryFault> {
+    pub fn load(&self, history: &dyn History) -> Result<Option<Pair>, HistoryError> {
         let Some(head) = self.stub_head() else { return Ok(Some(self.0.clone())) };
         let revision = RevKey::new(self.without_value().mod_revision, head.sub.into());
         Ok(history.value(revision)?.map(|row| Pair::from(&row[..])))
     }
 
     /// Like [`Self::load`], for callers that hold the store's lock. The row must then exist.
-    pub(crate) fn load_locked(&self, history: &dyn History) -> Result<Pair, HistoryFault> {
+    pub(crate) fn load_locked(&self, history: &dyn History) -> Result<Pair, HistoryError> {
         let missing =
-            || HistoryFault(format!("no row at revision {}", self.without_value().mod_revision));
+            || HistoryError(format!("no row at revision {}", self.without_value().mod_revision));
         self.load(history)?.ok_or_else(missing)
     }
 

@@ -39,7 +39,7 @@ pub mod watch;
 pub use check::{check_delete, check_put, check_range, check_txn};
 pub use deletion::DeleteStep;
 pub use hash::{CompactionHash, HashPlan, HashReply};
-pub use history::{History, HistoryFault, LeaseView, Metered, NoHistory};
+pub use history::{History, HistoryError, LeaseView, Metered, NoHistory};
 pub use latest::{Latest, Value};
 pub use limits::Limits;
 pub use range::{CursorStep, RangeCursor, RangeReply};

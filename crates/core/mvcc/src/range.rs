@@ -16,7 +16,7 @@ use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use types::{EtcdError, KeyRange, RevKey, Revision};
 
-use crate::history::{History, HistoryFault};
+use crate::history::{History, HistoryError};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair};
 use crate::store::Store;
@@ -125,7 +125,7 @@ impl Store {
         &self,
         request: &RangeRequest,
         history: &dyn History,
-    ) -> Result<Result<RangeReply, EtcdError>, HistoryFault> {
+    ) -> Result<Result<RangeReply, EtcdError>, HistoryError> {
         self.range_at(request, self.current_revision, history)
     }
 
@@ -137,19 +137,19 @@ impl Store {
         request: &RangeRequest,
         current: Revision,
         history: &dyn History,
-    ) -> Result<Result<RangeReply, EtcdError>, HistoryFault> {
+    ) -> Result<Result<RangeReply, EtcdError>, HistoryError> {
         let mut cursor = match self.cursor_at(request, current) {
             Ok(cursor) => cursor,
             Err(error) => return Ok(Err(error)),
         };
         match cursor.step(self, usize::MAX) {
             Ok(CursorStep::Done) => {}
-            Ok(CursorStep::More) => return Err(HistoryFault("range did not end".to_owned())),
+            Ok(CursorStep::More) => return Err(HistoryError("range did not end".to_owned())),
             Err(error) => return Ok(Err(error)),
         }
         // The store is locked, so no compaction can have deleted a row since the range began. A
         // missing row is therefore a fault of this member.
-        let missing = |revision: RevKey| HistoryFault(format!("no row at {revision:?}"));
+        let missing = |revision: RevKey| HistoryError(format!("no row at {revision:?}"));
         cursor.assemble(history, &missing).map(Ok)
     }
 
@@ -324,7 +324,7 @@ impl RangeCursor {
         &mut self,
         bytes_max: usize,
         history: &dyn History,
-    ) -> Result<Result<Vec<Pair>, EtcdError>, HistoryFault> {
+    ) -> Result<Result<Vec<Pair>, EtcdError>, HistoryError> {
         let (mut kvs, mut bytes) = (Vec::new(), 0);
         for item in self.items.iter().take(self.pending()) {
             if bytes >= bytes_max && !kvs.is_empty() {
@@ -367,11 +367,11 @@ impl RangeCursor {
     pub fn into_reply(
         self,
         history: &dyn History,
-    ) -> Result<Result<RangeReply, EtcdError>, HistoryFault> {
+    ) -> Result<Result<RangeReply, EtcdError>, HistoryError> {
         match self.assemble(history, &|_| Interrupted::Compacted) {
             Ok(reply) => Ok(Ok(reply)),
             Err(Interrupted::Compacted) => Ok(Err(EtcdError::Compacted)),
-            Err(Interrupted::Fault(fault)) => Err(fault),
+            Err(Interrupted::History(fault)) => Err(fault),
         }
     }
 
@@ -426,7 +426,7 @@ impl RangeCursor {
         matches!(self.count, Count::Known(_)) && self.only_counts()
     }
 
-    fn assemble<E: From<HistoryFault>>(
+    fn assemble<E: From<HistoryError>>(
         mut self,
         history: &dyn History,
         missing: &dyn Fn(RevKey) -> E,
@@ -465,12 +465,12 @@ impl RangeCursor {
 
 enum Interrupted {
     Compacted,
-    Fault(HistoryFault),
+    History(HistoryError),
 }
 
-impl From<HistoryFault> for Interrupted {
-    fn from(fault: HistoryFault) -> Self {
-        Self::Fault(fault)
+impl From<HistoryError> for Interrupted {
+    fn from(fault: HistoryError) -> Self {
+        Self::History(fault)
     }
 }
 
@@ -486,7 +486,7 @@ impl Shape {
     }
 
     /// Copies a row of the database, without its value if the range does not need it.
-    fn pair_of(self, row: &[u8]) -> Result<Pair, HistoryFault> {
+    fn pair_of(self, row: &[u8]) -> Result<Pair, HistoryError> {
         if self == Self::Keys { without_value(row) } else { Ok(Pair::from(row)) }
     }
 }
@@ -593,7 +593,7 @@ impl Item {
     }
 }
 
-fn without_value(pair: &[u8]) -> Result<Pair, HistoryFault> {
-    let view = KvView::parse(pair).map_err(|error| HistoryFault(error.to_string()))?;
+fn without_value(pair: &[u8]) -> Result<Pair, HistoryError> {
+    let view = KvView::parse(pair).map_err(|error| HistoryError(error.to_string()))?;
     Ok(KvView { value: &[], ..view }.encode_pair())
 }

@@ -18,7 +18,7 @@ use proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest};
 use types::{EtcdError, Revision};
 
 use crate::compare::{holds_for, holds_for_all};
-use crate::history::{History, HistoryFault};
+use crate::history::{History, HistoryError};
 use crate::range::{CursorStep, RangeCursor};
 use crate::store::Store;
 use crate::txn::{OpReply, TxnReply};
@@ -134,7 +134,7 @@ impl ReadTxn {
     pub fn decide(
         self,
         history: &dyn History,
-    ) -> Result<Result<ReadBranch, EtcdError>, HistoryFault> {
+    ) -> Result<Result<ReadBranch, EtcdError>, HistoryError> {
         let mut succeeded = true;
         for (compare, cursor) in self.compares.iter().zip(self.cursors.all) {
             match cursor.into_reply(history)? {
@@ -192,7 +192,7 @@ impl ReadBranch {
     pub fn into_reply(
         self,
         history: &dyn History,
-    ) -> Result<Result<TxnReply, EtcdError>, HistoryFault> {
+    ) -> Result<Result<TxnReply, EtcdError>, HistoryError> {
         let mut responses = Vec::with_capacity(self.cursors.all.len());
         for cursor in self.cursors.all {
             match cursor.into_reply(history)? {

@@ -21,7 +21,7 @@ use planted::Bug;
 use types::{LeaseId, RevKey, Revision};
 
 use crate::changes::Change;
-use crate::history::HistoryFault;
+use crate::history::HistoryError;
 use crate::key_entry::KeyEntry;
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
@@ -90,7 +90,7 @@ impl Store {
         rows: impl IntoIterator<Item = (RevKey, bool, Bytes)>,
         finished_compact: Option<Revision>,
         scheduled_compact: Option<Revision>,
-    ) -> Result<Restored, HistoryFault> {
+    ) -> Result<Restored, HistoryError> {
         let mut run = Run::new(usize::MAX);
         for (revision, tombstone, row) in rows {
             run.push(revision, tombstone, &row)?;
@@ -122,7 +122,7 @@ impl Restorer {
     /// # Errors
     ///
     /// If the rows are out of order.
-    pub fn add(&mut self, run: Run) -> Result<(), HistoryFault> {
+    pub fn add(&mut self, run: Run) -> Result<(), HistoryError> {
         let Some((first, last)) = run.bounds else { return Ok(()) };
         let before = self.runs.last().and_then(|run| run.bounds).map(|(_, last)| last);
         if before.is_some_and(|before| before >= first) {
@@ -139,10 +139,10 @@ impl Restorer {
     /// # Errors
     ///
     /// If a compaction marker is not a valid revision.
-    pub fn finish(self) -> Result<Restored, HistoryFault> {
+    pub fn finish(self) -> Result<Restored, HistoryError> {
         let mut store = self.store;
         if !(NEVER_COMPACTED..=Revision(MAIN_MAX)).contains(&store.compacted_revision) {
-            return Err(HistoryFault(format!("compacted at {}", store.compacted_revision)));
+            return Err(HistoryError(format!("compacted at {}", store.compacted_revision)));
         }
         let names_leases = self.runs.iter().any(|run| run.names_leases);
         let entries = merge_runs(self.runs);
@@ -188,7 +188,7 @@ impl Run {
         revision: RevKey,
         tombstone: bool,
         row: &[u8],
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         let in_bounds = (0..=MAIN_MAX).contains(&revision.main.0)
             && (0..=Change::SUB_MAX).contains(&revision.sub);
         let last = self.bounds.map(|(_, last)| last);
@@ -196,7 +196,7 @@ impl Run {
             return Err(out_of_order(revision, last));
         }
         let view = KvView::parse(row)
-            .map_err(|error| HistoryFault(format!("row {revision:?}: {error}")))?;
+            .map_err(|error| HistoryError(format!("row {revision:?}: {error}")))?;
         let first = self.bounds.map_or(revision, |(first, _)| first);
         self.bounds = Some((first, revision));
         if view.key.is_empty() && !tombstone {
@@ -318,6 +318,6 @@ fn head_of(end: &[u8]) -> u128 {
     u128::from_be_bytes(head)
 }
 
-fn out_of_order(revision: RevKey, last: Option<RevKey>) -> HistoryFault {
-    HistoryFault(format!("row {revision:?} after {last:?}"))
+fn out_of_order(revision: RevKey, last: Option<RevKey>) -> HistoryError {
+    HistoryError(format!("row {revision:?} after {last:?}"))
 }

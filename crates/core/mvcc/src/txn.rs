@@ -15,7 +15,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use types::{EtcdError, KeyRange, LeaseId, Op, Revision};
 
-use crate::history::{History, HistoryFault, LeaseView};
+use crate::history::{History, HistoryError, LeaseView};
 use crate::kv::{KvView, Pair};
 use crate::range::RangeReply;
 use crate::store::Store;
@@ -145,7 +145,7 @@ impl Store {
         request: &PutRequest,
         leases: &dyn LeaseView,
         history: &dyn History,
-    ) -> Result<Result<Outcome<PutReply>, EtcdError>, HistoryFault> {
+    ) -> Result<Result<Outcome<PutReply>, EtcdError>, HistoryError> {
         if let Err(error) = self.check_lease(request, leases) {
             return Ok(Err(error));
         }
@@ -163,7 +163,7 @@ impl Store {
         &mut self,
         request: &DeleteRangeRequest,
         history: &dyn History,
-    ) -> Result<Outcome<DeleteReply>, HistoryFault> {
+    ) -> Result<Outcome<DeleteReply>, HistoryError> {
         let (mut writer, reads) = (Writer::new(self), Reads::new(history));
         let reply = writer.delete_range(request, &reads, 0, &|_| false)?;
         Ok(Outcome { is_reply_too_large: reads.is_too_large(), ..writer.commit(reply) })
@@ -187,7 +187,7 @@ impl Store {
         request: &TxnRequest,
         leases: &dyn LeaseView,
         history: &dyn History,
-    ) -> Result<Result<Outcome<TxnReply>, EtcdError>, HistoryFault> {
+    ) -> Result<Result<Outcome<TxnReply>, EtcdError>, HistoryError> {
         let path = self.choose(request, history)?;
         let checked = self.check_path(&path, &|store, op| store.check_put_op(op, leases));
         let checked = checked.and_then(|()| self.check_path(&path, &Store::check_range_op));
@@ -213,7 +213,7 @@ impl Store {
         &self,
         request: &'a TxnRequest,
         history: &dyn History,
-    ) -> Result<Path<'a>, HistoryFault> {
+    ) -> Result<Path<'a>, HistoryError> {
         let succeeded = self.compares_hold(&request.compare, history)?;
         let ops = if succeeded { &request.success } else { &request.failure };
         let mut nested = Vec::new();

@@ -15,7 +15,7 @@ use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 use types::{Bucket, EtcdError, KeyRange, LeaseId, Op, RevKey, Revision, limits};
 
 use crate::deletion::{Keys, Part};
-use crate::history::{History, HistoryFault, Metered};
+use crate::history::{History, HistoryError, Metered};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair, leading_key};
 use crate::latest::Latest;
@@ -43,7 +43,7 @@ impl<'a> Reads<'a> {
 /// Why a request ends before its changes are complete.
 pub(crate) enum Abort {
     Result(EtcdError),
-    Fault(HistoryFault),
+    History(HistoryError),
 }
 
 impl From<EtcdError> for Abort {
@@ -52,9 +52,9 @@ impl From<EtcdError> for Abort {
     }
 }
 
-impl From<HistoryFault> for Abort {
-    fn from(fault: HistoryFault) -> Self {
-        Self::Fault(fault)
+impl From<HistoryError> for Abort {
+    fn from(fault: HistoryError) -> Self {
+        Self::History(fault)
     }
 }
 
@@ -95,7 +95,7 @@ impl<'a> Writer<'a> {
     pub(crate) fn finish<R>(
         self,
         reply: Result<R, Abort>,
-    ) -> Result<Result<Outcome<R>, EtcdError>, HistoryFault> {
+    ) -> Result<Result<Outcome<R>, EtcdError>, HistoryError> {
         let abort = match reply {
             Ok(reply) => return Ok(Ok(self.commit(reply))),
             Err(abort) => abort,
@@ -106,7 +106,7 @@ impl<'a> Writer<'a> {
         }
         match abort {
             Abort::Result(error) => Ok(Err(error)),
-            Abort::Fault(fault) => Err(fault),
+            Abort::History(fault) => Err(fault),
         }
     }
 
@@ -177,7 +177,7 @@ impl<'a> Writer<'a> {
         reads: &Reads<'_>,
         number: usize,
         has_put: &dyn Fn(&KeyRange) -> bool,
-    ) -> Result<DeleteReply, HistoryFault> {
+    ) -> Result<DeleteReply, HistoryError> {
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
         let (store, mut keys) = (&*self.store, Vec::new());
         let limit = store.limits.delete_at_once_keys;

@@ -10,7 +10,7 @@ use crate::{List, Permissions};
 /// The error for input that is not JSON or has the wrong structure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not the JSON of a user or a role")]
-pub struct Malformed;
+pub struct MalformedError;
 
 /// A value; objects keep the order of their fields.
 pub(crate) enum Json {
@@ -26,39 +26,39 @@ pub(crate) enum Json {
 /// object without fields.
 pub(crate) fn read_fields(
     text: &str,
-    take: impl FnMut(&str, &Json) -> Result<(), Malformed>,
-) -> Result<(), Malformed> {
+    take: impl FnMut(&str, &Json) -> Result<(), MalformedError>,
+) -> Result<(), MalformedError> {
     let mut parser = serde_json::Deserializer::from_str(text);
-    let json = Json::deserialize(&mut parser).map_err(|_| Malformed)?;
+    let json = Json::deserialize(&mut parser).map_err(|_| MalformedError)?;
     json.each_field(take)
 }
 
 impl Json {
     fn each_field(
         &self,
-        mut take: impl FnMut(&str, &Self) -> Result<(), Malformed>,
-    ) -> Result<(), Malformed> {
+        mut take: impl FnMut(&str, &Self) -> Result<(), MalformedError>,
+    ) -> Result<(), MalformedError> {
         match self {
             Self::Null => Ok(()),
             Self::Fields(fields) => {
                 fields.iter().try_for_each(|(name, value)| take(&name.to_ascii_lowercase(), value))
             }
-            Self::Text(_) | Self::List(_) | Self::Other => Err(Malformed),
+            Self::Text(_) | Self::List(_) | Self::Other => Err(MalformedError),
         }
     }
 
-    pub(crate) fn read_text(&self, slot: &mut String) -> Result<(), Malformed> {
+    pub(crate) fn read_text(&self, slot: &mut String) -> Result<(), MalformedError> {
         match self {
             Self::Null => Ok(()),
             Self::Text(text) => {
                 slot.clone_from(text);
                 Ok(())
             }
-            Self::List(_) | Self::Fields(_) | Self::Other => Err(Malformed),
+            Self::List(_) | Self::Fields(_) | Self::Other => Err(MalformedError),
         }
     }
 
-    pub(crate) fn read_list(&self, slot: &mut List) -> Result<(), Malformed> {
+    pub(crate) fn read_list(&self, slot: &mut List) -> Result<(), MalformedError> {
         *slot = match self {
             Self::Null => None,
             Self::List(items) => {
@@ -68,12 +68,12 @@ impl Json {
                 });
                 Some(texts.collect::<Result<_, _>>()?)
             }
-            Self::Text(_) | Self::Fields(_) | Self::Other => return Err(Malformed),
+            Self::Text(_) | Self::Fields(_) | Self::Other => return Err(MalformedError),
         };
         Ok(())
     }
 
-    pub(crate) fn read_permissions(&self, slot: &mut Permissions) -> Result<(), Malformed> {
+    pub(crate) fn read_permissions(&self, slot: &mut Permissions) -> Result<(), MalformedError> {
         self.each_field(|name, kv| match name {
             "kv" => kv.each_field(|name, list| match name {
                 "read" => list.read_list(&mut slot.read),
@@ -84,7 +84,10 @@ impl Json {
         })
     }
 
-    pub(crate) fn read_optional(&self, slot: &mut Option<Permissions>) -> Result<(), Malformed> {
+    pub(crate) fn read_optional(
+        &self,
+        slot: &mut Option<Permissions>,
+    ) -> Result<(), MalformedError> {
         if matches!(self, Self::Null) {
             *slot = None;
             return Ok(());

@@ -18,7 +18,7 @@ mod role;
 mod user;
 
 pub use error::AuthError;
-pub use json::Malformed;
+pub use json::MalformedError;
 pub use role::{GUEST, KeyAccess, Permissions, ROOT, Role, RoleChange};
 pub use user::{User, UserChange, UserRequest};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::json::{self, Malformed};
+use crate::json::{self, MalformedError};
 use crate::{AuthError, List};
 
 /// The role that permits everything, and the user who always has it.
@@ -79,7 +79,7 @@ impl Role {
     ///
     /// # Errors
     /// If the text is not the JSON of a role.
-    pub fn parse(text: &str) -> Result<Self, Malformed> {
+    pub fn parse(text: &str) -> Result<Self, MalformedError> {
         let mut role = Self::default();
         json::read_fields(text, |name, value| match name {
             "role" => value.read_text(&mut role.name),

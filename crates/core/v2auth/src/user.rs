@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::json::{self, Malformed};
+use crate::json::{self, MalformedError};
 use crate::{AuthError, List, ROOT};
 
 /// A user, as stored.
@@ -42,7 +42,7 @@ impl User {
     ///
     /// # Errors
     /// If the text is not the JSON of a user.
-    pub fn parse(text: &str) -> Result<Self, Malformed> {
+    pub fn parse(text: &str) -> Result<Self, MalformedError> {
         let stored = UserRequest::read(text)?;
         Ok(Self { name: stored.name, hash: stored.password, roles: stored.roles }.with_root_role())
     }
@@ -168,7 +168,7 @@ impl UserRequest {
         Ok(UserChange { user: user.with_root_role(), is_new: true, is_created })
     }
 
-    fn read(text: &str) -> Result<Self, Malformed> {
+    fn read(text: &str) -> Result<Self, MalformedError> {
         let mut request = Self::default();
         json::read_fields(text, |name, value| match name {
             "user" => value.read_text(&mut request.name),

@@ -65,14 +65,14 @@ impl<T> Searches<T> {
     }
 
     /// Removes the searches that match the event at `index`, and returns their tags.
-    pub fn answered_by(&mut self, index: u64, event: EventHead<'_>) -> Vec<T> {
-        let mut answered = Vec::new();
+    pub fn served_by(&mut self, index: u64, event: EventHead<'_>) -> Vec<T> {
+        let mut responded = Vec::new();
         if event.refresh {
-            return answered;
+            return responded;
         }
         for path in prefixes(event.path) {
             let is_own = path == event.path;
-            self.take_at(path, index, &mut answered, |search| is_own || search.recursive);
+            self.take_at(path, index, &mut responded, |search| is_own || search.recursive);
         }
         if event.removes_directory {
             // Paths are compared as text here, not by elements: the removal of `/foo1` also matches
@@ -81,24 +81,25 @@ impl<T> Searches<T> {
             let below = self.by_key.range(from..).map(|(key, _)| key);
             let below = below.take_while(|key| key.starts_with(event.path)).cloned();
             for key in below.collect::<Vec<_>>() {
-                self.take_at(&key, index, &mut answered, |_| true);
+                self.take_at(&key, index, &mut responded, |_| true);
             }
         }
-        answered
+        responded
     }
 
     fn take_at(
         &mut self,
         path: &str,
         index: u64,
-        answered: &mut Vec<T>,
+        responded: &mut Vec<T>,
         is_told: impl Fn(&Search) -> bool,
     ) {
         let Some(searches) = self.by_key.get_mut(path) else { return };
-        let is_answered =
+        let has_response =
             |search: &Search| (search.from..=search.until).contains(&index) && is_told(search);
-        answered
-            .extend(searches.extract_if(.., |(search, _)| is_answered(search)).map(|(_, tag)| tag));
+        responded.extend(
+            searches.extract_if(.., |(search, _)| has_response(search)).map(|(_, tag)| tag),
+        );
         if searches.is_empty() {
             self.by_key.remove(path);
         }

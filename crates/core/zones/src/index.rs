@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use crate::parsed::{Flaw, Parsed};
+use crate::parsed::{InvalidRecordError, Parsed};
 
 /// A record's memory overhead besides its key, name, text and group: its slot in a half-full node,
 /// and allocation headers.
@@ -15,7 +15,7 @@ const RECORD_BYTES: usize = 2 * size_of::<(Box<[u8]>, Parsed)>() + 48;
 pub struct Counts {
     /// The keys in the zones.
     pub records: usize,
-    /// Those among them that have a [`Flaw`].
+    /// Those among them that have a [`InvalidRecordError`].
     pub broken: usize,
     /// The memory that they take.
     pub bytes: usize,
@@ -58,14 +58,14 @@ impl Index {
         zone_labels: usize,
         value: &[u8],
         lease: i64,
-    ) -> Result<(), Flaw> {
+    ) -> Result<(), InvalidRecordError> {
         self.delete(path);
         let (parsed, outcome) = Parsed::read(path, zone_labels, value, lease);
         let key = index_key(path);
         let bytes = self.counts.bytes + bytes_of(&key, &parsed);
         if bytes > self.bytes_max {
             self.counts.is_incomplete = true;
-            return Err(Flaw::Memory);
+            return Err(InvalidRecordError::Memory);
         }
         self.counts.bytes = bytes;
         self.counts.records += 1;

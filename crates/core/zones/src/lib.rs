@@ -22,7 +22,7 @@ mod zones;
 pub use answer::{Answer, Code, Data, Kind, Set};
 pub use index::Counts;
 pub use name::Name;
-pub use parsed::Flaw;
+pub use parsed::InvalidRecordError;
 pub use zones::{Now, Settings, Zones};
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use skydns::{BadRecord, Record};
+use skydns::{Record, RecordError};
 
 use crate::name::Name;
 
@@ -18,10 +18,10 @@ const TTL_MAX_SECONDS: u32 = i32::MAX.cast_unsigned();
 
 /// Why a key is missing from answers.
 #[derive(Debug, thiserror::Error)]
-pub enum Flaw {
+pub enum InvalidRecordError {
     /// The value is not a record.
     #[error(transparent)]
-    Json(#[from] BadRecord),
+    Json(#[from] RecordError),
     /// The value is too large.
     #[error("the value has more than {VALUE_MAX_BYTES} bytes")]
     Large,
@@ -86,20 +86,25 @@ impl Parsed {
         zone_labels: usize,
         value: &[u8],
         lease: i64,
-    ) -> (Self, Result<(), Flaw>) {
+    ) -> (Self, Result<(), InvalidRecordError>) {
         let mut parsed = Self { lease, ..Self::default() };
         let outcome = parsed.fill(path, zone_labels, value);
         parsed.is_flawed = outcome.is_err();
         (parsed, outcome)
     }
 
-    fn fill(&mut self, path: &[u8], zone_labels: usize, value: &[u8]) -> Result<(), Flaw> {
+    fn fill(
+        &mut self,
+        path: &[u8],
+        zone_labels: usize,
+        value: &[u8],
+    ) -> Result<(), InvalidRecordError> {
         if value.len() > VALUE_MAX_BYTES {
-            return Err(Flaw::Large);
+            return Err(InvalidRecordError::Large);
         }
         let record = Record::parse(value)?;
         if !record.host.is_empty() {
-            self.host = Some(Host::parse(&record.host).ok_or(Flaw::Host)?);
+            self.host = Some(Host::parse(&record.host).ok_or(InvalidRecordError::Host)?);
         }
         self.text = (!record.text.is_empty()).then(|| unescape(record.text.as_bytes()).into());
         self.group = record.group.as_str().into();
@@ -109,11 +114,10 @@ impl Parsed {
         let name = match &self.host {
             None => return Ok(()),
             Some(Host::Name(name)) => name.clone(),
-            Some(Host::Address(_)) => {
-                name_of_key(path, zone_labels, record.target_strip).ok_or(Flaw::Key)?
-            }
+            Some(Host::Address(_)) => name_of_key(path, zone_labels, record.target_strip)
+                .ok_or(InvalidRecordError::Key)?,
         };
-        self.target = Some(Target::new(name, &record).ok_or(Flaw::Number)?);
+        self.target = Some(Target::new(name, &record).ok_or(InvalidRecordError::Number)?);
         Ok(())
     }
 

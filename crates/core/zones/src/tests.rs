@@ -34,7 +34,7 @@ fn settings() -> Settings {
 }
 
 /// `a/b 10.0.0.1 'port':1` is the key `/skydns/z/a/b` with that host and further fields.
-fn put(zones: &mut Zones, line: &str) -> Result<(), Flaw> {
+fn put(zones: &mut Zones, line: &str) -> Result<(), InvalidRecordError> {
     let mut words = line.splitn(3, ' ');
     let (path, host) = (words.next().unwrap(), words.next().unwrap());
     let fields = words.next().map_or(String::new(), |it| format!(",{}", it.replace('\'', "\"")));
@@ -263,7 +263,10 @@ fn without_memory_for_all_records_no_name_is_denied() {
     let memory_bytes = 4 * zones("a ::1").counts().bytes;
     let mut zones = Zones::new(Settings { memory_bytes, ..settings() });
     let outcomes = ["a", "b", "c", "d", "d", "e"].map(|it| put(&mut zones, &format!("{it} ::1")));
-    assert!(matches!(outcomes, [Ok(()), Ok(()), Ok(()), Ok(()), Ok(()), Err(Flaw::Memory)]));
+    assert!(matches!(
+        outcomes,
+        [Ok(()), Ok(()), Ok(()), Ok(()), Ok(()), Err(InvalidRecordError::Memory)]
+    ));
     assert_eq!(
         [ask(&mut zones, "a.z", Aaaa), ask(&mut zones, "e.z", Aaaa)],
         ["a.z. ::1", "Failure"]

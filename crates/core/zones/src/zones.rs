@@ -9,7 +9,7 @@ use crate::cache::Cache;
 use crate::index::{Counts, Index, index_key};
 use crate::lookup::Lookup;
 use crate::name::Name;
-use crate::parsed::Flaw;
+use crate::parsed::InvalidRecordError;
 use crate::select::Selector;
 
 /// What is served.
@@ -86,7 +86,7 @@ impl Zones {
     ///
     /// # Errors
     /// Why the key is missing from some or all answers. Its former value is removed regardless.
-    pub fn put(&mut self, key: &[u8], value: &[u8], lease: i64) -> Result<(), Flaw> {
+    pub fn put(&mut self, key: &[u8], value: &[u8], lease: i64) -> Result<(), InvalidRecordError> {
         let Some((path, zone_labels)) = self.path_of(key) else { return Ok(()) };
         self.cache.changed(&index_key(path));
         self.index.put(path, zone_labels, value, lease)

@@ -148,8 +148,8 @@ mod tests {
     use super::*;
 
     fn flags(line: &str) -> Flags {
-        let words: Vec<OsString> = line.split_whitespace().map(Into::into).collect();
-        crate::commands::PROGRAM.commands[0].parse(&words).expect("valid flags").flags
+        let args: Vec<OsString> = line.split_whitespace().map(Into::into).collect();
+        crate::commands::PROGRAM.commands[0].parse(&args).expect("valid flags").flags
     }
 
     fn listed(places: Result<Vec<Place>, Stop>) -> String {

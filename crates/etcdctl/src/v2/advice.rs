@@ -6,7 +6,7 @@ use cli::{Call, Stop, TlsFlags, connection_hint};
 
 const LOG_IN: &str = "auth is enabled: put --username NAME:PASSWORD before the command, with a \
                       user whose roles allow this";
-const NO_ANSWER: &str = "the member is slow, or its cluster has no majority: check the members \
+const NO_RESPONSE: &str = "the member is slow, or its cluster has no majority: check the members \
                          with `etcdctl cluster-health`, or raise --timeout and --total-timeout";
 const NO_V2: &str = "the endpoint does not serve the v2 API: give a client URL (port 2379 by \
                      default, not 2380) of a member with --enable-v2, or use the v3 commands";
@@ -15,8 +15,8 @@ const NO_V2: &str = "the endpoint does not serve the v2 API: give a client URL (
 const HINTS: &[(&str, &str)] = &[
     ("Insufficient credentials", LOG_IN),
     ("unexpected status code 401", LOG_IN),
-    ("exceeded header timeout", NO_ANSWER),
-    ("context deadline exceeded", NO_ANSWER),
+    ("exceeded header timeout", NO_RESPONSE),
+    ("context deadline exceeded", NO_RESPONSE),
     (
         "has no leader",
         "a cluster has a leader only while a majority of its members is running: `etcdctl \

@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn both_orders() {
-        let words = |text: &str| text.split(' ').map(OsString::from).collect::<Vec<_>>();
+        let args = |text: &str| text.split(' ').map(OsString::from).collect::<Vec<_>>();
         for (text, separator, expected) in [
             ("/k sh -c ls", Some(1), Some(("/k", "sh -c ls"))),
             ("/k ls", Some(0), Some(("/k", "ls"))),
@@ -120,9 +120,9 @@ mod tests {
             ("/k", None, None),
             ("/k", Some(1), None),
         ] {
-            let arguments = words(text);
+            let arguments = args(text);
             let found = split(&arguments, separator);
-            let expected = expected.map(|(key, command)| (OsString::from(key), words(command)));
+            let expected = expected.map(|(key, command)| (OsString::from(key), args(command)));
             let found = found.map(|(key, command)| (key.to_owned(), command.to_vec()));
             assert_eq!(found, expected, "{text}");
         }

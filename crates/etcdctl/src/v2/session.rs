@@ -59,21 +59,21 @@ fn hint(call: &cli::Call) -> Option<String> {
     if command.arguments.contains("...") {
         return None;
     }
-    let words: Vec<String> = (0..call.arguments.len()).map(|place| call.word(place)).collect();
-    let end = call.separator.unwrap_or(words.len());
-    if let Some(flag) = words[..end].iter().find(|word| is_global_flag(word)) {
+    let args: Vec<String> = (0..call.arguments.len()).map(|place| call.arg(place)).collect();
+    let end = call.separator.unwrap_or(args.len());
+    if let Some(flag) = args[..end].iter().find(|arg| is_global_flag(arg)) {
         let name = command.name;
         return Some(format!(
             "{flag} is an argument here; put it before the command: etcdctl {flag} ... {name}"
         ));
     }
-    let ignored = words.get(names.len()..).filter(|ignored| !ignored.is_empty())?.join(" ");
+    let ignored = args.get(names.len()..).filter(|ignored| !ignored.is_empty())?.join(" ");
     let advice = if names.contains(&"[value]") { "; put the value in quotes" } else { "" };
     Some(format!("ignored: {ignored}{advice}"))
 }
 
-fn is_global_flag(word: &str) -> bool {
-    let Some(name) = word.strip_prefix("--") else { return false };
+fn is_global_flag(arg: &str) -> bool {
+    let Some(name) = arg.strip_prefix("--") else { return false };
     let name = name.split('=').next().unwrap_or_default();
     super::PROGRAM.globals.iter().any(|flag| flag.names.contains(&name))
 }
@@ -285,8 +285,8 @@ mod tests {
                 )
             }),
         ] {
-            let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-            let Ok(Request::Run(_, call)) = super::super::PROGRAM.read(&words) else {
+            let args: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+            let Ok(Request::Run(_, call)) = super::super::PROGRAM.read(&args) else {
                 panic!("{line}");
             };
             assert_eq!(hint(&call).as_deref(), expected, "{line}");

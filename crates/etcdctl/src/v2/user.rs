@@ -44,5 +44,5 @@ async fn client_and_name(call: &Call) -> Result<(Client, String), Stop> {
     if call.arguments.len() != 1 {
         return Err(Stop::plain("Please provide a username"));
     }
-    Ok((call.connect_for_auth().await?, call.word(0)))
+    Ok((call.connect_for_auth().await?, call.arg(0)))
 }

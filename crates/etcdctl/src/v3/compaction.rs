@@ -26,7 +26,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     if call.arguments.len() != 1 {
         return Err(Stop::error(BAD_ARGUMENTS, "compaction command needs 1 argument"));
     }
-    let revision = parse_signed(&call.word(0), 10).map_err(|error| Stop::error(FAILED, error))?;
+    let revision = parse_signed(&call.arg(0), 10).map_err(|error| Stop::error(FAILED, error))?;
     let physical = call.flags.is("physical");
     session::run(call, async |session: Session| {
         let request = CompactionRequest { revision, physical };

@@ -25,8 +25,8 @@ pub(crate) const COMMAND: Command =
 fn run(call: &Call) -> Result<(), Stop> {
     let request = request(call)?;
     session::run(call, async |session: Session| {
-        let answer = session.client.delete_range(request).await.map_err(failed)?;
-        session.show(&answer)
+        let response = session.client.delete_range(request).await.map_err(failed)?;
+        session.show(&response)
     })
 }
 

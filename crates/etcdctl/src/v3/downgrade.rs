@@ -23,8 +23,8 @@ fn target(call: &Call) -> Result<String, Stop> {
     let fail = |text: &str| Err(Stop::error(BAD_ARGUMENTS, text));
     match call.arguments.len() {
         0 => fail("TARGET_VERSION not provided"),
-        1 if call.word(0).is_empty() => fail("target version not provided"),
-        1 => Ok(call.word(0)),
+        1 if call.arg(0).is_empty() => fail("target version not provided"),
+        1 => Ok(call.arg(0)),
         _ => fail("too many arguments"),
     }
 }
@@ -32,8 +32,8 @@ fn target(call: &Call) -> Result<String, Stop> {
 fn ask(call: &Call, name: &str, action: DowngradeAction, version: String) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
         let request = DowngradeRequest { action: action.into(), version };
-        let answer = session.client.downgrade(request).await.map_err(failed)?;
-        let text = format!("Downgrade {name} success, cluster version {}", answer.version);
-        session.show(&Done { text, header: answer.header, has_fields: false })
+        let response = session.client.downgrade(request).await.map_err(failed)?;
+        let text = format!("Downgrade {name} success, cluster version {}", response.version);
+        session.show(&Done { text, header: response.header, has_fields: false })
     })
 }

@@ -16,7 +16,7 @@ const IDENTIFY_TIME: Duration = Duration::from_secs(1);
 pub(super) struct EachMember(Vec<(String, Result<Client, Error>)>);
 
 /// The name of a member with its response, or with the reason why there is none.
-pub(super) type Answers<T> = Vec<(String, Result<T, String>)>;
+pub(super) type Responses<T> = Vec<(String, Result<T, String>)>;
 
 impl EachMember {
     /// Finds the members. An endpoint given by the user takes precedence over the URLs that its
@@ -52,18 +52,18 @@ impl EachMember {
     pub(super) async fn ask<T>(
         &self,
         ask: impl AsyncFn(&Client) -> Result<Option<T>, Error>,
-    ) -> Answers<T> {
+    ) -> Responses<T> {
         let one = async |(name, client): &(String, Result<Client, Error>)| {
-            let answer = match client {
+            let response = match client {
                 Ok(client) => ask(client).await,
                 Err(error) => Err(error.clone()),
             };
-            let answer = answer
+            let response = response
                 .map_err(|error| error.connection_failure().unwrap_or_else(|| error.to_string()));
             (
                 name.clone(),
-                answer.and_then(|answer| {
-                    answer.ok_or_else(|| "it is not etch 0.3 or later".to_owned())
+                response.and_then(|response| {
+                    response.ok_or_else(|| "it is not etch 0.3 or later".to_owned())
                 }),
             )
         };

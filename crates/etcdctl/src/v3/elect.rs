@@ -45,9 +45,9 @@ fn run(call: &Call) -> Result<(), Stop> {
     let fail = |text: &str| Err(Stop::error(BAD_ARGUMENTS, text));
     let is_listener = call.flags.is("listen");
     // `--` starts the command only after the second argument. Elsewhere it just ends the flags.
-    let words = if call.separator == Some(2) { 2 } else { call.arguments.len() };
-    let command = &call.arguments[words..];
-    match (words, is_listener) {
+    let args = if call.separator == Some(2) { 2 } else { call.arguments.len() };
+    let command = &call.arguments[args..];
+    match (args, is_listener) {
         (1, false) => return fail("no proposal argument but -l not set"),
         (2, true) => return fail("proposal given but -l is set"),
         (1 | 2, _) => {}
@@ -85,10 +85,10 @@ impl From<Error> for Stopped {
 }
 
 async fn listen(session: &Session) -> Result<(), Stop> {
-    let name = session.call.word(0);
+    let name = session.call.arg(0);
     let observed = Election::observe(&session.client, &name, |leader| {
-        let answer = RangeResponse { kvs: vec![leader.clone()], count: 1, ..Default::default() };
-        session.show(&answer).map_err(Stopped)
+        let response = RangeResponse { kvs: vec![leader.clone()], count: 1, ..Default::default() };
+        session.show(&response).map_err(Stopped)
     });
     observed.await.map_err(|Stopped(stop)| stop)
 }
@@ -99,7 +99,7 @@ async fn lead(
     command: &[OsString],
     ended: &mut session::Interrupted,
 ) -> Result<(), Stop> {
-    let name = session.call.word(0);
+    let name = session.call.arg(0);
     let election = tokio::select! {
         election = Election::campaign(lease, &name, session.call.bytes(1)) => {
             election.map_err(|error| super::lock::not_won(error, lease, EXPIRED))?
@@ -107,9 +107,9 @@ async fn lead(
         _ = ended.wait() => return Err(Stop::error(FAILED, "context canceled")),
     };
     let request = RangeRequest { key: election.key().to_vec().into(), ..RangeRequest::default() };
-    let answer = session.client.range(request).await.map_err(failed)?;
+    let response = session.client.range(request).await.map_err(failed)?;
     // The leadership may have ended during that request.
-    if answer.kvs.is_empty() || lease.deadline() <= Instant::now() {
+    if response.kvs.is_empty() || lease.deadline() <= Instant::now() {
         return Err(Stop::error(FAILED, EXPIRED));
     }
     if !command.is_empty() {
@@ -123,7 +123,7 @@ async fn lead(
         // The caller revokes the lease, which ends the leadership.
         return turn.run(command, election.lost(), ended).await;
     }
-    session.show(&answer)?;
+    session.show(&response)?;
     tokio::select! {
         _ = ended.wait() => election.resign().await.map_err(failed),
         () = lease.expired() => Err(Stop::error(FAILED, EXPIRED)),

@@ -99,12 +99,12 @@ fn run(call: &Call) -> Result<(), Stop> {
             }
         }
         if text.is_empty() {
-            let answer = if session.call.flags.is("stream") {
+            let response = if session.call.flags.is("stream") {
                 session.client.range_stream(request).await
             } else {
                 session.client.range(request).await
             };
-            return show(&session, &answer.map_err(failed)?);
+            return show(&session, &response.map_err(failed)?);
         }
         let mut kept = Vec::new();
         let mut found = |kvs| {
@@ -117,8 +117,8 @@ fn run(call: &Call) -> Result<(), Stop> {
             kept.extend(kvs);
             Ok(())
         };
-        let answer = stored::search(&session.client, &text, request, &mut found).await?;
-        show(&session, &RangeResponse { kvs: kept, ..answer })
+        let response = stored::search(&session.client, &text, request, &mut found).await?;
+        show(&session, &RangeResponse { kvs: kept, ..response })
     })
 }
 
@@ -135,16 +135,16 @@ fn escaped(mut kvs: Vec<KeyValue>) -> Vec<KeyValue> {
     kvs
 }
 
-fn show(session: &Session, answer: &RangeResponse) -> Result<(), Stop> {
+fn show(session: &Session, response: &RangeResponse) -> Result<(), Stop> {
     let flags = &session.call.flags;
     match session.format.kind {
-        show::Kind::Yaml => print(&stored::yaml(answer, flags.is("keys-only"))),
-        show::Kind::Table => print(&stored::table(answer)),
+        show::Kind::Yaml => print(&stored::yaml(response, flags.is("keys-only"))),
+        show::Kind::Table => print(&stored::table(response)),
         _ if flags.is("print-value-only") => {
-            let lines = answer.kvs.iter().map(|it| line(&it.value, session.format.is_hex));
+            let lines = response.kvs.iter().map(|it| line(&it.value, session.format.is_hex));
             print_bytes(&lines.collect::<Vec<_>>().concat())
         }
-        _ => session.show(answer),
+        _ => session.show(response),
     }
 }
 

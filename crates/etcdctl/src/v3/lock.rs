@@ -45,7 +45,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         let mut ended = session::interrupted()?;
         let ttl = session.call.flags.number("ttl");
         let lease = Lease::new(&session.client, ttl).await.map_err(failed)?;
-        let name = session.call.word(0);
+        let name = session.call.arg(0);
         let lock = tokio::select! {
             lock = Lock::acquire(&lease, &name) => lock.map_err(|it| not_won(it, &lease, LOST)),
             _ = ended.wait() => Err(Stop::error(FAILED, "context canceled")),
@@ -84,8 +84,8 @@ async fn hold(
     ended: &mut session::Interrupted,
 ) -> Result<(), Stop> {
     let request = RangeRequest { key: lock.key().to_vec().into(), ..RangeRequest::default() };
-    let answer = session.client.range(request).await.map_err(failed)?;
-    if answer.kvs.is_empty() {
+    let response = session.client.range(request).await.map_err(failed)?;
+    if response.kvs.is_empty() {
         return Err(Stop::error(FAILED, LOST));
     }
     if session.call.arguments.len() > 1 {
@@ -100,7 +100,7 @@ async fn hold(
         return turn.run(&session.call.arguments[1..], lock.lost(), ended).await;
     }
     if lease.expired().now_or_never().is_none() {
-        session.show(&answer)?;
+        session.show(&response)?;
     }
     tokio::select! {
         _ = ended.wait() => lock.release().await.map_err(failed),

@@ -99,7 +99,7 @@ fn run(call: &Call) -> Result<(), Stop> {
 
 fn destination(call: &Call) -> Result<Client, Stop> {
     let path = |name: &str| call.flags.text(name).map(Into::into);
-    let mut config = Config::new(vec![call.word(0)]);
+    let mut config = Config::new(vec![call.arg(0)]);
     config.tls = ClientSettings {
         ca: path("dest-cacert"),
         cert: path("dest-cert"),

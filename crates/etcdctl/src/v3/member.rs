@@ -39,7 +39,7 @@ fn id_of(call: &Call) -> Result<u64, Stop> {
     if call.arguments.len() != 1 {
         return Err(Stop::error(BAD_ARGUMENTS, "member ID is not provided"));
     }
-    parse_unsigned(&call.word(0), 16).map_err(|error| {
+    parse_unsigned(&call.arg(0), 16).map_err(|error| {
         Stop::error(BAD_ARGUMENTS, format!("bad member ID arg ({error}), expecting ID in Hex"))
             .with_hint(
                 "specify a member by its ID, which `etcdctl member list` shows in its first column",

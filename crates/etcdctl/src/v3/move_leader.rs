@@ -20,7 +20,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     if call.arguments.len() != 1 {
         return Err(Stop::error(BAD_ARGUMENTS, "move-leader command needs 1 argument"));
     }
-    let target = parse_unsigned(&call.word(0), 16);
+    let target = parse_unsigned(&call.arg(0), 16);
     let target_id = target.map_err(|error| Stop::error(BAD_ARGUMENTS, error))?;
     session::run(call, async |session: Session| {
         let endpoints = session.client.endpoints();

@@ -19,9 +19,9 @@ fn parse<T>(
     read: impl Fn() -> Option<T>,
 ) -> Result<T, String> {
     let is_number = !digits.is_empty() && digits.chars().all(|digit| digit.is_digit(radix));
-    let mistake = if is_number { "value out of range" } else { "invalid syntax" };
+    let error = if is_number { "value out of range" } else { "invalid syntax" };
     let number = if is_number { read() } else { None };
-    number.ok_or_else(|| format!("strconv.{function}: parsing {text:?}: {mistake}"))
+    number.ok_or_else(|| format!("strconv.{function}: parsing {text:?}: {error}"))
 }
 
 #[cfg(test)]

@@ -31,8 +31,8 @@ const ARGUMENTS: &str = "put command needs 1 argument and input from stdin or 2 
 fn run(call: &Call) -> Result<(), Stop> {
     let request = request(call, input)?;
     session::run(call, async |session: Session| {
-        let answer = session.client.put(request).await.map_err(failed)?;
-        session.show(&answer)
+        let response = session.client.put(request).await.map_err(failed)?;
+        session.show(&response)
     })
 }
 

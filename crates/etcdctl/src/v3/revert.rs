@@ -153,7 +153,7 @@ async fn look(session: &Session, target: Target, clock: &Clock) -> Result<(Plan,
     };
     let looked = match session.client.range(first.clone()).await.map_err(failed) {
         Ok(_) if first.revision > 0 => first.revision,
-        Ok(answer) => answer.header.unwrap_or_default().revision,
+        Ok(response) => response.header.unwrap_or_default().revision,
         Err(stop) if past::is_compacted(&stop) => {
             return Err(
                 stop.with_hint("omit --looked-at for a new preview of the remaining changes")

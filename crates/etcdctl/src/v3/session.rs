@@ -157,8 +157,8 @@ impl Session {
     }
 
     /// Prints a response in the format that the user has chosen.
-    pub(crate) fn show(&self, answer: &dyn Show) -> Result<(), Stop> {
-        self.format.show(answer)
+    pub(crate) fn show(&self, response: &dyn Show) -> Result<(), Stop> {
+        self.format.show(response)
     }
 
     /// The endpoints for a command that asks each member. With `--cluster`, these are the client URLs in the member
@@ -323,12 +323,12 @@ pub(crate) async fn confirm(question: &str) -> Result<bool, Stop> {
         return Ok(false);
     }
     eprint!("{question} [y/N] ");
-    let answer = tokio::task::spawn_blocking(|| std::io::stdin().lines().next()).await;
-    let answer = answer
+    let response = tokio::task::spawn_blocking(|| std::io::stdin().lines().next()).await;
+    let response = response
         .map_err(|error| Stop::error(FAILED, error))?
         .and_then(Result::ok)
         .unwrap_or_default();
-    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
+    Ok(matches!(response.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
 /// Creates a client that follows changes of `--password-file`.

@@ -83,18 +83,18 @@ impl Format {
     }
 
     /// Prints an answer.
-    pub(crate) fn show(self, answer: &dyn Show) -> Result<(), Stop> {
+    pub(crate) fn show(self, response: &dyn Show) -> Result<(), Stop> {
         let is_hex = self.is_hex;
         let unsupported =
             |name: &str| Stop::error(BAD_FEATURE, format!("{name} not supported as output format"));
         match self.kind {
-            Kind::Simple => print_bytes(&answer.simple(is_hex)),
-            Kind::Json => print(&(cli::escape_json(answer.json(is_hex)) + "\n")),
-            Kind::Fields => print(&answer.fields().ok_or_else(|| unsupported("fields"))?),
-            Kind::Table => print(&answer.table().ok_or_else(|| unsupported("table"))?),
+            Kind::Simple => print_bytes(&response.simple(is_hex)),
+            Kind::Json => print(&(cli::escape_json(response.json(is_hex)) + "\n")),
+            Kind::Fields => print(&response.fields().ok_or_else(|| unsupported("fields"))?),
+            Kind::Table => print(&response.table().ok_or_else(|| unsupported("table"))?),
             Kind::Yaml => Err(unsupported("yaml")),
             Kind::Protobuf => {
-                print_bytes(&answer.protobuf().ok_or_else(|| unsupported("protobuf"))?)
+                print_bytes(&response.protobuf().ok_or_else(|| unsupported("protobuf"))?)
             }
         }
     }

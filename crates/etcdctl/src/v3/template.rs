@@ -31,10 +31,8 @@ pub(crate) const COMMAND: Command = Command::new(
 
 fn run(call: &Call) -> Result<(), Stop> {
     if !call.arguments.is_empty() {
-        let stop = Stop::error(
-            BAD_ARGUMENTS,
-            format!("template takes only flags, not {:?}", call.word(0)),
-        );
+        let stop =
+            Stop::error(BAD_ARGUMENTS, format!("template takes only flags, not {:?}", call.arg(0)));
         return Err(stop.with_hint(
             "write --template IN:OUT, and turn a boolean flag off as in --watch=false",
         ));
@@ -56,8 +54,8 @@ fn run(call: &Call) -> Result<(), Stop> {
 }
 
 /// Runs a confd command line.
-pub(crate) fn run_as_confd(words: &[OsString]) -> Result<(), Stop> {
-    let (flags, caller) = templates::confd_flags(words)?;
+pub(crate) fn run_as_confd(args: &[OsString]) -> Result<(), Stop> {
+    let (flags, caller) = templates::confd_flags(args)?;
     if flags.is("version") {
         return print(&format!("confd 0.16.0 (etch {})\n", config::version::ETCH));
     }

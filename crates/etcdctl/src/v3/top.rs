@@ -12,7 +12,7 @@ use cli::{Call, Command, Flag, Kind, Stop, escape, human_size, print};
 use client::v3::history::{HeldBackClient, TopRequest, TopResponse, Usage};
 use gojson::{Object, push_list, replace_broken};
 
-use super::each_member::{Answers, EachMember};
+use super::each_member::{EachMember, Responses};
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session};
 use super::show::{self, Show};
 
@@ -66,7 +66,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         let members = EachMember::find(&session).await?;
         loop {
             let request = TopRequest { duration_ms, depth };
-            let answers = members
+            let responses = members
                 .ask(async |client| {
                     let client = client.with_time_limit(Some(timeout));
                     let (top, held_back) =
@@ -74,7 +74,7 @@ fn run(call: &Call) -> Result<(), Stop> {
                     Ok(top.map(|top| (top, held_back.unwrap_or_default().clients)))
                 })
                 .await;
-            let load = Load::of(answers, duration_ms, limit);
+            let load = Load::of(responses, duration_ms, limit);
             if load.counted.is_empty() {
                 return Err(Stop::error(
                     FAILED,
@@ -102,16 +102,16 @@ struct Load {
 
 impl Load {
     fn of(
-        answers: Answers<(TopResponse, Vec<HeldBackClient>)>,
+        responses: Responses<(TopResponse, Vec<HeldBackClient>)>,
         duration_ms: i64,
         limit: usize,
     ) -> Self {
         let (mut counted, mut problems, mut total) = (Vec::new(), Vec::new(), Usage::default());
         let mut tables: [BTreeMap<Bytes, Usage>; 4] = Default::default();
         let mut held_back = Vec::new();
-        for (name, answer) in answers {
-            let answer = answer.inspect_err(|why| problems.push(format!("{name}: {why}")));
-            let Ok((TopResponse { users, addresses, methods, prefixes, .. }, clients)) = answer
+        for (name, response) in responses {
+            let response = response.inspect_err(|why| problems.push(format!("{name}: {why}")));
+            let Ok((TopResponse { users, addresses, methods, prefixes, .. }, clients)) = response
             else {
                 continue;
             };

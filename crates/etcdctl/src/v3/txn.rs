@@ -47,8 +47,8 @@ fn run(call: &Call) -> Result<(), Stop> {
         let failure = read_list(&mut input, operation)?;
         drop(input);
         let request = TxnRequest { compare, success, failure };
-        let answer = session.patient().txn(request).await.map_err(failed)?;
-        session.show(&answer)
+        let response = session.patient().txn(request).await.map_err(failed)?;
+        session.show(&response)
     })
 }
 

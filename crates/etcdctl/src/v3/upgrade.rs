@@ -21,7 +21,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
     session::run(call, async |session: Session| {
         let raise = async |dry_run| {
-            let request = RaiseVersionRequest { version: call.word(0), dry_run };
+            let request = RaiseVersionRequest { version: call.arg(0), dry_run };
             session.client.raise_version(request).await.map_err(|error| match error.code() {
                 Some(Code::Unimplemented) => {
                     failed(error).with_hint("name a member of etch 0.5 or later with --endpoints")

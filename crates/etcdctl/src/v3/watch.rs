@@ -131,8 +131,8 @@ async fn execute(command: Vec<OsString>, revision: i64, event: Event) -> Result<
         },
         Err(error) => start_text(&command[0], &error),
     };
-    let words: Vec<String> = command.iter().map(|word| quote(word.as_encoded_bytes())).collect();
-    Err(Stop::new(FAILED, format!("command [{}] error ({error})\n", words.join(" "))))
+    let args: Vec<String> = command.iter().map(|arg| quote(arg.as_encoded_bytes())).collect();
+    Err(Stop::new(FAILED, format!("command [{}] error ({error})\n", args.join(" "))))
 }
 
 /// Creates the request from the flags.

@@ -26,9 +26,9 @@ struct Session {
 }
 
 impl Session {
-    /// Starts etcdctl and the server. If `answers` is false, the server receives the request but
+    /// Starts etcdctl and the server. If `responses` is false, the server receives the request but
     /// does not respond.
-    fn start(answers: bool) -> Self {
+    fn start(responses: bool) -> Self {
         let listener = TcpListener::bind("127.94.0.4:0").expect("an address of our own");
         let url = format!("http://{}", listener.local_addr().expect("it listens"));
         let (sender, request) = mpsc::channel();
@@ -40,7 +40,7 @@ impl Session {
                 assert!(size > 0, "half a request: {text}");
                 text.push_str(&String::from_utf8_lossy(&bytes[..size]));
             }
-            if answers {
+            if responses {
                 let _ = stream.write_all(b"HTTP/1.1 201 Created\r\nContent-Length: 2\r\n\r\n{}");
             }
             let _ = sender.send(text);

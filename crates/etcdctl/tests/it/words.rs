@@ -8,23 +8,23 @@ use std::process::{Command, Output, Stdio};
 /// An address at which connections are refused.
 const NOBODY: &str = "http://127.94.0.1:1";
 
-fn etcdctl(api: &str, words: &[&str]) -> Command {
+fn etcdctl(api: &str, args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_etcdctl"));
-    command.env_clear().env("ETCDCTL_API", api).args(words).stdin(Stdio::null());
+    command.env_clear().env("ETCDCTL_API", api).args(args).stdin(Stdio::null());
     command
 }
 
 /// Checks the exit code and standard error without its hints, and that standard output contains
 /// `stdout`.
 #[track_caller]
-fn check(api: &str, words: &[&str], code: i32, stdout: &str, stderr: &str) {
-    let output = etcdctl(api, words).output().expect("it was built");
+fn check(api: &str, args: &[&str], code: i32, stdout: &str, stderr: &str) {
+    let output = etcdctl(api, args).output().expect("it was built");
     let (found, error) = texts(&output);
     let error: String =
         error.split_inclusive('\n').filter(|it| !it.starts_with("hint: ")).collect();
-    assert_eq!((output.status.code(), error.as_str()), (Some(code), stderr), "{words:?}");
-    assert!(found.contains(stdout), "{words:?}: {found}");
-    assert_eq!(found.is_empty(), stdout.is_empty(), "{words:?}: {found}");
+    assert_eq!((output.status.code(), error.as_str()), (Some(code), stderr), "{args:?}");
+    assert!(found.contains(stdout), "{args:?}: {found}");
+    assert_eq!(found.is_empty(), stdout.is_empty(), "{args:?}: {found}");
 }
 
 fn texts(output: &Output) -> (String, String) {
@@ -64,10 +64,9 @@ fn the_api_is_chosen_by_a_variable() {
                    Error: context deadline exceeded\n";
     let quick = ["--endpoints", NOBODY, "--command-timeout=100ms"];
     for api in ["", "3"] {
-        for words in
-            [&["get", "k"][..], &["--write-out=json", "put", "k", "v"], &["member", "list"]]
+        for args in [&["get", "k"][..], &["--write-out=json", "put", "k", "v"], &["member", "list"]]
         {
-            check(api, &[&quick, words].concat(), 1, "", refused);
+            check(api, &[&quick, args].concat(), 1, "", refused);
         }
         // `set` exists only in v2, so the API is clear.
         check(api, &["set"], 1, "", "Error:  key required\n");
@@ -77,8 +76,8 @@ fn the_api_is_chosen_by_a_variable() {
 /// Unusual arguments still have their usual effect, but standard error has a hint.
 #[test]
 fn hints() {
-    let words = ["--endpoints", NOBODY, "--no-sync", "set", "/msg", "hello", "k8s"];
-    let errors = texts(&etcdctl("2", &words).output().unwrap()).1;
+    let args = ["--endpoints", NOBODY, "--no-sync", "set", "/msg", "hello", "k8s"];
+    let errors = texts(&etcdctl("2", &args).output().unwrap()).1;
     assert!(errors.starts_with("ignored: k8s; put the value in quotes\nError:  "), "{errors}");
     let hint = "flag provided but not defined: -endpoints\nput it before the command: \
                 etcdctl --endpoints ... ls\n";
@@ -109,7 +108,7 @@ fn nobody_answers() {
 }
 
 /// Starts a server that sends the same bytes for every request.
-fn server_that_says(answer: &'static [u8]) -> String {
+fn server_that_says(response: &'static [u8]) -> String {
     let listener = TcpListener::bind("127.94.0.2:0").expect("an address of our own");
     let url = format!("http://{}", listener.local_addr().expect("it listens"));
     std::thread::spawn(move || {
@@ -119,7 +118,7 @@ fn server_that_says(answer: &'static [u8]) -> String {
             // the response.
             let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let _end_of_head = lines.find(String::is_empty);
-            let _ = stream.write_all(answer);
+            let _ = stream.write_all(response);
         }
     });
     url
@@ -141,12 +140,11 @@ fn something_else_answers() {
     let half = server_that_says(
         b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 600\r\n\r\n{\"action\":",
     );
-    for (url, words) in
-        [(half, "unexpected EOF"), (server_that_says(b"SSH-2.0-x\r\n"), "malformed")]
+    for (url, args) in [(half, "unexpected EOF"), (server_that_says(b"SSH-2.0-x\r\n"), "malformed")]
     {
         let output = etcdctl("2", &["--endpoints", &url, "get", "/k"]).output().unwrap();
         let (_, stderr) = texts(&output);
-        assert!(output.status.code() == Some(4) && stderr.contains(words), "{stderr}");
+        assert!(output.status.code() == Some(4) && stderr.contains(args), "{stderr}");
     }
 }
 
@@ -169,9 +167,9 @@ fn bash_completes() {
         ("etcdctl role grant --rea", "--read --readwrite"),
         ("etcdctl -o set ls --rec", "--recursive"),
     ] {
-        let words = format!("COMP_WORDS=({line}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); ");
+        let args = format!("COMP_WORDS=({line}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); ");
         let load = "source <(ETCDCTL_API=2 \"$0\" completion bash)";
-        let command = format!("{load}; {words} _etcdctl; echo \"${{COMPREPLY[*]}}\"");
+        let command = format!("{load}; {args} _etcdctl; echo \"${{COMPREPLY[*]}}\"");
         let program = env!("CARGO_BIN_EXE_etcdctl");
         let output = Command::new("bash").args(["-c", &command, program]).output().unwrap();
         assert_eq!(texts(&output), (format!("{expected}\n"), String::new()), "{line}");
@@ -182,18 +180,18 @@ fn bash_completes() {
 #[test]
 fn values_may_be_called_like_commands() {
     for (flag, expected) in [("-o=simple", 2), ("--no-sync", 4)] {
-        let words = [flag, "--endpoints", NOBODY, "set", "/k", "snapshot"];
-        let output = etcdctl("3", &words).output().unwrap();
+        let args = [flag, "--endpoints", NOBODY, "set", "/k", "snapshot"];
+        let output = etcdctl("3", &args).output().unwrap();
         let errors = texts(&output).1;
         assert!(errors.contains("cluster is unavailable"), "{errors}");
         assert_eq!(output.status.code(), Some(expected));
     }
-    let words = ["snapshot", "save", "f", "--dial-timeout", "x"];
-    let output = etcdctl("3", &words).output().unwrap();
-    let mistake =
+    let args = ["snapshot", "save", "f", "--dial-timeout", "x"];
+    let output = etcdctl("3", &args).output().unwrap();
+    let error =
         "Error: invalid argument \"x\" for \"--dial-timeout\" flag: time: invalid duration \"x\"\n";
     let errors = texts(&output).1;
-    assert!(output.status.code() == Some(1) && errors.starts_with(mistake), "{errors}");
+    assert!(output.status.code() == Some(1) && errors.starts_with(error), "{errors}");
 }
 
 #[test]
@@ -217,13 +215,13 @@ fn endpoints_have_many_names() {
         (&["--endpoints"], &["ETCDCTL_ENDPOINTS"], 1),
     ];
     for (flags, variables, expected) in cases {
-        let mut words = vec!["--debug".to_owned(), "--no-sync".to_owned()];
+        let mut args = vec!["--debug".to_owned(), "--no-sync".to_owned()];
         for (number, flag) in (1..).zip(flags) {
-            words.extend([(*flag).to_owned(), url(number)]);
+            args.extend([(*flag).to_owned(), url(number)]);
         }
-        words.extend(["get".to_owned(), "/k".to_owned()]);
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        let mut command = etcdctl("2", &words);
+        args.extend(["get".to_owned(), "/k".to_owned()]);
+        let args: Vec<&str> = args.iter().map(String::as_str).collect();
+        let mut command = etcdctl("2", &args);
         for (number, variable) in (11..).zip(variables) {
             command.env(variable, url(number));
         }

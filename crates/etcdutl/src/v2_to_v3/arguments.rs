@@ -177,8 +177,8 @@ fn list(flags: &Flags, name: &str) -> Vec<String> {
 
 fn check(call: &Call) -> Result<(), String> {
     let flags = &call.flags;
-    if let Some(word) = call.arguments.first() {
-        return Err(format!("unexpected argument {:?}", word.to_string_lossy()));
+    if let Some(arg) = call.arguments.first() {
+        return Err(format!("unexpected argument {:?}", arg.to_string_lossy()));
     }
     let both = |(one, other): &&(&str, &str)| flags.is_given(one) && flags.is_given(other);
     if let Some((one, other)) = CONFLICTS.iter().find(both) {
@@ -207,8 +207,8 @@ mod tests {
     #[test]
     fn flags_that_do_not_go_together() {
         let refused = |line: &str| {
-            let words: Vec<_> = line.split(' ').map(Into::into).collect();
-            Arguments::of(&MOVE.parse(&words).unwrap()).err().map(|stop| stop.text().to_owned())
+            let args: Vec<_> = line.split(' ').map(Into::into).collect();
+            Arguments::of(&MOVE.parse(&args).unwrap()).err().map(|stop| stop.text().to_owned())
         };
         for (line, expected) in [
             ("--data-dir=d --endpoints=e", "--endpoints cannot be used with --data-dir"),

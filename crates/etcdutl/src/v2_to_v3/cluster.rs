@@ -19,7 +19,7 @@ use super::transfer::{Present, Target, TargetError};
 
 /// Response timeout. It is longer than an election takes, and longer than a server waits for the
 /// result of a request.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How many times a request is sent while its outcome is unknown.
 const ATTEMPTS: usize = 8;
 const PAUSE: Duration = Duration::from_millis(500);
@@ -51,7 +51,7 @@ impl Cluster {
             let (name, password) = (name.to_owned(), password.to_owned());
             config.user = Some(User::Password { name, password });
         }
-        let client = Client::new(config)?.with_time_limit(Some(ANSWER_TIMEOUT));
+        let client = Client::new(config)?.with_time_limit(Some(RESPONSE_TIMEOUT));
         Ok(Self { client })
     }
 }
@@ -78,7 +78,7 @@ fn is_open(error: &Error) -> bool {
     code.is_some_and(|code| [CANCELLED, DEADLINE_EXCEEDED, UNAVAILABLE].contains(&code))
 }
 
-fn words(error: &Error) -> TargetError {
+fn target_error(error: &Error) -> TargetError {
     TargetError(error.connection_failure().unwrap_or_else(|| error.to_string()))
 }
 
@@ -90,30 +90,30 @@ impl Target for Cluster {
         };
         let request =
             TxnRequest { success: keys.iter().map(range).collect(), ..TxnRequest::default() };
-        let answer = ask(|| self.client.txn(request.clone())).await;
-        let answers = answer.map_err(|error| words(&error))?.responses;
-        if answers.len() != keys.len() {
+        let response = ask(|| self.client.txn(request.clone())).await;
+        let responses = response.map_err(|error| target_error(&error))?.responses;
+        if responses.len() != keys.len() {
             return Err(TargetError("a response is missing".to_owned()));
         }
-        let read = |answer| match answer {
+        let read = |response| match response {
             Some(response_op::Response::Range(range)) => {
                 Ok(range.kvs.into_iter().next().map(Present::from))
             }
             _ => Err(TargetError("expected a range response".to_owned())),
         };
-        answers.into_iter().map(|answer| read(answer.response)).collect()
+        responses.into_iter().map(|response| read(response.response)).collect()
     }
 
     async fn grant(&self, lease: i64, ttl_seconds: i64) -> Result<(), TargetError> {
         let request = LeaseGrantRequest { id: lease, ttl: ttl_seconds };
         match ask(|| self.client.lease_grant(request)).await {
-            Err(error) if !error.is_text(LEASE_EXISTS) => Err(words(&error)),
+            Err(error) if !error.is_text(LEASE_EXISTS) => Err(target_error(&error)),
             Ok(_) | Err(_) => Ok(()),
         }
     }
 
     async fn commit(&self, request: TxnRequest) -> Result<bool, TargetError> {
-        let answer = ask(|| self.client.txn(request.clone())).await;
-        answer.map(|answer| answer.succeeded).map_err(|error| words(&error))
+        let response = ask(|| self.client.txn(request.clone())).await;
+        response.map(|response| response.succeeded).map_err(|error| target_error(&error))
     }
 }

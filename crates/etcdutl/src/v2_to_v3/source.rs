@@ -12,7 +12,7 @@ use super::arguments::Arguments;
 use super::plan::Node;
 
 /// Timeout for a member to start responding.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Error code of the v2 API for a key that does not exist.
 const NOT_FOUND: u16 = 100;
 /// Error code of the v2 API for a key that the user may not read.
@@ -55,7 +55,7 @@ async fn read_cluster(arguments: &Arguments) -> Result<Source> {
     let urls = arguments.source_endpoints();
     let endpoints: Result<Vec<Endpoint>, _> = urls.iter().map(|url| Endpoint::parse(url)).collect();
     let mut config = Config::new(endpoints?);
-    config.header_timeout = Some(ANSWER_TIMEOUT);
+    config.header_timeout = Some(RESPONSE_TIMEOUT);
     config.tls = arguments.tls.clone();
     if let Some(user) = &arguments.user {
         let (user, password) = user.split_once(':').context("--user must be NAME:PASSWORD")?;
@@ -67,24 +67,24 @@ async fn read_cluster(arguments: &Arguments) -> Result<Source> {
     let how = Get { recursive: true, sorted: false, quorum: true };
     let mut source = Source { name: urls.join(","), index: 0, nodes: Vec::new(), member: None };
     for path in std::iter::once(&arguments.path).chain(&arguments.hidden) {
-        let answer = match client.keys().get(path, how).await {
+        let response = match client.keys().get(path, how).await {
             Err(error) if error.is_code(NOT_FOUND) => {
                 bail!("{} has no v2 key {path}", source.name)
             }
-            answer => answer.with_context(|| format!("read v2 keys from {}", source.name))?,
+            response => response.with_context(|| format!("read v2 keys from {}", source.name))?,
         };
-        source.index = source.index.max(answer.index);
-        add(&mut source.nodes, answer.node)?;
+        source.index = source.index.max(response.index);
+        add(&mut source.nodes, response.node)?;
         for above in directories_above(path) {
-            let answer = match client.keys().get(above, Get { recursive: false, ..how }).await {
+            let response = match client.keys().get(above, Get { recursive: false, ..how }).await {
                 Err(error) if error.is_code(UNAUTHORIZED) => {
                     eprintln!("no permission to read {above}: if it expires, the copies will not");
                     continue;
                 }
-                answer => answer.with_context(|| format!("read v2 directory {above}"))?,
+                response => response.with_context(|| format!("read v2 directory {above}"))?,
             };
-            if source.nodes.iter().all(|known| known.path != answer.node.key) {
-                add(&mut source.nodes, client::Node { nodes: None, ..answer.node })?;
+            if source.nodes.iter().all(|known| known.path != response.node.key) {
+                add(&mut source.nodes, client::Node { nodes: None, ..response.node })?;
             }
         }
     }

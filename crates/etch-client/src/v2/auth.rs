@@ -113,7 +113,7 @@ enum NamedRole {
 }
 
 #[derive(Deserialize)]
-struct UserAnswer {
+struct UserResponse {
     user: String,
     #[serde(default, deserialize_with = "null::as_default")]
     roles: Vec<NamedRole>,
@@ -122,7 +122,7 @@ struct UserAnswer {
 #[derive(Deserialize)]
 struct Users {
     #[serde(default, deserialize_with = "null::as_default")]
-    users: Vec<UserAnswer>,
+    users: Vec<UserResponse>,
 }
 
 #[derive(Deserialize)]
@@ -293,12 +293,12 @@ fn accepted(reply: &Reply) -> Result<(), Error> {
 
 fn read_user(reply: &Reply) -> Result<User, Error> {
     refused_unless(reply, 200)?;
-    let answer: UserAnswer = parse(reply)?;
-    let roles = answer.roles.into_iter().map(|role| match role {
+    let response: UserResponse = parse(reply)?;
+    let roles = response.roles.into_iter().map(|role| match role {
         NamedRole::Name(name) => name,
         NamedRole::Whole(role) => role.name,
     });
-    Ok(User { name: answer.user, roles: roles.collect() })
+    Ok(User { name: response.user, roles: roles.collect() })
 }
 
 fn read_role(reply: &Reply) -> Result<Role, Error> {

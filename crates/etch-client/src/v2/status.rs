@@ -71,8 +71,8 @@ impl Client {
         let reply = tokio::time::timeout(HEALTH_TIMEOUT, self.ask_one(&endpoint, &request)).await;
         let reply = reply.map_err(|_| failed(&Error::DeadlineExceeded))?;
         let reply = reply.map_err(|error| failed(&error))?;
-        let answer: Value = parse(&reply).map_err(|error| error.to_string())?;
-        match answer.get("health") {
+        let response: Value = parse(&reply).map_err(|error| error.to_string())?;
+        match response.get("health") {
             Some(Value::String(text)) => Ok(text == "true"),
             Some(Value::Bool(is_healthy)) => Ok(*is_healthy),
             _ => Ok(false),

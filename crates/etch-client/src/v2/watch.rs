@@ -20,9 +20,9 @@ use crate::owned_task::OwnedTask;
 
 /// Maximum number of immediate empty responses before the watch fails. An etcd server sends an
 /// empty response only after minutes, so a server that does it at once is not etcd.
-const EMPTY_ANSWERS_MAX: u32 = 5;
+const EMPTY_RESPONSES_MAX: u32 = 5;
 /// An empty response that arrives sooner than this is an immediate one.
-const EMPTY_ANSWER_MIN: Duration = Duration::from_secs(1);
+const EMPTY_RESPONSE_MIN: Duration = Duration::from_secs(1);
 
 /// Options of a watch.
 #[derive(Clone, Copy, Debug, Default)]
@@ -104,8 +104,8 @@ async fn poll(client: Client, waiting: Arc<Waiting>) -> Result<Response, Error> 
         let begin = Instant::now();
         let reply = client.send(&*waiting, Repeat::Freely).await?;
         match node::read(&reply) {
-            Err(Error::EmptyBody) if empty < EMPTY_ANSWERS_MAX => {
-                empty = if begin.elapsed() < EMPTY_ANSWER_MIN { empty + 1 } else { 0 };
+            Err(Error::EmptyBody) if empty < EMPTY_RESPONSES_MAX => {
+                empty = if begin.elapsed() < EMPTY_RESPONSE_MIN { empty + 1 } else { 0 };
             }
             result => return result,
         }

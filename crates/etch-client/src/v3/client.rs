@@ -51,9 +51,9 @@ pub(super) enum Method {
 }
 
 /// The encoded messages of a response.
-pub(super) struct Answer(pub(super) Vec<Bytes>);
+pub(super) struct Chunks(pub(super) Vec<Bytes>);
 
-impl Answer {
+impl Chunks {
     /// Decodes the response of a [`Method::Unary`].
     pub(super) fn decode<A: prost::Message + Default>(&self) -> Result<A, Status> {
         self.0.first().map_or_else(|| Ok(A::default()), raw::decode)
@@ -301,7 +301,7 @@ impl Client {
         method: Method,
         repeat: Repeat,
         request: Bytes,
-    ) -> BoxFuture<'_, Result<Answer, Error>> {
+    ) -> BoxFuture<'_, Result<Chunks, Error>> {
         Box::pin(async move {
             let deadline = self.time_limit.map(|limit| Instant::now() + limit);
             let (request, is_sent) = (&request, &AtomicBool::new(false));
@@ -326,7 +326,7 @@ impl Client {
                 member.set_healthy(false);
             }
             match outcome {
-                Some(answer) => answer,
+                Some(response) => response,
                 None => Err(Error::DeadlineExceeded { last: failover.last_error.map(Box::new) }),
             }
         })
@@ -339,17 +339,18 @@ impl Client {
         request: &Bytes,
         deadline: Option<Instant>,
         is_sent: &AtomicBool,
-    ) -> Result<Answer, Error> {
+    ) -> Result<Chunks, Error> {
         let send = |metadata| async move {
             let mut request = Request::from_parts(metadata, Extensions::new(), request.clone());
             if let Some(deadline) = deadline {
                 request.set_timeout(deadline.saturating_duration_since(Instant::now()));
             }
             is_sent.store(true, Ordering::Relaxed);
-            let answer = self.exchange(&member.channel, method, request).await.map_err(Error::from);
+            let response =
+                self.exchange(&member.channel, method, request).await.map_err(Error::from);
             // A refused write had no effect, so it may fail over if the next login fails.
-            is_sent.store(!answer.as_ref().is_err_and(Error::asks_for_token), Ordering::Relaxed);
-            answer
+            is_sent.store(!response.as_ref().is_err_and(Error::asks_for_token), Ordering::Relaxed);
+            response
         };
         self.signed(member, |_| None, send).await
     }
@@ -361,7 +362,7 @@ impl Client {
         channel: &Channel,
         method: Method,
         request: Request<Bytes>,
-    ) -> Task<Result<Answer, Status>> {
+    ) -> Task<Result<Chunks, Status>> {
         let (bytes, max) = (request.get_ref().len(), self.shared.config.request_max_bytes);
         let ready = self.ready(channel);
         Task::spawn(async move {
@@ -373,14 +374,14 @@ impl Client {
             let (Method::Unary(path) | Method::Chunked(path)) = method;
             let path = PathAndQuery::from_static(path);
             if let Method::Unary(_) = method {
-                return Ok(Answer(vec![grpc.unary(request, path, Raw).await?.into_inner()]));
+                return Ok(Chunks(vec![grpc.unary(request, path, Raw).await?.into_inner()]));
             }
             let mut stream = grpc.server_streaming(request, path, Raw).await?.into_inner();
             let mut chunks = Vec::new();
             while let Some(chunk) = stream.message().await? {
                 chunks.push(chunk);
             }
-            Ok(Answer(chunks))
+            Ok(Chunks(chunks))
         })
     }
 

@@ -114,12 +114,12 @@ impl Client {
         let is_unknown = |error: &Error| error.code() == Some(Code::Unimplemented);
         match self.call(path, Repeat::Freely, request.clone()).await {
             Err(error) if is_unknown(&error) => {}
-            answer => return answer.map(Some),
+            response => return response.map(Some),
         }
         let mut outcome = Ok(None);
         for endpoint in self.endpoints() {
             match self.only(&endpoint).call(path, Repeat::Freely, request.clone()).await {
-                Ok(answer) => return Ok(Some(answer)),
+                Ok(response) => return Ok(Some(response)),
                 Err(error) if is_unknown(&error) => {}
                 Err(error) => outcome = Err(error),
             }

@@ -291,17 +291,17 @@ impl Client {
         let request = AuthenticateRequest { name: name.into(), password: password.into() };
         let method = Method::Unary("/etcdserverpb.Auth/Authenticate");
         let send = |channel| self.exchange(channel, method, Request::new(raw::encode(&request)));
-        let mut answer = send(channel).await;
+        let mut response = send(channel).await;
         let others = self.original_members().all();
-        if answer.as_ref().is_err_and(|status| Error::from(status.clone()).is_from_learner())
+        if response.as_ref().is_err_and(|status| Error::from(status.clone()).is_from_learner())
             && let Ok((Fitness::Working, voter)) = health::choose(others).await
         {
-            answer = send(&others[voter].channel).await;
+            response = send(&others[voter].channel).await;
         }
-        match answer.and_then(|answer| answer.decode::<AuthenticateResponse>()) {
-            Ok(answer) => {
-                self.login().keep(answer.token.clone(), password);
-                Ok(Some(answer.token))
+        match response.and_then(|response| response.decode::<AuthenticateResponse>()) {
+            Ok(response) => {
+                self.login().keep(response.token.clone(), password);
+                Ok(Some(response.token))
             }
             // If auth is disabled, requests of a user need no token.
             Err(status) if is_without_auth(&status) => {

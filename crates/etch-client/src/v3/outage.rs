@@ -74,8 +74,8 @@ impl Client {
             tokio::time::timeout_at(deadline, self.exchange(&member.channel, method, request))
         };
         let mut request = Request::new(raw::encode(&StatusRequest {}));
-        let answer = ask(Request::new(request.get_ref().clone())).await;
-        match answer.map(|answer| answer?.decode::<StatusResponse>()) {
+        let response = ask(Request::new(request.get_ref().clone())).await;
+        match response.map(|response| response?.decode::<StatusResponse>()) {
             Err(_) => return Condition::Silent,
             Ok(Ok(status)) if status.leader == 0 => return Condition::NoLeader,
             Ok(Ok(_)) => return Condition::HasLeader,

@@ -17,12 +17,13 @@ struct Scripted {
 impl Scripted {
     /// Starts the server. If the answer to a request is an empty string, the server closes the
     /// connection; if it is `...`, the server never answers.
-    fn start(answers: &[&str]) -> Self {
+    fn start(responses: &[&str]) -> Self {
         let listener = TcpListener::bind("127.93.0.2:0").expect("an address of our own");
         let url = format!("http://{}", listener.local_addr().expect("it listens"));
         let heads = Arc::new(Mutex::new(Vec::new()));
-        let (kept, answers) = (Arc::clone(&heads), answers.iter().map(|text| (*text).to_owned()));
-        let answers: Vec<String> = answers.collect();
+        let (kept, responses) =
+            (Arc::clone(&heads), responses.iter().map(|text| (*text).to_owned()));
+        let responses: Vec<String> = responses.collect();
         std::thread::spawn(move || {
             let mut silent = Vec::new();
             for (number, stream) in listener.incoming().enumerate() {
@@ -31,11 +32,11 @@ impl Scripted {
                 let size = stream.read(&mut bytes).unwrap_or(0);
                 let head = String::from_utf8_lossy(&bytes[..size]).into_owned();
                 kept.lock().expect("no holder panics").push(head);
-                let answer = &answers[number.min(answers.len() - 1)];
-                if answer == "..." {
+                let response = &responses[number.min(responses.len() - 1)];
+                if response == "..." {
                     silent.push(stream);
                 } else {
-                    let _ = stream.write_all(answer.as_bytes());
+                    let _ = stream.write_all(response.as_bytes());
                 }
             }
         });
@@ -48,7 +49,7 @@ impl Scripted {
     }
 }
 
-fn answer(status: &str, headers: &str, body: &str) -> String {
+fn respond(status: &str, headers: &str, body: &str) -> String {
     let size = body.len();
     format!(
         "HTTP/1.1 {status}\r\n{headers}Connection: close\r\nContent-Length: {size}\r\n\r\n{body}"
@@ -57,7 +58,7 @@ fn answer(status: &str, headers: &str, body: &str) -> String {
 
 fn event(index: u64) -> String {
     let node = format!(r#"{{"key":"/k","value":"v","modifiedIndex":{index},"createdIndex":1}}"#);
-    answer("200 OK", "X-Etcd-Index: 7\r\n", &format!(r#"{{"action":"set","node":{node}}}"#))
+    respond("200 OK", "X-Etcd-Index: 7\r\n", &format!(r#"{{"action":"set","node":{node}}}"#))
 }
 
 /// Creates a client that asks the servers in the given order.
@@ -80,7 +81,7 @@ const NOBODY: &str = "http://127.93.0.3:1";
 
 #[tokio::test]
 async fn reads_go_on_until_somebody_answers() {
-    let no_leader = Scripted::start(&[&answer("503 Service Unavailable", "", "{}")]);
+    let no_leader = Scripted::start(&[&respond("503 Service Unavailable", "", "{}")]);
     let (closes, hangs) = (Scripted::start(&[""]), Scripted::start(&["..."]));
     let good = Scripted::start(&[&event(3)]);
     let keys = client(&[NOBODY, &no_leader.url, &closes.url, &hangs.url, &good.url]).keys();
@@ -112,7 +113,7 @@ async fn a_refusal_is_not_reported_as_a_missing_leader() {
         ("cause", "etcdserver: too many requests"),
     ] {
         let body = format!(r#"{{"{field}":"{cause}"}}"#);
-        let server = Scripted::start(&[&answer("500 Internal Server Error", "", &body)]);
+        let server = Scripted::start(&[&respond("500 Internal Server Error", "", &body)]);
         let error = client(&[&server.url]).keys().set("k", "v").await.unwrap_err();
         assert!(error.to_string().contains(cause), "{error}");
     }
@@ -160,13 +161,13 @@ async fn a_watch_that_moves_misses_nothing() {
 async fn redirects_and_proxies() {
     let good = Scripted::start(&[&event(3)]);
     let to_good = format!("Location: {}/v2/keys/k\r\n", good.url);
-    let follower = Scripted::start(&[&answer("307 Temporary Redirect", &to_good, "")]);
+    let follower = Scripted::start(&[&respond("307 Temporary Redirect", &to_good, "")]);
     client(&[&follower.url]).keys().set("k", "v").await.unwrap();
     let head = good.heads.lock().unwrap()[0].to_lowercase();
     assert!(head.starts_with("put /v2/keys/k http/1.1"), "{head}");
     assert!(head.contains("authorization: basic cm9vddpwdw=="), "{head}");
 
-    let circle = Scripted::start(&[&answer("307 Temporary Redirect", "Location: /\r\n", "")]);
+    let circle = Scripted::start(&[&respond("307 Temporary Redirect", "Location: /\r\n", "")]);
     let error = client(&[&circle.url]).keys().set("k", "v").await.unwrap_err();
     assert!(error.to_string().contains("client: too many redirects"), "{error}");
 
@@ -182,7 +183,7 @@ async fn redirects_and_proxies() {
 async fn members_replace_the_endpoints() {
     let members = r#"{"members":[{"id":"1","name":"a","peerURLs":[],"clientURLs":["http://a:1"]},
         {"id":"2","name":"","peerURLs":["http://b:2"],"clientURLs":null}]}"#;
-    let server = Scripted::start(&[&answer("200 OK", "", members), &answer("200 OK", "", "{}")]);
+    let server = Scripted::start(&[&respond("200 OK", "", members), &respond("200 OK", "", "{}")]);
     let client = client(&[&server.url]);
     client.sync().await.unwrap();
     assert_eq!(client.endpoints(), [Endpoint::parse("http://a:1").unwrap()]);

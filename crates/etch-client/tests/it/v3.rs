@@ -323,12 +323,12 @@ async fn a_watch_that_is_refused_ends() {
 
 #[tokio::test]
 async fn a_lease_is_renewed_by_the_next_member() {
-    let answer = |call: &Call| {
+    let response = |call: &Call| {
         let LeaseKeepAliveRequest { id } = call.read();
         let renewed = LeaseKeepAliveResponse { id, ttl: 60, ..LeaseKeepAliveResponse::default() };
         Reply::SendAndHold(vec![renewed.encode_to_vec()])
     };
-    let (first, second) = (Member::start(answer).await, Member::start(answer).await);
+    let (first, second) = (Member::start(response).await, Member::start(response).await);
     let mut keep_alive = client(&[&first.url, &second.url]).keep_alive(7);
     assert_eq!(keep_alive.renew().await.unwrap().id, 7);
     drop(first);
@@ -348,8 +348,8 @@ async fn a_member_that_hangs_does_not_cost_the_lease() {
     assert_eq!(silent.calls().len(), 1);
 }
 
-/// Starts a member that refuses the first token. It answers requests with other tokens by `answer`.
-async fn forgetful(refusal: fn() -> Reply, answer: fn() -> Vec<u8>) -> (Member, Client) {
+/// Starts a member that refuses the first token. It answers requests with other tokens by `response`.
+async fn forgetful(refusal: fn() -> Reply, response: fn() -> Vec<u8>) -> (Member, Client) {
     let tokens = std::sync::atomic::AtomicU32::new(0);
     let member = Member::start(move |call| match (call.method.as_str(), call.token.as_str()) {
         ("Authenticate", _) => {
@@ -358,7 +358,7 @@ async fn forgetful(refusal: fn() -> Reply, answer: fn() -> Vec<u8>) -> (Member, 
             Reply::message(&AuthenticateResponse { token, ..Default::default() })
         }
         (_, "token0") => refusal(),
-        _ => Reply::Send(vec![answer()]),
+        _ => Reply::Send(vec![response()]),
     })
     .await;
     let mut config = Config::new(vec![member.url.clone()]);

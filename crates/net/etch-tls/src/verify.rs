@@ -20,7 +20,7 @@ use crate::error::TlsError;
 use crate::files;
 use crate::watched::Watched;
 use crate::x509::{
-    Authorities, Certificate, Presented, Purpose, Refusal, check_host, revoked_serials,
+    Authorities, Certificate, Presented, Purpose, VerifyError, check_host, revoked_serials,
 };
 
 /// The error for a client whose name is not on the list. rustls answers it with the alert `bad
@@ -37,16 +37,16 @@ pub(crate) fn seconds(time: UnixTime) -> i64 {
 }
 
 /// The variant decides which alert the other side gets; [`crate::words`] restores the text.
-impl From<Refusal> for Error {
-    fn from(refusal: Refusal) -> Self {
+impl From<VerifyError> for Error {
+    fn from(refusal: VerifyError) -> Self {
         let time = |it: i64| UnixTime::since_unix_epoch(Duration::from_secs(it.unsigned_abs()));
         Self::InvalidCertificate(match refusal {
-            Refusal::UnknownAuthority => CertificateError::UnknownIssuer,
-            Refusal::Purpose => CertificateError::InvalidPurpose,
-            Refusal::Validity { now, bound } if now < bound => {
+            VerifyError::UnknownAuthority => CertificateError::UnknownIssuer,
+            VerifyError::Purpose => CertificateError::InvalidPurpose,
+            VerifyError::Validity { now, bound } if now < bound => {
                 CertificateError::NotValidYetContext { time: time(now), not_before: time(bound) }
             }
-            Refusal::Validity { now, bound: bound @ 0.. } => {
+            VerifyError::Validity { now, bound: bound @ 0.. } => {
                 CertificateError::ExpiredContext { time: time(now), not_after: time(bound) }
             }
             // No other variant both carries a message and causes Go's alert, `bad certificate`.
@@ -240,7 +240,7 @@ impl Signatures {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let key = Certificate::parse(cert).ok_or(Refusal::Malformed)?.key;
+        let key = Certificate::parse(cert).ok_or(VerifyError::Malformed)?.key;
         let of_scheme = self.0.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
         let mut algorithms = of_scheme
             .flat_map(|(_, algorithms)| *algorithms)
@@ -258,7 +258,7 @@ impl Signatures {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let key = Certificate::parse(cert).ok_or(Refusal::Malformed)?.key;
+        let key = Certificate::parse(cert).ok_or(VerifyError::Malformed)?.key;
         let key = SubjectPublicKeyInfoDer::from(key.info);
         verify_tls13_signature_with_raw_key(message, &key, signed, &self.0)
     }

@@ -6,7 +6,7 @@ use std::io;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
 use crate::verify::seconds;
-use crate::x509::{Refusal, validity_text};
+use crate::x509::{VerifyError, validity_text};
 
 /// Returns the text for a failed handshake or connection.
 #[must_use]
@@ -48,15 +48,15 @@ fn of_tls(error: &Error) -> String {
     }
 }
 
-/// Undoes the conversion of a [`Refusal`] into an error of `rustls`.
+/// Undoes the conversion of a [`VerifyError`] into an error of `rustls`.
 fn of_certificate(error: &CertificateError) -> String {
     match error {
         CertificateError::ExpiredContext { time, not_after: bound }
         | CertificateError::NotValidYetContext { time, not_before: bound } => {
             validity_text(seconds(*time), seconds(*bound))
         }
-        CertificateError::UnknownIssuer => Refusal::UnknownAuthority.to_string(),
-        CertificateError::InvalidPurpose => Refusal::Purpose.to_string(),
+        CertificateError::UnknownIssuer => VerifyError::UnknownAuthority.to_string(),
+        CertificateError::InvalidPurpose => VerifyError::Purpose.to_string(),
         CertificateError::NotValidForNameContext { presented, .. } => presented.concat(),
         CertificateError::BadSignature => {
             "tls: invalid signature by the certificate's key".to_owned()

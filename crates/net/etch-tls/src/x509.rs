@@ -23,7 +23,7 @@ pub(crate) use certificate::Certificate;
 pub(crate) use chain::{Authorities, Presented, Purpose};
 pub(crate) use host::{check_host, is_host};
 pub use outline::Outline;
-pub(crate) use refusal::{Refusal, validity_text};
+pub(crate) use refusal::{VerifyError, validity_text};
 pub use revocations::revoked_serials;
 
 /// Verifies DER certificates as a handshake does, but without a connection or a clock. `host` is the
@@ -39,7 +39,7 @@ pub fn verify_chain(
     now: i64,
 ) -> Result<(), String> {
     let verify = || {
-        let roots = Authorities::new(vec![Certificate::parse(root).ok_or(Refusal::Malformed)?]);
+        let roots = Authorities::new(vec![Certificate::parse(root).ok_or(VerifyError::Malformed)?]);
         let presented = Presented::parse(leaf, intermediates)?;
         roots.verify(&presented, host.map_or(Purpose::Client, Purpose::Server), now).map(drop)
     };

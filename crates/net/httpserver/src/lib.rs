@@ -34,7 +34,7 @@ pub use input::Input;
 pub use refusals::{note_http1_error, refused_requests};
 pub use request_hook::RequestHook;
 pub use server::{
-    Answer, Call, ClientProbe, Duplex, Handler, Limits, PendingRequest, Pings, RequestBody,
-    ResponseBody, Upgrade, serve_connection,
+    Call, ClientProbe, Duplex, Handler, Limits, PendingRequest, Pings, RequestBody, ResponseBody,
+    ResponseFuture, Upgrade, serve_connection,
 };
 pub use slots::{Busy, ConnectionSlot, ConnectionSlots};

@@ -26,7 +26,7 @@ use self::paced_body::PacedBody;
 use self::socket::Socket;
 use crate::{ConnectionSlot, Input, note_http1_error};
 
-pub use self::handler::{Answer, Call, Handler, ResponseBody};
+pub use self::handler::{Call, Handler, ResponseBody, ResponseFuture};
 pub use self::pings::Pings;
 pub use self::request_body::RequestBody;
 pub use self::socket::{ClientProbe, Duplex, Upgrade};
@@ -103,7 +103,7 @@ pub async fn serve_connection<S>(
     };
     let Ok(first) = first else { return };
     let activity = Arc::new(Activity { pending: 0.into(), written_bytes: handler.written_bytes() });
-    let answering = Arc::clone(&activity);
+    let responding = Arc::clone(&activity);
     let remote = handler.client();
     if first == PREFACE {
         let input = Input::http2(first, slot);
@@ -112,7 +112,7 @@ pub async fn serve_connection<S>(
         let socket = Socket::new(input, Some(pings), remote, stream, Arc::clone(&activity));
         let route = move |mut request: Request<http2::Received>| {
             request_hook.receive(&mut request);
-            handler.call(request.map(RequestBody::from), PendingRequest::begin(&answering))
+            handler.call(request.map(RequestBody::from), PendingRequest::begin(&responding))
         };
         let connection = http2::serve(socket, &limits, route);
         serve_until(connection, http2::Serving::stop, stop, &activity).await;
@@ -128,7 +128,7 @@ pub async fn serve_connection<S>(
         let mut request = request.map(RequestBody::from);
         request.extensions_mut().insert(line.clone());
         handler
-            .answer(request, PendingRequest::begin(&answering))
+            .respond(request, PendingRequest::begin(&responding))
             .map_ok(|it| it.map(PacedBody::new))
     });
     let mut builder = http1::Builder::new();

@@ -198,7 +198,7 @@ mod tests {
         let all: Vec<ConnectionSlot> = (0..32).map(|_| slots.take()).collect();
         let busy = slots.take();
         assert!(waits(&busy));
-        let answer = busy.busy();
+        let response = busy.busy();
         assert!(all.iter().all(waits));
         all[0].set_busy();
         assert!(waits(&all[0]), "it has been idle for the shortest time now");
@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(left, [1, 2, 3]);
         assert!(waits(&late) && waits(&busy));
         assert_eq!(slots.waiting.load(Ordering::Relaxed), 30);
-        drop(answer);
+        drop(response);
         assert_eq!(slots.waiting.load(Ordering::Relaxed), 31);
         drop((all, busy, late));
         assert_eq!(slots.waiting.load(Ordering::Relaxed), 0);

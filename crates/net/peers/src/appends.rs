@@ -151,7 +151,7 @@ impl Follower {
     }
 
     /// Ends the latency measurement in progress if this response acknowledges the measured entries.
-    pub(crate) fn answered(&self, message: &Message) {
+    pub(crate) fn responded(&self, message: &Message) {
         let is_ack = message.message_type == MessageType::AppResp && !message.reject;
         let awaited = self.awaited.load(Ordering::Relaxed);
         if is_ack && awaited != 0 && message.index >= awaited {
@@ -236,22 +236,22 @@ mod tests {
     #[test]
     fn an_acknowledgement_ends_the_sample_of_its_term() {
         let follower = Follower::default();
-        follower.answered(&ack(1, 5));
+        follower.responded(&ack(1, 5));
         follower.sending((1, 7));
         follower.sending((1, 9));
-        follower.answered(&ack(1, 6));
-        follower.answered(&Message { reject: true, ..ack(1, 8) });
+        follower.responded(&ack(1, 6));
+        follower.responded(&Message { reject: true, ..ack(1, 8) });
         assert_eq!(follower.timing.lock().samples, 0);
-        follower.answered(&ack(1, 7));
+        follower.responded(&ack(1, 7));
         assert_eq!(follower.timing.lock().samples, 1);
-        follower.answered(&ack(1, 9));
+        follower.responded(&ack(1, 9));
         assert_eq!(follower.timing.lock().samples, 1, "no measurement is in progress");
         follower.sending((1, 11));
-        follower.answered(&ack(3, 12));
+        follower.responded(&ack(3, 12));
         assert_eq!(follower.timing.lock().samples, 1, "these are not the measured entries");
         follower.sending((3, 13));
         follower.interrupted();
-        follower.answered(&ack(3, 13));
+        follower.responded(&ack(3, 13));
         assert_eq!(follower.timing.lock().samples, 1);
     }
 

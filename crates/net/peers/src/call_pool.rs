@@ -15,7 +15,7 @@ use http::{Request, Uri};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::client::{Answer, Call, ClientError, Unanswered};
+use crate::client::{Call, ClientError, NoResponse, PeerResponse};
 use crate::dial::{Connection, Connector, PeerUrl, full, read_up_to};
 use crate::limits;
 
@@ -56,11 +56,11 @@ impl CallPool {
         url: &str,
         call: &Call,
         timeout: Duration,
-    ) -> Result<Answer, ClientError> {
+    ) -> Result<PeerResponse, ClientError> {
         let peer =
             PeerUrl::parse(url).ok_or_else(|| ClientError::BadUrl { url: url.to_owned() })?;
         let exchanged = tokio::time::timeout(timeout, self.exchange(&peer, call, timeout)).await;
-        exchanged.unwrap_or_else(|_| Err(Unanswered::late(timeout))).map_err(|error| error.at(url))
+        exchanged.unwrap_or_else(|_| Err(NoResponse::late(timeout))).map_err(|error| error.at(url))
     }
 
     async fn exchange(
@@ -68,12 +68,12 @@ impl CallPool {
         url: &PeerUrl,
         call: &Call,
         timeout: Duration,
-    ) -> Result<Answer, Unanswered> {
-        let _slot = self.slots.acquire().await.map_err(Unanswered::other)?;
+    ) -> Result<PeerResponse, NoResponse> {
+        let _slot = self.slots.acquire().await.map_err(NoResponse::other)?;
         if let Some(kept) = self.take(url)
-            && let Ok(answer) = self.exchange_on(kept, url, call).await
+            && let Ok(response) = self.exchange_on(kept, url, call).await
         {
-            return Ok(answer);
+            return Ok(response);
         }
         let connection =
             Connection::open(&self.connector, url, timeout, limits::IO_TIMEOUT).await?;
@@ -85,16 +85,16 @@ impl CallPool {
         mut connection: Connection,
         url: &PeerUrl,
         call: &Call,
-    ) -> Result<Answer, Unanswered> {
+    ) -> Result<PeerResponse, NoResponse> {
         let mut request = Request::new(full(call.body.clone()));
         *request.method_mut() = call.method.clone();
-        *request.uri_mut() = call.path.parse::<Uri>().map_err(Unanswered::other)?;
+        *request.uri_mut() = call.path.parse::<Uri>().map_err(NoResponse::other)?;
         *request.headers_mut() = call.headers.clone();
         let (head, body) = connection.send(request).await?.into_parts();
-        let body = read_up_to(body, limits::FORWARD_ANSWER_BYTES_MAX).await;
-        let body = body.ok_or_else(|| Unanswered::other("response is too long or incomplete"))?;
+        let body = read_up_to(body, limits::FORWARD_RESPONSE_BYTES_MAX).await;
+        let body = body.ok_or_else(|| NoResponse::other("response is too long or incomplete"))?;
         self.keep(Kept { connection, url: url.clone(), used: Instant::now() });
-        Ok(Answer { status: head.status, headers: head.headers, body })
+        Ok(PeerResponse { status: head.status, headers: head.headers, body })
     }
 
     /// Returns the most recently used connection to `url`, if it was used recently enough to be

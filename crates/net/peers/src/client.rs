@@ -73,9 +73,9 @@ impl ClientError {
 }
 
 /// Why a request got no response.
-pub(crate) struct Unanswered(Failure, String);
+pub(crate) struct NoResponse(Failure, String);
 
-impl Unanswered {
+impl NoResponse {
     pub(crate) fn late(timeout: Duration) -> Self {
         Self(Failure::Timeout, format!("no response within {timeout:?}"))
     }
@@ -89,7 +89,7 @@ impl Unanswered {
     }
 }
 
-impl From<DialError> for Unanswered {
+impl From<DialError> for NoResponse {
     fn from(error: DialError) -> Self {
         Self(Failure::of(&error), with_causes(&error))
     }
@@ -119,7 +119,7 @@ impl Call {
 
 /// A response with any status.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct PeerResponse {
     /// Status.
     pub status: StatusCode,
     /// Headers.
@@ -128,7 +128,7 @@ pub struct Answer {
     pub body: Bytes,
 }
 
-impl Answer {
+impl PeerResponse {
     /// Returns the ID of the responder's cluster, which most responses carry in a header.
     #[must_use]
     pub fn cluster_id(&self) -> Option<ClusterId> {
@@ -177,11 +177,11 @@ impl Client {
         url: &str,
         call: Call,
         timeout: Duration,
-    ) -> Result<Answer, ClientError> {
+    ) -> Result<PeerResponse, ClientError> {
         let peer =
             PeerUrl::parse(url).ok_or_else(|| ClientError::BadUrl { url: url.to_owned() })?;
         let exchanged = tokio::time::timeout(timeout, self.exchange(&peer, call, timeout)).await;
-        exchanged.unwrap_or_else(|_| Err(Unanswered::late(timeout))).map_err(|error| error.at(url))
+        exchanged.unwrap_or_else(|_| Err(NoResponse::late(timeout))).map_err(|error| error.at(url))
     }
 
     async fn exchange(
@@ -189,18 +189,18 @@ impl Client {
         url: &PeerUrl,
         call: Call,
         timeout: Duration,
-    ) -> Result<Answer, Unanswered> {
+    ) -> Result<PeerResponse, NoResponse> {
         let opened = Connection::open(&self.connector, url, timeout, limits::IO_TIMEOUT).await;
         let mut connection = opened?;
         let mut request = Request::new(full(call.body));
         *request.method_mut() = call.method;
-        *request.uri_mut() = call.path.parse::<Uri>().map_err(Unanswered::other)?;
+        *request.uri_mut() = call.path.parse::<Uri>().map_err(NoResponse::other)?;
         *request.headers_mut() = call.headers;
         let response = connection.send(request).await?;
         let (head, body) = response.into_parts();
         let body = read_up_to(body, limits::CLIENT_BODY_BYTES_MAX).await;
-        let body = body.ok_or_else(|| Unanswered::other("response is too long or incomplete"))?;
-        Ok(Answer { status: head.status, headers: head.headers, body })
+        let body = body.ok_or_else(|| NoResponse::other("response is too long or incomplete"))?;
+        Ok(PeerResponse { status: head.status, headers: head.headers, body })
     }
 
     /// Returns the members and the cluster ID, from the first of `urls` with a valid response.
@@ -227,10 +227,10 @@ impl Client {
         url: &str,
         timeout: Duration,
     ) -> Result<(ClusterId, Vec<Member>), ClientError> {
-        let answer = self.ok(url, "/members", timeout).await?;
-        let id = headers::parse_id(&headers::text(&answer.headers, &headers::CLUSTER_ID));
+        let response = self.ok(url, "/members", timeout).await?;
+        let id = headers::parse_id(&headers::text(&response.headers, &headers::CLUSTER_ID));
         let id = id.ok_or_else(|| malformed(url, &"no cluster ID"))?;
-        let members = membership::json::members_from_json(&answer.body);
+        let members = membership::json::members_from_json(&response.body);
         Ok((ClusterId(id.0), members.map_err(|error| malformed(url, &with_causes(&error)))?))
     }
 
@@ -245,9 +245,9 @@ impl Client {
     ) -> Result<ServerVersions, ClientError> {
         let mut last = ClientError::NoUrl;
         for url in urls {
-            let answer = self.ok(url, "/version", timeout).await;
-            let parsed = answer.and_then(|answer| {
-                serde_json::from_slice(&answer.body).map_err(|error| malformed(url, &error))
+            let response = self.ok(url, "/version", timeout).await;
+            let parsed = response.and_then(|response| {
+                serde_json::from_slice(&response.body).map_err(|error| malformed(url, &error))
             });
             match parsed {
                 Ok(versions) => return Ok(versions),
@@ -258,14 +258,19 @@ impl Client {
     }
 
     /// Sends a GET request that must be answered with status 200.
-    async fn ok(&self, url: &str, path: &str, timeout: Duration) -> Result<Answer, ClientError> {
-        let answer = self.call(url, Call::get(path), timeout).await?;
-        if answer.status == StatusCode::OK {
-            return Ok(answer);
+    async fn ok(
+        &self,
+        url: &str,
+        path: &str,
+        timeout: Duration,
+    ) -> Result<PeerResponse, ClientError> {
+        let response = self.call(url, Call::get(path), timeout).await?;
+        if response.status == StatusCode::OK {
+            return Ok(response);
         }
         let text: String =
-            String::from_utf8_lossy(&answer.body).trim_end().chars().take(200).collect();
-        Err(ClientError::Refused { url: url.to_owned(), status: answer.status, text })
+            String::from_utf8_lossy(&response.body).trim_end().chars().take(200).collect();
+        Err(ClientError::Refused { url: url.to_owned(), status: response.status, text })
     }
 }
 

@@ -9,7 +9,7 @@ use crate::stats::PeerStats;
 /// the member accepted the message.
 pub(crate) fn from_stream(api: &dyn PeerApi, stats: &PeerStats, message: Message) {
     stats.received_messages.add(1);
-    stats.follower.answered(&message);
+    stats.follower.responded(&message);
     if message.message_type == MessageType::Snap {
         // A snapshot message on a stream comes without its database, so the member could never
         // install the snapshot.

@@ -56,7 +56,7 @@ pub const POOL_CALLS_MAX: usize = 256;
 pub const POOL_KEPT_MAX: usize = 64;
 /// Size in bytes of the response to a forwarded call, which may contain all keys of a lease (the
 /// limit is etcd's). The call fails if it is larger.
-pub const FORWARD_ANSWER_BYTES_MAX: usize = 100 * 1024 * 1024;
+pub const FORWARD_RESPONSE_BYTES_MAX: usize = 100 * 1024 * 1024;
 /// Connections of a peer listener, if the process may open enough files.
 pub const CONNECTIONS_MAX: usize = 2048;
 /// Senders known only from their own requests; further ones are not stored.
@@ -94,7 +94,7 @@ pub const REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(300);
 /// An outgoing snapshot fails when no data was sent for this time.
 pub const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for the receiver to store a snapshot durably and respond.
-pub const SNAPSHOT_ANSWER_TIMEOUT: Duration = Duration::from_secs(300);
+pub const SNAPSHOT_RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Number of rounds between two round-trip probes. Together they must be shorter than
 /// [`IO_TIMEOUT`], or the peer closes the idle probe connection.
 pub const ROUNDS_PER_PROBE: u64 = 2;

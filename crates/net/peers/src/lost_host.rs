@@ -38,7 +38,7 @@ const FIRST_ROUND_TRIP: Duration = Duration::from_millis(10);
 pub(crate) struct Contact {
     heard_at: Mutex<Option<Instant>>,
     /// When the peer last answered a status request. Detecting a lost host uses only `heard_at`.
-    pub(crate) answered_at: Mutex<Option<Instant>>,
+    pub(crate) responded_at: Mutex<Option<Instant>>,
     /// When the peer last sent a message with `POST /raft`.
     pub(crate) posted_at: Mutex<Option<Instant>>,
     round_trip: Mutex<Option<Duration>>,
@@ -50,12 +50,12 @@ pub(crate) struct Contact {
 
 impl Contact {
     pub(crate) fn new(silence: SharedTimer) -> Self {
-        let (heard_at, answered_at, posted_at, round_trip, is_watched) = Default::default();
-        Self { heard_at, answered_at, posted_at, round_trip, is_watched, silence }
+        let (heard_at, responded_at, posted_at, round_trip, is_watched) = Default::default();
+        Self { heard_at, responded_at, posted_at, round_trip, is_watched, silence }
     }
 
     /// Records how long a request took on an open connection.
-    pub(crate) fn answered_in(&self, took: Duration) {
+    pub(crate) fn responded_in(&self, took: Duration) {
         let mut estimate = self.round_trip.lock();
         *estimate = Some(next_estimate(*estimate, took));
     }
@@ -162,10 +162,10 @@ mod tests {
     fn one_slow_answer_hardly_counts_but_a_longer_way_does() {
         let table: [(&[u64], u64); 4] =
             [(&[2000, 2000, 2000], 80), (&[1000, 2], 2), (&[2, 1000], 4), (&[20, 70, 70], 70)];
-        for (answers_ms, expected_ms) in table {
-            let answers = answers_ms.iter().map(|ms| Duration::from_millis(*ms));
-            let estimate = answers.fold(None, |it, took| Some(next_estimate(it, took)));
-            assert_eq!(estimate, Some(Duration::from_millis(expected_ms)), "{answers_ms:?}");
+        for (responses_ms, expected_ms) in table {
+            let responses = responses_ms.iter().map(|ms| Duration::from_millis(*ms));
+            let estimate = responses.fold(None, |it, took| Some(next_estimate(it, took)));
+            assert_eq!(estimate, Some(Duration::from_millis(expected_ms)), "{responses_ms:?}");
         }
     }
 }

@@ -34,7 +34,7 @@ async fn probe(
     *request.uri_mut() = Uri::from_static("/raft/probing");
     let started = Instant::now();
     let response = connection.send_within(request, limits::IO_TIMEOUT).await.ok()?;
-    core.contact.answered_in(started.elapsed());
+    core.contact.responded_in(started.elapsed());
     let found = response.status() == StatusCode::OK;
     read_up_to(response.into_body(), limits::ERROR_BODY_BYTES_MAX).await?;
     if found {

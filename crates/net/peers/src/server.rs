@@ -174,7 +174,7 @@ async fn serve_connection(transport: Transport, io: BoxedIo) {
     let service = service_fn(move |request: Request<Incoming>| {
         let (transport, grant) = (transport.clone(), grant.clone());
         Box::pin(async move {
-            let mut reply = requests::answer(transport, request).await;
+            let mut reply = requests::respond(transport, request).await;
             let Some(stream) = reply.extensions_mut().remove::<Granted>() else {
                 return Ok::<_, Infallible>(reply);
             };

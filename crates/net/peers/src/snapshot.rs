@@ -126,14 +126,14 @@ async fn post(
 
     let exchange = async {
         // The time limit for the response starts when the last chunk has been sent.
-        let answer = connection.send(request);
-        tokio::pin!(answer);
+        let reply = connection.send(request);
+        tokio::pin!(reply);
         tokio::select! {
-            response = &mut answer => return response,
+            response = &mut reply => return response,
             sent = reader => core.stats.sent_bytes.add(sent),
         }
-        let timeout = limits::SNAPSHOT_ANSWER_TIMEOUT;
-        tokio::time::timeout(timeout, answer)
+        let timeout = limits::SNAPSHOT_RESPONSE_TIMEOUT;
+        tokio::time::timeout(timeout, reply)
             .await
             .map_err(|_elapsed| DialError::Timeout(timeout))?
     };

@@ -30,7 +30,7 @@ use response::Response;
 
 /// How a stream ended.
 #[derive(Debug, thiserror::Error)]
-enum Ended {
+enum ReadError {
     #[error("peer has no usable URL")]
     NoUrl,
     #[error("peer says that this member has been removed")]
@@ -54,7 +54,7 @@ enum Ended {
     Closed,
 }
 
-impl Ended {
+impl ReadError {
     /// Returns whether the connection was refused, because no process listens on the port.
     fn is_refusal(&self) -> bool {
         matches!(self, Self::Dial(DialError::Connect(error))
@@ -76,7 +76,7 @@ pub(crate) async fn run(core: Arc<PeerCore>, kind: StreamKind) {
         let started = Instant::now();
         let ended = match core.picker.pick() {
             Some(url) => session(&core, kind, &url).await,
-            None => Ended::NoUrl,
+            None => ReadError::NoUrl,
         };
         if ended.follows_open_stream() {
             lost_at = Some(Instant::now());
@@ -86,16 +86,16 @@ pub(crate) async fn run(core: Arc<PeerCore>, kind: StreamKind) {
             core.shared.api.exited(core.id);
         }
         let mut interval = limits::REDIAL_INTERVAL;
-        if matches!(ended, Ended::Removed) {
+        if matches!(ended, ReadError::Removed) {
             core.shared.api.removed_from_cluster();
             interval = limits::REDIAL_INTERVAL_REMOVED;
         }
-        if matches!(ended, Ended::Closed) {
+        if matches!(ended, ReadError::Closed) {
             logged = None;
         } else {
             let has_stopped = core.activity.has_just_stopped(Instant::now().into_std());
             let is_checking =
-                matches!(ended, Ended::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. });
+                matches!(ended, ReadError::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. });
             let is_expected =
                 (ended.is_refusal() || is_checking) && (core.shared.is_starting() || has_stopped);
             log_down(&core, kind, Down { reason: with_causes(&ended), is_expected }, &mut logged);
@@ -130,7 +130,7 @@ fn log_down(core: &PeerCore, kind: StreamKind, down: Down, logged: &mut Option<D
 }
 
 /// Connects once, and reads messages until the stream ends.
-async fn session(core: &Arc<PeerCore>, kind: StreamKind, url: &PeerUrl) -> Ended {
+async fn session(core: &Arc<PeerCore>, kind: StreamKind, url: &PeerUrl) -> ReadError {
     let response = match open(core, kind, url).await {
         Ok(opened) => opened,
         Err(ended) => {
@@ -146,7 +146,7 @@ async fn session(core: &Arc<PeerCore>, kind: StreamKind, url: &PeerUrl) -> Ended
     core.picker.reached(url);
     let read = messages::read(Arc::clone(core), kind, response);
     let ended = core.shared.executor.spawn(Priority::Urgent, read).await;
-    if matches!(ended, Ended::Closed) {
+    if matches!(ended, ReadError::Closed) {
         core.activity.note(LastStream::Closed(Instant::now().into_std()));
     } else {
         core.activity.note(LastStream::Lost);
@@ -156,7 +156,7 @@ async fn session(core: &Arc<PeerCore>, kind: StreamKind, url: &PeerUrl) -> Ended
     ended
 }
 
-async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Response, Ended> {
+async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Response, ReadError> {
     let options = &core.shared.options;
     let io = dial::connect(&*options.network.connector, url, core.shared.dial_timeout()).await?;
     let mut fields = headers::request_headers(options);
@@ -171,7 +171,7 @@ async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Respon
     let answered = timeout(limits::IO_TIMEOUT, Response::to(&request, io)).await;
     let answered = answered.map_err(|_elapsed| DialError::Timeout(limits::IO_TIMEOUT))?;
     let (head, response) = answered.map_err(DialError::Io)?;
-    core.contact.answered_in(sent.elapsed());
+    core.contact.responded_in(sent.elapsed());
 
     let status = head.status;
     let version = headers::peer_version(&head.headers);
@@ -181,14 +181,14 @@ async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Respon
         _ => false,
     };
     match status {
-        StatusCode::GONE => Err(Ended::Removed),
+        StatusCode::GONE => Err(ReadError::Removed),
         StatusCode::OK if supported => {
             if let Some(release) = headers::release(&head.headers) {
                 core.shared.api.release_seen(core.id, release);
             }
             Ok(response)
         }
-        StatusCode::OK => Err(Ended::Unsupported),
+        StatusCode::OK => Err(ReadError::Unsupported),
         _ => {
             let text = response.read_up_to(limits::ERROR_BODY_BYTES_MAX);
             let text = timeout(limits::IO_TIMEOUT, text).await.ok().flatten().unwrap_or_default();
@@ -198,7 +198,7 @@ async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Respon
             {
                 tracing::warn!(peer = %core.id, error = text, "request sent was ignored by remote peer due to cluster ID mismatch");
             }
-            Err(Ended::Refused { status, text })
+            Err(ReadError::Refused { status, text })
         }
     }
 }

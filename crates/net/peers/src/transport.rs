@@ -257,13 +257,13 @@ impl Transport {
     pub fn heard_at(&self, id: NodeId) -> Option<Instant> {
         let peers = self.0.peers.read();
         let contact = &peers.members.get(&id)?.core.contact;
-        contact.heard_at().max(*contact.answered_at.lock())
+        contact.heard_at().max(*contact.responded_at.lock())
     }
 
     /// Records that a member has answered a status request. This can happen before its streams open.
-    pub fn note_answer(&self, id: NodeId) {
+    pub fn note_response(&self, id: NodeId) {
         if let Some(peer) = self.0.peers.read().members.get(&id) {
-            *peer.core.contact.answered_at.lock() = Some(Instant::now());
+            *peer.core.contact.responded_at.lock() = Some(Instant::now());
         }
     }
 

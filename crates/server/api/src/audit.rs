@@ -5,7 +5,7 @@ use proto::stamp::Author;
 use crate::subjects::Subjects;
 
 /// The outcome of a request that was abandoned before it got a response. It may have taken effect.
-pub const UNANSWERED: &str = "ended without an answer";
+pub const NO_RESPONSE: &str = "ended without an answer";
 
 /// An audit record: a finished request, or the start of a stream or watcher.
 #[derive(Clone, Copy, Debug)]

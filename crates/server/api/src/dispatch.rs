@@ -11,11 +11,11 @@ use runtime::{Handle, Trail};
 use tokio::time::{Instant, timeout_at};
 use types::{EtcdError, limits};
 
-use crate::audit::{Audit, Audited, UNANSWERED};
+use crate::audit::{Audit, Audited, NO_RESPONSE};
 use crate::call::{Call, Caller};
 use crate::error::{Error, Result};
 use crate::interruption::interrupted;
-use crate::messages::{Answer, Requests, Responses};
+use crate::messages::{Output, Requests, Responses};
 use crate::method::{Access, Handler, Method, OnLearner, Shape};
 use crate::passwords::{self, Passwords};
 use crate::services::browse::Browsing;
@@ -146,7 +146,7 @@ impl Api {
     ) -> PendingCall {
         let mut call = Call::new(Arc::clone(self), caller);
         (call.deadline, call.subjects) = (deadline, self.audit().map(|_| Box::default()));
-        PendingCall { call, method, requests, error: Some(UNANSWERED.into()) }
+        PendingCall { call, method, requests, error: Some(NO_RESPONSE.into()) }
     }
 }
 
@@ -157,29 +157,29 @@ impl PendingCall {
     /// The error for the client.
     #[expect(clippy::manual_async_fn, reason = "an async function holds its arguments twice")]
     #[inline]
-    pub fn answer(mut self) -> impl Future<Output = Result<Answer>> {
+    pub fn respond(mut self) -> impl Future<Output = Result<Output>> {
         async move {
             let deadline = self.call.deadline;
-            let answer = {
-                let answer = pin!(self.run());
+            let response = {
+                let response = pin!(self.run());
                 match deadline {
-                    None => answer.await,
-                    Some(at) => timeout_at(at, answer)
+                    None => response.await,
+                    Some(at) => timeout_at(at, response)
                         .await
                         .unwrap_or_else(|_| Err(Error::deadline_exceeded())),
                 }
             };
-            self.note_outcome(&answer);
-            answer
+            self.note_outcome(&response);
+            response
         }
     }
 
     #[inline]
-    fn note_outcome(&mut self, answer: &Result<Answer>) {
-        self.error = answer.as_ref().err().map(|error| error.message.clone());
+    fn note_outcome(&mut self, response: &Result<Output>) {
+        self.error = response.as_ref().err().map(|error| error.message.clone());
     }
 
-    async fn run(&mut self) -> Result<Answer> {
+    async fn run(&mut self) -> Result<Output> {
         let (call, method, requests) = (&mut self.call, self.method, &mut self.requests);
         // The request is read before the checks, so that a slow one cannot outlast its credentials,
         // and so that a rejected one has its subjects. Its errors come after theirs.
@@ -217,14 +217,14 @@ impl PendingCall {
                 // A large request keeps its share of the memory for as long as it exists.
                 let is_large = request.len() > limits::REQUEST_SMALL_BYTES;
                 let kept = (is_large || call.api.load.is_on()).then(|| request.clone());
-                let mut answer = handler(call, request).await;
+                let mut response = handler(call, request).await;
                 if let Some(request) = kept.filter(|_| call.api.load.is_on()) {
-                    count_call(call, method, &request, answer.as_ref().ok());
+                    count_call(call, method, &request, response.as_ref().ok());
                 }
-                if let Ok(Answer::Large(large)) = &mut answer {
+                if let Ok(Output::Large(large)) = &mut response {
                     large.memory = Some(Box::pin(call.reserve_response(large.encoded_len)).await?);
                 }
-                return answer;
+                return response;
             }
             Handler::ServerStream(handler) => {
                 if call.api.load.is_on() {
@@ -243,7 +243,7 @@ impl PendingCall {
         let (call, receiver) = (call.clone(), call.clone());
         let sent = Box::new(move |bytes| count_messages(&receiver, method, 0, 0, bytes));
         let interrupt = async move { interrupted(&call, access, call.deadline).await };
-        Ok(Answer::Many(Responses::new(batches, Box::pin(interrupt), sent)))
+        Ok(Output::Many(Responses::new(batches, Box::pin(interrupt), sent)))
     }
 }
 

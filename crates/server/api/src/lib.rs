@@ -34,7 +34,7 @@ pub use call::{Caller, V2Access};
 pub use dispatch::{Api, Options, PendingCall};
 pub use error::Error;
 pub use large::{LargeResponse, Part};
-pub use messages::{Answer, Batch, PREFIX_BYTES, Requests, Responses, descriptors};
+pub use messages::{Batch, Output, PREFIX_BYTES, Requests, Responses, descriptors};
 pub use method::{Method, Shape};
 pub use services::browse::{InstanceCounts, SAMPLE_INTERVAL, instance_counts};
 pub use services::load::{Load, Traffic};

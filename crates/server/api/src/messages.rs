@@ -76,7 +76,7 @@ impl Requests {
 }
 
 /// The response or responses to a call.
-pub enum Answer {
+pub enum Output {
     /// The response of a unary method.
     One(Batch),
     /// The response of a unary method, if it is large.
@@ -85,7 +85,7 @@ pub enum Answer {
     Many(Responses),
 }
 
-impl Answer {
+impl Output {
     pub(crate) fn of(response: impl prost::Message + 'static) -> Result<Self> {
         let encoded_len = response.encoded_len();
         if encoded_len > limits::RESPONSE_SMALL_BYTES {

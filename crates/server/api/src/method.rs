@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 
 use crate::call::Call;
 use crate::error::Result;
-use crate::messages::{Answer, Batch, Stream};
+use crate::messages::{Batch, Output, Stream};
 use crate::subjects::Subject;
 
 /// One method of the API.
@@ -59,7 +59,7 @@ pub(crate) enum OnLearner {
     Refused,
 }
 
-type Unary = for<'a> fn(&'a mut Call, Bytes) -> BoxFuture<'a, Result<Answer>>;
+type Unary = for<'a> fn(&'a mut Call, Bytes) -> BoxFuture<'a, Result<Output>>;
 
 /// The function that answers a call, with the decoding of its requests.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@ use futures_util::StreamExt as _;
 use proto::codec::BAD_STREAM_MESSAGE;
 use types::grpc_text::BAD_MESSAGE;
 
-use crate::messages::{Answer, IntoBatch as _, decode};
+use crate::messages::{IntoBatch as _, Output, decode};
 use crate::method::{Access, Handler, Method, OnLearner};
 use crate::services;
 use crate::subjects::Subject::*;
@@ -29,7 +29,7 @@ macro_rules! handler {
         Handler::$unary(|call, request| {
             // Allocating first lets the compiler build the future in place.
             let future = Box::write(Box::new_uninit(), async move {
-                Answer::of($handler(call, decode(request, BAD_MESSAGE)?).await?)
+                Output::of($handler(call, decode(request, BAD_MESSAGE)?).await?)
             });
             Box::into_pin(future)
         })

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use runtime::Handle;
 use types::{EtcdError, V2Code, V2Error};
 use v2auth::paths::{ROLES, USERS, entry};
-use v2auth::{Malformed, ROOT, Role, User};
+use v2auth::{MalformedError, ROOT, Role, User};
 use v2store::{Event, NodeView};
 
 use crate::call::Call;
@@ -20,7 +20,7 @@ pub enum LookupError {
     Store(V2Error),
     /// The stored value is not a valid user or role.
     #[error(transparent)]
-    Malformed(#[from] Malformed),
+    Malformed(#[from] MalformedError),
 }
 
 /// A file of the v2 store, which is a key with a value.

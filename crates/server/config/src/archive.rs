@@ -33,7 +33,7 @@ impl Archive {
         let invalid = |flag: &str, why: &str| {
             ConfigError::Verify(format!("invalid value for --{flag}: {why}"))
         };
-        let recipients = reader.words("archive-recipient");
+        let recipients = reader.list("archive-recipient");
         let recipients = recipients.iter().map(|key| key.parse()).collect::<Result<_, _>>();
         let recipients = recipients.map_err(|why| invalid("archive-recipient", why))?;
         let retention = parse_with_days(reader.text("archive-retention")).ok_or_else(|| {

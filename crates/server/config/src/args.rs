@@ -18,7 +18,7 @@ pub(crate) enum Stop {
     /// `-h` or `--help` was given.
     Help,
     /// The command line is invalid; the message is Go's.
-    Mistake(String),
+    LineError(String),
 }
 
 /// Parses the arguments of a program, without the program's name.
@@ -30,14 +30,14 @@ pub(crate) fn parse(arguments: &[String]) -> Result<CommandLine, Stop> {
     while let Some(argument) = FlagArgument::take(&mut rest) {
         let flag = find(&argument.name).ok_or_else(|| match &*argument.name {
             "h" | "help" => Stop::Help,
-            _ => Stop::Mistake(argument.unknown()),
+            _ => Stop::LineError(argument.unknown()),
         })?;
-        let value = argument.take_value(flag.is_switch(), &mut rest).map_err(Stop::Mistake)?;
+        let value = argument.take_value(flag.is_switch(), &mut rest).map_err(Stop::LineError)?;
         let value = value.to_string_lossy().into_owned();
         deferred.retain(|(kind, _)| *kind != flag.kind);
         if let Err(reason) = flag.check(&value) {
             let is_bad_boolean = flag.is_switch() && parse_bool(&value).is_none();
-            let error = Stop::Mistake(argument.invalid(is_bad_boolean, &value, &reason));
+            let error = Stop::LineError(argument.invalid(is_bad_boolean, &value, &reason));
             if !matches!(flag.kind, Kind::Level | Kind::Format) {
                 return Err(error);
             }
@@ -129,7 +129,11 @@ mod tests {
             ),
         ];
         for (line, text) in cases {
-            assert_eq!(parse(&words(line)).unwrap_err(), Stop::Mistake(text.to_owned()), "{line}");
+            assert_eq!(
+                parse(&words(line)).unwrap_err(),
+                Stop::LineError(text.to_owned()),
+                "{line}"
+            );
         }
         assert_eq!(parse(&words("--name a -h --nope")).unwrap_err(), Stop::Help);
     }

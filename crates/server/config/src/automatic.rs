@@ -93,9 +93,9 @@ impl Automatic {
             identity_file: reader.path("archive-identity-file"),
         };
         if config.initial_cluster_state == ClusterState::Auto {
-            let mistake =
-                settings.mistake(config).map(|text| format!("--initial-cluster-state=auto {text}"));
-            return mistake.map_or(Ok(settings), |text| Err(ConfigError::Verify(text)));
+            let error =
+                settings.error(config).map(|text| format!("--initial-cluster-state=auto {text}"));
+            return error.map_or(Ok(settings), |text| Err(ConfigError::Verify(text)));
         }
         if let Some(flag) = settings.restore_flag() {
             return Err(ConfigError::Verify(format!("{flag} needs --initial-cluster-state=auto")));
@@ -115,13 +115,13 @@ impl Automatic {
         Ok(Self::default())
     }
 
-    fn mistake(&self, config: &Config) -> Option<&'static str> {
+    fn error(&self, config: &Config) -> Option<&'static str> {
         let checks_certificates = config.listen_peer_urls.iter().all(|url| url.scheme().is_tls())
             && config.security.peers.as_ref().is_some_and(|tls| tls.trusted_ca.is_some());
         let restores = self.restore == ArchiveRestore::Auto;
         let has_target = self.restore_unix_ms.is_some() || self.restore_history.is_some();
         let is_encrypted = config.archive.as_ref().is_some_and(|it| !it.recipients.is_empty());
-        let mistakes = [
+        let errors = [
             (
                 !checks_certificates && self.secret_file.is_none(),
                 "needs a way to authorise members: set --peer-trusted-ca-file and https peer URLs, or --join-secret-file",
@@ -160,7 +160,7 @@ impl Automatic {
                 "needs --archive-identity-file to restore a time or history, because the archive is encrypted",
             ),
         ];
-        mistakes.into_iter().find_map(|(applies, text)| applies.then_some(text))
+        errors.into_iter().find_map(|(applies, text)| applies.then_some(text))
     }
 }
 

@@ -152,7 +152,7 @@ impl Reader<'_> {
     }
 
     /// Returns the items of a comma-separated list.
-    pub(crate) fn words(&self, name: &str) -> Vec<String> {
+    pub(crate) fn list(&self, name: &str) -> Vec<String> {
         let words = self.text(name).split(',').map(str::trim);
         words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
     }

@@ -29,7 +29,7 @@ impl DataOwner {
     /// Returns the name of the subdirectory of the data directory that this kind of process uses.
     /// It is also etcd's name for this kind of process.
     #[must_use]
-    pub fn folder(self) -> &'static str {
+    pub fn directory(self) -> &'static str {
         match self {
             Self::Member => "member",
             Self::Proxy => "proxy",
@@ -61,7 +61,7 @@ pub fn inspect(path: &Path) -> Result<Contents, DataDirError> {
     let fail = |source| DataDirError::List { path: path.to_owned(), source };
     let entries = match std::fs::read_dir(path) {
         Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return judge(&[]),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return classify(&[]),
         Err(error) => return Err(fail(error)),
     };
     let mut names = Vec::new();
@@ -69,11 +69,11 @@ pub fn inspect(path: &Path) -> Result<Contents, DataDirError> {
         names.push(entry.map_err(fail)?.file_name().to_string_lossy().into_owned());
     }
     names.sort();
-    judge(&names)
+    classify(&names)
 }
 
-fn judge(names: &[String]) -> Result<Contents, DataDirError> {
-    let has = |owner: DataOwner| names.iter().any(|name| name == owner.folder());
+fn classify(names: &[String]) -> Result<Contents, DataDirError> {
+    let has = |owner: DataOwner| names.iter().any(|name| name == owner.directory());
     let owner = match (has(DataOwner::Member), has(DataOwner::Proxy)) {
         (true, true) => return Err(DataDirError::Both),
         (true, false) => Some(DataOwner::Member),
@@ -93,14 +93,14 @@ mod tests {
     #[test]
     fn the_content_determines_the_owner_of_a_directory() {
         let names = |list: &[&str]| list.iter().map(|&name| name.to_owned()).collect::<Vec<_>>();
-        let empty = judge(&[]).unwrap();
+        let empty = classify(&[]).unwrap();
         assert!(empty.owner.is_none() && empty.unknown_names.is_empty());
-        let used = judge(&names(&["fixtures", "lost+found", "member"])).unwrap();
+        let used = classify(&names(&["fixtures", "lost+found", "member"])).unwrap();
         assert_eq!(used.owner, Some(DataOwner::Member));
         assert_eq!(used.unknown_names, ["lost+found"]);
-        let both = judge(&names(&["member", "proxy"])).unwrap_err();
+        let both = classify(&names(&["member", "proxy"])).unwrap_err();
         assert_eq!(both.to_string(), "invalid datadir; both member and proxy directories exist");
-        assert_eq!(judge(&names(&["proxy"])).unwrap().owner, Some(DataOwner::Proxy));
+        assert_eq!(classify(&names(&["proxy"])).unwrap().owner, Some(DataOwner::Proxy));
     }
 
     #[test]

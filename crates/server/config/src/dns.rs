@@ -33,8 +33,8 @@ impl Dns {
         reader: &Reader<'_>,
         notes: &mut Vec<Note>,
     ) -> Result<Option<Self>, ConfigError> {
-        let addresses = addresses(&reader.words("listen-dns")).map_err(ConfigError::Verify)?;
-        let zones = reader.words("dns-zones");
+        let addresses = addresses(&reader.list("listen-dns")).map_err(ConfigError::Verify)?;
+        let zones = reader.list("dns-zones");
         check_zones(&zones).map_err(ConfigError::Verify)?;
         // CoreDNS takes its `path` with or without the slash.
         let prefix = format!("/{}", reader.text("dns-prefix").trim_start_matches('/'));

@@ -33,7 +33,7 @@ struct Setting {
 }
 
 /// A line, counted from 1, and what is wrong with it.
-type Mistake = (usize, String);
+type LineError = (usize, String);
 type Flags = Vec<(&'static Flag, String)>;
 
 /// Returns the settings in a file as flags with valid values.
@@ -56,7 +56,7 @@ pub(crate) fn read(path: &str, notes: &mut Vec<Note>) -> Result<Flags, ConfigErr
 ///
 /// # Errors
 /// The number of a line, and what is wrong with it.
-pub fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Flags, Mistake> {
+pub fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Flags, LineError> {
     let text = decode(bytes);
     if let Some(at) = text.lines().position(|line| line.contains('\0')) {
         return Err((at + 1, "this is not text; save the file as UTF-8".to_owned()));

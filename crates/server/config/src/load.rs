@@ -173,7 +173,7 @@ pub fn parse(
         Err(Stop::Help) => {
             return Ok(Outcome::Print { stdout: flags_help(), stderr: USAGE.to_owned() });
         }
-        Err(Stop::Mistake(text)) => return Err(ConfigError::Syntax(text)),
+        Err(Stop::LineError(text)) => return Err(ConfigError::Syntax(text)),
     };
     if let Some(word) = line.words.first() {
         return Err(ConfigError::Verify(format!("'{word}' is not a valid flag")));

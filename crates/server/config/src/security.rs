@@ -141,10 +141,10 @@ impl Side {
             client_cert_auth: reader.switch(&format!("{prefix}client-cert-auth"))?
                 && made.is_none(),
             revoked: reader.path(&format!("{name}-crl-file")),
-            allowed_hosts: reader.words(&format!("{name}-cert-allowed-hostname")),
-            allowed_names: reader.words(&format!("{name}-cert-allowed-cn")),
+            allowed_hosts: reader.list(&format!("{name}-cert-allowed-hostname")),
+            allowed_names: reader.list(&format!("{name}-cert-allowed-cn")),
             offers_http2: prefix.is_empty(),
-            cipher_suites: reader.words("cipher-suites"),
+            cipher_suites: reader.list("cipher-suites"),
             min: version(reader.text("tls-min-version"), Version::Tls12)?,
             max: version(reader.text("tls-max-version"), Version::Tls13)?,
         };

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use runtime::{Change, Feed, Handle};
 use types::LeaseId;
-use zones::{Answer, Flaw, Kind, Name, Now, Settings, Zones};
+use zones::{Answer, InvalidRecordError, Kind, Name, Now, Settings, Zones};
 
 use crate::freshness::Freshness;
 use crate::responder::ROTATION_STEP;
@@ -128,7 +128,7 @@ struct Warnings {
 }
 
 impl Warnings {
-    fn log(&mut self, key: &[u8], flaw: &Flaw) {
+    fn log(&mut self, key: &[u8], flaw: &InvalidRecordError) {
         if self.since.elapsed() > WARNINGS_PERIOD {
             *self = Self { since: Instant::now(), count: 0 };
         }

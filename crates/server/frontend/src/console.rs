@@ -84,7 +84,7 @@ pub(crate) fn welcome(parts: &Parts) -> Option<Reply> {
 #[must_use]
 pub fn screen(parts: &Parts) -> Option<Reply> {
     if !parts.uri.path().strip_prefix(API).is_some_and(|inner| inner.starts_with('/')) {
-        return Some(reply::finish(&parts.method, files::answer(parts)));
+        return Some(reply::finish(&parts.method, files::respond(parts)));
     }
     let text = "etch: the console takes no requests from other sites";
     crate::http::is_from_other_origin(parts).then(|| reply::message(StatusCode::FORBIDDEN, text))

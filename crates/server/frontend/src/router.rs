@@ -16,7 +16,9 @@ use futures_util::FutureExt as _;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use http_body::{Body, Frame};
 use http_body_util::Full;
-use httpserver::{Answer, Call, DrainedBody, Handler, PendingRequest, RequestBody, ResponseBody};
+use httpserver::{
+    Call, DrainedBody, Handler, PendingRequest, RequestBody, ResponseBody, ResponseFuture,
+};
 use httpserver::{ConnectionSlot, Limits};
 use runtime::Handle;
 use shares::Resource;
@@ -126,7 +128,7 @@ pub enum Routed {
     /// A gRPC call that has passed the checks of its headers.
     Grpc(Accepted, PendingRequest),
     /// Any other request.
-    Other(Answer<ReplyBody>),
+    Other(ResponseFuture<ReplyBody>),
 }
 
 impl Call for Routed {
@@ -142,7 +144,7 @@ impl Call for Routed {
                 };
                 call.respond().map(begin).left_future()
             }
-            Self::Other(answer) => answer.respond().right_future(),
+            Self::Other(reply) => reply.respond().right_future(),
         }
     }
 }
@@ -293,7 +295,7 @@ impl Router {
         caller
     }
 
-    async fn answer_plain(&self, request: Request<RequestBody>) -> Response<ReplyBody> {
+    async fn serve_plain(&self, request: Request<RequestBody>) -> Response<ReplyBody> {
         let (parts, body) = request.into_parts();
         let body = DrainedBody::new(body, &parts.headers);
         if let Some(refusal) = http::refusal(&parts) {
@@ -318,7 +320,7 @@ impl Router {
         if let Some(options) = &self.context.console
             && (console::has_path(parts.uri.path()) || self.scope.is_console())
         {
-            let mut reply = Box::pin(self.answer_console(options, parts, body)).await;
+            let mut reply = Box::pin(self.serve_console(options, parts, body)).await;
             console::confine(reply.headers_mut());
             return reply;
         }
@@ -326,12 +328,12 @@ impl Router {
             return refusal.map(ReplyBody::from);
         }
         let origin = parts.headers.get(header::ORIGIN).cloned();
-        let mut reply = self.answer_http(parts, body).await;
+        let mut reply = self.serve_http(parts, body).await;
         self.context.access.restrict(origin.as_ref(), reply.headers_mut());
         reply
     }
 
-    async fn answer_console(
+    async fn serve_console(
         &self,
         options: &ConsoleOptions,
         mut parts: Parts,
@@ -354,7 +356,7 @@ impl Router {
                 }
                 reply.map(ReplyBody::from)
             }
-            Route::V2 => self.answer_http(parts, body).await,
+            Route::V2 => self.serve_http(parts, body).await,
             Route::V3 => {
                 let caller = Caller {
                     needs_login: visitor.closed.is_some(),
@@ -370,7 +372,7 @@ impl Router {
         reply
     }
 
-    async fn answer_http(
+    async fn serve_http(
         &self,
         parts: Parts,
         body: DrainedBody<RequestBody>,
@@ -452,17 +454,21 @@ impl Handler for Router {
     }
 
     /// The future is boxed, because it is large and moved several times.
-    fn answer(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer<ReplyBody> {
+    fn respond(
+        &self,
+        request: Request<RequestBody>,
+        pending: PendingRequest,
+    ) -> ResponseFuture<ReplyBody> {
         let router = self.clone();
         Box::pin(async move {
             let _pending = pending;
-            Ok(router.answer_plain(request).await)
+            Ok(router.serve_plain(request).await)
         })
     }
 
     fn call(&self, request: Request<RequestBody>, pending: PendingRequest) -> Routed {
         if !(is_grpc(request.headers()) && self.scope.has_grpc()) {
-            return Routed::Other(self.answer(request, pending));
+            return Routed::Other(self.respond(request, pending));
         }
         match self.grpc.accept(request, self.caller()) {
             Ok(call) => Routed::Grpc(call, pending),

@@ -21,12 +21,12 @@ impl SlowRequest {
     /// Logs the warning with etcd's message, which log filters look for.
     pub(crate) fn warn(&self) {
         let times = self.stages.0.map(|(_, took)| took);
-        let [queue, log_write, quorum, apply, answer] = times;
+        let [queue, log_write, quorum, apply, response] = times;
         let remote = self.remote.map(|remote| remote.to_string());
         tracing::warn!(
             time_spent = ?times.iter().sum::<Duration>(),
             slowest_stage = self.stages.slowest(),
-            ?queue, ?log_write, ?quorum, ?apply, ?answer,
+            ?queue, ?log_write, ?quorum, ?apply, answer = ?response,
             remote = remote.as_deref().unwrap_or("No remote client info."),
             response_type = self.name,
             request_size = self.call.map(|(received, ..)| received),

@@ -42,7 +42,7 @@ use crate::options::Options;
 use crate::shared::history::ViewSource;
 
 pub(crate) use self::adoption::adoption_op;
-pub use self::error::{BootError, Contradiction};
+pub use self::error::{BootError, ContradictionError};
 
 /// How many directories above `member/snap` the first start may have created: `member`, the data
 /// directory and its parent.
@@ -165,7 +165,7 @@ pub fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Boote
     if !had_log {
         let LogIndex(end) = consistent_index(database.view().as_ref())?;
         if end > 0 {
-            return Err(mismatch(options, Contradiction::NoLog { database: end }));
+            return Err(mismatch(options, ContradictionError::NoLog { database: end }));
         }
         let founding = founding
             .ok_or_else(|| BootError::NothingToFound { path: options.paths.wal.clone() })?;
@@ -201,7 +201,7 @@ pub fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Boote
         force_new_cluster(options, &mut wal, &mut replay, &conf_state, consistent)?;
     }
     if let Some(founding) = founding.filter(|founding| lacks(founding, &replay)) {
-        append_founding_entries(&mut wal, &mut replay, founding)?;
+        append_bootstrap_entries(&mut wal, &mut replay, founding)?;
     }
     let log = OpenLog { wal, replay, snapshot };
     let mut booted = assemble(options, found, log, snaps, database, keys)?;
@@ -217,7 +217,7 @@ pub fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Boote
     Ok(booted)
 }
 
-fn mismatch(options: &Options, why: Contradiction) -> BootError {
+fn mismatch(options: &Options, why: ContradictionError) -> BootError {
     pair::refuse(options.disk.as_ref(), &options.paths, why)
 }
 
@@ -253,7 +253,7 @@ fn create_log(options: &Options, founding: &BootstrapData) -> Result<(), BootErr
 /// Writes the first entries of a new cluster's log, which every initial member writes for itself. A
 /// crash after the log was created and before this step leaves an empty log. The next start then
 /// writes the same entries.
-fn append_founding_entries(
+fn append_bootstrap_entries(
     wal: &mut Wal,
     replay: &mut Replay,
     founding: &BootstrapData,
@@ -323,7 +323,8 @@ fn catch_up_database(
     let received = snaps.db_snapshot_path(snapshot);
     let disk = options.disk.as_ref();
     if !disk.exists(&received).map_err(io("look for received database"))? {
-        let why = Contradiction::OlderThanSnapshot { database: consistent.0, snapshot, received };
+        let why =
+            ContradictionError::OlderThanSnapshot { database: consistent.0, snapshot, received };
         return Err(mismatch(options, why));
     }
     drop(database);

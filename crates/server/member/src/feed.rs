@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use mvcc::kv::KvView;
-use mvcc::{EventKind, HistoryFault};
+use mvcc::{EventKind, HistoryError};
 
 use crate::shared::Shared;
 use crate::shared::changed_keys::ChangedKeys;
@@ -50,7 +50,7 @@ impl Feed {
     ///
     /// # Errors
     /// A value could not be read from the database. The next call begins again with all keys.
-    pub fn catch_up(&mut self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryFault> {
+    pub fn catch_up(&mut self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryError> {
         // Keys may change during a full read. The second round applies those changes, so that the
         // copy shows one revision.
         for _ in 0..2 {
@@ -76,7 +76,7 @@ impl Feed {
         self.changed.everything_changed();
     }
 
-    fn read_all(&self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryFault> {
+    fn read_all(&self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryError> {
         copy(Change::Clear);
         let (state, mut chunk) = (&*self.shared.state, Vec::new());
         for (start, end) in &self.changed.prefixes {
@@ -92,7 +92,7 @@ impl Feed {
                 for latest in chunk.drain(..) {
                     // If the row is gone, the key has changed, and that change is queued.
                     let Some(pair) = latest.load(state)? else { continue };
-                    let pair = KvView::parse(&pair).map_err(|it| HistoryFault(it.to_string()))?;
+                    let pair = KvView::parse(&pair).map_err(|it| HistoryError(it.to_string()))?;
                     copy(Change::Put(pair));
                 }
             }

@@ -68,7 +68,7 @@ pub enum Message {
     /// To the transport.
     Peers(ToPeers),
     /// To the driver, for the `Duties` step.
-    Ask(Question),
+    Ask(Query),
     /// To the driver: this member has applied its own removal from the cluster.
     Removed,
     /// To the driver: a file is corrupt. The member keeps running; a restart would repair it.
@@ -228,15 +228,15 @@ pub enum ToDuties {
     RoleChanged,
     /// One of the step's proposals or queries has completed, or the state has changed while it
     /// slept.
-    Answered,
+    Responded,
     /// Compare this member's data with its peers' data. The member stops if there is a mismatch and
     /// no majority agrees with it. Otherwise the sender is notified.
     CheckHashes(oneshot::Sender<()>),
 }
 
 /// A query that would block a step. The driver passes the response to the sender, or drops the
-/// sender if there is none. Both cases send [`ToDuties::Answered`].
-pub enum Question {
+/// sender if there is none. Both cases send [`ToDuties::Responded`].
+pub enum Query {
     /// The version that a peer announces.
     Version(Peer, oneshot::Sender<String>),
     /// The members that a peer knows.
@@ -264,7 +264,7 @@ pub struct PeerArchive {
     pub unix_ms: Option<u64>,
 }
 
-/// The member that a [`Question`] goes to.
+/// The member that a [`Query`] goes to.
 pub struct Peer {
     /// Its ID.
     pub id: NodeId,

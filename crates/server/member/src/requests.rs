@@ -78,7 +78,7 @@ pub async fn watch_v2(
     let (reply, found) = oneshot::channel();
     host.send(Message::V2Search((search, reply)));
     Ok(found.await.map_err(|_| EtcdError::Stopped)?.map(|found| match found {
-        Some(notice) => watch.answered(notice),
+        Some(notice) => watch.responded(notice),
         None => watch,
     }))
 }

@@ -68,13 +68,13 @@ pub trait Step {
     ///
     /// # Errors
     /// The member must stop, and the step must not run again.
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault>;
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError>;
 
     /// Does the last work before the member stops.
     ///
     /// # Errors
     /// As [`Step::run`].
-    fn finish(&mut self, _: &dyn Host) -> Result<(), Fault> {
+    fn finish(&mut self, _: &dyn Host) -> Result<(), FatalError> {
         Ok(())
     }
 }
@@ -95,9 +95,9 @@ pub enum Next {
 /// Why a member cannot continue: the failed operation, and the error with its causes.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct Fault(pub String);
+pub struct FatalError(pub String);
 
-impl Fault {
+impl FatalError {
     fn during<E: std::error::Error>(operation: &'static str) -> impl Fn(E) -> Self {
         move |error| Self(format!("{operation}: {}", with_causes(&error)))
     }

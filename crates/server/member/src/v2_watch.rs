@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use backend::{Overlay, View};
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use tokio::sync::{oneshot, watch};
 use types::{V2Error, limits};
 use v2store::{Event, Hub, Registered, Search, Shape, Store, Watch, WatcherId, event_rows};
@@ -58,7 +58,7 @@ impl V2Watch {
     /// Returns this watcher with an event that was found in the history. The watcher then receives
     /// no further events.
     #[must_use]
-    pub fn answered(mut self, notice: Arc<V2Notice>) -> Self {
+    pub fn responded(mut self, notice: Arc<V2Notice>) -> Self {
         self.events.first = Some(notice);
         self.events.live = None;
         self
@@ -71,7 +71,7 @@ pub struct V2Registered {
     /// The registered watcher.
     pub watch: V2Watch,
     /// The search for past events that must be run for the watcher. If it finds an event, pass the
-    /// event to [`V2Watch::answered`].
+    /// event to [`V2Watch::responded`].
     pub search: Option<Search>,
 }
 
@@ -288,7 +288,7 @@ impl V2Watchers {
         (earlier, now): (&Store, &Store),
         overlay: &Overlay,
         view: Arc<dyn View>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         let missed = earlier.index() + 1..now.index() + 1;
         if self.hub.is_empty() || missed.is_empty() {
             return Ok(());

@@ -4,8 +4,8 @@
 //! The tables have three handles, called ends. Requests come and go through [`Waiters`]. Only the
 //! `Raft` and `Apply` steps report outcomes, each through an end that it owns exclusively.
 
-mod answer;
 mod apply_end;
+mod delivery;
 mod raft_end;
 mod timeline;
 
@@ -18,9 +18,9 @@ use tokio::sync::oneshot;
 use types::{EtcdError, LogIndex, NodeId, RequestId, Term};
 
 use crate::clock::Clock;
-use answer::Answer;
-pub use answer::{Outcome, ReadResult};
 pub(crate) use apply_end::ApplyEnd;
+use delivery::Delivery;
+pub use delivery::{Outcome, ReadResult};
 pub(crate) use raft_end::RaftEnd;
 pub use timeline::StageTimes;
 use timeline::Timeline;
@@ -70,16 +70,16 @@ struct Tables {
 }
 
 impl Tables {
-    fn take_reads(&mut self, ids: &[RequestId], result: ReadResult, into: &mut Answers) {
+    fn take_reads(&mut self, ids: &[RequestId], result: ReadResult, into: &mut Deliveries) {
         for id in ids {
             self.role_checks.remove(id);
             let Some(reads) = self.reads.remove(id) else { continue };
             self.reads_waiting -= reads.len();
-            into.0.push(Answer::Reads(reads, result));
+            into.0.push(Delivery::Reads(reads, result));
         }
     }
 
-    fn take_parked(&mut self, now: Instant, into: &mut Answers) {
+    fn take_parked(&mut self, now: Instant, into: &mut Deliveries) {
         let mut oldest = now;
         while let Some(first) = self.parked.first_entry()
             && *first.key() <= self.applied
@@ -95,13 +95,13 @@ impl Tables {
         &mut self,
         outcomes: Vec<(RequestId, Outcome)>,
         now: Instant,
-        into: &mut Answers,
+        into: &mut Deliveries,
     ) {
         for (id, mut outcome) in outcomes {
             if let Some(proposal) = self.proposals.remove(&id) {
                 outcome.passage =
                     proposal.taken.map(|taken| Box::new(self.timeline.passage(taken, now)));
-                into.0.push(Answer::Proposal(proposal.sender, outcome));
+                into.0.push(Delivery::Proposal(proposal.sender, outcome));
             }
         }
     }
@@ -125,13 +125,13 @@ impl Tables {
 
 /// Answers that will be delivered after the tables are unlocked.
 #[derive(Default)]
-struct Answers(Vec<Answer>);
+struct Deliveries(Vec<Delivery>);
 
-impl Answers {
+impl Deliveries {
     /// Unlocks the tables of waiting requests, and then delivers the answers.
     fn give(self, tables: MutexGuard<'_, Tables>) {
         drop(tables);
-        self.0.into_iter().for_each(Answer::give);
+        self.0.into_iter().for_each(Delivery::give);
     }
 }
 
@@ -157,20 +157,20 @@ impl WaiterTables {
 
     fn fail_reads(&self, ids: &[RequestId], error: EtcdError) {
         let mut tables = self.lock();
-        let mut answers = Answers::default();
-        tables.take_reads(ids, Err(error), &mut answers);
-        answers.give(tables);
+        let mut responses = Deliveries::default();
+        tables.take_reads(ids, Err(error), &mut responses);
+        responses.give(tables);
     }
 
     fn park_reads(&self, ids: Vec<RequestId>, index: LogIndex) {
         let mut tables = self.lock();
-        let mut answers = Answers::default();
+        let mut responses = Deliveries::default();
         if tables.applied >= index {
-            tables.take_reads(&ids, Ok(()), &mut answers);
+            tables.take_reads(&ids, Ok(()), &mut responses);
         } else {
             let (checks, ids): (Vec<_>, Vec<_>) =
                 ids.into_iter().partition(|id| tables.role_checks.contains(id));
-            tables.take_reads(&checks, Ok(()), &mut answers);
+            tables.take_reads(&checks, Ok(()), &mut responses);
             tables
                 .parked
                 .entry(index)
@@ -178,7 +178,7 @@ impl WaiterTables {
                 .1
                 .extend(ids);
         }
-        answers.give(tables);
+        responses.give(tables);
     }
 
     fn lock(&self) -> MutexGuard<'_, Tables> {
@@ -228,7 +228,7 @@ impl Waiters {
             let error =
                 if is_full { EtcdError::RequestTooManyRequests } else { EtcdError::Stopped };
             drop(tables);
-            Answer::Reads(senders, Err(error)).give();
+            Delivery::Reads(senders, Err(error)).give();
             return None;
         }
         tables.last_read += 1;
@@ -265,9 +265,9 @@ impl Waiters {
     pub fn read_passage(&self, taken: Instant) -> StageTimes {
         let applied = self.0.clock.now();
         let tables = self.0.lock();
-        let answered =
+        let responded =
             tables.last_parked.filter(|(_, until)| *until > taken).map(|(since, _)| since);
-        let parked = answered.or_else(|| tables.parked.values().next().map(|(since, _)| *since));
+        let parked = responded.or_else(|| tables.parked.values().next().map(|(since, _)| *since));
         StageTimes {
             taken,
             log_write: Duration::ZERO,
@@ -296,7 +296,7 @@ impl Waiters {
         }
         tables.reads_waiting = 0;
         for (_, reads) in std::mem::take(&mut tables.reads) {
-            Answer::Reads(reads, Err(EtcdError::Stopped)).give();
+            Delivery::Reads(reads, Err(EtcdError::Stopped)).give();
         }
     }
 }

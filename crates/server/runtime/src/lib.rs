@@ -12,7 +12,7 @@ mod handle;
 mod node;
 mod peer_api;
 mod pools;
-mod questions;
+mod queries;
 mod requests;
 mod sync_readings;
 mod threads;

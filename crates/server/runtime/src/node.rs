@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use executor::{Executor, Task};
 use member::boot::Booted;
-use member::message::Question;
+use member::message::Query;
 use member::steps::{Attributes, Setup, Steps};
 use member::{Options, Shared, SystemClock, Tuning};
 use membership::Member;
@@ -17,7 +17,7 @@ use tokio::sync::{Notify, mpsc};
 
 use crate::handle::Handle;
 use crate::peer_api::NodeApi;
-use crate::questions;
+use crate::queries;
 use crate::threads::queues::Queues;
 use crate::threads::removal::Removal;
 use crate::threads::router::Router;
@@ -127,7 +127,7 @@ impl Node {
             step_tasks::spawn(steps.duties, |it| &it.duties, &router),
             step_tasks::spawn_raft(steps.raft, &router),
         ];
-        runtime.spawn(questions::answer_all(handle.clone(), asked));
+        runtime.spawn(queries::respond_to_all(handle.clone(), asked));
         Ok(Self { handle, api, tasks, threads, archivers })
     }
 
@@ -172,7 +172,7 @@ impl Node {
 fn connect(
     shared: &Arc<Shared>,
     options: peers::Options,
-    questions: mpsc::UnboundedSender<Question>,
+    queries: mpsc::UnboundedSender<Query>,
     executor: Executor,
     runtime: &tokio::runtime::Handle,
 ) -> (Arc<Router>, Arc<NodeApi>) {
@@ -194,7 +194,7 @@ fn connect(
             stop,
             removal,
             transport,
-            questions,
+            queries,
             damage_found,
             shares,
         }),

@@ -144,7 +144,7 @@ impl PeerApi for NodeApi {
                 hello::PRESENCE_PATH => hello::json_reply(&hello::presence(handle)),
                 path => match path.strip_prefix(promotion::PATH) {
                     Some(id) => cluster::promote(handle, id).await,
-                    None => hash::answer(handle, request).await?,
+                    None => hash::respond(handle, request).await?,
                 },
             })
         })

@@ -37,9 +37,9 @@ async fn announce(handle: &Handle, urls: &[String]) -> Result<(), String> {
     let own = handle.membership().members.get(&handle.local()).cloned();
     let Some(old) = own.map(|own| own.peer_urls).filter(|old| old != urls) else { return Ok(()) };
     // A copy of a directory must not take the place of the original.
-    let answer = handle.transport().client().get_members(&old, PAUSE).await;
+    let response = handle.transport().client().get_members(&old, PAUSE).await;
     let has_peers = handle.membership().members.len() > 1;
-    if has_peers && answer.is_ok_and(|(cluster, _)| cluster == handle.cluster_id()) {
+    if has_peers && response.is_ok_and(|(cluster, _)| cluster == handle.cluster_id()) {
         tracing::warn!(
             ?old,
             "the old peer URLs still respond, so they are kept; `etcdctl member update` changes them"

@@ -63,8 +63,8 @@ pub fn check_listeners(config: &Config) -> Result<(), StartError> {
 fn probe(url: &EndpointUrl) -> io::Result<Option<SocketAddr>> {
     if url.scheme().is_unix() {
         std::os::unix::net::SocketAddr::from_pathname(url.socket_path())?;
-        let folder = Path::new(url.socket_path()).parent().filter(|it| *it != Path::new(""));
-        return folder.map_or(Ok(None), |folder| folder.metadata().map(|_| None));
+        let directory = Path::new(url.socket_path()).parent().filter(|it| *it != Path::new(""));
+        return directory.map_or(Ok(None), |directory| directory.metadata().map(|_| None));
     }
     let address = listeners::resolve(url)?;
     probe_address(address).map(|()| Some(address))

@@ -54,7 +54,7 @@ pub enum Exit {
     /// The member was removed from the cluster: exit code 0.
     Removed,
     /// The member failed, and the error has been logged: exit code 1.
-    Fault(String),
+    FatalError(String),
     /// The process should log this message and restart.
     Restart(&'static str),
 }
@@ -242,10 +242,10 @@ async fn stop(config: &Config, node: Node, served: Clients, exporter: Option<Exp
     }
     match reason {
         StopReason::Removed => Exit::Removed,
-        StopReason::Fault(_) if config.storage.self_repair && handle.is_database_damaged() => {
+        StopReason::FatalError(_) if config.storage.self_repair && handle.is_database_damaged() => {
             REPAIR
         }
-        StopReason::Fault(text) => Exit::Fault(text),
+        StopReason::FatalError(text) => Exit::FatalError(text),
         StopReason::Requested => Exit::Signal(Signal::SIGTERM as i32),
     }
 }

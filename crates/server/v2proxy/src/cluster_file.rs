@@ -55,10 +55,10 @@ impl ClusterFile {
     /// # Errors
     /// The directory cannot be created.
     pub fn below(data_dir: &Path) -> Result<Self, ClusterFileError> {
-        let folder = data_dir.join("proxy");
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(&folder);
-        made.map_err(|source| system("create folder", &folder, source))?;
-        Ok(Self { path: folder.join("cluster") })
+        let directory = data_dir.join("proxy");
+        let made = DirBuilder::new().recursive(true).mode(0o700).create(&directory);
+        made.map_err(|source| system("create folder", &directory, source))?;
+        Ok(Self { path: directory.join("cluster") })
     }
 
     /// Returns the path of the file.
@@ -93,9 +93,9 @@ impl ClusterFile {
         let fresh = self.path.with_extension("bak");
         write_synced(&fresh, &bytes).map_err(|source| system("write", &fresh, source))?;
         fs::rename(&fresh, &self.path).map_err(|source| system("replace", &self.path, source))?;
-        let folder = self.path.parent().unwrap_or(&self.path);
-        let synced = File::open(folder).and_then(|folder| folder.sync_all());
-        synced.map_err(|source| system("sync", folder, source))
+        let directory = self.path.parent().unwrap_or(&self.path);
+        let synced = File::open(directory).and_then(|directory| directory.sync_all());
+        synced.map_err(|source| system("sync", directory, source))
     }
 }
 

@@ -86,16 +86,16 @@ impl Forwarder {
         request.headers_mut().append(PROXY_IDS, self.proxy_id.clone());
         let method = request.method().clone();
         match self.send(&request).await {
-            Ok(answer) => {
-                self.metrics.answered(&method, answer.status(), started.elapsed());
-                answer
+            Ok(response) => {
+                self.metrics.responded(&method, response.status(), started.elapsed());
+                response
             }
             Err((why, message)) => {
                 self.metrics.dropped(&method, why);
                 tracing::warn!(%method, path = request.uri().path(), "{message}");
                 let status = match why {
                     Dropped::NoEndpoints => StatusCode::SERVICE_UNAVAILABLE,
-                    Dropped::NotSent | Dropped::NoAnswer => StatusCode::BAD_GATEWAY,
+                    Dropped::NotSent | Dropped::NoResponse => StatusCode::BAD_GATEWAY,
                 };
                 reply::message(status, &message)
             }
@@ -113,15 +113,15 @@ impl Forwarder {
         for endpoint in &endpoints {
             tried += 1;
             let failure = match self.upstream.send(endpoint, request).await {
-                Ok(answer) if answer.status() == StatusCode::LOOP_DETECTED => Failure::Unsent(
+                Ok(response) if response.status() == StatusCode::LOOP_DETECTED => Failure::Unsent(
                     "the URL leads to a proxy, which has returned the request to \
                         this one"
                         .to_owned(),
                 ),
-                Ok(mut answer) => {
-                    drop_hop_by_hop(answer.headers_mut());
-                    answer.body_mut().place = place;
-                    return Ok(answer.map(Either::Right));
+                Ok(mut response) => {
+                    drop_hop_by_hop(response.headers_mut());
+                    response.body_mut().place = place;
+                    return Ok(response.map(Either::Right));
                 }
                 Err(failure) => failure,
             };
@@ -131,11 +131,11 @@ impl Forwarder {
             // etcd's proxy repeats writes that may already have been executed. Then a second POST
             // would create a second key, and a second compare-and-swap would fail. The client must
             // be told instead (decision 0033).
-            if matches!(failure, Failure::Unanswered(_)) && !request.method().is_safe() {
+            if matches!(failure, Failure::NoResponse(_)) && !request.method().is_safe() {
                 break;
             }
         }
-        Err((Dropped::NoAnswer, format!("unable to get response from {tried} endpoint(s)")))
+        Err((Dropped::NoResponse, format!("unable to get response from {tried} endpoint(s)")))
     }
 }
 

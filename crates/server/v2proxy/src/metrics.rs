@@ -24,7 +24,7 @@ pub(crate) enum Dropped {
     /// One endpoint did not answer.
     NotSent,
     /// None of the endpoints answered.
-    NoAnswer,
+    NoResponse,
 }
 
 impl Dropped {
@@ -32,7 +32,7 @@ impl Dropped {
         match self {
             Self::NoEndpoints => "zero_endpoints",
             Self::NotSent => "failed_sending_request",
-            Self::NoAnswer => "failed_getting_response",
+            Self::NoResponse => "failed_getting_response",
         }
     }
 }
@@ -87,7 +87,7 @@ impl Metrics {
         self.requests.with_label_values(&[label(method)]).inc();
     }
 
-    pub(crate) fn answered(&self, method: &Method, status: StatusCode, after: Duration) {
+    pub(crate) fn responded(&self, method: &Method, status: StatusCode, after: Duration) {
         self.handled.with_label_values(&[label(method), status.as_str()]).inc();
         self.durations.with_label_values(&[label(method)]).observe(after.as_secs_f64());
     }

@@ -124,9 +124,9 @@ impl Proxy {
             request_hook.receive(&mut request);
             let (front, busy) = (Arc::clone(&front), slot.busy());
             async move {
-                let mut reply = front.answer(request, client).await;
-                if let Either::Right(answer) = reply.body_mut() {
-                    answer.busy = Some(busy);
+                let mut reply = front.respond(request, client).await;
+                if let Either::Right(response) = reply.body_mut() {
+                    response.busy = Some(busy);
                 }
                 Ok::<_, Infallible>(reply)
             }
@@ -168,7 +168,7 @@ struct Frontend {
 }
 
 impl Frontend {
-    async fn answer(&self, request: Request<Incoming>, client: Option<SocketAddr>) -> Reply {
+    async fn respond(&self, request: Request<Incoming>, client: Option<SocketAddr>) -> Reply {
         let (parts, body) = request.into_parts();
         let body = DrainedBody::new(body, &parts.headers);
         if parts.uri.path() == "/metrics" {

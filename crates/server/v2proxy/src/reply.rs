@@ -8,10 +8,10 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use http_body_util::{Either, Full};
 
-use crate::upstream::Answer;
+use crate::upstream::MemberBody;
 
 /// A response created by the proxy, or one of a member that is being forwarded.
-pub(crate) type Reply = Response<Either<Full<Bytes>, Answer>>;
+pub(crate) type Reply = Response<Either<Full<Bytes>, MemberBody>>;
 
 const CORS: [(HeaderName, &str); 3] = [
     (header::ACCESS_CONTROL_ALLOW_METHODS, "POST, GET, OPTIONS, PUT, DELETE"),

@@ -44,7 +44,7 @@ pub(crate) enum Failure {
     Unsent(String),
     /// The member may have executed the request.
     #[error("no response: {0}")]
-    Unanswered(String),
+    NoResponse(String),
 }
 
 impl Upstream {
@@ -53,11 +53,11 @@ impl Upstream {
         &self,
         endpoint: &Arc<Endpoint>,
         request: &Outgoing,
-    ) -> Result<Response<Answer>, Failure> {
+    ) -> Result<Response<MemberBody>, Failure> {
         let may_repeat = request.method().is_safe();
         while let Some(mut connection) = endpoint.take_connection() {
             match connection.exchange(endpoint.url(), request).await {
-                Ok(response) => return Ok(Answer::begin(response, connection, endpoint)),
+                Ok(response) => return Ok(MemberBody::begin(response, connection, endpoint)),
                 // The member closed an idle connection; that does not mean that it has failed.
                 Err(Broken::Unsent(_)) => {}
                 Err(Broken::Closed(_)) if may_repeat => {}
@@ -66,7 +66,7 @@ impl Upstream {
         }
         let mut connection = self.connect(endpoint.url()).await.map_err(Failure::Unsent)?;
         let response = connection.exchange(endpoint.url(), request).await?;
-        Ok(Answer::begin(response, connection, endpoint))
+        Ok(MemberBody::begin(response, connection, endpoint))
     }
 
     async fn connect(&self, url: &PeerUrl) -> Result<Connection, String> {
@@ -121,7 +121,7 @@ impl From<Broken> for Failure {
     fn from(broken: Broken) -> Self {
         match broken {
             Broken::Unsent(reason) => Self::Unsent(reason),
-            Broken::Closed(reason) | Broken::Failed(reason) => Self::Unanswered(reason),
+            Broken::Closed(reason) | Broken::Failed(reason) => Self::NoResponse(reason),
         }
     }
 }
@@ -157,7 +157,7 @@ fn host_of(url: &PeerUrl) -> HeaderValue {
 }
 
 /// The body of a member's response, with its connection.
-pub(crate) struct Answer {
+pub(crate) struct MemberBody {
     body: Incoming,
     is_read: bool,
     connection: Option<Connection>,
@@ -168,7 +168,7 @@ pub(crate) struct Answer {
     pub(crate) busy: Option<Busy>,
 }
 
-impl Answer {
+impl MemberBody {
     fn begin(
         response: Response<Incoming>,
         connection: Connection,
@@ -187,7 +187,7 @@ impl Answer {
     }
 }
 
-impl Body for Answer {
+impl Body for MemberBody {
     type Data = Bytes;
     type Error = hyper::Error;
 
@@ -209,7 +209,7 @@ impl Body for Answer {
     }
 }
 
-impl Drop for Answer {
+impl Drop for MemberBody {
     fn drop(&mut self) {
         let is_read = self.is_read || self.body.is_end_stream();
         if let Some(connection) = self.connection.take().filter(|one| is_read && one.may_wait)

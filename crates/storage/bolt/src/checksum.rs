@@ -3,7 +3,7 @@
 //! Invariants: bbolt leaves no gap there, so a page with a gap must have a correct checksum.
 //! Source:     docs/format/bolt.md 11.
 
-use crate::page::{ELEMENT_BYTES, FLAG_LEAF, Fault, HEADER_BYTES, u16_at, u32_at};
+use crate::page::{ELEMENT_BYTES, FLAG_LEAF, HEADER_BYTES, PageError, u16_at, u32_at};
 
 const MARK: &[u8] = b"cs";
 /// Length of the mark and the checksum. The number 6 has two bits set, so that a single flipped bit
@@ -25,12 +25,12 @@ pub(crate) fn stored(page: &[u8]) -> u32 {
 }
 
 /// Compares a leaf or branch page, including its overflow pages, with its checksum.
-pub(crate) fn verify(page: &[u8]) -> Result<(), Fault> {
+pub(crate) fn verify(page: &[u8]) -> Result<(), PageError> {
     let at = elements_end(page);
     if !has_gap(page) || page.get(at..at + GAP_BYTES).is_some_and(|it| it == gap(page, at)) {
         return Ok(());
     }
-    Err(Fault::new(0, "a page that matches its checksum", "changed bytes"))
+    Err(PageError::new(0, "a page that matches its checksum", "changed bytes"))
 }
 
 fn has_gap(page: &[u8]) -> bool {

@@ -17,7 +17,7 @@ use crate::node::{
     Body, Child, Fill, Item, Node, Weigh, cut, dense_leaves, join_wasteful, leaf_items, moved_leaf,
 };
 use crate::page::{
-    BUCKET_HEADER_BYTES, BucketRoot, DEPTH_MAX, Fault, HEADER_BYTES, ITEM_BUCKET, Kind, Page,
+    BUCKET_HEADER_BYTES, BucketRoot, DEPTH_MAX, HEADER_BYTES, ITEM_BUCKET, Kind, Page, PageError,
     PageId, bucket_header,
 };
 use crate::pageset::PageSet;
@@ -206,7 +206,7 @@ impl Tx<'_> {
 
     fn cut_leaf(
         &self,
-        merged: Result<MergedLeaf, Fault>,
+        merged: Result<MergedLeaf, PageError>,
         page: PageId,
         rightmost: bool,
     ) -> Result<Vec<Node>, BoltError> {
@@ -408,7 +408,7 @@ fn kind_of(node: &Node) -> Kind {
     }
 }
 
-fn child_at(page: &Page, index: usize) -> Result<Child, Fault> {
+fn child_at(page: &Page, index: usize) -> Result<Child, PageError> {
     Ok(Child { key: page.key_bytes(index)?, page: page.child(index)? })
 }
 
@@ -468,7 +468,7 @@ pub(crate) fn inline_bucket(items: &[Item], sequence: u64, page_size: usize) -> 
 
 /// Merges changes into the items of a leaf. `flags` tells whether the changed items are rows or
 /// buckets.
-fn merge_items(page: Option<&Page>, ops: &[Op], flags: u32) -> Result<MergedLeaf, Fault> {
+fn merge_items(page: Option<&Page>, ops: &[Op], flags: u32) -> Result<MergedLeaf, PageError> {
     let old = page.map_or_else(|| Ok(Vec::new()), leaf_items)?;
     let appended = match (old.last(), ops.first()) {
         (Some(last), Some((key, _))) => last.key < *key,
@@ -490,7 +490,7 @@ fn merge_items(page: Option<&Page>, ops: &[Op], flags: u32) -> Result<MergedLeaf
         if let Some(item) = &replaced
             && item.flags != flags
         {
-            return Err(Fault::new(0, format!("an item with flags {flags}"), item.flags));
+            return Err(PageError::new(0, format!("an item with flags {flags}"), item.flags));
         }
         let old_bytes = replaced.as_ref().map_or(0, |item| item.value.len());
         match value {

@@ -12,8 +12,8 @@ use bytes::Bytes;
 
 use crate::checksum::{self, GAP_BYTES};
 use crate::page::{
-    ELEMENT_BYTES, ELEMENTS_MAX, FLAG_BRANCH, FLAG_LEAF, Fault, HEADER_BYTES, Header, Kind, Page,
-    PageId,
+    ELEMENT_BYTES, ELEMENTS_MAX, FLAG_BRANCH, FLAG_LEAF, HEADER_BYTES, Header, Kind, Page,
+    PageError, PageId,
 };
 
 /// How full pages are made when new rows come after all existing ones, in percent.
@@ -222,13 +222,13 @@ pub(crate) struct Node {
 
 impl Node {
     /// Reads all elements of a page into memory.
-    pub(crate) fn of_page(page: &Page) -> Result<Node, Fault> {
+    pub(crate) fn of_page(page: &Page) -> Result<Node, PageError> {
         let body = match page.kind {
             Kind::Leaf => Body::Leaf(leaf_items(page)?),
             Kind::Branch => {
                 let child =
                     |index| Ok(Child { key: page.key_bytes(index)?, page: page.child(index)? });
-                Body::Branch((0..page.count()).map(child).collect::<Result<_, Fault>>()?)
+                Body::Branch((0..page.count()).map(child).collect::<Result<_, PageError>>()?)
             }
         };
         Ok(Node { body, shrunk: false })
@@ -317,7 +317,7 @@ impl Node {
 }
 
 /// Reads all items of a leaf page.
-pub(crate) fn leaf_items(page: &Page) -> Result<Vec<Item>, Fault> {
+pub(crate) fn leaf_items(page: &Page) -> Result<Vec<Item>, PageError> {
     let item = |index| {
         let (flags, key, value) = page.leaf_bytes(index)?;
         Ok(Item { flags, key, value })

@@ -53,7 +53,7 @@ pub(crate) fn is_page_size(bytes: usize) -> bool {
 /// An error in the bytes of a page. The caller adds the number of the page and the path of the
 /// file.
 #[derive(Debug)]
-pub(crate) struct Fault {
+pub(crate) struct PageError {
     /// The position of the error in the page, in bytes.
     pub(crate) at: usize,
     /// What a valid page contains at this position.
@@ -62,9 +62,9 @@ pub(crate) struct Fault {
     pub(crate) found: String,
 }
 
-impl Fault {
-    pub(crate) fn new(at: usize, expected: impl Into<String>, found: impl ToString) -> Fault {
-        Fault { at, expected: expected.into(), found: found.to_string() }
+impl PageError {
+    pub(crate) fn new(at: usize, expected: impl Into<String>, found: impl ToString) -> PageError {
+        PageError { at, expected: expected.into(), found: found.to_string() }
     }
 }
 
@@ -130,21 +130,21 @@ struct EntryOffsets {
 impl Page {
     /// Parses a page and checks its header and its element array. The elements themselves are
     /// checked when they are read.
-    pub(crate) fn parse(bytes: Bytes) -> Result<Page, Fault> {
+    pub(crate) fn parse(bytes: Bytes) -> Result<Page, PageError> {
         let header = Header::decode(&bytes)
-            .ok_or_else(|| Fault::new(0, "a page header", format!("{} bytes", bytes.len())))?;
+            .ok_or_else(|| PageError::new(0, "a page header", format!("{} bytes", bytes.len())))?;
         let kind = match header.flags {
             FLAG_BRANCH => Kind::Branch,
             FLAG_LEAF => Kind::Leaf,
-            other => return Err(Fault::new(8, "a leaf or branch page", format!("{other:#x}"))),
+            other => return Err(PageError::new(8, "a leaf or branch page", format!("{other:#x}"))),
         };
         let array_end = HEADER_BYTES + usize::from(header.count) * ELEMENT_BYTES;
         if array_end > bytes.len() {
             let expected = format!("at most {} bytes of elements", bytes.len());
-            return Err(Fault::new(10, expected, array_end));
+            return Err(PageError::new(10, expected, array_end));
         }
         if kind == Kind::Branch && header.count == 0 {
-            return Err(Fault::new(10, "a branch with children", 0));
+            return Err(PageError::new(10, "a branch with children", 0));
         }
         Ok(Page { header, kind, bytes })
     }
@@ -164,10 +164,10 @@ impl Page {
         u64::from(self.header.overflow) + 1
     }
 
-    fn span(&self, index: usize) -> Result<(u32, EntryOffsets), Fault> {
+    fn span(&self, index: usize) -> Result<(u32, EntryOffsets), PageError> {
         let at = HEADER_BYTES + index * ELEMENT_BYTES;
         let element = self.bytes.get(at..).and_then(<[u8]>::first_chunk::<ELEMENT_BYTES>);
-        let element = element.ok_or_else(|| Fault::new(at, "an element", "end of page"))?;
+        let element = element.ok_or_else(|| PageError::new(at, "an element", "end of page"))?;
         let word = |number: usize| u32_at(element, 4 * number).unwrap_or(0);
         let (flags, position, key_bytes, value_bytes) = match self.kind {
             Kind::Leaf => (word(0), word(1), word(2), word(3)),
@@ -178,7 +178,7 @@ impl Page {
         let end = middle + u64::from(value_bytes);
         if end > self.bytes.len() as u64 {
             let expected = format!("an element within {} bytes", self.bytes.len());
-            return Err(Fault::new(at, expected, format!("one that ends at {end}")));
+            return Err(PageError::new(at, expected, format!("one that ends at {end}")));
         }
         let narrow = |place: u64| usize::try_from(place).unwrap_or(usize::MAX);
         let (start, middle, end) = (narrow(start), narrow(middle), narrow(end));
@@ -186,39 +186,39 @@ impl Page {
     }
 
     /// Returns the key of an element in a leaf or branch.
-    pub(crate) fn key(&self, index: usize) -> Result<&[u8], Fault> {
+    pub(crate) fn key(&self, index: usize) -> Result<&[u8], PageError> {
         let (_, span) = self.span(index)?;
         Ok(&self.bytes[span.key])
     }
 
     /// Returns the key of an element as a slice that shares the memory of the page.
-    pub(crate) fn key_bytes(&self, index: usize) -> Result<Bytes, Fault> {
+    pub(crate) fn key_bytes(&self, index: usize) -> Result<Bytes, PageError> {
         let (_, span) = self.span(index)?;
         Ok(self.bytes.slice(span.key))
     }
 
     /// Returns an element of a leaf, borrowed from the page.
-    pub(crate) fn leaf(&self, index: usize) -> Result<LeafElement<'_>, Fault> {
+    pub(crate) fn leaf(&self, index: usize) -> Result<LeafElement<'_>, PageError> {
         let (flags, span) = self.span(index)?;
         Ok(LeafElement { flags, key: &self.bytes[span.key], value: &self.bytes[span.value] })
     }
 
     /// Returns flags, key and value of an element in a leaf. Key and value share the memory of the
     /// page.
-    pub(crate) fn leaf_bytes(&self, index: usize) -> Result<(u32, Bytes, Bytes), Fault> {
+    pub(crate) fn leaf_bytes(&self, index: usize) -> Result<(u32, Bytes, Bytes), PageError> {
         let (flags, span) = self.span(index)?;
         Ok((flags, self.bytes.slice(span.key), self.bytes.slice(span.value)))
     }
 
     /// Returns the child page to which an element of a branch refers.
-    pub(crate) fn child(&self, index: usize) -> Result<PageId, Fault> {
+    pub(crate) fn child(&self, index: usize) -> Result<PageId, PageError> {
         let at = HEADER_BYTES + index * ELEMENT_BYTES + 8;
-        u64_at(&self.bytes, at).ok_or_else(|| Fault::new(at, "a child", "end of page"))
+        u64_at(&self.bytes, at).ok_or_else(|| PageError::new(at, "a child", "end of page"))
     }
 
     /// Returns the number of elements whose key is less than `key`. The keys in the page must
     /// ascend.
-    pub(crate) fn lower_bound(&self, key: &[u8]) -> Result<usize, Fault> {
+    pub(crate) fn lower_bound(&self, key: &[u8]) -> Result<usize, PageError> {
         let (mut low, mut high) = (0, self.count());
         while low < high {
             let middle = low.midpoint(high);
@@ -233,7 +233,7 @@ impl Page {
 
     /// Returns the index of the element in a branch whose subtree may contain `key`: the last
     /// element whose key is not greater than `key`, or else the first one.
-    pub(crate) fn child_index(&self, key: &[u8]) -> Result<usize, Fault> {
+    pub(crate) fn child_index(&self, key: &[u8]) -> Result<usize, PageError> {
         let index = self.lower_bound(key)?;
         let equal = index < self.count() && self.key(index)? == key;
         Ok(if equal { index } else { index.saturating_sub(1) })
@@ -262,8 +262,8 @@ pub(crate) enum BucketRoot {
 }
 
 impl BucketRoot {
-    pub(crate) fn parse(value: &Bytes) -> Result<BucketRoot, Fault> {
-        let missing = || Fault::new(0, "a bucket header", format!("{} bytes", value.len()));
+    pub(crate) fn parse(value: &Bytes) -> Result<BucketRoot, PageError> {
+        let missing = || PageError::new(0, "a bucket header", format!("{} bytes", value.len()));
         let root = u64_at(value, 0).ok_or_else(missing)?;
         let sequence = u64_at(value, 8).ok_or_else(missing)?;
         if root != 0 {
@@ -271,7 +271,7 @@ impl BucketRoot {
         }
         let page = Page::parse(value.slice(BUCKET_HEADER_BYTES..))?;
         if page.kind != Kind::Leaf {
-            return Err(Fault::new(8, "an inline leaf page", "a branch"));
+            return Err(PageError::new(8, "an inline leaf page", "a branch"));
         }
         Ok(BucketRoot::Inline { page, sequence })
     }

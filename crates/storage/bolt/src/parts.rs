@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use crate::error::BoltError;
-use crate::page::{BucketRoot, Fault, Kind, PageId};
+use crate::page::{BucketRoot, Kind, PageError, PageId};
 use crate::pageset::PageSet;
 use crate::view::View;
 use crate::walk::{Bounds, VisitRow, Walk};
@@ -100,7 +100,7 @@ impl View {
             let to = if index + 1 < count { key(index + 1)? } else { parent.to.clone() };
             Ok(Subtree { root: page.child(index)?, from: key(index)?, to })
         };
-        let children: Result<_, Fault> = (0..count).map(child).collect();
+        let children: Result<_, PageError> = (0..count).map(child).collect();
         children.map_err(|fault| store.fault(parent.root, fault))
     }
 }

@@ -19,7 +19,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::checksum;
 use crate::error::BoltError;
-use crate::page::{DEPTH_MAX, FLAG_FREELIST, Fault, HEADER_BYTES, Header, Kind, Page, PageId};
+use crate::page::{DEPTH_MAX, FLAG_FREELIST, HEADER_BYTES, Header, Kind, Page, PageError, PageId};
 
 /// The first page after the two meta pages.
 pub(crate) const FIRST_PAGE: PageId = 2;
@@ -81,7 +81,7 @@ impl Store {
     }
 
     /// Creates the error for corruption in a page.
-    pub(crate) fn fault(&self, page: PageId, fault: Fault) -> BoltError {
+    pub(crate) fn fault(&self, page: PageId, fault: PageError) -> BoltError {
         let offset = self.offset(page).saturating_add(fault.at as u64);
         self.corrupt(offset, fault.expected, fault.found)
     }
@@ -122,7 +122,8 @@ impl Store {
             return Err(self.corrupt(self.offset(page), expected, page));
         }
         let first = self.pages(page, 1, ahead)?;
-        let fault = |at, expected: &str, found| self.fault(page, Fault::new(at, expected, found));
+        let fault =
+            |at, expected: &str, found| self.fault(page, PageError::new(at, expected, found));
         let header = Header::decode(&first)
             .ok_or_else(|| fault(0, "a page header", self.page_size as u64))?;
         if header.id != page {
@@ -202,7 +203,8 @@ impl Store {
         limit: PageId,
     ) -> Result<(u64, Vec<PageId>), BoltError> {
         let (header, bytes) = self.run(page, limit, &ReadAhead::default())?;
-        let fault = |at, expected: &str, found| self.fault(page, Fault::new(at, expected, found));
+        let fault =
+            |at, expected: &str, found| self.fault(page, PageError::new(at, expected, found));
         if header.flags != FLAG_FREELIST {
             return Err(fault(8, "a freelist page", u64::from(header.flags)));
         }
@@ -268,7 +270,7 @@ impl ReadAhead {
 }
 
 /// Finds the item with the given key in a leaf. Returns the flags and the value of the item.
-pub(crate) fn find_in_leaf(page: &Page, key: &[u8]) -> Result<Option<(u32, Bytes)>, Fault> {
+pub(crate) fn find_in_leaf(page: &Page, key: &[u8]) -> Result<Option<(u32, Bytes)>, PageError> {
     let index = page.lower_bound(key)?;
     if index == page.count() || page.key(index)? != key {
         return Ok(None);

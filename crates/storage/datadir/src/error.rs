@@ -44,7 +44,7 @@ pub enum BackupError {
     Engine(#[from] EngineError),
     /// A log entry cannot be applied.
     #[error("{}", types::with_causes(.0))]
-    State(#[from] apply::Fault),
+    State(#[from] apply::FatalError),
     /// An archive cannot be read.
     #[error(transparent)]
     Archive(#[from] archive::Error),

@@ -84,9 +84,9 @@ fn membership_of(rows: &Rows) -> Result<Membership, BackupError> {
             }
             ControlFlow::Continue(())
         };
-        rows.scan(bucket, b"", &mut add).map_err(apply::Fault::from)?;
+        rows.scan(bucket, b"", &mut add).map_err(apply::FatalError::from)?;
     }
-    let malformed = |error: member_rows::RowError| apply::Fault::BadRow {
+    let malformed = |error: member_rows::RowError| apply::FatalError::BadRow {
         bucket: std::str::from_utf8(error.bucket.name()).unwrap_or("?"),
         reason: error.to_string(),
         key: error.key,

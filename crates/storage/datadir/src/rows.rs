@@ -7,11 +7,11 @@
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use apply::{Fault, StampRows, V2Position};
+use apply::{FatalError, StampRows, V2Position};
 use bolt::{UnlockedReader, View};
 use bytes::Bytes;
 use disk::Disk;
-use mvcc::{HashReply, History, HistoryFault, Restorer, Run, Store};
+use mvcc::{HashReply, History, HistoryError, Restorer, Run, Store};
 use osdisk::OsDisk;
 use proto::stamp::Stamp;
 use types::{Bucket, Op, RevKey, Revision};
@@ -112,7 +112,7 @@ impl Rows {
             None,
             &mut Vec::new(),
         );
-        let mut stamps = stamps.map_err(Fault::from)?;
+        let mut stamps = stamps.map_err(FatalError::from)?;
         stamps.push_v3(raised.cast_unsigned(), Stamp { unix_ms, author: &[] }, &mut rows);
         rows.extend(stamps.open_rows());
         Ok((Revision(raised), rows))
@@ -134,8 +134,8 @@ impl Rows {
     pub(crate) fn store(&self) -> Result<Store, BackupError> {
         let finished = self.compacted(FINISHED_COMPACT)?;
         let mut restorer = Restorer::new(finished, self.compacted(SCHEDULED_COMPACT)?);
-        restorer.add(apply::read_run(self, 0)?).map_err(Fault::from)?;
-        Ok(restorer.finish().map_err(Fault::from)?.store)
+        restorer.add(apply::read_run(self, 0)?).map_err(FatalError::from)?;
+        Ok(restorer.finish().map_err(FatalError::from)?.store)
     }
 }
 
@@ -147,16 +147,16 @@ impl Rows {
 pub fn hash_kv(path: &Path, revision: Revision) -> Result<HashReply, BackupError> {
     std::fs::metadata(path).map_err(BackupError::io("stat", path))?;
     let rows = Rows::open(&OsDisk, path)?;
-    let hash = rows.store()?.hash_kv(revision, &rows).map_err(Fault::from)?;
+    let hash = rows.store()?.hash_kv(revision, &rows).map_err(FatalError::from)?;
     hash.map_err(BackupError::Revision)
 }
 
-fn unreadable(error: bolt::BoltError) -> HistoryFault {
-    HistoryFault(types::with_causes(&error))
+fn unreadable(error: bolt::BoltError) -> HistoryError {
+    HistoryError(types::with_causes(&error))
 }
 
 impl apply::Source for Rows {
-    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryFault> {
+    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
         self.0.get(bucket.name(), key).map_err(unreadable)
     }
 
@@ -165,17 +165,17 @@ impl apply::Source for Rows {
         bucket: Bucket,
         from: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         self.0.scan(bucket.name(), from, visit).map_err(unreadable)
     }
 
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, Fault> {
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, FatalError> {
         Ok(vec![apply::read_run(self, bytes_max)?])
     }
 }
 
 impl History for Rows {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         self.0.get(Bucket::Key.name(), &revision.to_live()).map_err(unreadable)
     }
 
@@ -183,7 +183,7 @@ impl History for Rows {
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         let mut malformed = None;
         let mut each = |key: &[u8], value: &[u8]| match RevKey::parse(key) {
             Some((revision, is_tombstone)) => {
@@ -195,6 +195,6 @@ impl History for Rows {
             }
         };
         self.0.scan(Bucket::Key.name(), &from.to_live(), &mut each).map_err(unreadable)?;
-        malformed.map_or(Ok(()), |text| Err(HistoryFault(text)))
+        malformed.map_or(Ok(()), |text| Err(HistoryError(text)))
     }
 }

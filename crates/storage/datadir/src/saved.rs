@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use apply::{Fault, StampRows};
+use apply::{FatalError, StampRows};
 use authors::{Selection, Series};
 use mvcc::{RangeReply, Store};
 use osdisk::OsDisk;
@@ -44,7 +44,7 @@ impl Saved {
     /// # Errors
     /// The file does not have the revision, or cannot be read.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeReply, BackupError> {
-        let reply = self.store.range(request, &self.rows).map_err(Fault::from)?;
+        let reply = self.store.range(request, &self.rows).map_err(FatalError::from)?;
         reply.map_err(BackupError::Revision)
     }
 
@@ -55,7 +55,7 @@ impl Saved {
     pub fn changes(&self, request: &ChangesRequest) -> Result<ChangesResponse, BackupError> {
         let mut selection = Selection::new(request, self.revision());
         while selection.step(&self.store, &|_| true) {}
-        Ok(selection.finish(&self.rows, &StampRows(&self.rows)).map_err(Fault::from)?)
+        Ok(selection.finish(&self.rows, &StampRows(&self.rows)).map_err(FatalError::from)?)
     }
 
     /// Finds the revision at a time, as the method `Moment` of a member does.
@@ -67,6 +67,6 @@ impl Saved {
             .map(|it| it.0.max(0).cast_unsigned());
         let found =
             authors::find_moment(&StampRows(&self.rows), Series::V3, (oldest..=newest, 1), unix_ms);
-        Ok(found.map_err(Fault::from)?)
+        Ok(found.map_err(FatalError::from)?)
     }
 }

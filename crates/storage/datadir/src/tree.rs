@@ -9,10 +9,10 @@
 
 use std::ops::ControlFlow;
 
-use apply::{Fault, Frozen, Machine, Settings, SnapshotBase, V2Position};
+use apply::{FatalError, Frozen, Machine, Settings, SnapshotBase, V2Position};
 use bytes::Bytes;
 use membership::{ClusterVersion, Member, Membership};
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use proto::raftpb::{ConfState, Entry, EntryType};
 use types::{Bucket, ClusterId, LogIndex, NodeId, Op, Term};
 use v2store::HistoryLimits;
@@ -102,7 +102,7 @@ pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
     machine.freeze().ok_or_else(|| past.apart_from(index))
 }
 
-fn apply(machine: &mut Machine, entry: &Entry) -> Result<Vec<Op>, Fault> {
+fn apply(machine: &mut Machine, entry: &Entry) -> Result<Vec<Op>, FatalError> {
     if entry.entry_type == EntryType::Normal {
         return Ok(machine.apply(entry, &mvcc::NoHistory)?.ops);
     }
@@ -171,7 +171,7 @@ struct Position {
 }
 
 impl apply::Source for Position {
-    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryFault> {
+    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
         let number = match (bucket, key) {
             (Bucket::Meta, CONSISTENT_INDEX) => self.index,
             (Bucket::Meta, TERM) => self.term,
@@ -185,11 +185,11 @@ impl apply::Source for Position {
         _bucket: Bucket,
         _from: &[u8],
         _visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         Ok(())
     }
 
-    fn key_runs(&self, _: usize) -> Result<Vec<mvcc::Run>, Fault> {
+    fn key_runs(&self, _: usize) -> Result<Vec<mvcc::Run>, FatalError> {
         Ok(Vec::new())
     }
 }
@@ -208,7 +208,7 @@ impl V2Rows<'_> {
 }
 
 impl apply::Source for V2Rows<'_> {
-    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryFault> {
+    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
         if Self::has(bucket, key) { self.0.get(bucket, key) } else { Ok(None) }
     }
 
@@ -217,14 +217,14 @@ impl apply::Source for V2Rows<'_> {
         bucket: Bucket,
         from: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         if Self::has(bucket, b"") {
             return apply::Source::scan(self.0, bucket, from, visit);
         }
         Ok(())
     }
 
-    fn key_runs(&self, _: usize) -> Result<Vec<mvcc::Run>, Fault> {
+    fn key_runs(&self, _: usize) -> Result<Vec<mvcc::Run>, FatalError> {
         Ok(Vec::new())
     }
 }

@@ -161,20 +161,20 @@ impl<'a> RecordReader<'a> {
         if short {
             let expected = format!("a record of {len} bytes and {padding} of padding");
             let found = format!("{left} bytes to the end of the file");
-            return self.judge(field, &body, true, expected, found);
+            return self.classify(field, &body, true, expected, found);
         }
         let unpadded = usize::try_from(len).expect("the bytes of the body are in memory");
         let record = match Record::decode(&body.slice(..unpadded)) {
             Ok(record) => record,
             Err(error) => {
                 let torn = self.has_unwritten_sector(segment, body_at, len)?;
-                return self.judge(field, &body, torn, "a log record".into(), error.to_string());
+                return self.classify(field, &body, torn, "a log record".into(), error.to_string());
             }
         };
         if let Some((expected, found)) = self.check_crc(&record) {
             let is_seed = Kind::from_number(record.kind) == Some(Kind::Crc);
             let torn = !is_seed && self.has_unwritten_sector(segment, body_at, len)?;
-            return self.judge(field, &body, torn, expected, found);
+            return self.classify(field, &body, torn, expected, found);
         }
         self.head_read |= Kind::from_number(record.kind) == Some(Kind::Metadata);
         let at = self.offset;
@@ -216,7 +216,7 @@ impl<'a> RecordReader<'a> {
     /// missing. This function also requires that the parts of the record which must have been
     /// written together are consistent. Otherwise a corrupt length field would look like a torn
     /// write, and valid records after it would be cut off.
-    fn judge(
+    fn classify(
         &self,
         field: u64,
         body: &[u8],

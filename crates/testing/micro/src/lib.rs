@@ -16,7 +16,7 @@
 mod case;
 mod cases;
 
-mod folder;
+mod directory;
 mod input;
 mod member;
 

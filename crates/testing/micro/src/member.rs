@@ -25,7 +25,7 @@ use runtime::{OverlayHistory, ViewSource};
 use types::{ClusterId, LogIndex, NodeId, RequestId, limits};
 use wal::Wal;
 
-use crate::folder::Folder;
+use crate::directory::Directory;
 use crate::input;
 
 const LOCAL: NodeId = NodeId(0xad3c_d5bb_ed8f_0325);
@@ -61,11 +61,11 @@ pub(crate) enum Sync {
 }
 
 /// Creates an empty log.
-pub(crate) fn log(folder: &Folder, sync: Sync) -> Wal {
+pub(crate) fn log(directory: &Directory, sync: Sync) -> Wal {
     let metadata = wal::Metadata { node_id: LOCAL, cluster_id: CLUSTER };
     let options = wal::Options { no_sync: sync == Sync::Never, ..wal::Options::default() };
     let disk = Arc::new(osdisk::OsDisk);
-    Wal::create(disk, &folder.path().join("wal"), metadata, options).expect("create log")
+    Wal::create(disk, &directory.path().join("wal"), metadata, options).expect("create log")
 }
 
 /// A member on a single thread.
@@ -76,7 +76,7 @@ pub(crate) struct Member {
     overlay: Overlay,
     view: Arc<dyn View>,
     next_id: u64,
-    _folder: Folder,
+    _directory: Directory,
 }
 
 impl Member {
@@ -96,8 +96,8 @@ impl Member {
     }
 
     fn over(engine: &MemoryEngine) -> Self {
-        let folder = Folder::new();
-        let mut wal = log(&folder, Sync::Never);
+        let directory = Directory::new();
+        let mut wal = log(&directory, Sync::Never);
         let view = engine.view();
         let base = SnapshotBase::default();
         let restored =
@@ -115,7 +115,8 @@ impl Member {
         let recovered = Recovered { entries, hard_state, ..Recovered::default() };
         let driver = Driver::new(options, recovered).expect("a new log can be started from");
         let overlay = Overlay::new();
-        let mut new = Self { machine, driver, wal, overlay, view, next_id: 1, _folder: folder };
+        let mut new =
+            Self { machine, driver, wal, overlay, view, next_id: 1, _directory: directory };
         let _ = new.settle();
         new.driver.step(Input::Campaign);
         let _ = new.settle();
@@ -182,7 +183,7 @@ impl Member {
     /// Carries out a range request. Takes its bytes, and returns those of the response.
     pub(crate) fn range(&self, request: &Bytes) -> Vec<u8> {
         let history = OverlayHistory { overlay: &self.overlay, view: &self.view };
-        answer(self.machine.store(), &history, self.header(0), request)
+        respond(self.machine.store(), &history, self.header(0), request)
     }
 
     fn header(&self, revision: i64) -> ResponseHeader {
@@ -242,9 +243,9 @@ impl Member {
         let (index, change) = (LogIndex(entry.index), decision.change.clone());
         self.driver.step(Input::ConfChangeApplied { index, change });
         effects.extend(self.driver.drain());
-        let is_answer = |effect: &Effect| matches!(effect, Effect::ConfState { .. });
-        let answer = effects.iter().position(is_answer).and_then(|at| effects.remove(at));
-        let Some(Effect::ConfState { conf_state, .. }) = answer else {
+        let is_response = |effect: &Effect| matches!(effect, Effect::ConfState { .. });
+        let response = effects.iter().position(is_response).and_then(|at| effects.remove(at));
+        let Some(Effect::ConfState { conf_state, .. }) = response else {
             panic!("a conf change is answered at once");
         };
         self.machine.apply_conf_change(entry, decision, &conf_state).expect("apply conf change")
@@ -253,7 +254,7 @@ impl Member {
 
 /// Answers a range request from a store. Takes the bytes of the request, and returns those of the
 /// response.
-pub(crate) fn answer(
+pub(crate) fn respond(
     store: &Store,
     history: &dyn History,
     header: ResponseHeader,

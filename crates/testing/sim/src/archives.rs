@@ -185,7 +185,7 @@ impl World {
             self.trace.line(self.schedule.now_us(), || fault.to_owned());
             self.oracles.archived.objects_lost();
         }
-        self.judge_archive(restores)?;
+        self.check_archive(restores)?;
         self.jump_clock(self.archive_writer().filter(|_| jumps));
         if self.faults_last {
             store.set_failing(failing);
@@ -214,7 +214,7 @@ impl World {
     }
 
     /// Checks what members and object names claim about the archive. The store must be available.
-    pub(crate) fn judge_archive(&mut self, restores: bool) -> Result<(), Violation> {
+    pub(crate) fn check_archive(&mut self, restores: bool) -> Result<(), Violation> {
         let Some(archives) = &self.archives else { return Ok(()) };
         let histories = self.histories();
         let spans: Vec<_> = histories.iter().flat_map(History::spans).collect();
@@ -256,7 +256,7 @@ impl World {
                 .stats
                 .add("restores that need --history", u64::from(result.is_err() && reached > 0)),
         }
-        self.judge_restore(&histories)
+        self.check_restore(&histories)
     }
 
     /// Returns what can be restored of the present cluster.

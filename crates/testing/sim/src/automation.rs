@@ -40,7 +40,7 @@ impl World {
     }
 
     /// Separates the two followers with the highest priorities. Neither may take over.
-    pub(crate) fn judge_takeover(&mut self) -> Result<(), Violation> {
+    pub(crate) fn check_takeover(&mut self) -> Result<(), Violation> {
         let options = |id| self.members[&id].running.as_ref().map(|it| &it.service.shared.options);
         let priority = |id| options(id).map(|it| it.policies.leader_priority);
         let Some(leader) = self.leader_id() else { return Ok(()) };

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use member::steps::Fault;
+use member::steps::FatalError;
 use rand::Rng;
 use rand::rngs::StdRng;
 use types::{EtcdError, NodeId, RequestId};
@@ -18,7 +18,7 @@ use crate::Violation;
 use crate::members::EPOCH_US;
 use crate::oracle::Floor;
 use crate::process::Task;
-use crate::requests::{Answer, AuthChange, Request};
+use crate::requests::{AuthChange, ClientResponse, Request};
 use crate::schedule::{Event, ProcessRun};
 use crate::service::{Ending, Failed};
 use crate::world::World;
@@ -59,7 +59,7 @@ pub(crate) struct Clients {
     seen: BTreeMap<(bool, u8), String>,
     revision: i64,
     leases: Vec<i64>,
-    pub(crate) answered: u64,
+    pub(crate) responded: u64,
     /// How many changes of [`AuthChange::SETUP`] are done.
     auth_setup: usize,
     /// Writes without a response, which the next client repeats.
@@ -94,24 +94,26 @@ impl Clients {
         self.calls.is_empty()
     }
 
-    fn learn(&mut self, request: &Request, answer: &Answer) {
-        match (request, answer) {
-            (Request::Read { key }, Answer::Read { revision, value: Some(value) }) => {
+    fn learn(&mut self, request: &Request, response: &ClientResponse) {
+        match (request, response) {
+            (Request::Read { key }, ClientResponse::Read { revision, value: Some(value) }) => {
                 self.revision = self.revision.max(*revision);
                 self.seen.insert((false, *key), value.clone());
             }
-            (Request::V2Read { key }, Answer::V2Read { value: Some(value), .. }) => {
+            (Request::V2Read { key }, ClientResponse::V2Read { value: Some(value), .. }) => {
                 self.seen.insert((true, *key), value.clone());
             }
-            (Request::Put { key, value, .. }, Answer::Put { revision }) => {
+            (Request::Put { key, value, .. }, ClientResponse::Put { revision }) => {
                 self.revision = self.revision.max(*revision);
                 self.seen.insert((false, *key), value.clone());
             }
-            (Request::V2Set { key, value }, Answer::V2 { .. }) => {
+            (Request::V2Set { key, value }, ClientResponse::V2 { .. }) => {
                 self.seen.insert((true, *key), value.clone());
             }
-            (Request::Grant { lease }, Answer::Granted) => self.leases.push(*lease),
-            (_, Answer::Deleted { revision, .. }) => self.revision = self.revision.max(*revision),
+            (Request::Grant { lease }, ClientResponse::Granted) => self.leases.push(*lease),
+            (_, ClientResponse::Deleted { revision, .. }) => {
+                self.revision = self.revision.max(*revision)
+            }
             (Request::Auth(change), _)
                 if AuthChange::SETUP.get(self.auth_setup) == Some(change) =>
             {
@@ -218,8 +220,8 @@ impl World {
         self.trace.line(self.schedule.now_us(), || format!("{}: answers {id} {ending:?}", at.id));
         self.trace.number(id.0);
         match ending {
-            Ok(answer) => return self.answer(id, &answer),
-            Err(Failed::Fault(text)) => self.after_step(at, Err(Fault(text)))?,
+            Ok(response) => return self.respond(id, &response),
+            Err(Failed::FatalError(text)) => self.after_step(at, Err(FatalError(text)))?,
             // These errors promise that the request is not in the log.
             Err(Failed::Error(EtcdError::NoLeader | EtcdError::RequestTooManyRequests)) => {
                 self.oracles.refused(id)?;
@@ -237,13 +239,13 @@ impl World {
         Ok(())
     }
 
-    fn answer(&mut self, id: RequestId, answer: &Answer) -> Result<(), Violation> {
+    fn respond(&mut self, id: RequestId, response: &ClientResponse) -> Result<(), Violation> {
         let Some(call) = self.clients.calls.remove(&id) else { return Ok(()) };
-        self.oracles.answered(id, call.floor, answer)?;
-        self.clients.learn(&call.request, answer);
-        self.clients.answered += 1;
-        let name = match (&call.request, answer) {
-            (Request::Renew { lease }, Answer::Failed(_)) => {
+        self.oracles.responded(id, call.floor, response)?;
+        self.clients.learn(&call.request, response);
+        self.clients.responded += 1;
+        let name = match (&call.request, response) {
+            (Request::Renew { lease }, ClientResponse::Failed(_)) => {
                 self.oracles.lease_missing(*lease)?;
                 "renewals of missing leases"
             }
@@ -253,14 +255,14 @@ impl World {
             }
             (Request::Defragment, _) => "defragmentations",
             (Request::BackupRead { .. }, _) => "backups",
-            (Request::UserRead { .. }, Answer::Failed(_)) => "reads denied",
+            (Request::UserRead { .. }, ClientResponse::Failed(_)) => "reads denied",
             (Request::UserRead { .. }, _) => "reads of a user",
-            (_, Answer::Locked { .. }) => "locks won",
-            (_, Answer::Failed(EtcdError::PermissionDenied)) => "writes denied",
+            (_, ClientResponse::Locked { .. }) => "locks won",
+            (_, ClientResponse::Failed(EtcdError::PermissionDenied)) => "writes denied",
             _ => "other answers",
         };
         self.stats.add(name, 1);
-        self.continue_caller(call.caller, Some(answer));
+        self.continue_caller(call.caller, Some(response));
         Ok(())
     }
 
@@ -300,13 +302,13 @@ impl World {
         self.user_watcher.take_if(|watcher| watcher.process == at);
     }
 
-    fn continue_caller(&mut self, caller: Caller, answer: Option<&Answer>) {
+    fn continue_caller(&mut self, caller: Caller, response: Option<&ClientResponse>) {
         match caller {
             Caller::Keys(client) => {
                 let pause_us = self.rng.random_range(0..=self.config.think_us);
                 self.pause(pause_us, Event::Client(client));
             }
-            Caller::Lock(key) => self.lock_client_continues(key, answer),
+            Caller::Lock(key) => self.lock_client_continues(key, response),
             Caller::Other => {}
         }
     }

@@ -111,7 +111,11 @@ impl Host for SimHost {
                     entry: entry.clone(),
                     revision: applied.revision.0,
                     request: applied.request_id,
-                    reply: applied.reply.as_ref().filter(|_| !is_over_quota).map(requests::answer),
+                    reply: applied
+                        .reply
+                        .as_ref()
+                        .filter(|_| !is_over_quota)
+                        .map(requests::response_of),
                     state_hash: StateNote::of(machine).hash,
                     voters: machine.conf_state().voters.clone(),
                 })));

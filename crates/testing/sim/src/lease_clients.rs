@@ -67,7 +67,7 @@ impl World {
 
     /// Checks that leases which no client renews have been revoked in time. This can be required
     /// only after the faults have ended.
-    pub(crate) fn judge_overdue_leases(&self) -> Result<(), Violation> {
+    pub(crate) fn check_overdue_leases(&self) -> Result<(), Violation> {
         let leaders = self.members.values().filter_map(|member| {
             let service = &member.running.as_ref().filter(|it| it.leads())?.service;
             Some(service.host.virtual_us(service.shared.raft.leader_elected()?))

@@ -10,13 +10,13 @@ use authors::Selection;
 use duties::Retention;
 use member::Paths;
 use membership::Membership;
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use proto::etch::{Change, ChangesRequest};
 use types::{NodeId, Revision};
 
 use crate::Violation;
 use crate::clients::{Caller, KEYS};
-use crate::requests::{self, Answer, Request};
+use crate::requests::{self, ClientResponse, Request};
 use crate::world::World;
 
 /// How long clients continue after the faults have ended, in microseconds.
@@ -28,7 +28,7 @@ const LOOK_US: u64 = 50_000;
 
 impl World {
     /// Ends the faults, and checks everything that must be true of a cluster without faults.
-    pub(crate) fn judge_liveness(&mut self) -> Result<(), Violation> {
+    pub(crate) fn check_liveness(&mut self) -> Result<(), Violation> {
         self.heal();
         let now_us = self.schedule.now_us();
         self.trace.line(now_us, || "faults end".to_owned());
@@ -38,34 +38,34 @@ impl World {
         self.settle(limit_us)?;
         self.probe_everywhere(limit_us)?;
         self.settle(limit_us)?;
-        self.judge_end()?;
+        self.check_end()?;
         self.restart_everyone(limit_us)?;
-        self.judge_takeover()?;
-        self.judge_archive(true)?;
+        self.check_takeover()?;
+        self.check_archive(true)?;
         self.stats.add("gaps in the archive", self.spans().len().saturating_sub(1) as u64);
         self.stats.add("committed entries", self.oracles.committed_entries());
         if self.policies.is_automatic {
-            self.judge_end()?;
-            return self.judge_lost_majority();
+            self.check_end()?;
+            return self.check_lost_majority();
         }
         if self.config.seed.is_multiple_of(4) {
-            self.judge_end()?;
+            self.check_end()?;
             self.restore_cluster()?;
             self.settle(limit_us)?;
-            self.judge_end()?;
+            self.check_end()?;
             self.probe_everywhere(limit_us)?;
             self.settle(limit_us)?;
-            self.judge_archive(true)?;
+            self.check_archive(true)?;
         }
-        self.judge_second_cluster()?;
-        self.judge_end()
+        self.check_second_cluster()?;
+        self.check_end()
     }
 
     /// Waits until no member or client has unfinished work.
     pub(crate) fn settle(&mut self, limit_us: u64) -> Result<(), Violation> {
         loop {
             self.run_until(self.schedule.now_us() + LOOK_US)?;
-            self.judge_overdue_leases()?;
+            self.check_overdue_leases()?;
             match self.unsettled() {
                 None => return Ok(()),
                 Some(why) if self.schedule.now_us() >= limit_us => {
@@ -144,8 +144,8 @@ impl World {
         let Some((_, membership)) = self.best_informed() else { return Ok(()) };
         for (number, id) in membership.members.keys().enumerate() {
             let key = u8::try_from(number).unwrap_or(0) % KEYS;
-            let before = self.clients.answered;
-            while self.clients.answered == before {
+            let before = self.clients.responded;
+            while self.clients.responded == before {
                 if self.schedule.now_us() >= limit_us {
                     let detail = format!("a write through {id} is not answered");
                     return Err(Violation::new("liveness", detail));
@@ -169,12 +169,12 @@ impl World {
 
     /// Checks that every member has the same data as the model of the store, and that the databases
     /// are undamaged and equal.
-    fn judge_end(&self) -> Result<(), Violation> {
+    fn check_end(&self) -> Result<(), Violation> {
         let Some((_, membership)) = self.best_informed() else { return Ok(()) };
         let (mut hashes, mut changes) = (Vec::new(), Vec::new());
         for (id, running) in self.processes(&membership) {
             running.state().machine.check_invariants();
-            self.judge_contents(id, running)?;
+            self.check_contents(id, running)?;
             let hash = running
                 .state()
                 .machine
@@ -184,7 +184,7 @@ impl World {
             let hash = hash.map_err(|error| fault(id, &error))?;
             hashes.push((hash.hash, hash.hash_revision, hash.compact_revision));
             changes.push(changes_of(running).map_err(|error| fault(id, &error))?);
-            self.judge_database(id)?;
+            self.check_database(id)?;
         }
         changes.dedup();
         if changes.len() != 1 || changes[0].iter().any(|change| change.unix_ms == 0) {
@@ -200,7 +200,7 @@ impl World {
         Err(Violation::new("equal histories", format!("HashKV differs: {hashes:?}")))
     }
 
-    fn judge_contents(
+    fn check_contents(
         &self,
         id: NodeId,
         running: &crate::process::Process,
@@ -208,7 +208,7 @@ impl World {
         let model = self.oracles.model();
         for key in 0..KEYS {
             let value = match running.service.read(key, 0) {
-                Ok(Answer::Read { value, .. }) => value,
+                Ok(ClientResponse::Read { value, .. }) => value,
                 other => return Err(fault(id, &format!("{other:?}"))),
             };
             let node = running.state().machine.v2().get(&requests::v2_path(key), false, false);
@@ -221,7 +221,7 @@ impl World {
         Ok(())
     }
 
-    fn judge_database(&self, id: NodeId) -> Result<(), Violation> {
+    fn check_database(&self, id: NodeId) -> Result<(), Violation> {
         let Some(member) = self.members.get(&id) else { return Ok(()) };
         let disk = member.disk.fork().disk();
         let path = Paths::new(std::path::Path::new("/data"), None).db();
@@ -237,7 +237,7 @@ impl World {
 }
 
 /// Returns the newest changes of all keys, with their authors.
-fn changes_of(running: &crate::process::Process) -> Result<Vec<Change>, HistoryFault> {
+fn changes_of(running: &crate::process::Process) -> Result<Vec<Change>, HistoryError> {
     let (state, request) = (
         &*running.service.shared.state,
         ChangesRequest { is_prefix: true, ..ChangesRequest::default() },

@@ -7,7 +7,7 @@ use rand::Rng;
 use rand::seq::IndexedRandom;
 
 use crate::clients::Caller;
-use crate::requests::{Answer, LOCK_KEYS, Request};
+use crate::requests::{ClientResponse, LOCK_KEYS, Request};
 use crate::schedule::Event;
 use crate::world::World;
 
@@ -55,13 +55,13 @@ impl World {
     }
 
     /// Schedules the next action of a client. Without a response, it repeats the last one.
-    pub(crate) fn lock_client_continues(&mut self, key: u8, answer: Option<&Answer>) {
+    pub(crate) fn lock_client_continues(&mut self, key: u8, response: Option<&ClientResponse>) {
         let stage = self.lock_clients.0.entry(key).or_default();
-        *stage = match answer {
+        *stage = match response {
             None => *stage,
-            Some(Answer::Put { .. }) => Stage::Wait,
-            Some(&Answer::Locked { token, .. }) => Stage::Write { token },
-            Some(Answer::Swapped { .. }) => Stage::Release,
+            Some(ClientResponse::Put { .. }) => Stage::Wait,
+            Some(&ClientResponse::Locked { token, .. }) => Stage::Write { token },
+            Some(ClientResponse::Swapped { .. }) => Stage::Release,
             Some(_) => Stage::Join,
         };
         let hesitates = matches!(stage, Stage::Write { .. }) && self.rng.random_bool(0.2);

@@ -160,7 +160,7 @@ impl World {
             return Ok(());
         };
         let (id, name) = (founding.local, machine.own.name.clone());
-        self.judge_cluster(founding.cluster_id)?;
+        self.check_cluster(founding.cluster_id)?;
         self.members.insert(id, Member { name, ..Member::new(id, founding, disk) });
         self.restart(id)
     }

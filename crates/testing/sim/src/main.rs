@@ -89,7 +89,7 @@ fn main() -> ExitCode {
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
+fn parse(mut args: impl Iterator<Item = String>) -> Option<Arguments> {
     let mut parsed = Arguments {
         from: 0,
         seeds: 100,
@@ -100,25 +100,23 @@ fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
         outside_only: false,
         trace: false,
     };
-    while let Some(word) = words.next() {
-        match word.as_str() {
-            "--seeds" => parsed.seeds = words.next()?.parse().ok()?,
-            "--from" => parsed.from = words.next()?.parse().ok()?,
-            "--seed" => (parsed.from, parsed.seeds) = (words.next()?.parse().ok()?, 1),
+    while let Some(arg) = args.next() {
+        match arg.as_str() {
+            "--seeds" => parsed.seeds = args.next()?.parse().ok()?,
+            "--from" => parsed.from = args.next()?.parse().ok()?,
+            "--seed" => (parsed.from, parsed.seeds) = (args.next()?.parse().ok()?, 1),
             "--hours" => {
-                let hours: f64 = words.next()?.parse().ok()?;
+                let hours: f64 = args.next()?.parse().ok()?;
                 parsed.time_limit = Duration::try_from_secs_f64(hours * 3_600.0).ok()?;
                 parsed.seeds = u64::MAX;
             }
-            "--threads" => {
-                parsed.threads = words.next()?.parse().ok().filter(|count| *count > 0)?
-            }
+            "--threads" => parsed.threads = args.next()?.parse().ok().filter(|count| *count > 0)?,
             "--shape" => {
-                let name = words.next()?;
+                let name = args.next()?;
                 parsed.shape = Some(Shape::ALL.iter().find(|(known, _)| *known == name)?.1);
             }
             "--plant" if planted::AVAILABLE => {
-                let name = words.next()?;
+                let name = args.next()?;
                 let mut bugs = known_bugs::ALL.iter().map(|known| known.0);
                 parsed.plant = Some(bugs.find(|bug| known_bugs::name(*bug) == name)?);
             }

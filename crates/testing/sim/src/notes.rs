@@ -7,7 +7,7 @@ use consensus::Role;
 use proto::raftpb::{Entry, EntryType};
 use types::{NodeId, RequestId};
 
-use crate::requests::Answer;
+use crate::requests::ClientResponse;
 use crate::trace::fingerprint;
 
 /// A write to a member's log, reported for the checks.
@@ -27,7 +27,7 @@ pub(crate) struct AppliedNote {
     pub(crate) entry: Entry,
     pub(crate) revision: i64,
     pub(crate) request: RequestId,
-    pub(crate) reply: Option<Answer>,
+    pub(crate) reply: Option<ClientResponse>,
     /// Hash of the replicated state after the entry. `None` during a replay or a large delete.
     pub(crate) state_hash: Option<u64>,
     pub(crate) voters: Vec<u64>,

@@ -37,7 +37,7 @@ use v2store::{Event, Watch};
 use crate::Violation;
 use crate::members::LogOnDisk;
 use crate::notes::{AppliedNote, LogNote, StateNote, position};
-use crate::requests::{Answer, Request, SHORT_LEASES};
+use crate::requests::{ClientResponse, Request, SHORT_LEASES};
 
 pub(crate) use linearizable::Floor;
 pub(crate) use watched::{Interest, WatchedEvent};
@@ -205,9 +205,14 @@ impl Oracles {
     }
 
     /// Checks the response that a client has received to a request.
-    pub(crate) fn answered(&mut self, id: RequestId, floor: Floor, answer: &Answer) -> Verdict {
-        let request = self.acknowledged.answered(id, floor, answer)?;
-        self.history.returned(id, floor, &request, answer)
+    pub(crate) fn responded(
+        &mut self,
+        id: RequestId,
+        floor: Floor,
+        response: &ClientResponse,
+    ) -> Verdict {
+        let request = self.acknowledged.responded(id, floor, response)?;
+        self.history.returned(id, floor, &request, response)
     }
 
     /// Checks a v2 event that a member has applied. `latest_ns` is the time of the member clock

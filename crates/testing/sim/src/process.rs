@@ -13,7 +13,7 @@ use consensus::Driver;
 use member::boot::Booted;
 use member::message::{Message, ToRaft};
 use member::shared::state::Published;
-use member::steps::{Fault, Next, Setup, Step as _, Steps};
+use member::steps::{FatalError, Next, Setup, Step as _, Steps};
 use parking_lot::RwLockReadGuard;
 use types::RequestId;
 
@@ -130,7 +130,7 @@ impl Process {
         Some(task)
     }
 
-    pub(crate) fn run(&mut self, task: Task) -> Result<Next, Fault> {
+    pub(crate) fn run(&mut self, task: Task) -> Result<Next, FatalError> {
         let (steps, host) = (&mut self.steps, self.service.host.as_ref());
         match task {
             Task::Raft => {
@@ -162,7 +162,7 @@ impl Process {
     }
 
     /// Does what a member does when it is asked to stop.
-    pub(crate) fn finish(&mut self) -> Result<(), Fault> {
+    pub(crate) fn finish(&mut self) -> Result<(), FatalError> {
         let (steps, host) = (&mut self.steps, self.service.host.as_ref());
         steps.raft.finish(host)?;
         self.service.host.take_log_jobs().into_iter().for_each(|job| steps.log.receive(job));

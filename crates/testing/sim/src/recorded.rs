@@ -17,7 +17,7 @@ use types::{NodeId, RequestId};
 use crate::Violation;
 use crate::notes::{AppliedNote, StateNote};
 use crate::oracle::{Floor, Interest, Oracles};
-use crate::requests::Answer;
+use crate::requests::ClientResponse;
 
 pub use history::{Action, Call, Change, Found, Record, Reply, key_name};
 use order::{Api, Order};
@@ -40,13 +40,13 @@ pub fn check(history: &[Record]) -> Result<(), Violation> {
         calls: BTreeMap::new(),
         watchers: BTreeMap::new(),
         v2_values: BTreeMap::new(),
-        answered_revision: 1,
+        response_revision: 1,
     };
     for (position, record) in history.iter().enumerate() {
         replay.record(position, record)?;
     }
     for next in replay.watchers.into_values() {
-        replay.oracles.progress(&EVERYTHING, next, replay.answered_revision.max(next - 1))?;
+        replay.oracles.progress(&EVERYTHING, next, replay.response_revision.max(next - 1))?;
     }
     Ok(())
 }
@@ -61,7 +61,7 @@ struct Replay<'a> {
     /// The revision that each watcher expects next.
     watchers: BTreeMap<u64, i64>,
     v2_values: BTreeMap<u8, String>,
-    answered_revision: i64,
+    response_revision: i64,
 }
 
 impl<'a> Replay<'a> {
@@ -71,13 +71,13 @@ impl<'a> Replay<'a> {
                 let floor = self.oracles.invoked(RequestId(*id), &call.request());
                 self.calls.insert(*id, (call, floor));
             }
-            Record::Answered { id, reply } => {
+            Record::Responded { id, reply } => {
                 let (call, floor) = self.call(*id)?;
                 if Api::of(call) == Api::V3 {
-                    self.answered_revision = self.answered_revision.max(reply.revision);
+                    self.response_revision = self.response_revision.max(reply.revision);
                 }
                 self.apply_through(Api::of(call), reply.revision, position)?;
-                self.oracles.answered(RequestId(*id), floor, &call.answer(reply))?;
+                self.oracles.responded(RequestId(*id), floor, &call.respond(reply))?;
             }
             Record::Refused { id } => self.oracles.refused(RequestId(*id))?,
             Record::Watching { watcher, from } => {
@@ -106,7 +106,7 @@ impl<'a> Replay<'a> {
                 // The model cannot compute v2 indexes, and takes them from a member's reply.
                 Action::V2Set(value) => {
                     let previous = self.v2_values.insert(call.key, value.clone());
-                    let reply = Answer::V2 { index: at.cast_unsigned(), previous };
+                    let reply = ClientResponse::V2 { index: at.cast_unsigned(), previous };
                     (self.oracles.model().revision(), Some(reply))
                 }
                 _ => (at, None),

@@ -148,7 +148,7 @@ pub(crate) enum Request {
 
 /// The response that a simulated client receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum ClientResponse {
     Put {
         revision: i64,
     },
@@ -349,31 +349,33 @@ pub(crate) fn text_of(node: &v2store::NodeView) -> Option<String> {
 }
 
 /// Converts the reply of a member to a response for a client.
-pub(crate) fn answer(reply: &Reply) -> Answer {
+pub(crate) fn response_of(reply: &Reply) -> ClientResponse {
     match reply {
-        Reply::V3(Ok(response)) => v3_answer(response),
-        Reply::V3(Err(error)) => Answer::Failed(*error),
-        Reply::V2(Ok(event)) => Answer::V2 {
+        Reply::V3(Ok(response)) => v3_response(response),
+        Reply::V3(Err(error)) => ClientResponse::Failed(*error),
+        Reply::V2(Ok(event)) => ClientResponse::V2 {
             index: event.node.modified_index,
             previous: event.prev_node.as_ref().and_then(text_of),
         },
-        Reply::V2(Err(error)) => Answer::V2Failed { code: error.code.number(), index: error.index },
-        Reply::Members(_) => Answer::Strange,
+        Reply::V2(Err(error)) => {
+            ClientResponse::V2Failed { code: error.code.number(), index: error.index }
+        }
+        Reply::Members(_) => ClientResponse::Strange,
     }
 }
 
-fn v3_answer(response: &Response) -> Answer {
+fn v3_response(response: &Response) -> ClientResponse {
     match response {
-        Response::Put(reply) => Answer::Put { revision: reply.revision.0 },
+        Response::Put(reply) => ClientResponse::Put { revision: reply.revision.0 },
         Response::DeleteRange(reply) => {
-            Answer::Deleted { revision: reply.revision.0, count: reply.deleted }
+            ClientResponse::Deleted { revision: reply.revision.0, count: reply.deleted }
         }
         Response::Txn(reply) => {
             let seen = match reply.responses.as_slice() {
                 [OpReply::Put(_)] if reply.succeeded => None,
                 [OpReply::Range(range)] if !reply.succeeded => Some(value_of(&range.kvs)),
                 [OpReply::Range(range), OpReply::Put(_)] => {
-                    return Answer::ReadAndPut {
+                    return ClientResponse::ReadAndPut {
                         revision: reply.revision.0,
                         seen: value_of(&range.kvs),
                     };
@@ -381,16 +383,19 @@ fn v3_answer(response: &Response) -> Answer {
                 [OpReply::DeleteRange(delete)]
                     if usize::try_from(delete.deleted) == Ok(delete.prev_kvs.len()) =>
                 {
-                    return Answer::Deleted { revision: reply.revision.0, count: delete.deleted };
+                    return ClientResponse::Deleted {
+                        revision: reply.revision.0,
+                        count: delete.deleted,
+                    };
                 }
-                _ => return Answer::Strange,
+                _ => return ClientResponse::Strange,
             };
-            Answer::Swapped { revision: reply.revision.0, seen }
+            ClientResponse::Swapped { revision: reply.revision.0, seen }
         }
-        Response::Empty => Answer::Done,
-        Response::Compaction => Answer::Compacted,
-        Response::LeaseGrant { .. } => Answer::Granted,
-        Response::LeaseRevoke => Answer::Revoked,
-        _ => Answer::Strange,
+        Response::Empty => ClientResponse::Done,
+        Response::Compaction => ClientResponse::Compacted,
+        Response::LeaseGrant { .. } => ClientResponse::Granted,
+        Response::LeaseRevoke => ClientResponse::Revoked,
+        _ => ClientResponse::Strange,
     }
 }

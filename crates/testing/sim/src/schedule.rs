@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use consensus::Input;
-use member::message::Question;
+use member::message::Query;
 use proto::raftpb::Message;
 use types::{NodeId, RequestId};
 
@@ -52,9 +52,9 @@ pub(crate) enum Event {
         temporary: std::path::PathBuf,
     },
     /// The question of a member is answered, or its timeout has passed.
-    Question {
+    Query {
         process: ProcessRun,
-        question: Question,
+        query: Query,
         is_lost: bool,
     },
     /// A removed member stops. Before this event, it has had time to send its last messages.

@@ -26,13 +26,13 @@ use tokio::sync::oneshot;
 use types::{EtcdError, LeaseId, RequestId, Revision};
 
 use crate::host::SimHost;
-use crate::requests::{self, Answer, Request, text_of, value_of};
+use crate::requests::{self, ClientResponse, Request, text_of, value_of};
 use crate::transfers::{read_image, write_image};
 
 pub(crate) use user::UserWatch;
 
 /// How a call ends.
-pub(crate) type Ending = Result<Answer, Failed>;
+pub(crate) type Ending = Result<ClientResponse, Failed>;
 
 /// Why a call has no response.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ pub(crate) enum Failed {
     /// The error that the client gets.
     Error(EtcdError),
     /// The database could not be read.
-    Fault(String),
+    FatalError(String),
 }
 
 impl From<EtcdError> for Failed {
@@ -68,14 +68,14 @@ impl Service {
             Request::BackupRead { key } => self.backup_read(key).await,
             Request::AwaitLock { key } => self.await_lock(key).await,
             Request::Renew { lease } => match self.renew(&[LeaseId(lease)]).await.as_deref() {
-                Some([Renewal::Renewed(_)]) => Ok(Answer::Done),
-                Some([Renewal::NotFound]) => Ok(Answer::Failed(EtcdError::LeaseNotFound)),
+                Some([Renewal::Renewed(_)]) => Ok(ClientResponse::Done),
+                Some([Renewal::NotFound]) => Ok(ClientResponse::Failed(EtcdError::LeaseNotFound)),
                 _ => Err(EtcdError::NotLeader.into()),
             },
             Request::Defragment => {
                 let (done, finished) = oneshot::channel();
                 self.host.send(Message::Flush(ToFlush::Defragment(done)));
-                finished.await.map(|()| Answer::Done).map_err(fault)
+                finished.await.map(|()| ClientResponse::Done).map_err(fault)
             }
             _ => {
                 let mut data = Vec::from(request.encode(id));
@@ -88,10 +88,10 @@ impl Service {
                 if Bug::RepeatedProposal.is_on() && reply.is_err() {
                     reply = self.propose(id, data).await;
                 }
-                match requests::answer(&reply?) {
+                match requests::response_of(&reply?) {
                     // The write has taken effect if it is the one that reached the quota.
-                    Answer::Failed(error @ EtcdError::NoSpace) => Err(error.into()),
-                    answer => Ok(answer),
+                    ClientResponse::Failed(error @ EtcdError::NoSpace) => Err(error.into()),
+                    response => Ok(response),
                 }
             }
         }
@@ -110,8 +110,8 @@ impl Service {
     /// Reads a key from the current state at `revision`; 0 means the latest revision.
     pub(crate) fn read(&self, key: u8, revision: i64) -> Ending {
         match self.range(&RangeRequest { revision, ..requests::range(key) }) {
-            Ok((found, revision)) => Ok(Answer::Read { revision, value: value_of(&found) }),
-            Err(Failed::Error(error)) => Ok(Answer::Failed(error)),
+            Ok((found, revision)) => Ok(ClientResponse::Read { revision, value: value_of(&found) }),
+            Err(Failed::Error(error)) => Ok(ClientResponse::Failed(error)),
             Err(fault) => Err(fault),
         }
     }
@@ -123,14 +123,14 @@ impl Service {
         Ok((found.kvs, store.current_revision().0))
     }
 
-    fn v2_read(&self, key: u8) -> Answer {
+    fn v2_read(&self, key: u8) -> ClientResponse {
         match self.shared.state.blocking_read().machine.v2().get(
             &requests::v2_path(key),
             false,
             false,
         ) {
-            Ok(event) => Answer::V2Read { index: event.index, value: text_of(&event.node) },
-            Err(error) => Answer::V2Read { index: error.index, value: None },
+            Ok(event) => ClientResponse::V2Read { index: event.index, value: text_of(&event.node) },
+            Err(error) => ClientResponse::V2Read { index: error.index, value: None },
         }
     }
 
@@ -159,7 +159,7 @@ impl Service {
     }
 
     async fn await_lock(&self, key: u8) -> Ending {
-        const LOST: Answer = Answer::Failed(EtcdError::SessionExpired);
+        const LOST: ClientResponse = ClientResponse::Failed(EtcdError::SessionExpired);
         self.linearize().await?;
         let own = requests::range(key);
         let Some(pair) = self.range(&own)?.0.pop() else { return Ok(LOST) };
@@ -169,7 +169,7 @@ impl Service {
             let (found, revision) = self.range(&lock_queue::last_two(&queue, token))?;
             let watchers = match lock_queue::place(&own.key, &found) {
                 Place::Lost => return Ok(LOST),
-                Place::First => return Ok(Answer::Locked { revision, token: token.0 }),
+                Place::First => return Ok(ClientResponse::Locked { revision, token: token.0 }),
                 Place::Behind(watchers) => watchers,
             };
             let stream = self.watch_stream();
@@ -199,7 +199,10 @@ impl Service {
         let store = restorer.finish().map_err(fault)?.store;
         let history = OverlayHistory { overlay: &backend::Overlay::new(), view };
         let found = store.range(&requests::range(key), &history).map_err(fault)??;
-        Ok(Answer::Read { revision: store.current_revision().0, value: value_of(&found.kvs) })
+        Ok(ClientResponse::Read {
+            revision: store.current_revision().0,
+            value: value_of(&found.kvs),
+        })
     }
 
     async fn capture(&self) -> Result<Arc<dyn View>, Failed> {
@@ -210,5 +213,5 @@ impl Service {
 }
 
 fn fault(error: impl std::error::Error) -> Failed {
-    Failed::Fault(types::with_causes(&error))
+    Failed::FatalError(types::with_causes(&error))
 }

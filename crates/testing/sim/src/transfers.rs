@@ -11,7 +11,7 @@ use bytes::Bytes;
 use consensus::Input;
 use disk::{Disk, OpenMode};
 use member::message::ToPeers;
-use member::steps::Fault;
+use member::steps::FatalError;
 use planted::Bug;
 use proto::raftpb::{Message, MessageType};
 use rand::Rng;
@@ -69,8 +69,8 @@ impl World {
             )
         });
         let link = (NodeId(message.from), NodeId(message.to));
-        let is_question = message.message_type == MessageType::HeartbeatResp && message.term == 0;
-        if is_question && Bug::UnheardQuestions.is_on() {
+        let is_query = message.message_type == MessageType::HeartbeatResp && message.term == 0;
+        if is_query && Bug::UnheardQueries.is_on() {
             return Ok(());
         }
         let may_repeat = message.message_type != MessageType::Prop;
@@ -120,7 +120,7 @@ impl World {
         let image = match view.map(|view| check(&*view).and_then(|()| read_image(&*view))) {
             None => return Ok(()),
             Some(Ok(image)) => image,
-            Some(Err(error)) => return self.after_step(sender, Err(Fault(error.to_string()))),
+            Some(Err(error)) => return self.after_step(sender, Err(FatalError(error.to_string()))),
         };
         self.trace.bytes(&image);
         let to = NodeId(message.to);

@@ -13,7 +13,7 @@ use member::Host as _;
 use member::Policies;
 use member::boot::BootstrapData;
 use member::message::{Message, ToRaft, ToSnapshots};
-use member::steps::{Fault, Next};
+use member::steps::{FatalError, Next};
 use membership::{Etch, Release};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -190,7 +190,7 @@ impl World {
         self.schedule.after(1_000, Event::Archive);
         self.plan_faults();
         self.run_until(self.config.safety_us)?;
-        self.judge_liveness()
+        self.check_liveness()
     }
 
     /// Processes all simulation events up to the virtual time `end_us`.
@@ -217,8 +217,8 @@ impl World {
             Event::SnapshotReceived { sender, receiver, message, temporary } => {
                 self.snapshot_received(sender, receiver, *message, &temporary)?;
             }
-            Event::Question { process, question, is_lost } => {
-                self.question_ends(process, question, is_lost)?;
+            Event::Query { process, query, is_lost } => {
+                self.query_ends(process, query, is_lost)?;
             }
             Event::Leave(process) => self.leave(process),
             Event::Restart(id) => self.restart(id)?,
@@ -338,7 +338,7 @@ impl World {
     pub(crate) fn pass_on_output(&mut self, process: ProcessRun) -> Result<(), Violation> {
         let Some(running) = self.running(process) else { return Ok(()) };
         let Output { messages, notes, wakes_requests } = running.service.host.take_output();
-        self.judge(process, notes)?;
+        self.check_reports(process, notes)?;
         if wakes_requests {
             self.wake(process, Task::Requests);
         }
@@ -349,12 +349,12 @@ impl World {
                     self.stats.add("entries read for followers", entries.len() as u64);
                     self.stats.add("failed reads for followers", u64::from(entries.is_empty()));
                 }
-                Message::Raft(ToRaft::Input(input)) => self.judge_input(process, input)?,
+                Message::Raft(ToRaft::Input(input)) => self.check_input(process, input)?,
                 _ => {}
             }
             match message {
                 Message::Peers(message) => self.send_to_peers(process, message)?,
-                Message::Ask(question) => self.ask(process, question),
+                Message::Ask(query) => self.ask(process, query),
                 Message::Damaged => self.scrub_found_damage(process)?,
                 Message::Removed => self.schedule.after(REMOVED_TIMEOUT_US, Event::Leave(process)),
                 message => {
@@ -404,7 +404,7 @@ impl World {
     pub(crate) fn after_step(
         &mut self,
         process: ProcessRun,
-        result: Result<(), Fault>,
+        result: Result<(), FatalError>,
     ) -> Result<(), Violation> {
         if self.members.get(&process.id).is_some_and(Member::is_cut) {
             self.power_loss(process.id);
@@ -442,7 +442,7 @@ impl World {
         }
         let log = found.unwrap_or(Ok(None));
         let log = log.map_err(|error| Violation::new("start", format!("log of {id}: {error}")))?;
-        self.judge_start(id, &log.unwrap_or_default())?;
+        self.check_start(id, &log.unwrap_or_default())?;
         self.wake_all(process);
         Ok(())
     }

@@ -27,17 +27,14 @@ pub struct Call {
 impl Call {
     /// Returns the argument at position `place` as text; empty if there are fewer arguments.
     #[must_use]
-    pub fn word(&self, place: usize) -> String {
-        self.arguments
-            .get(place)
-            .map(|word| word.to_string_lossy().into_owned())
-            .unwrap_or_default()
+    pub fn arg(&self, place: usize) -> String {
+        self.arguments.get(place).map(|arg| arg.to_string_lossy().into_owned()).unwrap_or_default()
     }
 
     /// Returns the argument at position `place` as bytes; empty if there are fewer arguments.
     #[must_use]
     pub fn bytes(&self, place: usize) -> &[u8] {
-        self.arguments.get(place).map(|word| word.as_bytes()).unwrap_or_default()
+        self.arguments.get(place).map(|arg| arg.as_bytes()).unwrap_or_default()
     }
 
     /// Adds a hint to the error of this call for each flag whose value is not among its fixed
@@ -87,9 +84,9 @@ impl Flags {
     /// The error message of that package if a flag is wrong.
     pub fn leading(
         table: &'static [Flag],
-        words: &[OsString],
+        args: &[OsString],
     ) -> Result<(Self, Vec<OsString>), String> {
-        crate::parse::go_flag::leading(table, words).map(|parsed| (parsed.flags, parsed.arguments))
+        crate::parse::go_flag::leading(table, args).map(|parsed| (parsed.flags, parsed.arguments))
     }
 
     pub(crate) fn table(&self) -> &'static [Flag] {

@@ -63,7 +63,7 @@ fn is_harmless(name: &str, value: &str) -> bool {
     const SUFFIXES: &str = "API BYTES CA CERT DIR ENDPOINT ENDPOINTS FILE FORMAT HOST OUT OUTPUT \
                             PATH PORT TIME TIMEOUT VER VERSION";
     let is_setting = SUFFIXES.split(' ').any(|suffix| name.ends_with(suffix))
-        && !["PASS", "PWD", "SECRET", "TOKEN"].iter().any(|word| name.contains(word));
+        && !["PASS", "PWD", "SECRET", "TOKEN"].iter().any(|arg| name.contains(arg));
     // A URL may contain a password, and PEM text a key.
     matches!(value, "" | "0" | "1" | "true" | "false")
         || (is_setting && !value.contains(['@', '\n']))
@@ -81,9 +81,9 @@ mod tests {
         Flag::new(&["user"], Kind::Text, ""),
     ];
 
-    fn read(words: &[&str], variables: &[(&str, &str)]) -> (Call, Leftovers) {
-        let words: Vec<OsString> = words.iter().map(Into::into).collect();
-        let mut call = posix::parse(FLAGS, &[], &words).unwrap();
+    fn read(args: &[&str], variables: &[(&str, &str)]) -> (Call, Leftovers) {
+        let args: Vec<OsString> = args.iter().map(Into::into).collect();
+        let mut call = posix::parse(FLAGS, &[], &args).unwrap();
         let variables = variables.iter().map(|(name, value)| (name.into(), value.into()));
         let leftovers = call.read_environment("ETCDCTL_", variables);
         (call, leftovers)

@@ -155,8 +155,8 @@ impl Command {
     ///
     /// # Errors
     /// The error message of Go's package `flag` if a flag is wrong.
-    pub fn parse(&'static self, words: &[OsString]) -> Result<Call, String> {
-        crate::parse::posix::parse(&[], &[self], words)
+    pub fn parse(&'static self, args: &[OsString]) -> Result<Call, String> {
+        crate::parse::posix::parse(&[], &[self], args)
     }
 
     /// The commands in a group; empty for a command that calls a function.

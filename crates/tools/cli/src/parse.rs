@@ -41,21 +41,21 @@ pub(crate) enum Value {
 
 /// The reason why a string is not a valid value of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mistake {
+pub(crate) enum ValueError {
     Syntax,
     Range,
 }
 
 /// Parses the value of a flag.
-pub(crate) fn read(kind: Kind, value: &OsStr) -> Result<Value, Mistake> {
+pub(crate) fn read(kind: Kind, value: &OsStr) -> Result<Value, ValueError> {
     let text = value.to_string_lossy();
     match kind {
-        Kind::Switch => parse_bool(&text).map(Value::Switch).ok_or(Mistake::Syntax),
+        Kind::Switch => parse_bool(&text).map(Value::Switch).ok_or(ValueError::Syntax),
         Kind::Text | Kind::Texts | Kind::Path | Kind::Choice(_) => {
             Ok(Value::Text(value.to_owned()))
         }
         Kind::Number => number(&text).map(Value::Number),
-        Kind::Time => duration(&text).map(Value::Time).ok_or(Mistake::Syntax),
+        Kind::Time => duration(&text).map(Value::Time).ok_or(ValueError::Syntax),
     }
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn duration(text: &str) -> Option<Duration> {
 }
 
 /// Parses an integer: decimal, or with one of Go's prefixes, as in `0x1f`, `0b11`, `0o17` and `017`.
-fn number(text: &str) -> Result<i64, Mistake> {
+fn number(text: &str) -> Result<i64, ValueError> {
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => ("-", digits),
         None => ("", text.strip_prefix('+').unwrap_or(text)),
@@ -80,9 +80,9 @@ fn number(text: &str) -> Result<i64, Mistake> {
         _ => (10, lower.as_str()),
     };
     if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(radix)) {
-        return Err(Mistake::Syntax);
+        return Err(ValueError::Syntax);
     }
-    i64::from_str_radix(&format!("{sign}{digits}"), radix).map_err(|_| Mistake::Range)
+    i64::from_str_radix(&format!("{sign}{digits}"), radix).map_err(|_| ValueError::Range)
 }
 
 #[cfg(test)]
@@ -97,9 +97,9 @@ mod tests {
             assert_eq!(number(text), expected, "{text}");
         }
         for text in ["", "-", "0x", "08", "1.5", "١", "--1"] {
-            assert_eq!(number(text), Err(Mistake::Syntax), "{text}");
+            assert_eq!(number(text), Err(ValueError::Syntax), "{text}");
         }
         assert_eq!(number("-9223372036854775808"), Ok(i64::MIN));
-        assert_eq!(number("9223372036854775808"), Err(Mistake::Range));
+        assert_eq!(number("9223372036854775808"), Err(ValueError::Range));
     }
 }

@@ -60,8 +60,8 @@ impl Program {
     ///
     /// # Errors
     /// Fails if the command does not exist, if its flags are wrong, or if it fails itself.
-    pub fn run(&'static self, words: &[OsString]) -> Result<(), Stop> {
-        match self.read(words)? {
+    pub fn run(&'static self, args: &[OsString]) -> Result<(), Stop> {
+        match self.read(args)? {
             Request::Print(text) => print(&text),
             Request::Run(run, call) => run(&call).map_err(|stop| call.with_choices(stop)),
         }
@@ -72,10 +72,10 @@ impl Program {
     /// # Errors
     /// Fails if the command does not exist or its flags are wrong. The exit code is 0 for an
     /// unknown command in a group of a program in the style [`Style::Posix`].
-    pub fn read(&'static self, words: &[OsString]) -> Result<Request, Stop> {
+    pub fn read(&'static self, args: &[OsString]) -> Result<Request, Stop> {
         match self.style {
-            Style::GoFlag => self.read_go_flag(words),
-            Style::Posix => self.read_posix(words),
+            Style::GoFlag => self.read_go_flag(args),
+            Style::Posix => self.read_posix(args),
         }
     }
 
@@ -87,18 +87,18 @@ impl Program {
 
     /// Returns a hint that lists the commands similar to the first argument.
     #[must_use]
-    pub fn suggest(&self, words: &[OsString]) -> Option<String> {
-        suggest::command(self.commands, words)
+    pub fn suggest(&self, args: &[OsString]) -> Option<String> {
+        suggest::command(self.commands, args)
     }
 
     /// Returns a hint for a parse error about one of the program's own flags.
     #[must_use]
-    pub fn suggest_flag(&self, mistake: &str) -> Option<String> {
-        suggest::flag(mistake, &[self.globals])
+    pub fn suggest_flag(&self, error: &str) -> Option<String> {
+        suggest::flag(error, &[self.globals])
     }
 
-    fn read_go_flag(&'static self, words: &[OsString]) -> Result<Request, Stop> {
-        let globals = go_flag::leading(self.globals, words).map_err(|error| {
+    fn read_go_flag(&'static self, args: &[OsString]) -> Result<Request, Stop> {
+        let globals = go_flag::leading(self.globals, args).map_err(|error| {
             misuse(&error, ". ", &help::program(self)).with_hints(self.suggest_flag(&error))
         })?;
         if globals.flags.is("help") {
@@ -111,21 +111,21 @@ impl Program {
         self.enter(self.commands, call, &globals.arguments)
     }
 
-    /// Finds the command that the first of `words` names, in the program or in a group, and
+    /// Finds the command that the first of `args` names, in the program or in a group, and
     /// continues with the words after it.
     fn enter(
         &'static self,
         commands: &'static [Command],
         call: Call,
-        words: &[OsString],
+        args: &[OsString],
     ) -> Result<Request, Stop> {
-        let Some((name, rest)) = words.split_first() else {
+        let Some((name, rest)) = args.split_first() else {
             return Ok(Request::Print(help::of(self, &call.path)));
         };
         if name == "help" || name == "h" {
             return self.help_of(commands, &call.path, rest);
         }
-        let command = find(commands, name).ok_or_else(|| no_topic(commands, words))?;
+        let command = find(commands, name).ok_or_else(|| no_topic(commands, args))?;
         self.dispatch(command, call, rest)
     }
 
@@ -133,13 +133,13 @@ impl Program {
         &'static self,
         command: &'static Command,
         mut call: Call,
-        words: &[OsString],
+        args: &[OsString],
     ) -> Result<Request, Stop> {
         call.path.push(command);
         let usage = help::of(self, &call.path);
         match command.action {
             Action::Run(run) => {
-                let parsed = go_flag::anywhere(command.flags, words).map_err(|error| {
+                let parsed = go_flag::anywhere(command.flags, args).map_err(|error| {
                     let place = self.place_of(&error, command);
                     let hint = suggest::flag(&error, &[command.flags]).filter(|_| place.is_empty());
                     misuse(&error, ": ", &usage).followed_by(&place).with_hints(hint)
@@ -153,7 +153,7 @@ impl Program {
                 Ok(Request::Run(run, call))
             }
             Action::Group(members) => {
-                let parsed = go_flag::leading(command.flags, words).map_err(|error| {
+                let parsed = go_flag::leading(command.flags, args).map_err(|error| {
                     misuse(&error, ". ", &usage).followed_by(&self.place_of(&error, command))
                 })?;
                 if parsed.flags.is("help") {
@@ -165,8 +165,8 @@ impl Program {
     }
 
     /// Returns a hint if the unknown flag is a global one, which must come before the command.
-    fn place_of(&self, mistake: &str, command: &Command) -> String {
-        let name = mistake.strip_prefix(go_flag::UNDEFINED).unwrap_or_default();
+    fn place_of(&self, error: &str, command: &Command) -> String {
+        let name = error.strip_prefix(go_flag::UNDEFINED).unwrap_or_default();
         if !self.globals.iter().any(|flag| flag.names.contains(&name)) {
             return String::new();
         }
@@ -179,22 +179,22 @@ impl Program {
         &'static self,
         commands: &'static [Command],
         path: &[&'static Command],
-        words: &[OsString],
+        args: &[OsString],
     ) -> Result<Request, Stop> {
-        let Some((word, rest)) = words.split_first() else {
+        let Some((arg, rest)) = args.split_first() else {
             return Ok(Request::Print(help::of(self, path)));
         };
-        let found = find(commands, word).ok_or_else(|| no_topic(commands, words))?;
+        let found = find(commands, arg).ok_or_else(|| no_topic(commands, args))?;
         self.help_of(found.members(), &[path, &[found]].concat(), rest)
     }
 
-    fn read_posix(&'static self, words: &[OsString]) -> Result<Request, Stop> {
+    fn read_posix(&'static self, args: &[OsString]) -> Result<Request, Stop> {
         let help = |path: &[&'static Command]| Ok(Request::Print(help::of(self, path)));
-        if let Some(rest) = words.strip_prefix(&[OsString::from("help")]) {
+        if let Some(rest) = args.strip_prefix(&[OsString::from("help")]) {
             return help(&self.find_posix(rest)?.0);
         }
-        let (path, words) = self.find_posix(words)?;
-        let call = posix::parse(self.globals, &path, &words).map_err(|error| {
+        let (path, args) = self.find_posix(args)?;
+        let call = posix::parse(self.globals, &path, &args).map_err(|error| {
             let own = path.last().map_or(&[][..], |command| command.flags);
             let (stop, help) = (Stop::error(1, &error), help::of(self, &path));
             let stop = if self.has_help_on_stdout {
@@ -211,7 +211,7 @@ impl Program {
             Some(Action::Run(run)) => Ok(Request::Run(run, call)),
             // Like Go's tools, prints the help and succeeds if a group has no such command.
             Some(Action::Group(members)) if !call.arguments.is_empty() => {
-                let unknown = format!("`{}` has no command {:?}", call.name(), call.word(0));
+                let unknown = format!("`{}` has no command {:?}", call.name(), call.arg(0));
                 let stop = Stop::silent(0).with_help(help::of(self, &path)).with_hint(&unknown);
                 Err(stop.with_hints(suggest::command(members, &call.arguments)))
             }
@@ -222,33 +222,33 @@ impl Program {
     /// Finds the command that the arguments name. Returns it together with all other arguments.
     fn find_posix(
         &'static self,
-        words: &[OsString],
+        args: &[OsString],
     ) -> Result<(Vec<&'static Command>, Vec<OsString>), Stop> {
         let (mut path, mut others) = (Vec::new(), Vec::new());
         let mut commands = self.commands;
-        let mut rest = words;
-        while let Some((word, after)) = rest.split_first().filter(|_| !commands.is_empty()) {
-            if word == "--" {
+        let mut rest = args;
+        while let Some((arg, after)) = rest.split_first().filter(|_| !commands.is_empty()) {
+            if arg == "--" {
                 break;
             }
-            if is_flag(word) {
+            if is_flag(arg) {
                 let tables = commands.iter().map(|command| command.flags).chain([self.globals]);
-                let width = posix::width(tables, word).min(rest.len());
+                let width = posix::width(tables, arg).min(rest.len());
                 others.extend_from_slice(&rest[..width]);
                 rest = &rest[width..];
                 continue;
             }
-            match self.find_by_prefix(commands, word) {
+            match self.find_by_prefix(commands, arg) {
                 Some(command) => {
                     path.push(command);
                     commands = command.members();
                 }
                 None if path.is_empty() => {
                     // A mistyped switch consumed the command as its value.
-                    let mistake = posix::parse(self.globals, &[], &others).err();
-                    let flag = mistake.and_then(|mistake| self.suggest_flag(&mistake));
+                    let error = posix::parse(self.globals, &[], &others).err();
+                    let flag = error.and_then(|error| self.suggest_flag(&error));
                     let hint = flag.or_else(|| suggest::command(commands, rest));
-                    return Err(self.unknown(word).with_hints(hint));
+                    return Err(self.unknown(arg).with_hints(hint));
                 }
                 None => break,
             }
@@ -262,38 +262,38 @@ impl Program {
     fn find_by_prefix(
         &self,
         commands: &'static [Command],
-        word: &OsStr,
+        arg: &OsStr,
     ) -> Option<&'static Command> {
-        let has_prefix = |command: &&Command| command.name.as_bytes().starts_with(word.as_bytes());
+        let has_prefix = |command: &&Command| command.name.as_bytes().starts_with(arg.as_bytes());
         let mut longer = commands.iter().filter(|it| !it.needs_full_name).filter(has_prefix);
-        find(commands, word).or_else(|| longer.next().filter(|_| longer.next().is_none()))
+        find(commands, arg).or_else(|| longer.next().filter(|_| longer.next().is_none()))
     }
 
-    fn unknown(&self, word: &OsStr) -> Stop {
-        let (name, word) = (self.name, word.to_string_lossy());
+    fn unknown(&self, arg: &OsStr) -> Stop {
+        let (name, arg) = (self.name, arg.to_string_lossy());
         Stop::new(
             1,
             format!(
-                "Error: unknown command {word:?} for {name:?}\nRun '{name} --help' for usage.\n"
+                "Error: unknown command {arg:?} for {name:?}\nRun '{name} --help' for usage.\n"
             ),
         )
     }
 }
 
-fn is_flag(word: &OsStr) -> bool {
-    word.len() > 1 && word.as_bytes()[0] == b'-'
+fn is_flag(arg: &OsStr) -> bool {
+    arg.len() > 1 && arg.as_bytes()[0] == b'-'
 }
 
 /// Builds the error for wrong flags. The error message and the help go to standard output; only the
 /// message goes to standard error.
-fn misuse(mistake: &str, separator: &str, help: &str) -> Stop {
-    Stop::plain(mistake).with_help(format!("Incorrect Usage{separator}{mistake}\n\n{help}"))
+fn misuse(error: &str, separator: &str, help: &str) -> Stop {
+    Stop::plain(error).with_help(format!("Incorrect Usage{separator}{error}\n\n{help}"))
 }
 
 /// Builds the error for an unknown command after `help`. The v2 commands of etcdctl exit with code
 /// 3 in this case.
-fn no_topic(commands: &[Command], words: &[OsString]) -> Stop {
-    let name = words.first().map(|name| name.to_string_lossy()).unwrap_or_default();
+fn no_topic(commands: &[Command], args: &[OsString]) -> Stop {
+    let name = args.first().map(|name| name.to_string_lossy()).unwrap_or_default();
     Stop::new(3, format!("No help topic for '{name}'\n"))
-        .with_hints(suggest::command(commands, words))
+        .with_hints(suggest::command(commands, args))
 }

@@ -8,7 +8,7 @@ use crate::parse::go_flag;
 /// Maximum number of suggestions for one mistake.
 const SUGGESTIONS_MAX: usize = 5;
 /// Longer words are not compared, because no name is similar to them.
-const WORD_MAX_BYTES: usize = 64;
+const ARG_MAX_BYTES: usize = 64;
 /// Sets of synonymous commands. A command group has at most one from each row.
 const SYNONYMS: &[&[&str]] = &[
     &["del", "delete", "remove", "rm", "revoke"],
@@ -18,37 +18,37 @@ const SYNONYMS: &[&[&str]] = &[
     &["timetolive", "ttl"],
 ];
 
-/// Returns a hint for the unknown command with which `words` begin.
-pub(crate) fn command(commands: &[Command], words: &[OsString]) -> Option<String> {
-    let word = words.first()?.to_string_lossy();
+/// Returns a hint for the unknown command with which `args` begin.
+pub(crate) fn command(commands: &[Command], args: &[OsString]) -> Option<String> {
+    let arg = args.first()?.to_string_lossy();
     let names = || commands.iter().map(|command| command.name);
     // The word may be a subcommand whose group name is missing or comes after it.
-    let has_it = |group: &&Command| group.members().iter().any(|member| member.name == word);
+    let has_it = |group: &&Command| group.members().iter().any(|member| member.name == arg);
     let mut groups: Vec<&str> = commands.iter().filter(has_it).map(|group| group.name).collect();
-    if let Some(next) = groups.iter().find(|group| words.get(1).is_some_and(|next| next == **group))
+    if let Some(next) = groups.iter().find(|group| args.get(1).is_some_and(|next| next == **group))
     {
-        return did_you_mean(&[format!("{next} {word}")]);
+        return did_you_mean(&[format!("{next} {arg}")]);
     }
-    let synonyms = SYNONYMS.iter().find(|row| row.contains(&&*word)).copied().unwrap_or_default();
+    let synonyms = SYNONYMS.iter().find(|row| row.contains(&&*arg)).copied().unwrap_or_default();
     let mut found: Vec<String> =
         names().filter(|name| synonyms.contains(name)).map(str::to_owned).collect();
     if found.is_empty() && groups.is_empty() {
-        found = nearest(&word, names()).into_iter().map(str::to_owned).collect();
+        found = nearest(&arg, names()).into_iter().map(str::to_owned).collect();
     }
     groups.truncate(SUGGESTIONS_MAX);
-    found.extend(groups.iter().map(|group| format!("{group} {word}")));
+    found.extend(groups.iter().map(|group| format!("{group} {arg}")));
     did_you_mean(&found)
 }
 
 /// Returns a hint for the error message of one of the parsers.
-pub(crate) fn flag(mistake: &str, tables: &[&'static [Flag]]) -> Option<String> {
+pub(crate) fn flag(error: &str, tables: &[&'static [Flag]]) -> Option<String> {
     let flags = || tables.iter().copied().flatten().chain([&HELP]);
-    let unknown = mistake
+    let unknown = error
         .strip_prefix("unknown flag: --")
-        .or_else(|| mistake.strip_prefix(go_flag::UNDEFINED))
-        .or_else(|| Some(mistake.strip_prefix("unknown shorthand flag: ")?.split_once(" in -")?.1));
+        .or_else(|| error.strip_prefix(go_flag::UNDEFINED))
+        .or_else(|| Some(error.strip_prefix("unknown shorthand flag: ")?.split_once(" in -")?.1));
     let Some(unknown) = unknown else {
-        let is_named = |flag: &&Flag| flag.names.iter().any(|name| names_flag(mistake, name));
+        let is_named = |flag: &&Flag| flag.names.iter().any(|name| names_flag(error, name));
         return value(flags().find(is_named)?);
     };
     if unknown.starts_with(|letter: char| letter.is_ascii_digit()) {
@@ -62,9 +62,9 @@ pub(crate) fn flag(mistake: &str, tables: &[&'static [Flag]]) -> Option<String> 
 }
 
 /// Whether an error message about a missing or invalid value names this flag.
-fn names_flag(mistake: &str, name: &str) -> bool {
-    mistake.ends_with(&format!("-{name}"))
-        || [":", "\" flag"].iter().any(|end| mistake.contains(&format!("-{name}{end}")))
+fn names_flag(error: &str, name: &str) -> bool {
+    error.ends_with(&format!("-{name}"))
+        || [":", "\" flag"].iter().any(|end| error.contains(&format!("-{name}{end}")))
 }
 
 /// Says which values a flag takes.
@@ -87,17 +87,17 @@ fn did_you_mean(found: &[String]) -> Option<String> {
 }
 
 /// Returns the names that differ least from a word, if they are similar to it at all.
-fn nearest<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-    if word.len() < 2 || word.len() > WORD_MAX_BYTES {
+fn nearest<'a>(arg: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    if arg.len() < 2 || arg.len() > ARG_MAX_BYTES {
         return Vec::new();
     }
-    let word = word.to_ascii_lowercase();
-    let edits_max = if word.len() < 6 { 1 } else { 2 };
+    let arg = arg.to_ascii_lowercase();
+    let edits_max = if arg.len() < 6 { 1 } else { 2 };
     let rank = |name: &'a str| {
-        let edits = edits(word.as_bytes(), name.as_bytes());
-        let is_part = name.starts_with(&word)
-            || word.starts_with(name)
-            || name.split('-').any(|part| part == word);
+        let edits = edits(arg.as_bytes(), name.as_bytes());
+        let is_part = name.starts_with(&arg)
+            || arg.starts_with(name)
+            || name.split('-').any(|part| part == arg);
         // Partial matches rank below typos.
         (edits <= edits_max || is_part).then_some((edits.min(edits_max + 1), name))
     };
@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn near_names() {
         let names = ["get", "del", "defrag", "endpoints", "keys-only", "count-only"];
-        for (word, expected) in [
+        for (arg, expected) in [
             ("gte", &["get"][..]),
             ("GET", &["get"]),
             ("endpiont", &["endpoints"]),
@@ -147,7 +147,7 @@ mod tests {
             ("bogus", &[]),
             ("g", &[]),
         ] {
-            assert_eq!(nearest(word, names.into_iter()), expected, "{word}");
+            assert_eq!(nearest(arg, names.into_iter()), expected, "{arg}");
         }
     }
 }

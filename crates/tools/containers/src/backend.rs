@@ -38,7 +38,7 @@ enum Kind {
 
 /// Why a URI cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadUri {
+pub enum UriError {
     /// It has no scheme, or a part that no backend reads.
     #[error("expected BACKEND://HOST:PORT/PATH, such as etcd://127.0.0.1:2379/services")]
     Syntax,
@@ -50,7 +50,7 @@ pub enum BadUri {
     Path,
     /// The zone is missing or wrong.
     #[error("it needs a valid DNS zone, as in skydns2://HOST:PORT/shop.lan: {0}")]
-    Zone(#[from] skydns::BadName),
+    Zone(#[from] skydns::NameError),
 }
 
 impl Backend {
@@ -67,16 +67,16 @@ impl Backend {
     ///
     /// # Errors
     /// The URI is malformed, or its backend is not etcd.
-    pub fn parse(uri: &str) -> Result<Self, BadUri> {
-        let (scheme, rest) = uri.split_once("://").ok_or(BadUri::Syntax)?;
+    pub fn parse(uri: &str) -> Result<Self, UriError> {
+        let (scheme, rest) = uri.split_once("://").ok_or(UriError::Syntax)?;
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         if host.contains('@') {
-            return Err(BadUri::Syntax);
+            return Err(UriError::Syntax);
         }
         let path = path.trim_end_matches('/');
         if !path.is_empty() && !is_path(path) {
-            return Err(BadUri::Path);
+            return Err(UriError::Path);
         }
         let prefix = if path.is_empty() { String::new() } else { format!("/{path}") };
         let key = |prefix, zone| skydns::check_name(zone).map(|()| skydns::key(prefix, zone));
@@ -91,7 +91,7 @@ impl Backend {
                 let prefix = if prefix.is_empty() { skydns::PREFIX } else { &prefix };
                 (Kind::CoreDns, Store::V3, key(prefix, zone)?)
             }
-            _ => return Err(BadUri::Backend(scheme.to_owned())),
+            _ => return Err(UriError::Backend(scheme.to_owned())),
         };
         let endpoint = match host {
             "" => None,
@@ -226,12 +226,12 @@ mod tests {
             ("etcd://h/a", Ok(Some("h:2379"))),
             ("etcd://[fd00::1]", Ok(Some("[fd00::1]:2379"))),
             ("etcd:///a", Ok(None)),
-            ("h:2379", Err(BadUri::Syntax)),
-            ("etcd://me:secret@h/a", Err(BadUri::Syntax)),
-            ("consul://h:8500", Err(BadUri::Backend("consul".into()))),
-            ("etcd://h/a/../b", Err(BadUri::Path)),
-            ("skydns2://h", Err(BadUri::Zone(skydns::BadName::EmptyLabel))),
-            ("coredns://h?zone=a/b", Err(BadUri::Zone(skydns::BadName::Character('/')))),
+            ("h:2379", Err(UriError::Syntax)),
+            ("etcd://me:secret@h/a", Err(UriError::Syntax)),
+            ("consul://h:8500", Err(UriError::Backend("consul".into()))),
+            ("etcd://h/a/../b", Err(UriError::Path)),
+            ("skydns2://h", Err(UriError::Zone(skydns::NameError::EmptyLabel))),
+            ("coredns://h?zone=a/b", Err(UriError::Zone(skydns::NameError::Character('/')))),
         ] {
             let expected = expected.map(|endpoint| endpoint.map(str::to_owned));
             assert_eq!(Backend::parse(uri).map(|it| it.endpoint), expected, "{uri}");

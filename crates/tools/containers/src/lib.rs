@@ -23,7 +23,7 @@ mod socket;
 mod tracker;
 mod variables;
 
-pub use backend::{Backend, BadUri};
+pub use backend::{Backend, UriError};
 pub use engine::{Engine, EngineError};
 pub use follow::{Settings, follow};
 pub use inspector::Tags;

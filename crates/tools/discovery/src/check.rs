@@ -22,7 +22,7 @@ pub struct CheckSettings {
 
 /// Why a string is not a valid check.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadCheck {
+pub enum CheckSyntaxError {
     /// The text has none of the known forms.
     #[error("expected tcp, /PATH, an http or https URL, grpc, cmd:COMMAND or none")]
     Kind,
@@ -65,10 +65,10 @@ impl Check {
     /// `/PATH` for HTTP; or `cmd:COMMAND`. For gRPC the path names a service. `none` gives `None`.
     ///
     /// # Errors
-    /// See [`BadCheck`].
-    pub fn parse(text: &str, settings: &CheckSettings) -> Result<Option<Self>, BadCheck> {
+    /// See [`CheckSyntaxError`].
+    pub fn parse(text: &str, settings: &CheckSettings) -> Result<Option<Self>, CheckSyntaxError> {
         let kind = match text.strip_prefix("cmd:") {
-            Some(line) if line.trim().is_empty() => return Err(BadCheck::Kind),
+            Some(line) if line.trim().is_empty() => return Err(CheckSyntaxError::Kind),
             Some(line) => Kind::Command(line.to_owned()),
             None if text == "none" => return Ok(None),
             None => Kind::Network(Arc::new(target(text, &settings.tls)?)),
@@ -103,7 +103,7 @@ pub(crate) fn one_line(text: &str) -> String {
     text.trim().chars().take(REASON_MAX_CHARS).map(plain).collect()
 }
 
-fn target(text: &str, settings: &ClientSettings) -> Result<Target, BadCheck> {
+fn target(text: &str, settings: &ClientSettings) -> Result<Target, CheckSyntaxError> {
     let (scheme, rest) = match text.split_once("://") {
         _ if text.starts_with('/') => ("http", text),
         parts => parts.unwrap_or((text, "")),
@@ -111,13 +111,13 @@ fn target(text: &str, settings: &ClientSettings) -> Result<Target, BadCheck> {
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let protocol = match scheme {
         "tcp" if path.is_empty() => Protocol::Tcp,
-        "tcp" => return Err(BadCheck::Url),
+        "tcp" => return Err(CheckSyntaxError::Url),
         "http" | "https" if path.is_empty() => Protocol::Http(http::Uri::from_static("/")),
-        "http" | "https" => Protocol::Http(path.parse().map_err(|_| BadCheck::Url)?),
+        "http" | "https" => Protocol::Http(path.parse().map_err(|_| CheckSyntaxError::Url)?),
         "grpc" | "grpcs" => Protocol::Grpc(path.trim_start_matches('/').to_owned()),
-        _ => return Err(BadCheck::Kind),
+        _ => return Err(CheckSyntaxError::Kind),
     };
-    let (host, port) = host_and_port(authority).ok_or(BadCheck::Url)?;
+    let (host, port) = host_and_port(authority).ok_or(CheckSyntaxError::Url)?;
     // As in any URL, a host without a port has the port of the scheme.
     let port = port.or(match scheme {
         "http" if host.is_some() => Some(80),
@@ -129,7 +129,7 @@ fn target(text: &str, settings: &ClientSettings) -> Result<Target, BadCheck> {
         "grpcs" => Some(tls::client(settings, tls::Alpn::Http2)),
         _ => None,
     };
-    let tls = tls.transpose().map_err(|error| BadCheck::Tls(error.to_string()))?;
+    let tls = tls.transpose().map_err(|error| CheckSyntaxError::Tls(error.to_string()))?;
     Ok(Target { protocol, host, port, tls })
 }
 
@@ -168,14 +168,14 @@ mod tests {
             ("grpc", Ok(r#"Grpc("") me:8"#)),
             ("grpcs://10.0.0.1:9/shop.Cart", Ok(r#"Grpc("shop.Cart") 10.0.0.1:9 TLS"#)),
             ("cmd:test -e /up", Ok("test -e /up")),
-            ("", Err(BadCheck::Kind)),
-            ("cmd: ", Err(BadCheck::Kind)),
-            ("curl http://a", Err(BadCheck::Kind)),
-            ("tcp://a/b", Err(BadCheck::Url)),
-            ("http://a:0", Err(BadCheck::Url)),
-            ("http://a:65536", Err(BadCheck::Url)),
-            ("http://me@a", Err(BadCheck::Url)),
-            ("/a b\r\nX: y", Err(BadCheck::Url)),
+            ("", Err(CheckSyntaxError::Kind)),
+            ("cmd: ", Err(CheckSyntaxError::Kind)),
+            ("curl http://a", Err(CheckSyntaxError::Kind)),
+            ("tcp://a/b", Err(CheckSyntaxError::Url)),
+            ("http://a:0", Err(CheckSyntaxError::Url)),
+            ("http://a:65536", Err(CheckSyntaxError::Url)),
+            ("http://me@a", Err(CheckSyntaxError::Url)),
+            ("/a b\r\nX: y", Err(CheckSyntaxError::Url)),
         ] {
             let shown = Check::parse(text, &settings).map(|check| match check.map(|it| it.kind) {
                 None => "none".to_owned(),

@@ -23,9 +23,9 @@ mod roster;
 
 pub use address::{OwnAddress, own_address};
 pub use changes::Changes;
-pub use check::{BadCheck, Check, CheckSettings};
+pub use check::{Check, CheckSettings, CheckSyntaxError};
 pub use entry::{Entry, Store};
 pub use health::{Checks, Thresholds};
 pub use listing::{Change, Follower, Listing, Overview};
-pub use registrar::{Refused, Registrar, Timing, TooLarge};
+pub use registrar::{LimitError, RefusedError, Registrar, Timing};
 pub use roster::{Candidate, Notice, Roster};

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::entry::{Entry, Store};
 use keeper::{Keeper, Progress, Report};
-pub use wanted::TooLarge;
+pub use wanted::LimitError;
 use wanted::Wanted;
 
 /// How long entries outlive their registrar, and how often it renews them.
@@ -48,7 +48,7 @@ impl Timing {
 /// The registrar keeps retrying.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Refused(String);
+pub struct RefusedError(String);
 
 /// Registers entries, in the background. All v3 entries share one lease.
 ///
@@ -108,7 +108,7 @@ impl Registrar {
     ///
     /// # Errors
     /// An entry is too large, or there would be too many. Nothing has changed then.
-    pub fn set(&self, owner: &str, entries: Vec<Entry>) -> Result<(), TooLarge> {
+    pub fn set(&self, owner: &str, entries: Vec<Entry>) -> Result<(), LimitError> {
         let mut outcome = Ok(false);
         self.wanted.send_if_modified(|wanted| {
             outcome = wanted.set(owner, entries);
@@ -149,7 +149,7 @@ impl Registrar {
     ///
     /// # Errors
     /// The cluster refuses an entry.
-    pub async fn settled(&self) -> Result<(), Refused> {
+    pub async fn settled(&self) -> Result<(), RefusedError> {
         self.settled_in(&self.v3).await?;
         self.settled_in(&self.v2).await
     }
@@ -188,12 +188,12 @@ impl Registrar {
         true
     }
 
-    async fn settled_in(&self, task: &Task) -> Result<(), Refused> {
+    async fn settled_in(&self, task: &Task) -> Result<(), RefusedError> {
         let version = self.wanted.borrow().version();
         let mut progress = task.progress.clone();
         match progress.wait_for(|progress| progress.version >= version).await {
-            Ok(progress) => progress.refusal.clone().map_or(Ok(()), |text| Err(Refused(text))),
-            Err(_) => Err(Refused("the registrar has stopped".to_owned())),
+            Ok(progress) => progress.refusal.clone().map_or(Ok(()), |text| Err(RefusedError(text))),
+            Err(_) => Err(RefusedError("the registrar has stopped".to_owned())),
         }
     }
 }

@@ -150,15 +150,15 @@ mod tests {
         cli::Command::new("restore", "<file>", "", RESTORE_FLAGS, restore);
     static RESTORE: cli::Command = COMMAND;
 
-    fn flags(words: &[&str]) -> Flags {
-        let words: Vec<_> = words.iter().map(Into::into).collect();
-        RESTORE.parse(&words).unwrap().flags
+    fn flags(args: &[&str]) -> Flags {
+        let args: Vec<_> = args.iter().map(Into::into).collect();
+        RESTORE.parse(&args).unwrap().flags
     }
 
     #[test]
     fn revisions_are_raised_unless_the_user_says_otherwise() {
         let refused = Err(Stop::error(128, "--mark-compacted required if --revision-bump > 0"));
-        for (words, expected) in [
+        for (args, expected) in [
             (&[][..], Ok(restore::RAISE_DEFAULT)),
             (&["--bump-revision=0"], Ok(0)),
             (&["--bump-revision=7", "--mark-compacted"], Ok(7)),
@@ -166,7 +166,7 @@ mod tests {
             (&["--bump-revision=0", "--mark-compacted"], refused.clone()),
             (&["--mark-compacted"], refused),
         ] {
-            assert_eq!(raise_by(&flags(words)), expected, "{words:?}");
+            assert_eq!(raise_by(&flags(args)), expected, "{args:?}");
         }
         assert_eq!(raise_by(&flags(&["--bump-revision=-1"])).unwrap_err().code(), 1);
     }
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn members_that_make_no_cluster() {
         let two = "default=http://127.0.0.1:1,default=http://127.0.0.1:2";
-        for (words, expected) in [
+        for (args, expected) in [
             (
                 &["--name=m1"][..],
                 "couldn't find local name \"m1\" in the initial cluster configuration",
@@ -195,7 +195,7 @@ mod tests {
                 "initial cluster b=http://localhost:2380,default=http://localhost:2380 has duplicate url"
             }),
         ] {
-            assert_eq!(new_cluster(&flags(words)), Err(expected.to_owned()), "{words:?}");
+            assert_eq!(new_cluster(&flags(args)), Err(expected.to_owned()), "{args:?}");
         }
         assert_eq!(new_cluster(&flags(&[])).unwrap().local.to_string(), "8e9e05c52164694d");
     }

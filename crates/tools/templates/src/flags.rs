@@ -153,17 +153,17 @@ const FORK_COMMANDS: &[&str] = &[
 ///
 /// # Errors
 /// The usage: with exit code 2 after a wrong flag, with 0 after `-help`.
-pub fn confd_flags(words: &[OsString]) -> Result<(Flags, Caller), Stop> {
-    let parse = |words: &[OsString]| {
-        Flags::leading(&CONFD_FLAGS, words)
+pub fn confd_flags(args: &[OsString]) -> Result<(Flags, Caller), Stop> {
+    let parse = |args: &[OsString]| {
+        Flags::leading(&CONFD_FLAGS, args)
             .map_err(|error| Stop::new(BAD_FLAG, format!("{error}\n{}", usage())))
     };
-    let (mut flags, mut rest) = parse(words)?;
+    let (mut flags, mut rest) = parse(args)?;
     let mut caller = Caller::Confd;
-    if let Some(command) = rest.first().filter(|word| FORK_COMMANDS.iter().any(|it| word == it)) {
+    if let Some(command) = rest.first().filter(|arg| FORK_COMMANDS.iter().any(|it| arg == it)) {
         // The fork has no v2.
         let backend = if command == "etcd" { "etcdv3".into() } else { command.clone() };
-        let before = &words[..words.len() - rest.len()];
+        let before = &args[..args.len() - rest.len()];
         (flags, rest) = parse(&[&["-backend".into(), backend], before, &rest[1..]].concat())?;
         caller = Caller::Fork;
     }
@@ -173,8 +173,8 @@ pub fn confd_flags(words: &[OsString]) -> Result<(Flags, Caller), Stop> {
     if flags.text("secret-keyring").is_some() {
         return Err(Stop::plain("-secret-keyring: encrypted values are not supported"));
     }
-    if let Some(word) = rest.first() {
-        cli::hint(&format!("{word:?} is not a flag; ignoring it and all later arguments"));
+    if let Some(arg) = rest.first() {
+        cli::hint(&format!("{arg:?} is not a flag; ignoring it and all later arguments"));
     }
     Ok((flags, caller))
 }

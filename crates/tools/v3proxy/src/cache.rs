@@ -50,7 +50,7 @@ struct Entry {
     asked_at: Instant,
     /// Distinguishes this entry from an earlier one that a write has removed.
     ticket: u64,
-    answer: Option<Bytes>,
+    response: Option<Bytes>,
     size_bytes: usize,
 }
 
@@ -72,24 +72,24 @@ impl Cache {
         now: Instant,
     ) -> (Option<Bytes>, u64) {
         if let Some(entry) = self.entries.get(key).filter(|it| now - it.asked_at < LIFETIME) {
-            return (entry.answer.clone(), entry.ticket);
+            return (entry.response.clone(), entry.ticket);
         }
         self.tickets += 1;
         // The span holds up to two more copies of the key.
         let size_bytes = key.0.size_bytes() + 3 * key.1.len();
-        let entry = Entry { span, asked_at: now, ticket: self.tickets, answer: None, size_bytes };
+        let entry = Entry { span, asked_at: now, ticket: self.tickets, response: None, size_bytes };
         self.size_bytes += size_bytes;
         self.size_bytes -= self.entries.insert(key.clone(), entry).map_or(0, |old| old.size_bytes);
         self.trim();
         (None, self.tickets)
     }
 
-    pub(crate) fn fill(&mut self, key: &Key, ticket: u64, answer: &[u8]) {
+    pub(crate) fn fill(&mut self, key: &Key, ticket: u64, response: &[u8]) {
         let Some(entry) = self.entries.get_mut(key) else { return };
-        if entry.ticket == ticket && entry.answer.is_none() && answer.len() <= ENTRY_MAX_BYTES {
-            entry.answer = Some(Bytes::copy_from_slice(answer));
-            entry.size_bytes += answer.len();
-            self.size_bytes += answer.len();
+        if entry.ticket == ticket && entry.response.is_none() && response.len() <= ENTRY_MAX_BYTES {
+            entry.response = Some(Bytes::copy_from_slice(response));
+            entry.size_bytes += response.len();
+            self.size_bytes += response.len();
             self.trim();
         }
     }

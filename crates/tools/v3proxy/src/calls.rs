@@ -41,7 +41,7 @@ const READS: &[&str] = &[
 ];
 
 /// The messages for a client.
-pub(crate) type Answers = BoxStream<'static, Result<Bytes, Status>>;
+pub(crate) type Responses = BoxStream<'static, Result<Bytes, Status>>;
 
 /// State shared by all client calls.
 pub(crate) struct Proxy {
@@ -55,7 +55,7 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    pub(crate) async fn answer(
+    pub(crate) async fn respond(
         self: &Arc<Self>,
         request: http::Request<RequestBody>,
         remote: SocketAddr,
@@ -84,7 +84,7 @@ impl Proxy {
         caller: Caller,
         path: &str,
         mut requests: Streaming<Bytes>,
-    ) -> Result<Answers, Status> {
+    ) -> Result<Responses, Status> {
         let method = method(path).ok_or_else(|| Status::unimplemented("malformed method name"))?;
         if path == watch::PATH {
             return Ok(watch::serve(Arc::clone(&self.hub), caller, requests));
@@ -100,7 +100,7 @@ impl Proxy {
             return Err(Status::internal("the call has more than one request"));
         }
         let request = self.namespace.request(path, request)?;
-        let answer = match path {
+        let response = match path {
             kv::RANGE => self.kv.range(&self.upstream, caller, request).await?,
             "/etcdserverpb.Cluster/MemberList" if self.registry.hides_members() => {
                 self.registry.members(&self.upstream, &caller).await?
@@ -113,7 +113,7 @@ impl Proxy {
                 None => return self.forward(&caller, path, Mode::Write, &request).await,
             },
         };
-        Ok(stream::iter([self.namespace.answer(path, answer)]).boxed())
+        Ok(stream::iter([self.namespace.respond(path, response)]).boxed())
     }
 
     async fn forward(
@@ -122,7 +122,7 @@ impl Proxy {
         path: &str,
         mode: Mode,
         request: &Bytes,
-    ) -> Result<Answers, Status> {
+    ) -> Result<Responses, Status> {
         let (first, call) =
             self.upstream.open(caller, path, mode, std::slice::from_ref(request)).await?;
         let (out, mut rest) = mpsc::channel(1);
@@ -131,10 +131,10 @@ impl Proxy {
                 let _ = out.send(Err(status)).await;
             }
         });
-        let answers = stream::iter(first.map(Ok))
+        let responses = stream::iter(first.map(Ok))
             .chain(stream::poll_fn(move |context| rest.poll_recv(context)));
         let (namespace, path) = (self.namespace.clone(), path.to_owned());
-        Ok(answers.map(move |answer| namespace.answer(&path, answer?)).boxed())
+        Ok(responses.map(move |response| namespace.respond(&path, response?)).boxed())
     }
 }
 
@@ -155,12 +155,12 @@ pub(crate) async fn receive(requests: &mut Streaming<Bytes>) -> Result<Option<By
 
 async fn pump(mut call: Call, out: &mpsc::Sender<Result<Bytes, Status>>) -> Result<(), Status> {
     loop {
-        let answer = tokio::select! {
-            answer = call.next() => answer?,
+        let response = tokio::select! {
+            response = call.next() => response?,
             () = out.closed() => None,
         };
-        let Some(answer) = answer else { return Ok(()) };
-        out.send_timeout(Ok(answer), STALL_TIMEOUT)
+        let Some(response) = response else { return Ok(()) };
+        out.send_timeout(Ok(response), STALL_TIMEOUT)
             .await
             .map_err(|_| Status::unavailable("the client stopped reading"))?;
     }

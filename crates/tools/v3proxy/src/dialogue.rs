@@ -13,7 +13,7 @@ use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
 
-use crate::calls::{Answers, receive};
+use crate::calls::{Responses, receive};
 use crate::upstream::{Call, Caller, Mode, Upstream, asks_for_login};
 
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -32,7 +32,7 @@ pub(crate) fn serve(
     caller: Caller,
     path: &str,
     requests: Streaming<Bytes>,
-) -> Answers {
+) -> Responses {
     let dialogue = Dialogue {
         upstream,
         caller,

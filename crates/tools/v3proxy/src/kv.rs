@@ -50,26 +50,27 @@ impl Kv {
             return Ok(self.note(upstream.unary(&caller, RANGE, Mode::Read, &request).await?));
         }
         let newest = self.newest.as_ref().map(|it| it.load(Ordering::Relaxed));
-        let is_in_order = |answer: &Bytes| newest.is_none_or(|it| it > 0 && revision(answer) >= it);
+        let is_in_order =
+            |response: &Bytes| newest.is_none_or(|it| it > 0 && revision(response) >= it);
         let key = (caller, request.to_vec());
         let (known, ticket) = self.cache().look_up(
             &key,
             CachedRange::new(&range.key, &range.range_end),
             Instant::now(),
         );
-        if let Some(answer) = known.filter(is_in_order) {
+        if let Some(response) = known.filter(is_in_order) {
             metrics::CACHE_HITS.add(1);
-            return Ok(answer);
+            return Ok(response);
         }
         metrics::CACHE_MISSES.add(1);
-        let mut answer = upstream.unary(&key.0, RANGE, Mode::Read, &request).await?;
-        if !is_in_order(&answer) {
+        let mut response = upstream.unary(&key.0, RANGE, Mode::Read, &request).await?;
+        if !is_in_order(&response) {
             let request = encode(&RangeRequest { serializable: false, ..range });
-            answer = upstream.unary(&key.0, RANGE, Mode::Read, &request).await?;
+            response = upstream.unary(&key.0, RANGE, Mode::Read, &request).await?;
         }
-        let answer = self.note(answer);
-        self.cache().fill(&key, ticket, &answer);
-        Ok(answer)
+        let response = self.note(response);
+        self.cache().fill(&key, ticket, &response);
+        Ok(response)
     }
 
     pub(crate) async fn write(
@@ -89,21 +90,21 @@ impl Kv {
                 })
             })?;
         }
-        let answer = upstream.unary(caller, path, Mode::Write, &request).await;
+        let response = upstream.unary(caller, path, Mode::Write, &request).await;
         // A failed write may still have been applied.
         self.cache().forget(&spans, Instant::now());
-        Ok(self.note(answer?))
+        Ok(self.note(response?))
     }
 
     pub(crate) fn cache(&self) -> MutexGuard<'_, Cache> {
         self.cache.lock()
     }
 
-    fn note(&self, answer: Bytes) -> Bytes {
+    fn note(&self, response: Bytes) -> Bytes {
         if let Some(newest) = &self.newest {
-            newest.fetch_max(revision(&answer), Ordering::Relaxed);
+            newest.fetch_max(revision(&response), Ordering::Relaxed);
         }
-        answer
+        response
     }
 }
 
@@ -148,11 +149,11 @@ pub(crate) fn each_operation(txn: &mut TxnRequest, visit: &mut dyn FnMut(&mut Re
 
 /// What all responses begin with.
 #[derive(prost::Message)]
-struct AnyAnswer {
+struct AnyResponse {
     #[prost(message, optional, tag = "1")]
     header: Option<ResponseHeader>,
 }
 
-fn revision(answer: &Bytes) -> i64 {
-    decode::<AnyAnswer>(answer).ok().and_then(|it| it.header).map_or(0, |it| it.revision)
+fn revision(response: &Bytes) -> i64 {
+    decode::<AnyResponse>(response).ok().and_then(|it| it.header).map_or(0, |it| it.revision)
 }

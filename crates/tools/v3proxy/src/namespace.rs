@@ -71,7 +71,7 @@ impl Namespace {
         }
     }
 
-    pub(crate) fn answer(&self, path: &str, bytes: Bytes) -> Result<Bytes, Status> {
+    pub(crate) fn respond(&self, path: &str, bytes: Bytes) -> Result<Bytes, Status> {
         match path {
             _ if self.0.is_empty() => Ok(bytes),
             RANGE => edit(&bytes, |it: &mut RangeResponse| self.strip_pairs(&mut it.kvs)),

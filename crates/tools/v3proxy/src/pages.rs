@@ -21,7 +21,7 @@ const CHECKED_KEY: &str = "health";
 const TEXT: &str = "text/plain; charset=utf-8";
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-pub(crate) async fn answer(proxy: &Proxy, method: &Method, path: &str) -> Response<Body> {
+pub(crate) async fn respond(proxy: &Proxy, method: &Method, path: &str) -> Response<Body> {
     match path {
         "/health" | "/proxy/health" | "/metrics" | "/proxy/metrics" if method != Method::GET => {
             page(StatusCode::METHOD_NOT_ALLOWED, TEXT, "Method Not Allowed\n".into())

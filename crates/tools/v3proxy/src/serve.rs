@@ -13,7 +13,7 @@ use cli::Flags;
 use http::Request;
 use http_body::{Body, Frame, SizeHint};
 use httpserver::{
-    Answer, ConnectionSlot, Handler, Limits, PendingRequest, RequestBody, ResponseBody,
+    ConnectionSlot, Handler, Limits, PendingRequest, RequestBody, ResponseBody, ResponseFuture,
     serve_connection,
 };
 use peers::RecentWarnings;
@@ -101,13 +101,17 @@ struct Client {
 
 impl Handler for Client {
     type Body = Reply;
-    type Call = Answer<Reply>;
+    type Call = ResponseFuture<Reply>;
 
     fn client(&self) -> Option<SocketAddr> {
         Some(self.remote)
     }
 
-    fn answer(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer<Reply> {
+    fn respond(
+        &self,
+        request: Request<RequestBody>,
+        pending: PendingRequest,
+    ) -> ResponseFuture<Reply> {
         self.is_used.store(true, Ordering::Relaxed);
         let kind = request.headers().get(http::header::CONTENT_TYPE);
         let is_grpc = self.port.has_grpc
@@ -116,16 +120,20 @@ impl Handler for Client {
         Box::pin(async move {
             let _pending = pending;
             let response = if is_grpc {
-                proxy.answer(request, remote).await
+                proxy.respond(request, remote).await
             } else {
-                pages::answer(&proxy, request.method(), request.uri().path()).await
+                pages::respond(&proxy, request.method(), request.uri().path()).await
             };
             Ok(response.map(|body| Reply { body, is_grpc }))
         })
     }
 
-    fn call(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer<Reply> {
-        self.answer(request, pending)
+    fn call(
+        &self,
+        request: Request<RequestBody>,
+        pending: PendingRequest,
+    ) -> ResponseFuture<Reply> {
+        self.respond(request, pending)
     }
 }
 

@@ -63,27 +63,27 @@ pub(crate) enum Mode {
 pub(crate) struct Call {
     /// Further requests of a [`Mode::Dialogue`].
     pub(crate) requests: mpsc::Sender<Bytes>,
-    answers: Streaming<Bytes>,
+    responses: Streaming<Bytes>,
 }
 
 impl Call {
     /// Returns the next response. Nothing is lost if the future is dropped.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
-        self.answers.message().await.map_err(|error| status(error.into()))
+        self.responses.message().await.map_err(|error| status(error.into()))
     }
 }
 
 /// The members.
 pub(crate) struct Upstream {
     client: Mutex<Client>,
-    answer_max_bytes: usize,
+    response_max_bytes: usize,
 }
 
 impl Upstream {
-    pub(crate) fn new(client: Client, answer_max_bytes: usize) -> Self {
+    pub(crate) fn new(client: Client, response_max_bytes: usize) -> Self {
         Self {
             client: Mutex::new(client.with_time_limit(Some(OWN_CALL_TIMEOUT))),
-            answer_max_bytes,
+            response_max_bytes,
         }
     }
 
@@ -100,9 +100,9 @@ impl Upstream {
         mode: Mode,
         request: &Bytes,
     ) -> Result<Bytes, Status> {
-        let (answer, mut call) = self.open(caller, path, mode, slice::from_ref(request)).await?;
+        let (response, mut call) = self.open(caller, path, mode, slice::from_ref(request)).await?;
         call.next().await?;
-        answer.ok_or_else(|| Status::internal("the member sent no response"))
+        response.ok_or_else(|| Status::internal("the member sent no response"))
     }
 
     /// Tries one member after the other. Returns the first response, and the call for the rest.
@@ -165,10 +165,10 @@ impl Upstream {
         let mut request = Request::new(stream::iter(first).chain(rest));
         *request.metadata_mut() = caller.metadata();
         let mut grpc = tonic::client::Grpc::new(member.channel.clone())
-            .max_decoding_message_size(self.answer_max_bytes);
+            .max_decoding_message_size(self.response_max_bytes);
         grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
-        let mut answers = grpc.streaming(request, path, Raw).await?.into_inner();
-        Ok((answers.message().await?, Call { requests, answers }))
+        let mut responses = grpc.streaming(request, path, Raw).await?.into_inner();
+        Ok((responses.message().await?, Call { requests, responses }))
     }
 
     /// Keeps the endpoints equal to the client URLs of the voting members.

@@ -25,7 +25,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tonic::{Status, Streaming};
 
-use crate::calls::{Answers, receive};
+use crate::calls::{Responses, receive};
 use crate::upstream::Caller;
 pub(crate) use hub::Hub;
 use queue::Queue;
@@ -42,8 +42,8 @@ const REQUESTS_MAX_BYTES: usize = 16 << 20;
 const TOO_MANY: &str = "too many watches on this stream; cancel some, or use another stream";
 
 /// Serves a stream until the client leaves.
-pub(crate) fn serve(hub: Arc<Hub>, caller: Caller, mut requests: Streaming<Bytes>) -> Answers {
-    let (out, answers) = Queue::new();
+pub(crate) fn serve(hub: Arc<Hub>, caller: Caller, mut requests: Streaming<Bytes>) -> Responses {
+    let (out, responses) = Queue::new();
     let mut session = Session {
         hub,
         caller,
@@ -60,7 +60,7 @@ pub(crate) fn serve(hub: Arc<Hub>, caller: Caller, mut requests: Streaming<Bytes
             () = out.closed() => {}
         }
     });
-    answers
+    responses
 }
 
 struct Session {

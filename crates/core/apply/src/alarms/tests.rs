@@ -34,11 +34,11 @@ fn requests_answer_and_write_as_etcd_does() {
         (&[five], request(ACTION_DEACTIVATE, 5, CORRUPT), &[], 0, &[five]),
         (&[five], request(77, 5, NOSPACE), &[], 0, &[five]),
     ];
-    for (before, request, answer, rows, after) in cases {
+    for (before, request, response, rows, after) in cases {
         let mut alarms = raised(before);
         let (members, ops) = alarms.apply(request);
         let found: Vec<_> = members.iter().map(|m| (m.member_id, m.alarm)).collect();
-        assert_eq!(&found, answer, "{request:?}");
+        assert_eq!(&found, response, "{request:?}");
         assert_eq!(ops.len(), *rows, "{request:?}");
         assert_eq!(alarms, raised(after), "{request:?}");
     }

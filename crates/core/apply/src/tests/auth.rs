@@ -7,7 +7,7 @@ use proto::etcdserverpb::{
 use types::{Bucket, EtcdError};
 
 use super::harness::{Peer, Rows, put, settings, v3_reply, with_header};
-use crate::{Fault, Machine, SnapshotBase};
+use crate::{FatalError, Machine, SnapshotBase};
 
 /// Returns an entry with a plaintext password, as etcd 3.4 writes it.
 fn add_user(name: &str) -> InternalRaftRequest {
@@ -66,7 +66,7 @@ fn malformed_rows_are_refused() {
         let mut rows = Rows::default();
         rows.put(bucket, b"authRevision", &[0xff]);
         let fault = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
-        assert!(matches!(fault, Fault::BadRow { .. }), "{fault}");
+        assert!(matches!(fault, FatalError::BadRow { .. }), "{fault}");
     }
 }
 

@@ -10,7 +10,7 @@ use proto::v2_request::V2Request;
 use types::{Bucket, NodeId, RequestId, Revision, V2Code};
 
 use super::harness::{Peer, add, member, remove, v2_put, v3, with_header};
-use crate::{Fault, Local, Reply};
+use crate::{FatalError, Local, Reply};
 
 /// A captured entry with which a Go etcd 3.5.1 member published its name
 /// (internals/peer-protocol.md).
@@ -92,7 +92,7 @@ fn publish_of_strangers_is_a_fault_and_of_the_removed_is_skipped() {
 
     for data in [v2_put("/0/members/3/attributes", "{}").encode(), v3(&v3_publish(3, "x", "u"))] {
         let entry = peer.next(data);
-        assert!(matches!(peer.try_apply(&entry), Err(Fault::BadEntry { .. })));
+        assert!(matches!(peer.try_apply(&entry), Err(FatalError::BadEntry { .. })));
     }
 }
 
@@ -135,13 +135,13 @@ fn a_version_beyond_ours_or_no_version_is_a_fault() {
         let entry = peer.next(data);
         let fault = peer.try_apply(&entry).unwrap_err();
         let text = fault.to_string();
-        assert!(matches!(fault, Fault::ClusterVersionTooHigh { .. }));
+        assert!(matches!(fault, FatalError::ClusterVersionTooHigh { .. }));
         assert!(text.starts_with("invalid downgrade; server version is lower"), "{text}");
     }
     for text in ["", "3", "x.y.z"] {
         let mut peer = Peer::new();
         let entry = peer.next(v2_put("/0/version", text).encode());
-        assert!(matches!(peer.try_apply(&entry), Err(Fault::BadEntry { .. })), "{text:?}");
+        assert!(matches!(peer.try_apply(&entry), Err(FatalError::BadEntry { .. })), "{text:?}");
     }
 }
 

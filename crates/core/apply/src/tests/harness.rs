@@ -6,14 +6,14 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use membership::{ClusterVersion, Member, json};
-use mvcc::{History, HistoryFault};
+use mvcc::{History, HistoryError};
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
 use proto::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, EntryType};
 use proto::v2_request::V2Request;
 use types::{Bucket, ClusterId, LogIndex, NodeId, Op, RevKey, Term};
 
-use crate::{Applied, Fault, Machine, Reply, Response, Settings, SnapshotBase, Source};
+use crate::{Applied, FatalError, Machine, Reply, Response, Settings, SnapshotBase, Source};
 
 pub(super) const CLUSTER: ClusterId = ClusterId(0x42e2_4fa6_5c5a_7c6d);
 pub(super) const LOCAL: NodeId = NodeId(1);
@@ -61,7 +61,7 @@ impl Rows {
 }
 
 impl Source for Rows {
-    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryFault> {
+    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
         Ok(self.0.get(&(bucket, Bytes::copy_from_slice(key))).cloned())
     }
 
@@ -70,7 +70,7 @@ impl Source for Rows {
         bucket: Bucket,
         from: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         for (key, value) in self.bucket(bucket).filter(|(key, _)| key.as_ref() >= from) {
             if visit(key, value).is_break() {
                 break;
@@ -79,13 +79,13 @@ impl Source for Rows {
         Ok(())
     }
 
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, Fault> {
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, FatalError> {
         Ok(vec![crate::read_run(self, bytes_max)?])
     }
 }
 
 impl History for Rows {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         self.get(Bucket::Key, &revision.to_live())
     }
 
@@ -93,7 +93,7 @@ impl History for Rows {
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         for (key, value) in self.bucket(Bucket::Key) {
             let (revision, tombstone) = RevKey::parse(key).expect("only revisions are written");
             if revision >= from && visit(revision, tombstone, value).is_break() {
@@ -139,7 +139,7 @@ impl Peer {
         self.durable = self.rows.clone();
     }
 
-    pub(super) fn try_apply(&mut self, entry: &Entry) -> Result<Applied, Fault> {
+    pub(super) fn try_apply(&mut self, entry: &Entry) -> Result<Applied, FatalError> {
         let applied = match entry.entry_type {
             EntryType::Normal => self.machine.apply(entry, &self.rows)?,
             EntryType::ConfChange | EntryType::ConfChangeV2 => {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use mvcc::{Event, History, HistoryFault, Limits, Metered};
+use mvcc::{Event, History, HistoryError, Limits, Metered};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -287,7 +287,7 @@ fn a_reply_reads_a_limited_number_of_bytes() {
 struct HugeRows(Bytes);
 
 impl History for HugeRows {
-    fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryError> {
         Ok(Some(self.0.clone()))
     }
 
@@ -295,7 +295,7 @@ impl History for HugeRows {
         &self,
         _: RevKey,
         _: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         Ok(())
     }
 }

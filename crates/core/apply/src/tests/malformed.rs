@@ -7,7 +7,7 @@ use proto::membershippb::ClusterMemberAttrSetRequest;
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 
 use super::harness::{Peer, add, member, put, v3, with_header};
-use crate::Fault;
+use crate::FatalError;
 
 #[test]
 fn entries_without_a_meaning_are_faults() {
@@ -27,7 +27,7 @@ fn entries_without_a_meaning_are_faults() {
         let mut peer = Peer::new();
         let entry = peer.next(data.clone());
         let fault = peer.try_apply(&entry).unwrap_err();
-        assert!(matches!(fault, Fault::BadEntry { index: 1, .. }), "{data:?}: {fault}");
+        assert!(matches!(fault, FatalError::BadEntry { index: 1, .. }), "{data:?}: {fault}");
     }
 }
 
@@ -38,9 +38,9 @@ fn entries_out_of_turn_are_faults() {
     for index in [0, 1, 3, u64::MAX] {
         let entry = Entry { index, ..peer.next(v3(&put("a", "b"))) };
         let fault = peer.try_apply(&entry).unwrap_err();
-        assert!(matches!(fault, Fault::OutOfOrder { expected: 2, .. }), "{fault}");
+        assert!(matches!(fault, FatalError::OutOfOrder { expected: 2, .. }), "{fault}");
         let conf = Entry { entry_type: EntryType::ConfChange, ..entry };
-        assert!(matches!(peer.try_apply(&conf), Err(Fault::OutOfOrder { .. })));
+        assert!(matches!(peer.try_apply(&conf), Err(FatalError::OutOfOrder { .. })));
     }
 }
 
@@ -61,14 +61,14 @@ fn conf_changes_without_a_meaning_are_faults() {
         change(ConfChangeType::UpdateNode, b"{"),
     ] {
         let entry = peer.next_conf(&change);
-        assert!(matches!(peer.try_apply(&entry), Err(Fault::BadEntry { .. })), "{change:?}");
+        assert!(matches!(peer.try_apply(&entry), Err(FatalError::BadEntry { .. })), "{change:?}");
     }
     let v2_kind = Entry { entry_type: EntryType::ConfChangeV2, ..peer.next(Bytes::new()) };
-    assert!(matches!(peer.try_apply(&v2_kind), Err(Fault::Unsupported { .. })));
+    assert!(matches!(peer.try_apply(&v2_kind), Err(FatalError::Unsupported { .. })));
     let as_normal = peer.next_conf(&add(&member(6)));
-    assert!(matches!(peer.machine.apply(&as_normal, &peer.rows), Err(Fault::BadEntry { .. })));
+    assert!(matches!(peer.machine.apply(&as_normal, &peer.rows), Err(FatalError::BadEntry { .. })));
     let as_conf = peer.next(v3(&put("a", "b")));
-    assert!(matches!(peer.machine.check_conf_change(&as_conf), Err(Fault::BadEntry { .. })));
+    assert!(matches!(peer.machine.check_conf_change(&as_conf), Err(FatalError::BadEntry { .. })));
 }
 
 proptest! {

@@ -7,7 +7,7 @@ use types::{Bucket, LogIndex, NodeId, Revision, Term};
 use super::harness::{
     CLUSTER, Peer, Rows, add, member, promote, put, remove, settings, snapshot, update, v2_put, v3,
 };
-use crate::{Fault, Local, Machine, SnapshotBase};
+use crate::{FatalError, Local, Machine, SnapshotBase};
 
 /// Returns a member with its log. The log adds three members, removes one of them, and writes v2
 /// and v3 data.
@@ -181,7 +181,7 @@ fn a_snapshot_without_a_tree_leaves_the_member_rows_in_charge() {
 fn a_database_behind_its_snapshot_is_refused() {
     let base = SnapshotBase { index: LogIndex(5), term: Term(2), ..SnapshotBase::default() };
     let fault = Machine::restore(&Rows::default(), settings(), base).unwrap_err();
-    assert!(matches!(fault, Fault::BehindSnapshot { database: 0, snapshot: 5 }));
+    assert!(matches!(fault, FatalError::BehindSnapshot { database: 0, snapshot: 5 }));
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn a_cluster_beyond_this_process_is_refused() {
     let mut rows = Rows::default();
     rows.put(Bucket::Cluster, b"clusterVersion", b"3.6.0");
     let fault = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
-    assert!(matches!(fault, Fault::ClusterVersionTooHigh { .. }));
+    assert!(matches!(fault, FatalError::ClusterVersionTooHigh { .. }));
 }
 
 #[test]
@@ -211,14 +211,14 @@ fn damaged_rows_are_faults() {
         let mut rows = Rows::default();
         rows.put(bucket, key, value);
         let fault = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
-        assert!(matches!(fault, Fault::BadRow { .. }), "{bucket:?} {key:?}: {fault}");
+        assert!(matches!(fault, FatalError::BadRow { .. }), "{bucket:?} {key:?}: {fault}");
     }
     // The rows of the v2 tree are trusted here, so they must form a valid tree.
     let (peer, _) = peer_with_log();
     let mut rows = peer.durable;
     rows.put(Bucket::V2, b"/1/zz", b"\xff");
     let fault = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
-    assert!(matches!(fault, Fault::BadRow { bucket: "etchV2", .. }), "{fault}");
+    assert!(matches!(fault, FatalError::BadRow { bucket: "etchV2", .. }), "{fault}");
 }
 
 #[test]

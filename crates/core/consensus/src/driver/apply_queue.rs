@@ -12,13 +12,13 @@ pub(super) struct ApplyQueue {
     released: LogIndex,
     /// Indexes of the configuration changes that were passed to the caller for applying, and that
     /// the caller has not accepted or refused yet.
-    unanswered: BTreeSet<LogIndex>,
+    outstanding: BTreeSet<LogIndex>,
 }
 
 impl ApplyQueue {
     /// Creates an empty queue for the entries after index `applied`.
     pub(super) fn new(applied: LogIndex) -> Self {
-        Self { entries: VecDeque::new(), applied, released: applied, unanswered: BTreeSet::new() }
+        Self { entries: VecDeque::new(), applied, released: applied, outstanding: BTreeSet::new() }
     }
 
     /// Queues a committed entry that is durable on this member.
@@ -40,18 +40,18 @@ impl ApplyQueue {
     pub(super) fn jump_to(&mut self, index: LogIndex) {
         self.applied = index;
         self.released = self.released.max(index);
-        self.unanswered.retain(|&unanswered| unanswered > index);
+        self.outstanding.retain(|&outstanding| outstanding > index);
     }
 
     /// Records that the caller has accepted or refused the configuration change at `index`; returns
     /// false when no such answer was expected.
-    pub(super) fn answered(&mut self, index: LogIndex) -> bool {
-        self.unanswered.remove(&index)
+    pub(super) fn responded(&mut self, index: LogIndex) -> bool {
+        self.outstanding.remove(&index)
     }
 
     /// Whether the caller still has to accept or refuse a configuration change.
-    pub(super) fn awaits_answer(&self) -> bool {
-        !self.unanswered.is_empty()
+    pub(super) fn awaits_response(&self) -> bool {
+        !self.outstanding.is_empty()
     }
 
     pub(super) fn advance(&mut self, index: LogIndex) {
@@ -60,7 +60,7 @@ impl ApplyQueue {
             "applied {index}, but only entries up to {} were released",
             self.released
         );
-        if let Some(&first) = self.unanswered.first() {
+        if let Some(&first) = self.outstanding.first() {
             assert!(
                 index < first,
                 "applied {index} before the configuration change at {first} \
@@ -83,7 +83,7 @@ impl ApplyQueue {
                 "entries are applied once and in order"
             );
             if entry.entry_type != raftpb::EntryType::Normal {
-                self.unanswered.insert(self.released);
+                self.outstanding.insert(self.released);
             }
         }
         released
@@ -93,6 +93,6 @@ impl ApplyQueue {
         assert!(self.applied <= self.released);
         assert!(self.released <= committed, "entry {} is not committed", self.released);
         assert!(self.released.0 - self.applied.0 <= limits::APPLIED_LAG_MAX);
-        assert!(self.unanswered.iter().all(|index| *index > self.applied));
+        assert!(self.outstanding.iter().all(|index| *index > self.applied));
     }
 }

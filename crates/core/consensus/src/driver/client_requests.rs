@@ -155,8 +155,8 @@ impl Driver {
     /// unanswered reads to raft again, because the last leader may have dropped them.
     pub(super) fn flush_reads(&mut self) {
         let raft = &self.node.raft;
-        let can_answer = raft.leader_id != raft::INVALID_ID && raft.commit_to_current_term();
-        let context = if can_answer && self.reads_term != self.term() {
+        let can_respond = raft.leader_id != raft::INVALID_ID && raft.commit_to_current_term();
+        let context = if can_respond && self.reads_term != self.term() {
             self.reads_term = self.term();
             self.reads.retry()
         } else {
@@ -176,7 +176,7 @@ impl Driver {
     }
 
     pub(super) fn read_confirmed(&mut self, context: &[u8], index: LogIndex) {
-        let requests = self.reads.answer(context);
+        let requests = self.reads.respond(context);
         if !requests.is_empty() {
             self.effects.push(Effect::ReadReady { requests, index });
         }

@@ -332,7 +332,7 @@ impl Driver {
             self.apply.advance(index);
             self.node.advance_apply_to(index.0);
             self.evict();
-            if self.asked_to_lead.is_some() && !self.apply.awaits_answer() {
+            if self.asked_to_lead.is_some() && !self.apply.awaits_response() {
                 self.lead_if_asked();
             }
         }

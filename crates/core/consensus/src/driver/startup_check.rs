@@ -149,13 +149,18 @@ impl StartupCheck {
     /// The end of the best log among the members heard from recently. Other members are ignored,
     /// because they may never return.
     fn best(&self) -> LogEnd {
-        let is_there = |answer: &&LogReply| answer.heard + 2 * self.timeout >= self.ticks;
-        self.replies.values().filter(is_there).map(|answer| answer.end).max().unwrap_or_default()
+        let is_there = |response: &&LogReply| response.heard + 2 * self.timeout >= self.ticks;
+        self.replies
+            .values()
+            .filter(is_there)
+            .map(|response| response.end)
+            .max()
+            .unwrap_or_default()
     }
 
     /// The highest term in which this member may have voted before it was started.
     fn last_term(&self) -> Term {
-        self.replies.values().map(|answer| answer.term).max().unwrap_or_default()
+        self.replies.values().map(|response| response.term).max().unwrap_or_default()
     }
 
     fn note(&mut self, from: u64, term: Term, end: LogEnd) {
@@ -163,10 +168,10 @@ impl StartupCheck {
             return;
         }
         let heard = self.ticks;
-        let answer = self.replies.entry(from).or_insert(LogReply { term, end, heard });
-        answer.term = answer.term.min(term);
-        answer.end = answer.end.min(end);
-        answer.heard = heard;
+        let response = self.replies.entry(from).or_insert(LogReply { term, end, heard });
+        response.term = response.term.min(term);
+        response.end = response.end.min(end);
+        response.heard = heard;
     }
 }
 
@@ -295,9 +300,9 @@ impl Driver {
 
     /// Whether all voters have replied, or the time to wait for the others has passed.
     fn has_enough_replies(&self) -> bool {
-        let has_answered = |id: &u64| self.startup_check.replies.contains_key(id);
+        let has_responded = |id: &u64| self.startup_check.replies.contains_key(id);
         self.startup_check.ticks >= self.startup_check.timeout
-            || self.other_voters().is_some_and(|others| others.iter().all(has_answered))
+            || self.other_voters().is_some_and(|others| others.iter().all(has_responded))
     }
 
     fn log_query(&self, to: u64) -> Message {
@@ -329,14 +334,14 @@ impl Driver {
             return false;
         }
         match kind {
-            LOG_QUERY => self.answer(message, *run_id),
+            LOG_QUERY => self.respond(message, *run_id),
             LOG_REPLY if *run_id == self.startup_check.run_id => self.take_reply(message, voters),
             _ => {}
         }
         true
     }
 
-    fn answer(&mut self, log_query: &Message, run_id: [u8; 8]) {
+    fn respond(&mut self, log_query: &Message, run_id: [u8; 8]) {
         // Do not report a better log if this member cannot become leader: the asking member would
         // wait for it forever. During a replay, it is not yet known whether this member can lead.
         let asked_from = LogEnd::new(log_query.log_term, log_query.index);
@@ -350,8 +355,8 @@ impl Driver {
         let mut context = [&LOG_REPLY[..], &run_id, &acknowledged.term.0.to_be_bytes()].concat();
         context.extend(voters.into_iter().take(MEMBERS_MAX).flat_map(u64::to_be_bytes));
         let commit = acknowledged.index.0;
-        let answer = Message { commit, context: context.into(), ..self.log_end_message(to) };
-        self.effects.push(Effect::Send(vec![answer]));
+        let response = Message { commit, context: context.into(), ..self.log_end_message(to) };
+        self.effects.push(Effect::Send(vec![response]));
     }
 
     fn take_reply(&mut self, message: &Message, content: &[u8]) {

@@ -58,7 +58,7 @@ impl Run {
             700..850 => drop(self.net.apply_one(id)),
             850..900 => self.net.propose(id, self.request, &format!("put {}", self.request)),
             900..940 => self.net.read(id, self.request),
-            940..950 => drop(self.net.answer_snapshot(id)),
+            940..950 => drop(self.net.respond_to_snapshot(id)),
             950..960 => self.net.checkpoint(id),
             960..970 => self.crash(id),
             970..975 => self.net.step(id, Input::Campaign),

@@ -354,8 +354,8 @@ impl Net {
     pub(crate) fn deliver(&mut self, message: Message, lose: bool) {
         let lost = lose || self.cut.contains(&message.to) || self.cut.contains(&message.from);
         let (from, to) = (message.from, message.to);
-        let is_question = message.message_type == MessageType::HeartbeatResp && message.term == 0;
-        let lost = lost || is_question && self.ignore_log_queries.contains(&to);
+        let is_query = message.message_type == MessageType::HeartbeatResp && message.term == 0;
+        let lost = lost || is_query && self.ignore_log_queries.contains(&to);
         if message.message_type == MessageType::Snap && self.peers.contains_key(&from) {
             let ok = !lost && self.peers.contains_key(&to);
             self.step(from, Input::SnapshotSent { to: NodeId(to), ok });
@@ -377,7 +377,7 @@ impl Net {
         assert_eq!(*known, seen, "member {id} at {}", entry.index);
         self.record(id, || Event::Applied(entry.clone()));
         if entry.entry_type == EntryType::ConfChange {
-            self.judge(id, &entry);
+            self.check_entry(id, &entry);
         }
         let peer = self.peer(id);
         peer.applied = entry.index;
@@ -387,7 +387,7 @@ impl Net {
         true
     }
 
-    fn judge(&mut self, id: u64, entry: &Entry) {
+    fn check_entry(&mut self, id: u64, entry: &Entry) {
         let change = ConfChange::decode(entry.data.clone()).unwrap();
         let peer = self.peer(id);
         let change = is_allowed(&peer.conf_state, &change).then_some(change);
@@ -397,7 +397,7 @@ impl Net {
     }
 
     /// Answers a member's request for a snapshot with its applied state.
-    pub(crate) fn answer_snapshot(&mut self, id: u64) -> bool {
+    pub(crate) fn respond_to_snapshot(&mut self, id: u64) -> bool {
         let peer = self.peers.get_mut(&id).unwrap();
         if peer.wanted_by.take().is_none() {
             return false;
@@ -408,7 +408,7 @@ impl Net {
     }
 
     /// Answers a member's oldest request for entries from its durable log.
-    fn answer_fetch(&mut self, id: u64) -> bool {
+    fn respond_to_fetch(&mut self, id: u64) -> bool {
         let peer = self.peer(id);
         let Some(fetch) = peer.fetches.pop_front() else { return false };
         let is_wanted = |entry: &&Entry| (fetch.first.0..=fetch.last.0).contains(&entry.index);
@@ -466,7 +466,7 @@ impl Net {
         while !self.slow_apply.contains(&id) && self.apply_one(id) {
             busy = true;
         }
-        self.answer_fetch(id) || self.answer_snapshot(id) || busy
+        self.respond_to_fetch(id) || self.respond_to_snapshot(id) || busy
     }
 
     pub(crate) fn tick(&mut self, ticks: usize) {

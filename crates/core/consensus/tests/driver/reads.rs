@@ -121,17 +121,17 @@ fn reads_of_a_go_follower_are_answered() {
         ..Message::default()
     };
     net.step(1, Input::Message(request));
-    let mut answer = None;
+    let mut response = None;
     while let Some(message) = net.wire.pop_front() {
         if message.message_type == MessageType::ReadIndexResp {
-            answer = Some(message.clone());
+            response = Some(message.clone());
         }
         net.deliver(message, false);
         net.write_one(2);
     }
-    let answer = answer.expect("an answer");
-    assert_eq!((answer.to, answer.entries[0].data.clone()), (3, context));
-    assert_eq!(answer.index, net.peer(1).driver.status().commit.0);
+    let response = response.expect("an answer");
+    assert_eq!((response.to, response.entries[0].data.clone()), (3, context));
+    assert_eq!(response.index, net.peer(1).driver.status().commit.0);
 }
 
 /// Reproduces etcd issue 20418.

@@ -108,7 +108,7 @@ fn a_leader_that_steps_down_drops_the_snapshot_it_was_about_to_send() {
 fn a_lost_snapshot_is_created_again() {
     let mut net = net_with_a_slow_member();
     run_until_snapshot_is_wanted(&mut net);
-    net.answer_snapshot(1);
+    net.respond_to_snapshot(1);
     let snap = net.wire.iter().position(|m| m.message_type == MessageType::Snap).unwrap();
     let message = net.wire.remove(snap).unwrap();
     net.deliver(message, true);
@@ -120,7 +120,7 @@ fn a_lost_snapshot_is_created_again() {
 fn nothing_is_applied_until_it_is_installed() {
     let mut net = net_with_a_slow_member();
     run_until_snapshot_is_wanted(&mut net);
-    net.answer_snapshot(1);
+    net.respond_to_snapshot(1);
     net.slow_disks.insert(3);
     net.settle();
     let peer = net.peer(3);
@@ -177,7 +177,7 @@ fn install(net: &mut Net, id: u64) {
 fn a_second_snapshot_waits_for_the_first_installation() {
     let mut net = net_with_a_slow_member();
     run_until_snapshot_is_wanted(&mut net);
-    net.answer_snapshot(1);
+    net.respond_to_snapshot(1);
     let first = net.wire.iter().find(|m| m.message_type == MessageType::Snap).unwrap().clone();
     net.slow_disks.insert(3);
     net.settle();
@@ -197,7 +197,7 @@ fn a_second_snapshot_waits_for_the_first_installation() {
 fn a_crash_after_the_record_installs_at_the_next_start() {
     let mut net = net_with_a_slow_member();
     run_until_snapshot_is_wanted(&mut net);
-    net.answer_snapshot(1);
+    net.respond_to_snapshot(1);
     net.slow_disks.insert(3);
     net.settle();
     let queued = net.peer(3).writes.len();
@@ -240,7 +240,7 @@ fn a_change_older_than_a_received_snapshot_is_not_put_on_top() {
     net.checkpoint(1);
     net.cut.clear();
     run_until_snapshot_is_wanted(&mut net);
-    net.answer_snapshot(1);
+    net.respond_to_snapshot(1);
     net.slow_disks.insert(3);
     net.settle();
     assert!(net.peer(3).to_install.is_some());

@@ -32,10 +32,10 @@ fn commands_print_the_recorded_output() {
     assert!(differences.is_empty(), "{}\nETCH_BLESS=1 updates the files", differences.join("\n"));
 }
 
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let mut paths: Vec<_> = paths.filter(|path| path.extension() == Some("txt".as_ref())).collect();
-    assert!(!paths.is_empty(), "no transcripts in {}", folder.display());
+    assert!(!paths.is_empty(), "no transcripts in {}", directory.display());
     paths.sort();
     paths
 }

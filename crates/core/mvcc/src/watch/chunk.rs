@@ -18,7 +18,7 @@ use planted::Bug;
 use types::{RevKey, Revision};
 
 use super::ChunkSize;
-use crate::history::{History, HistoryFault};
+use crate::history::{History, HistoryError};
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
 use crate::store::Store;
@@ -52,7 +52,7 @@ impl Chunk {
         to: Revision,
         compacted: Revision,
         bytes_max: usize,
-    ) -> Result<Self, HistoryFault> {
+    ) -> Result<Self, HistoryError> {
         let mut chunk = Self {
             from,
             through: to,
@@ -127,7 +127,7 @@ impl Chunk {
     ///
     /// # Errors
     /// If the rows cannot be read.
-    pub fn fetch(&mut self, history: &dyn History) -> Result<(), HistoryFault> {
+    pub fn fetch(&mut self, history: &dyn History) -> Result<(), HistoryError> {
         for (place, position, revision) in std::mem::take(&mut self.wanted) {
             self.revisions[place].1[position].prev =
                 history.value(revision)?.map(|row| Pair::from(&row[..]));
@@ -143,8 +143,8 @@ impl Chunk {
     }
 }
 
-fn event(revision: Revision, tombstone: bool, row: &Bytes) -> Result<Event, HistoryFault> {
-    let view = KvView::parse(row).map_err(|error| HistoryFault(error.to_string()))?;
+fn event(revision: Revision, tombstone: bool, row: &Bytes) -> Result<Event, HistoryError> {
+    let view = KvView::parse(row).map_err(|error| HistoryError(error.to_string()))?;
     // A slice would keep a second copy of the value alive.
     let key = Bytes::copy_from_slice(view.key);
     Ok(if tombstone {
@@ -162,7 +162,7 @@ mod tests {
     struct RaisedRevision;
 
     impl History for RaisedRevision {
-        fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+        fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryError> {
             Ok(None)
         }
 
@@ -170,7 +170,7 @@ mod tests {
             &self,
             from: RevKey,
             visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-        ) -> Result<(), HistoryFault> {
+        ) -> Result<(), HistoryError> {
             let _ = visit(from, false, &Bytes::new());
             Ok(())
         }

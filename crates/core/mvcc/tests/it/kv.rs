@@ -1,7 +1,7 @@
 //! Tests of the encoding of stored pairs.
 
 use bytes::Bytes;
-use mvcc::kv::{KvView, Malformed, key_of};
+use mvcc::kv::{DecodeError, KvView, key_of};
 use types::Revision;
 
 #[test]
@@ -58,6 +58,6 @@ fn malformed_bytes_are_refused() {
         b"\x3b\x00",
     ];
     for bytes in rows {
-        assert!(matches!(KvView::parse(bytes), Err(Malformed(_))), "{bytes:?}");
+        assert!(matches!(KvView::parse(bytes), Err(DecodeError(_))), "{bytes:?}");
     }
 }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use mvcc::kv::{KvView, Pair, key_of};
-use mvcc::{History, HistoryFault, Outcome, RangeReply, Restored, Restorer, Run, Store, TxnReply};
+use mvcc::{History, HistoryError, Outcome, RangeReply, Restored, Restorer, Run, Store, TxnReply};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use types::{Bucket, EtcdError, LeaseId, Op, RevKey, Revision};
@@ -81,7 +81,7 @@ impl Rows {
 }
 
 impl History for Rows {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         Ok(self.key.get(&revision).filter(|(tombstone, _)| !tombstone).map(|row| row.1.clone()))
     }
 
@@ -89,7 +89,7 @@ impl History for Rows {
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         for (revision, (tombstone, value)) in self.key.range(from..) {
             if visit(*revision, *tombstone, value).is_break() {
                 break;

@@ -36,8 +36,8 @@ proptest! {
         }
         let mut found = Vec::new();
         for event in store.history().events() {
-            let answered = searches.answered_by(event.index, EventHead::of(event));
-            found.extend(answered.into_iter().map(|number| (number, event.index)));
+            let responded = searches.served_by(event.index, EventHead::of(event));
+            found.extend(responded.into_iter().map(|number| (number, event.index)));
         }
         found.sort_unstable();
         prop_assert_eq!(found, expected);
@@ -52,8 +52,8 @@ fn a_search_checks_only_its_own_range() {
     searches.add(search(6, 6), "b");
     let event = EventHead { path: "/1/k", refresh: false, removes_directory: false };
     assert_eq!(searches.lowest(), Some(5));
-    assert!(searches.answered_by(4, event).is_empty() && searches.answered_by(8, event).is_empty());
-    assert_eq!(searches.answered_by(6, event), ["a", "b"]);
+    assert!(searches.served_by(4, event).is_empty() && searches.served_by(8, event).is_empty());
+    assert_eq!(searches.served_by(6, event), ["a", "b"]);
     assert!(searches.is_empty());
     searches.add(search(1, 2), "c");
     let over = searches.take(|search, _| search.until < 3);

@@ -188,8 +188,8 @@ fn replay(store: &mut Store, until: u64) -> usize {
                 let head = lines.next().unwrap().strip_prefix("< ").unwrap();
                 let body = lines.next().unwrap();
                 store.observe_time(now);
-                let answer = answer(store, request, body, now);
-                assert_eq!(render(&answer, store, now), format!("{head}\n{body}\n"), "{request}");
+                let response = respond(store, request, body, now);
+                assert_eq!(render(&response, store, now), format!("{head}\n{body}\n"), "{request}");
                 store.check_invariants();
                 checked += 1;
             }
@@ -202,7 +202,7 @@ fn replay(store: &mut Store, until: u64) -> usize {
     checked
 }
 
-fn answer(store: &mut Store, request: &str, body: &str, now: i64) -> Result<Event, V2Error> {
+fn respond(store: &mut Store, request: &str, body: &str, now: i64) -> Result<Event, V2Error> {
     let mut parts = request.splitn(3, ' ');
     let (method, key) = (parts.next().unwrap(), parts.next().unwrap());
     let form = Form(parts.next().unwrap_or_default());
@@ -244,8 +244,8 @@ fn expiration(ttl: &str, body: &str, now: i64) -> i64 {
     }
 }
 
-fn render(answer: &Result<Event, V2Error>, store: &Store, now: i64) -> String {
-    match answer {
+fn render(response: &Result<Event, V2Error>, store: &Store, now: i64) -> String {
+    match response {
         Ok(event) => {
             // An event that is older than the store can only be the reply to a watch, which never
             // has status 201.

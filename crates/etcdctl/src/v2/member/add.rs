@@ -17,7 +17,7 @@ async fn run(call: &Call) -> Result<(), Stop> {
     if call.arguments.len() != 2 {
         return Err(Stop::plain("Provide a name and a single member peerURL"));
     }
-    let (name, urls) = (call.word(0), peer_urls(&[&call.word(1)])?);
+    let (name, urls) = (call.arg(0), peer_urls(&[&call.arg(1)])?);
     let client = call.connect().await?;
     // If the list of members cannot be read, the member is added without the warning.
     if call.in_time(client.members()).await.is_ok_and(|members| members.len() == 1) {

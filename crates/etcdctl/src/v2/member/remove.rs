@@ -17,7 +17,7 @@ async fn run(call: &Call) -> Result<(), Stop> {
     if call.arguments.len() != 1 {
         return Err(Stop::plain("Provide a single member ID"));
     }
-    let id = call.word(0);
+    let id = call.arg(0);
     let client = call.connect().await?;
     let members = call.in_time(client.members()).await.map_err(|error| {
         Stop::plain(format_args!("Error while verifying ID against known members: {error}"))

@@ -23,7 +23,7 @@ async fn run(call: &Call) -> Result<(), Stop> {
              http://example.com,http://example1.com)",
         ));
     }
-    let (id, list) = (call.word(0), call.word(1));
+    let (id, list) = (call.arg(0), call.arg(1));
     let urls = peer_urls(&list.split(',').collect::<Vec<_>>())?;
     let client = call.connect().await?;
     let updated: Result<(), Error> = call.in_time(client.update_member(&id, &urls)).await;

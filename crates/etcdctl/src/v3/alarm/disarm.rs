@@ -23,8 +23,8 @@ fn run(call: &Call) -> Result<(), Stop> {
                 member_id: alarm.member_id,
                 alarm: alarm.alarm,
             };
-            let answer = session.client.alarm(request).await.map_err(failed)?;
-            ended.alarms.extend(answer.alarms);
+            let response = session.client.alarm(request).await.map_err(failed)?;
+            ended.alarms.extend(response.alarms);
         }
         session.show(&ended)
     })

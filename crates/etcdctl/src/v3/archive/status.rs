@@ -6,7 +6,7 @@ use cli::{Call, Clock, Command, Stop};
 use client::v3::history::ArchiveStatusResponse;
 use gojson::Object;
 
-use crate::v3::each_member::{Answers, EachMember};
+use crate::v3::each_member::{EachMember, Responses};
 use crate::v3::session::{self, BAD_ARGUMENTS, FAILED, Session};
 use crate::v3::show::Show;
 
@@ -32,11 +32,11 @@ fn run(call: &Call) -> Result<(), Stop> {
         return Err(Stop::error(BAD_ARGUMENTS, "archive status takes no arguments"));
     }
     session::run(call, async |session: Session| {
-        let answers = EachMember::find(&session)
+        let responses = EachMember::find(&session)
             .await?
             .ask(async |client| client.archive_status().await)
             .await;
-        let status = Status::of(&answers)?;
+        let status = Status::of(&responses)?;
         session.show(&status)?;
         match status.behind_ms() {
             _ if status.newest.is_broken => {
@@ -60,31 +60,34 @@ struct Status<'a> {
 }
 
 impl<'a> Status<'a> {
-    fn of(answers: &'a Answers<ArchiveStatusResponse>) -> Result<Self, Stop> {
-        let known = answers
+    fn of(responses: &'a Responses<ArchiveStatusResponse>) -> Result<Self, Stop> {
+        let known = responses
             .iter()
-            .filter_map(|(name, answer)| Some((name.as_str(), answer.as_ref().ok()?)));
-        let archiving = known.filter(|(_, answer)| !answer.url.is_empty());
-        let newest = archiving.clone().map(|(_, answer)| answer).max_by_key(|it| rank(it));
+            .filter_map(|(name, response)| Some((name.as_str(), response.as_ref().ok()?)));
+        let archiving = known.filter(|(_, response)| !response.url.is_empty());
+        let newest = archiving.clone().map(|(_, response)| response).max_by_key(|it| rank(it));
         let problem =
-            |(name, answer): &(String, Result<ArchiveStatusResponse, String>)| match answer {
+            |(name, response): &(String, Result<ArchiveStatusResponse, String>)| match response {
                 Err(why) => Some(format!("{name}: {why}")),
-                Ok(answer) if answer.url.is_empty() => {
+                Ok(response) if response.url.is_empty() => {
                     Some(format!("{name}: it has no --archive-url"))
                 }
-                Ok(answer) if !answer.error.is_empty() => Some(format!("{name}: {}", answer.error)),
-                Ok(answer) => newest
-                    .filter(|it| it.url != answer.url)
-                    .map(|_| format!("{name}: it has a different URL, {}", answer.url)),
+                Ok(response) if !response.error.is_empty() => {
+                    Some(format!("{name}: {}", response.error))
+                }
+                Ok(response) => newest
+                    .filter(|it| it.url != response.url)
+                    .map(|_| format!("{name}: it has a different URL, {}", response.url)),
             };
-        let problems: Vec<String> = answers.iter().filter_map(problem).collect();
+        let problems: Vec<String> = responses.iter().filter_map(problem).collect();
         let Some(newest) = newest else {
             return Err(
                 Stop::error(FAILED, "no member is known to write an archive").with_hints(problems)
             );
         };
-        let writer =
-            archiving.filter(|(_, answer)| answer.is_writer).max_by_key(|(_, answer)| rank(answer));
+        let writer = archiving
+            .filter(|(_, response)| response.is_writer)
+            .max_by_key(|(_, response)| rank(response));
         Ok(Self { newest, writer, problems, clock: Clock::local() })
     }
 
@@ -119,8 +122,8 @@ impl Show for Status<'_> {
         });
         let writer = self.writer.map(|(name, _)| name.to_owned());
         let history =
-            self.writer.map(|(_, answer)| answer.history.clone()).filter(|it| !it.is_empty());
-        let base = self.writer.and_then(|(_, answer)| self.time(answer.base_unix_ms));
+            self.writer.map(|(_, response)| response.history.clone()).filter(|it| !it.is_empty());
+        let base = self.writer.and_then(|(_, response)| self.time(response.base_unix_ms));
         let lines = [
             ("archive", Some(url.clone())),
             ("safe until", safe),
@@ -147,10 +150,10 @@ impl Show for Status<'_> {
             object.signed("safe_revision", self.newest.safe_revision);
         }
         object.signed("revision", self.newest.revision);
-        if let Some((name, answer)) = self.writer {
+        if let Some((name, response)) = self.writer {
             object.string("writer", name);
-            object.string("history", &answer.history);
-            self.time(answer.base_unix_ms).inspect(|time| object.string("newest_base", time));
+            object.string("history", &response.history);
+            self.time(response.base_unix_ms).inspect(|time| object.string("newest_base", time));
         }
         object.strings("problems", &self.problems);
         object.finish();

@@ -60,13 +60,13 @@ fn run(call: &Call) -> Result<(), Stop> {
         bar.end();
         load::clean_up(&session, &prefix).await?;
         match times {
-            Some(times) => judge(&times, f64::from(rate)),
+            Some(times) => check_limits(&times, f64::from(rate)),
             None => Err(Stop::silent(FAILED)),
         }
     })
 }
 
-fn judge(times: &Times, rate: f64) -> Result<(), Stop> {
+fn check_limits(times: &Times, rate: f64) -> Result<(), Stop> {
     let (found, slowest, deviation) = (times.rate(), times.slowest(), times.deviation());
     let mut out = load::errors(times);
     let mut is_good = times.errors.is_empty();

@@ -46,7 +46,7 @@ async fn ask(client: Result<Client, Error>, endpoint: String) -> Health {
         Ok(client) => complaint(&client).await,
         Err(error) => error.to_string(),
     };
-    Health { endpoint, took: words(began.elapsed()), error }
+    Health { endpoint, took: format_duration(began.elapsed()), error }
 }
 
 /// Returns what is wrong with a member; empty if it is healthy.
@@ -70,7 +70,7 @@ async fn complaint(client: &Client) -> String {
 }
 
 /// Formats a duration like Go, for example `2.96928ms` or `1.5s`.
-fn words(time: Duration) -> String {
+fn format_duration(time: Duration) -> String {
     let nanos = time.as_nanos();
     let (unit, unit_nanos) = match nanos {
         0..1_000 => return format!("{nanos}ns"),
@@ -94,7 +94,7 @@ mod tests {
         for (nanos, expected) in
             [(7, "7ns"), (1_500, "1.5\u{b5}s"), (2_969_280, "2.96928ms"), (5_000_000_000, "5s")]
         {
-            assert_eq!(words(Duration::from_nanos(nanos)), expected);
+            assert_eq!(format_duration(Duration::from_nanos(nanos)), expected);
         }
     }
 }

@@ -13,7 +13,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     if call.arguments.len() != 1 {
         return Err(Stop::error(BAD_ARGUMENTS, "lease grant command needs TTL argument"));
     }
-    let ttl = parse_signed(&call.word(0), 10)
+    let ttl = parse_signed(&call.arg(0), 10)
         .map_err(|error| Stop::error(BAD_ARGUMENTS, format!("bad TTL ({error})")))?;
     session::run(call, async |session: Session| {
         let granted = session.client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await;

@@ -28,7 +28,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = "lease keep-alive command needs lease ID as argument";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
-    let id = id_of(&call.word(0))?;
+    let id = id_of(&call.arg(0))?;
     session::run(call, async |session: Session| {
         let mut keep_alive = session.client.keep_alive(id);
         if session.call.flags.is("once") {

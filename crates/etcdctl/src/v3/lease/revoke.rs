@@ -14,7 +14,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     if call.arguments.len() != 1 {
         return Err(Stop::error(BAD_ARGUMENTS, "lease revoke command needs 1 argument"));
     }
-    let id = id_of(&call.word(0))?;
+    let id = id_of(&call.arg(0))?;
     session::run(call, async |session: Session| {
         let revoked = session.client.lease_revoke(LeaseRevokeRequest { id }).await;
         let failed = |error| Stop::error(FAILED, format!("failed to revoke lease ({error})"));

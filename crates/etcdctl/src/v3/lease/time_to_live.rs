@@ -17,12 +17,12 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = "lease timetolive command needs lease ID as argument";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
-    let id = id_of(&call.word(0))?;
+    let id = id_of(&call.arg(0))?;
     let with_keys = call.flags.is("keys");
     session::run(call, async |session: Session| {
         let request = LeaseTimeToLiveRequest { id, keys: with_keys };
-        let answer = session.client.lease_time_to_live(request).await;
-        let answer = answer.map_err(|error| stop(BAD_CONNECTION, error))?;
-        session.show(&Remaining { answer, with_keys })
+        let response = session.client.lease_time_to_live(request).await;
+        let response = response.map_err(|error| stop(BAD_CONNECTION, error))?;
+        session.show(&Remaining { response, with_keys })
     })
 }

@@ -46,13 +46,13 @@ impl Tenure<'_> {
     /// the key is gone.
     pub(in crate::v3) async fn run(
         &self,
-        words: &[OsString],
+        args: &[OsString],
         deleted: impl Future<Output = ()>,
         ended: &mut Interrupted,
     ) -> Result<(), Stop> {
-        let mut command = Command::new(&words[0]);
+        let mut command = Command::new(&args[0]);
         command
-            .args(&words[1..])
+            .args(&args[1..])
             // The command must not read the input of a script in which `etcdctl lock` runs in a
             // loop. Go's etcdctl does the same.
             .stdin(Stdio::null())
@@ -60,7 +60,7 @@ impl Tenure<'_> {
             .env("ETCD_LOCK_REV", self.revision.to_string());
         let deadline = self.wait_for_time_to_run().await?;
         let mut job = Job::spawn(command, self.for_guard(deadline))
-            .map_err(|error| Stop::error(FAILED, start_text(&words[0], &error)))?;
+            .map_err(|error| Stop::error(FAILED, start_text(&args[0], &error)))?;
         let lost = self.supervise(&mut job, deadline, deleted, ended).await;
         if let Some(deadline) = lost {
             self.stop(&mut job, deadline).await;

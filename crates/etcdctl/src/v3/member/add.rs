@@ -29,10 +29,10 @@ fn run(call: &Call) -> Result<(), Stop> {
     let fail = |text: String| Err(Stop::error(BAD_ARGUMENTS, text));
     let name = match call.arguments.len() {
         0 => return fail("member name not provided".to_owned()),
-        1 => call.word(0),
+        1 => call.arg(0),
         _ => {
-            let words = (0..call.arguments.len()).map(|place| call.word(place));
-            let urls = words.filter(|word| word.to_lowercase().starts_with("http"));
+            let args = (0..call.arguments.len()).map(|place| call.arg(place));
+            let urls = args.filter(|arg| arg.to_lowercase().starts_with("http"));
             let hints = urls.map(|url| format!(", did you mean --peer-urls={url}"));
             return fail(format!("too many arguments{}", hints.collect::<String>()));
         }

@@ -28,7 +28,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     let given =
         (!call.flags.string("peer-urls").is_empty()).then(|| peer_urls(call)).transpose()?;
     session::run(call, async |session: Session| {
-        let old = find(&session, &call.word(0)).await?;
+        let old = find(&session, &call.arg(0)).await?;
         let urls = given.clone().unwrap_or(old.peer_urls);
         session.client.member_remove(MemberRemoveRequest { id: old.id }).await.map_err(failed)?;
         let request = MemberAddRequest { peer_urls: urls.clone(), is_learner: old.is_learner };

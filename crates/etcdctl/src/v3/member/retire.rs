@@ -39,7 +39,7 @@ struct Healthy {
 
 fn run(call: &Call) -> Result<(), Stop> {
     let names: Vec<_> =
-        (0..call.arguments.len()).map(|index| call.word(index).to_string()).collect();
+        (0..call.arguments.len()).map(|index| call.arg(index).to_string()).collect();
     if names.is_empty() {
         return Err(Stop::error(BAD_ARGUMENTS, "member name is not provided"));
     }

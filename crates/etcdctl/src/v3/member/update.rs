@@ -15,10 +15,10 @@ fn run(call: &Call) -> Result<(), Stop> {
     let urls = peer_urls(call)?;
     session::run(call, async |session: Session| {
         let request = MemberUpdateRequest { id, peer_urls: urls };
-        let answer = session.client.member_update(request).await.map_err(failed)?;
-        let answer = MemberListResponse { header: answer.header, members: answer.members };
-        let cluster = answer.header.unwrap_or_default().cluster_id;
+        let response = session.client.member_update(request).await.map_err(failed)?;
+        let response = MemberListResponse { header: response.header, members: response.members };
+        let cluster = response.header.unwrap_or_default().cluster_id;
         let text = format!("Member {id:16x} updated in cluster {cluster:16x}");
-        session.show(&Changed { text, answer })
+        session.show(&Changed { text, response })
     })
 }

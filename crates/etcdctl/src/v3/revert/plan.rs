@@ -190,9 +190,9 @@ impl Leases {
         if id == 0 || self.gone.contains_key(&id) {
             return Ok(self.gone.get(&id) == Some(&true));
         }
-        let answer =
+        let response =
             self.client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await;
-        let is_gone = answer.map_err(failed)?.ttl < 0;
+        let is_gone = response.map_err(failed)?.ttl < 0;
         if self.gone.len() >= LEASES_MAX {
             self.gone.clear();
         }

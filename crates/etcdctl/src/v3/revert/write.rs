@@ -87,7 +87,7 @@ impl Writer {
             self.open *= u64::from(outcome.as_ref().is_err_and(|error| was_open || is_open(error)));
             failures = if outcome.is_err() { failures + 1 } else { 0 };
             let left = match outcome {
-                Ok(answer) if answer.succeeded => {
+                Ok(response) if response.succeeded => {
                     self.done += batch.len() as u64;
                     Vec::new()
                 }
@@ -200,14 +200,14 @@ impl Writer {
             Request::RequestRange(RangeRequest { key: step.key.clone(), ..RangeRequest::default() })
         };
         let success = batch.iter().map(|step| RequestOp { request: Some(read(step)) }).collect();
-        let answer = self
+        let response = self
             .client
             .txn(TxnRequest { success, ..TxnRequest::default() })
             .await
             .map_err(failed)?;
         let mut left = Vec::new();
-        for (step, answer) in batch.into_iter().zip(answer.responses) {
-            let now = if let Some(Response::Range(mut range)) = answer.response {
+        for (step, response) in batch.into_iter().zip(response.responses) {
+            let now = if let Some(Response::Range(mut range)) = response.response {
                 range.kvs.pop()
             } else {
                 None

@@ -14,10 +14,10 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = "role get command requires role name as its argument";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
-    let name = call.word(0);
+    let name = call.arg(0);
     session::run(call, async |session: Session| {
         let request = AuthRoleGetRequest { role: name.clone() };
-        let answer = session.client.role_get(request).await.map_err(failed)?;
-        session.show(&RoleOf { name: &name, answer })
+        let response = session.client.role_get(request).await.map_err(failed)?;
+        session.show(&RoleOf { name: &name, response })
     })
 }

@@ -22,17 +22,17 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = "role grant command requires role name, permission type, and key [endkey] as its argument";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
-    let kind = match call.word(1).to_uppercase().as_str() {
+    let kind = match call.arg(1).to_uppercase().as_str() {
         "READ" => Type::Read,
         "WRITE" => Type::Write,
         "READWRITE" => Type::Readwrite,
         _ => {
-            let text = format!("invalid permission type: {}", call.word(1));
+            let text = format!("invalid permission type: {}", call.arg(1));
             return Err(Stop::error(BAD_ARGUMENTS, text));
         }
     };
     let (key, end) = range(call, 2)?;
-    let name = call.word(0);
+    let name = call.arg(0);
     session::run(call, async |session: Session| {
         let text = format!("Role {name} updated");
         let permission =

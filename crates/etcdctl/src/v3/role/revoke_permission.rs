@@ -22,7 +22,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
     let (key, end) = range(call, 1)?;
-    let (role, typed) = (call.word(0), call.word(1));
+    let (role, typed) = (call.arg(0), call.arg(1));
     session::run(call, async |session: Session| {
         let text = match &end[..] {
             [] => format!("Permission of key {typed} is revoked from role {role}"),

@@ -191,7 +191,7 @@ fn selection(call: &Call) -> Result<Selection, Stop> {
         (0, _) => String::new(),
         (1, Layout::SkyDns(_)) => settings::service(call)?,
         // In other layouts, a service name need not be a valid DNS name.
-        (1, _) => call.word(0),
+        (1, _) => call.arg(0),
         _ => return Err(bad(&format!("{} takes at most one name", call.name()))),
     };
     Ok(Selection { layout, service, tags: settings::tags(call)? })

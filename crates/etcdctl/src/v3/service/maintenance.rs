@@ -109,7 +109,7 @@ async fn forget(Session { client, call, .. }: Session) -> Result<(), Stop> {
 async fn find(client: &Client, call: &Call) -> Result<(Vec<u8>, Instance, State), Stop> {
     let (_, service, mut overview) =
         read(client, call, "the name of a service, and an ID or ADDRESS:PORT", 2).await?;
-    let name = call.word(1);
+    let name = call.arg(1);
     overview.instances.retain(|_, (it, ..)| it.id_among(&service) == name || it.endpoint() == name);
     let problem = match overview.instances.pop_first() {
         Some((key, (instance, state, _))) if overview.instances.is_empty() => {

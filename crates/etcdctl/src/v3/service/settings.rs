@@ -155,7 +155,7 @@ pub(super) fn zone(call: &Call) -> Result<Zone, Stop> {
 
 /// Reads the first argument as the name of a service, with or without the zone.
 pub(super) fn service(call: &Call) -> Result<String, Stop> {
-    let (name, zone) = (call.word(0), call.flags.string("zone"));
+    let (name, zone) = (call.arg(0), call.flags.string("zone"));
     let refuse =
         |why: &dyn std::fmt::Display| bad(&format!("invalid service name {name:?}: {why}"));
     skydns::check_name(&name).map_err(|why| refuse(&why))?;
@@ -167,7 +167,7 @@ pub(super) fn service(call: &Call) -> Result<String, Stop> {
     }
     // Leave room for the instance ID, which adds a DNS label of up to 63 characters.
     if skydns::check_name(&format!("{}.{short}{suffix}", "i".repeat(63)))
-        == Err(skydns::BadName::Long)
+        == Err(skydns::NameError::Long)
     {
         return Err(refuse(&"with the zone, it has more than 189 characters"));
     }
@@ -322,8 +322,8 @@ mod tests {
     use super::*;
 
     fn read(line: &str) -> Result<Settings, Stop> {
-        let words: Vec<_> = line.split(' ').map(Into::into).collect();
-        Settings::of(&super::super::register::COMMAND.parse(&words).unwrap())
+        let args: Vec<_> = line.split(' ').map(Into::into).collect();
+        Settings::of(&super::super::register::COMMAND.parse(&args).unwrap())
     }
 
     #[test]

@@ -17,7 +17,7 @@ use super::{Show, header_fields, json};
 /// The permissions of a role.
 pub(crate) struct RoleOf<'a> {
     pub(crate) name: &'a str,
-    pub(crate) answer: AuthRoleGetResponse,
+    pub(crate) response: AuthRoleGetResponse,
 }
 
 impl Show for RoleOf<'_> {
@@ -27,14 +27,14 @@ impl Show for RoleOf<'_> {
             out.extend_from_slice(title.as_bytes());
             let allows =
                 |it: &&Permission| it.perm_type() == only || it.perm_type() == Type::Readwrite;
-            out.extend(self.answer.perm.iter().filter(allows).flat_map(range));
+            out.extend(self.response.perm.iter().filter(allows).flat_map(range));
         }
         out
     }
 
     fn fields(&self) -> Option<String> {
-        let mut out = header_fields(self.answer.header.as_ref());
-        for permission in &self.answer.perm {
+        let mut out = header_fields(self.response.header.as_ref());
+        for permission in &self.response.perm {
             let name = permission.perm_type().as_str_name();
             let (key, end) = (quote(&permission.key), quote(&permission.range_end));
             let _ = write!(out, "\"PermType\" :  {name}\n\"Key\" : {key}\n\"RangeEnd\" : {end}\n");
@@ -44,8 +44,8 @@ impl Show for RoleOf<'_> {
 
     fn json(&self, _: bool) -> String {
         json::object(|object| {
-            json::header(object, self.answer.header.as_ref());
-            json::list(object, "perm", &self.answer.perm, |object, permission| {
+            json::header(object, self.response.header.as_ref());
+            json::list(object, "perm", &self.response.perm, |object, permission| {
                 json::signed(object, "permType", permission.perm_type.into());
                 json::bytes(object, "key", &permission.key);
                 json::bytes(object, "range_end", &permission.range_end);
@@ -54,7 +54,7 @@ impl Show for RoleOf<'_> {
     }
 
     fn protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.answer.encode_to_vec())
+        Some(self.response.encode_to_vec())
     }
 }
 
@@ -75,25 +75,29 @@ fn range(permission: &Permission) -> Vec<u8> {
 /// The roles of a user.
 pub(crate) struct UserOf<'a> {
     pub(crate) name: &'a str,
-    pub(crate) answer: AuthUserGetResponse,
+    pub(crate) response: AuthUserGetResponse,
 }
 
 impl Show for UserOf<'_> {
     fn simple(&self, _: bool) -> Vec<u8> {
-        let roles: String =
-            self.answer.roles.iter().map(|role| format!(" {}", escape(role.as_bytes()))).collect();
+        let roles: String = self
+            .response
+            .roles
+            .iter()
+            .map(|role| format!(" {}", escape(role.as_bytes())))
+            .collect();
         format!("User: {}\nRoles:{roles}\n", escape(self.name.as_bytes())).into()
     }
 
     fn json(&self, _: bool) -> String {
         json::object(|object| {
-            json::header(object, self.answer.header.as_ref());
-            json::texts(object, "roles", &self.answer.roles);
+            json::header(object, self.response.header.as_ref());
+            json::texts(object, "roles", &self.response.roles);
         })
     }
 
     fn protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.answer.encode_to_vec())
+        Some(self.response.encode_to_vec())
     }
 }
 

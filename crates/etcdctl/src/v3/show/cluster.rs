@@ -102,7 +102,7 @@ pub(crate) struct Changed {
     pub(crate) text: String,
     /// The header, and the list of members after the change. The responses to all changes have
     /// these fields.
-    pub(crate) answer: MemberListResponse,
+    pub(crate) response: MemberListResponse,
 }
 
 impl Show for Changed {
@@ -112,13 +112,13 @@ impl Show for Changed {
 
     fn json(&self, _: bool) -> String {
         json::object(|object| {
-            json::header(object, self.answer.header.as_ref());
-            json::list(object, "members", &self.answer.members, push_member);
+            json::header(object, self.response.header.as_ref());
+            json::list(object, "members", &self.response.members, push_member);
         })
     }
 
     fn protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.answer.encode_to_vec())
+        Some(self.response.encode_to_vec())
     }
 }
 

@@ -76,11 +76,11 @@ impl Show for RangeResponse {
     }
 }
 
-fn range(object: &mut Object<'_>, answer: &RangeResponse) {
-    json::header(object, answer.header.as_ref());
-    json::list(object, "kvs", &answer.kvs, json::pair);
-    json::flag(object, "more", answer.more);
-    json::signed(object, "count", answer.count);
+fn range(object: &mut Object<'_>, response: &RangeResponse) {
+    json::header(object, response.header.as_ref());
+    json::list(object, "kvs", &response.kvs, json::pair);
+    json::flag(object, "more", response.more);
+    json::signed(object, "count", response.count);
 }
 
 impl Show for PutResponse {
@@ -103,9 +103,9 @@ impl Show for PutResponse {
     }
 }
 
-fn put(object: &mut Object<'_>, answer: &PutResponse) {
-    json::header(object, answer.header.as_ref());
-    if let Some(prev) = &answer.prev_kv {
+fn put(object: &mut Object<'_>, response: &PutResponse) {
+    json::header(object, response.header.as_ref());
+    if let Some(prev) = &response.prev_kv {
         json::push_object(object.key("prev_kv"), |object| json::pair(object, prev));
     }
 }
@@ -131,18 +131,18 @@ impl Show for DeleteRangeResponse {
     }
 }
 
-fn delete(object: &mut Object<'_>, answer: &DeleteRangeResponse) {
-    json::header(object, answer.header.as_ref());
-    json::signed(object, "deleted", answer.deleted);
-    json::list(object, "prev_kvs", &answer.prev_kvs, json::pair);
+fn delete(object: &mut Object<'_>, response: &DeleteRangeResponse) {
+    json::header(object, response.header.as_ref());
+    json::signed(object, "deleted", response.deleted);
+    json::list(object, "prev_kvs", &response.prev_kvs, json::pair);
 }
 
 impl Show for TxnResponse {
     fn simple(&self, is_hex: bool) -> Vec<u8> {
         let mut out = if self.succeeded { b"SUCCESS\n" } else { b"FAILURE\n" }.to_vec();
-        for answer in self.responses.iter().filter_map(part) {
+        for response in self.responses.iter().filter_map(part) {
             out.push(b'\n');
-            out.extend(answer.simple(is_hex));
+            out.extend(response.simple(is_hex));
         }
         out
     }
@@ -166,30 +166,30 @@ impl Show for TxnResponse {
 /// Returns the response to one operation of a transaction.
 fn part(operation: &ResponseOp) -> Option<&dyn Show> {
     Some(match operation.response.as_ref()? {
-        Response::Range(answer) => answer,
-        Response::Put(answer) => answer,
-        Response::DeleteRange(answer) => answer,
-        Response::Txn(answer) => answer,
+        Response::Range(response) => response,
+        Response::Put(response) => response,
+        Response::DeleteRange(response) => response,
+        Response::Txn(response) => response,
     })
 }
 
-fn txn(object: &mut Object<'_>, answer: &TxnResponse) {
-    json::header(object, answer.header.as_ref());
-    json::flag(object, "succeeded", answer.succeeded);
-    json::list(object, "responses", &answer.responses, |object, operation| {
+fn txn(object: &mut Object<'_>, response: &TxnResponse) {
+    json::header(object, response.header.as_ref());
+    json::flag(object, "succeeded", response.succeeded);
+    json::list(object, "responses", &response.responses, |object, operation| {
         json::push_object(object.key("Response"), |object| match &operation.response {
-            Some(Response::Range(answer)) => {
-                json::push_object(object.key("response_range"), |object| range(object, answer));
+            Some(Response::Range(response)) => {
+                json::push_object(object.key("response_range"), |object| range(object, response));
             }
-            Some(Response::Put(answer)) => {
-                json::push_object(object.key("response_put"), |object| put(object, answer));
+            Some(Response::Put(response)) => {
+                json::push_object(object.key("response_put"), |object| put(object, response));
             }
-            Some(Response::DeleteRange(answer)) => {
+            Some(Response::DeleteRange(response)) => {
                 let out = object.key("response_delete_range");
-                json::push_object(out, |object| delete(object, answer));
+                json::push_object(out, |object| delete(object, response));
             }
-            Some(Response::Txn(answer)) => {
-                json::push_object(object.key("response_txn"), |object| txn(object, answer));
+            Some(Response::Txn(response)) => {
+                json::push_object(object.key("response_txn"), |object| txn(object, response));
             }
             None => {}
         });

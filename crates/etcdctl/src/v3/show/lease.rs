@@ -73,13 +73,13 @@ impl Show for LeaseKeepAliveResponse {
 
 /// The remaining time of a lease, and its keys if they were requested.
 pub(crate) struct Remaining {
-    pub(crate) answer: LeaseTimeToLiveResponse,
+    pub(crate) response: LeaseTimeToLiveResponse,
     pub(crate) with_keys: bool,
 }
 
 impl Show for Remaining {
     fn simple(&self, _: bool) -> Vec<u8> {
-        let LeaseTimeToLiveResponse { id, ttl, granted_ttl, keys, .. } = &self.answer;
+        let LeaseTimeToLiveResponse { id, ttl, granted_ttl, keys, .. } = &self.response;
         if *granted_ttl == 0 && *ttl == -1 {
             return format!("lease {id:016x} already expired\n").into();
         }
@@ -97,7 +97,7 @@ impl Show for Remaining {
     }
 
     fn fields(&self) -> Option<String> {
-        let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = &self.answer;
+        let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = &self.response;
         let mut out = header_fields(header.as_ref());
         let id = *id;
         let _ = write!(out, "\"ID\" : {id}\n\"TTL\" : {ttl}\n\"GrantedTTL\" : {granted_ttl}\n");
@@ -106,7 +106,7 @@ impl Show for Remaining {
     }
 
     fn json(&self, _: bool) -> String {
-        let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = &self.answer;
+        let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = &self.response;
         with_header(header.as_ref(), |object| {
             object.signed("id", *id);
             object.signed("ttl", *ttl);
@@ -116,7 +116,7 @@ impl Show for Remaining {
     }
 
     fn protobuf(&self) -> Option<Vec<u8>> {
-        header_alone(self.answer.header.as_ref())
+        header_alone(self.response.header.as_ref())
     }
 }
 

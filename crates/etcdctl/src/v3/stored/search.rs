@@ -56,13 +56,13 @@ pub(in crate::v3) async fn search(
         );
         return search_here(client, text, request, found).await;
     };
-    let mut answer = RangeResponse::default();
+    let mut response = RangeResponse::default();
     while let Some(part) = search.next().await.map_err(failed)? {
-        (answer.header, answer.more) = (part.header, part.more);
-        answer.count += count(&part.kvs);
+        (response.header, response.more) = (part.header, part.more);
+        response.count += count(&part.kvs);
         found(part.kvs)?;
     }
-    Ok(answer)
+    Ok(response)
 }
 
 async fn search_here(
@@ -73,26 +73,26 @@ async fn search_here(
 ) -> Result<RangeResponse, Stop> {
     let (is_keys_only, limit) = (request.keys_only, request.limit);
     let mut pages = Pages::new(client.clone(), RangeRequest { keys_only: false, ..request });
-    let mut answer = RangeResponse::default();
+    let mut response = RangeResponse::default();
     while let Some(page) = pages.next().await.map_err(failed)? {
-        answer.header = answer.header.or(page.header);
+        response.header = response.header.or(page.header);
         let contains = |bytes: &[u8]| bytes.windows(text.len()).any(|part| part == text);
         let mut kvs = page.kvs;
         kvs.retain(|pair| contains(&pair.key) || contains(&pair.value));
         if limit > 0 {
-            kvs.truncate(usize::try_from(limit - answer.count).unwrap_or(0));
+            kvs.truncate(usize::try_from(limit - response.count).unwrap_or(0));
         }
         if is_keys_only {
             kvs.iter_mut().for_each(|pair| pair.value.clear());
         }
-        answer.count += count(&kvs);
+        response.count += count(&kvs);
         found(kvs)?;
-        if limit > 0 && answer.count >= limit {
-            answer.more = true;
+        if limit > 0 && response.count >= limit {
+            response.more = true;
             break;
         }
     }
-    Ok(answer)
+    Ok(response)
 }
 
 fn count(kvs: &[KeyValue]) -> i64 {

@@ -11,13 +11,13 @@ const VALUE_CHARS: usize = 40;
 
 /// Makes one table for each kind of value. If only the number of keys was requested, returns this
 /// number.
-pub(in crate::v3) fn table(answer: &RangeResponse) -> String {
-    if answer.kvs.is_empty() && answer.count > 0 {
-        return cli::table(&["count"], &[vec![answer.count.to_string()]]);
+pub(in crate::v3) fn table(response: &RangeResponse) -> String {
+    if response.kvs.is_empty() && response.count > 0 {
+        return cli::table(&["count"], &[vec![response.count.to_string()]]);
     }
     let (mut objects, mut others) = (Vec::new(), Vec::new());
-    for pair in &answer.kvs {
-        let [size, revision, lease] = figures(pair);
+    for pair in &response.kvs {
+        let [size, revision, lease] = numbers(pair);
         let key = escape(&pair.key);
         match object(&pair.value) {
             Some((kind, name)) => objects.push(vec![key, kind, name, size, revision, lease]),
@@ -36,7 +36,7 @@ pub(in crate::v3) fn table(answer: &RangeResponse) -> String {
     out
 }
 
-fn figures(pair: &KeyValue) -> [String; 3] {
+fn numbers(pair: &KeyValue) -> [String; 3] {
     let lease = if pair.lease == 0 { String::new() } else { format!("{:x}", pair.lease) };
     [cli::human_size(pair.value.len() as u64), pair.mod_revision.to_string(), lease]
 }

@@ -11,16 +11,16 @@ use kubernetes::{Stored, Value};
 
 /// Makes one document for each key-value pair. If only the keys were requested, makes a list of keys; if only their
 /// number was requested, returns this number.
-pub(in crate::v3) fn yaml(answer: &RangeResponse, is_keys_only: bool) -> String {
+pub(in crate::v3) fn yaml(response: &RangeResponse, is_keys_only: bool) -> String {
     let text = |bytes: &[u8]| Value::Text(String::from_utf8_lossy(bytes).into_owned());
-    if answer.kvs.is_empty() && answer.count > 0 {
-        return format!("count: {}\n", answer.count);
+    if response.kvs.is_empty() && response.count > 0 {
+        return format!("count: {}\n", response.count);
     }
     if is_keys_only {
-        let keys = answer.kvs.iter().map(|pair| text(&pair.key));
+        let keys = response.kvs.iter().map(|pair| text(&pair.key));
         return kubernetes::yaml(&Value::List(keys.collect()));
     }
-    let documents: Vec<String> = answer.kvs.iter().map(document).collect();
+    let documents: Vec<String> = response.kvs.iter().map(document).collect();
     documents.join("---\n")
 }
 
@@ -81,7 +81,7 @@ mod tests {
             pair("d", b"k8s\0\xff", 0),
             pair("e", b"{\"b\":[],\"a\":1}", 0),
         ];
-        let answer = RangeResponse { kvs, ..RangeResponse::default() };
+        let response = RangeResponse { kvs, ..RangeResponse::default() };
         let expected = "\
 # a\\nb: c
 # revision 3, created at 2, version 4, 2 bytes
@@ -107,8 +107,8 @@ encrypted:
 a: 1
 b: []
 ";
-        assert_eq!(yaml(&answer, false), expected);
-        assert_eq!(yaml(&answer, true), "- |-\n  a\n  b: c\n- b\n- c\n- d\n- e\n");
+        assert_eq!(yaml(&response, false), expected);
+        assert_eq!(yaml(&response, true), "- |-\n  a\n  b: c\n- b\n- c\n- d\n- e\n");
         assert_eq!(
             yaml(&RangeResponse { count: 7, ..RangeResponse::default() }, false),
             "count: 7\n"

@@ -38,14 +38,14 @@ fn run(call: &Call) -> Result<(), Stop> {
 }
 
 fn name_and_password(call: &Call) -> Result<(String, String), Stop> {
-    let word = call.word(0);
+    let arg = call.arg(0);
     let given = call.flags.string("new-user-password");
     if call.flags.is("no-password") || !given.is_empty() {
-        return Ok((word, given));
+        return Ok((arg, given));
     }
-    let Some((name, password)) = word.split_once(':') else {
-        let password = new_password(&word, call.flags.is("interactive"))?;
-        return Ok((word, password));
+    let Some((name, password)) = arg.split_once(':') else {
+        let password = new_password(&arg, call.flags.is("interactive"))?;
+        return Ok((arg, password));
     };
     if name.is_empty() {
         return Err(Stop::error(BAD_ARGUMENTS, "empty user name is not allowed"));

@@ -13,7 +13,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = "user delete command requires user name as its argument";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
-    let name = call.word(0);
+    let name = call.arg(0);
     session::run(call, async |session: Session| {
         let text = format!("User {name} deleted");
         let request = AuthUserDeleteRequest { name };

@@ -17,19 +17,19 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = "user get command requires user name as its argument";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
-    let name = call.word(0);
+    let name = call.arg(0);
     session::run(call, async |session: Session| {
         let request = AuthUserGetRequest { name: name.clone() };
-        let answer = session.client.user_get(request).await.map_err(failed)?;
+        let response = session.client.user_get(request).await.map_err(failed)?;
         if !session.call.flags.is("detail") {
-            return session.show(&UserOf { name: &name, answer });
+            return session.show(&UserOf { name: &name, response });
         }
         print(&format!("User: {}\n", escape(name.as_bytes())))?;
-        for role in answer.roles {
+        for role in response.roles {
             print("\n")?;
             let request = AuthRoleGetRequest { role: role.clone() };
-            let answer = session.client.role_get(request).await.map_err(failed)?;
-            session.show(&RoleOf { name: &role, answer })?;
+            let response = session.client.role_get(request).await.map_err(failed)?;
+            session.show(&RoleOf { name: &role, response })?;
         }
         Ok(())
     })

@@ -14,7 +14,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = "user grant command requires user name and role name as its argument";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
-    let (user, role) = (call.word(0), call.word(1));
+    let (user, role) = (call.arg(0), call.arg(1));
     session::run(call, async |session: Session| {
         let text = format!("Role {role} is granted to user {user}");
         let request = AuthUserGrantRoleRequest { user, role };

@@ -15,7 +15,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = "user passwd command requires user name as its argument";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
-    let name = call.word(0);
+    let name = call.arg(0);
     let password = new_password(&name, call.flags.is("interactive"))?;
     session::run(call, async |session: Session| {
         let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };

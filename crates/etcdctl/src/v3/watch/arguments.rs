@@ -42,7 +42,7 @@ pub(super) struct Arguments {
 
 impl Arguments {
     pub(super) fn new(call: &Call, variables: &Variables) -> Result<Self, Stop> {
-        let Words { key, end, command } = Words::new(call, variables)?;
+        let Positionals { key, end, command } = Positionals::new(call, variables)?;
         let request =
             watch_request(call, key, end).map_err(|text| Stop::error(BAD_ARGUMENTS, text))?;
         Ok(Self { request, command })
@@ -50,14 +50,14 @@ impl Arguments {
 }
 
 /// The arguments and variables, grouped by meaning.
-pub(super) struct Words {
+pub(super) struct Positionals {
     pub(super) key: Vec<u8>,
     /// The end of the range of keys to watch; empty if there is none.
     pub(super) end: Vec<u8>,
     pub(super) command: Vec<OsString>,
 }
 
-impl Words {
+impl Positionals {
     pub(super) fn new(call: &Call, variables: &Variables) -> Result<Self, Stop> {
         let fail = |text: &str| Err(Stop::error(BAD_ARGUMENTS, text));
         let (range, command) =
@@ -102,9 +102,9 @@ mod tests {
     use super::*;
 
     fn read(line: &str, key: &str) -> Result<Arguments, Stop> {
-        let words: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
+        let args: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
         let variables = Variables { key: key.into(), end: Vec::new() };
-        Arguments::new(&super::super::COMMAND.parse(&words).unwrap(), &variables)
+        Arguments::new(&super::super::COMMAND.parse(&args).unwrap(), &variables)
     }
 
     #[test]
@@ -120,8 +120,8 @@ mod tests {
                 (&*found.request.key, &*found.request.range_end),
                 (key.as_bytes(), end.as_bytes())
             );
-            let words: Vec<OsString> = command.split_whitespace().map(OsString::from).collect();
-            assert_eq!(found.command, words, "{line}");
+            let args: Vec<OsString> = command.split_whitespace().map(OsString::from).collect();
+            assert_eq!(found.command, args, "{line}");
         }
     }
 

@@ -6,7 +6,7 @@ use cli::{Stop, note};
 use client::v3::Watcher;
 use tokio::sync::{mpsc, watch};
 
-use super::arguments::{Variables, Words, watch_request};
+use super::arguments::{Positionals, Variables, watch_request};
 use super::{COMMAND, tell};
 use crate::v3::session::{BAD_ARGUMENTS, BAD_INPUT, Session, failed};
 use crate::v3::show::Format;
@@ -27,17 +27,17 @@ pub(super) async fn run(session: &Session, variables: &Variables) -> Result<(), 
         };
         let line =
             line.ok_or_else(|| Stop::error(BAD_INPUT, "error reading watch request line: EOF"))?;
-        let words = words::split(&line).unwrap_or_default();
-        match words.first().and_then(|word| word.to_str()) {
+        let args = words::split(&line).unwrap_or_default();
+        match args.first().and_then(|arg| arg.to_str()) {
             None => note(&format!("Invalid command: {line} (watch and progress supported)")),
             Some("progress") => drop(progress.send(())),
-            Some("watch") if words.len() == 1 && variables.key.is_empty() => {
+            Some("watch") if args.len() == 1 && variables.key.is_empty() => {
                 note(&format!("Invalid command {line} (command type or key is not provided)"));
             }
             Some("watch") => {
-                let call = COMMAND.parse(&words[1..]);
+                let call = COMMAND.parse(&args[1..]);
                 let call = call.map_err(|error| Stop::error(BAD_ARGUMENTS, error))?;
-                let Words { key, end, command } = Words::new(&call, variables)?;
+                let Positionals { key, end, command } = Positionals::new(&call, variables)?;
                 let request = match watch_request(&call, key, end) {
                     Ok(request) => request,
                     Err(text) => {

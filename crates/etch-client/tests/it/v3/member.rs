@@ -65,31 +65,31 @@ pub(crate) struct Member {
     task: JoinHandle<()>,
 }
 
-type Answer = Arc<dyn Fn(&Call) -> Reply + Send + Sync>;
+type Responder = Arc<dyn Fn(&Call) -> Reply + Send + Sync>;
 
 impl Member {
-    /// Starts a member on a free port. It passes health checks; `answer` gets all other requests.
-    pub(crate) async fn start(answer: impl Fn(&Call) -> Reply + Send + Sync + 'static) -> Self {
-        Self::with_checks(
-            move |call| if call.method == "Check" { Reply::message(&()) } else { answer(call) },
-        )
+    /// Starts a member on a free port. It passes health checks; `responder` gets all other requests.
+    pub(crate) async fn start(responder: impl Fn(&Call) -> Reply + Send + Sync + 'static) -> Self {
+        Self::with_checks(move |call| {
+            if call.method == "Check" { Reply::message(&()) } else { responder(call) }
+        })
         .await
     }
 
-    /// Starts a member whose `answer` also gets the health checks, which are not recorded.
+    /// Starts a member whose `responder` also gets the health checks, which are not recorded.
     pub(crate) async fn with_checks(
-        answer: impl Fn(&Call) -> Reply + Send + Sync + 'static,
+        responder: impl Fn(&Call) -> Reply + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.94.1.1:0").await.expect("an address of our own");
         let url = format!("http://{}", listener.local_addr().expect("it listens"));
         let calls = Arc::new(Mutex::new(Vec::new()));
-        let (answer, kept): (Answer, _) = (Arc::new(answer), Arc::clone(&calls));
+        let (responder, kept): (Responder, _) = (Arc::new(responder), Arc::clone(&calls));
         let task = tokio::spawn(async move {
             let mut connections = tokio::task::JoinSet::new();
             loop {
                 let (stream, _) = listener.accept().await.expect("a connection");
                 stream.set_nodelay(true).expect("a TCP socket");
-                connections.spawn(serve(stream, Arc::clone(&answer), Arc::clone(&kept)));
+                connections.spawn(serve(stream, Arc::clone(&responder), Arc::clone(&kept)));
             }
         });
         Self { url, calls, task }
@@ -117,17 +117,17 @@ impl Drop for Member {
     }
 }
 
-async fn serve(stream: tokio::net::TcpStream, answer: Answer, calls: Arc<Mutex<Vec<Call>>>) {
+async fn serve(stream: tokio::net::TcpStream, responder: Responder, calls: Arc<Mutex<Vec<Call>>>) {
     let hang_up = Arc::new(Notify::new());
     let service = service_fn(|request: Request<Incoming>| {
-        let (answer, calls, hang_up) =
-            (Arc::clone(&answer), Arc::clone(&calls), Arc::clone(&hang_up));
+        let (responder, calls, hang_up) =
+            (Arc::clone(&responder), Arc::clone(&calls), Arc::clone(&hang_up));
         async move {
             let call = read(request).await;
             if call.method != "Check" {
                 calls.lock().expect("no holder panics").push(call.clone());
             }
-            Ok::<_, Infallible>(respond(answer(&call), hang_up).await)
+            Ok::<_, Infallible>(respond(responder(&call), hang_up).await)
         }
     });
     let connection =

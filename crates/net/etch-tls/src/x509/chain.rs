@@ -3,7 +3,7 @@
 use super::certificate::Certificate;
 use super::host::check_host;
 use super::policy;
-use super::refusal::{Refusal, shown};
+use super::refusal::{VerifyError, shown};
 
 /// How many possible issuers are tried for one handshake, as in Go. This bounds the signatures
 /// that are verified, and the length of a chain. A search that needs more ends in a refusal.
@@ -32,8 +32,8 @@ pub(crate) struct Presented {
 }
 
 impl Presented {
-    pub(crate) fn parse(leaf: &[u8], others: &[impl AsRef<[u8]>]) -> Result<Self, Refusal> {
-        let parse = |der: &[u8]| Certificate::parse(der).ok_or(Refusal::Malformed);
+    pub(crate) fn parse(leaf: &[u8], others: &[impl AsRef<[u8]>]) -> Result<Self, VerifyError> {
+        let parse = |der: &[u8]| Certificate::parse(der).ok_or(VerifyError::Malformed);
         let others = others.iter().map(|der| parse(der.as_ref())).collect::<Result<_, _>>()?;
         Ok(Self { leaf: parse(leaf)?, others: distinct(others) })
     }
@@ -60,10 +60,10 @@ impl Authorities {
         presented: &'a Presented,
         purpose: Purpose<'a>,
         now: i64,
-    ) -> Result<Vec<&'a Certificate>, Refusal> {
+    ) -> Result<Vec<&'a Certificate>, VerifyError> {
         let leaf = &presented.leaf;
         if let Some(bound) = missed_bound(leaf, now) {
-            return Err(Refusal::Validity { now, bound });
+            return Err(VerifyError::Validity { now, bound });
         }
         check_usable(leaf)?;
         if let Purpose::Server(host) = purpose {
@@ -102,15 +102,15 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     /// Completes the chain, which ends with `child`. If that fails, the chain is as before, and the
     /// error is the first that says more than "unknown authority".
-    fn extend(&mut self, child: &'a Certificate) -> Result<(), Refusal> {
-        let mut reason = Refusal::UnknownAuthority;
+    fn extend(&mut self, child: &'a Certificate) -> Result<(), VerifyError> {
+        let mut reason = VerifyError::UnknownAuthority;
         for (pool, is_root) in [(self.roots, true), (self.intermediates, false)] {
             for issuer in possible_issuers(pool, child) {
                 spend(&mut self.candidates_left, 1)?;
                 match self.try_issuer(child, issuer, is_root) {
                     Ok(()) => return Ok(()),
-                    Err(Refusal::TooMuchWork) => return Err(Refusal::TooMuchWork),
-                    Err(found) if matches!(reason, Refusal::UnknownAuthority) => reason = found,
+                    Err(VerifyError::TooMuchWork) => return Err(VerifyError::TooMuchWork),
+                    Err(found) if matches!(reason, VerifyError::UnknownAuthority) => reason = found,
                     Err(_) => {}
                 }
             }
@@ -123,24 +123,25 @@ impl<'a> Search<'a> {
         child: &Certificate,
         issuer: &'a Certificate,
         is_root: bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), VerifyError> {
         if self.has_passed(issuer) {
-            return Err(Refusal::UnknownAuthority);
+            return Err(VerifyError::UnknownAuthority);
         }
         let name = || shown(&issuer.common_name);
-        let scheme = child.scheme.ok_or_else(|| Refusal::Algorithm(shown(&child.common_name)))?;
+        let scheme =
+            child.scheme.ok_or_else(|| VerifyError::Algorithm(shown(&child.common_name)))?;
         check_usable(issuer)?;
         if !issuer.key.has_signed(scheme, &child.signed, &child.signature) {
-            return Err(Refusal::UnknownAuthority);
+            return Err(VerifyError::UnknownAuthority);
         }
         if !(issuer.may_sign() || (is_root && issuer.may_sign_as_root())) {
-            return Err(Refusal::NoCa(name()));
+            return Err(VerifyError::NoCa(name()));
         }
         if let Some(bound) = missed_bound(issuer, self.now) {
-            return Err(Refusal::ValidityOfCa { now: self.now, bound, name: name() });
+            return Err(VerifyError::ValidityOfCa { now: self.now, bound, name: name() });
         }
         if issuer.extensions.path_length.is_some_and(|most| self.chain.len() - 1 > most) {
-            return Err(Refusal::PathLength(name()));
+            return Err(VerifyError::PathLength(name()));
         }
         self.chain.push(issuer);
         let outcome = if is_root { self.check_chain() } else { self.extend(issuer) };
@@ -161,7 +162,7 @@ impl<'a> Search<'a> {
     }
 
     /// Checks the rules that concern a complete chain.
-    fn check_chain(&mut self) -> Result<(), Refusal> {
+    fn check_chain(&mut self) -> Result<(), VerifyError> {
         let (wanted, usage) = match self.purpose {
             Purpose::Server(_) => (SERVER_AUTH, "serverAuth"),
             Purpose::Client => (CLIENT_AUTH, "clientAuth"),
@@ -173,18 +174,18 @@ impl<'a> Search<'a> {
             if !purposes.is_empty() && !purposes.iter().any(|it| it == wanted || it == ANY_PURPOSE)
             {
                 return Err(match height {
-                    0 => Refusal::Purpose,
-                    _ => Refusal::PurposeOfCa { name: name(), usage },
+                    0 => VerifyError::Purpose,
+                    _ => VerifyError::PurposeOfCa { name: name(), usage },
                 });
             }
             for below in &self.chain[..height] {
                 spend(&mut self.comparisons_left, constraints.cost(&below.extensions.names))?;
                 if let Some(outside) = constraints.violation(&below.extensions.names) {
-                    return Err(Refusal::Constraint { name: shown(&outside), ca: name() });
+                    return Err(VerifyError::Constraint { name: shown(&outside), ca: name() });
                 }
             }
         }
-        if policy::is_obeyed(&self.chain) { Ok(()) } else { Err(Refusal::Policy) }
+        if policy::is_obeyed(&self.chain) { Ok(()) } else { Err(VerifyError::Policy) }
     }
 }
 
@@ -206,18 +207,18 @@ fn missed_bound(certificate: &Certificate, now: i64) -> Option<i64> {
     if now < from { Some(from) } else { (now >= until).then_some(until) }
 }
 
-fn check_usable(certificate: &Certificate) -> Result<(), Refusal> {
+fn check_usable(certificate: &Certificate) -> Result<(), VerifyError> {
     if certificate.extensions.has_unhandled {
-        return Err(Refusal::CriticalExtension(shown(&certificate.common_name)));
+        return Err(VerifyError::CriticalExtension(shown(&certificate.common_name)));
     }
     if !certificate.key.is_usable() {
-        return Err(Refusal::Key(shown(&certificate.common_name)));
+        return Err(VerifyError::Key(shown(&certificate.common_name)));
     }
     Ok(())
 }
 
-fn spend(left: &mut usize, cost: usize) -> Result<(), Refusal> {
-    *left = left.checked_sub(cost).ok_or(Refusal::TooMuchWork)?;
+fn spend(left: &mut usize, cost: usize) -> Result<(), VerifyError> {
+    *left = left.checked_sub(cost).ok_or(VerifyError::TooMuchWork)?;
     Ok(())
 }
 

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use super::certificate::Certificate;
-use super::refusal::{Refusal, shown};
+use super::refusal::{VerifyError, shown};
 use super::uri::consists_of;
 
 /// Checks that the certificate lists `host`, which is a name or an address.
-pub(crate) fn check_host(certificate: &Certificate, host: &str) -> Result<(), Refusal> {
+pub(crate) fn check_host(certificate: &Certificate, host: &str) -> Result<(), VerifyError> {
     let (names, address) = (&certificate.extensions.names, address(host));
     let is_listed = match address {
         Some(address) => names.addresses.iter().any(|it| it.to_canonical() == address),
@@ -17,16 +17,16 @@ pub(crate) fn check_host(certificate: &Certificate, host: &str) -> Result<(), Re
         return Ok(());
     }
     if names.encoded.is_none() && matches(&certificate.common_name, host) {
-        return Err(Refusal::OnlyCommonName);
+        return Err(VerifyError::OnlyCommonName);
     }
     let valid = match address {
         Some(_) => names.addresses.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(", "),
         None => names.dns.join(", "),
     };
     Err(match (valid.is_empty(), address) {
-        (true, Some(_)) => Refusal::NoAddresses(shown(host)),
-        (true, None) => Refusal::NoNames(shown(host)),
-        (false, _) => Refusal::OtherHost { valid: shown(&valid), wanted: shown(host) },
+        (true, Some(_)) => VerifyError::NoAddresses(shown(host)),
+        (true, None) => VerifyError::NoNames(shown(host)),
+        (false, _) => VerifyError::OtherHost { valid: shown(&valid), wanted: shown(host) },
     })
 }
 

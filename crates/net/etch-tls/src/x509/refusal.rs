@@ -7,7 +7,7 @@ const SHOWN_CHARACTERS_MAX: usize = 1024;
 
 /// The reason for a refusal. Names in it have passed through [`shown`].
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Refusal {
+pub(crate) enum VerifyError {
     #[error(
         "x509: malformed certificate, or one with an unsupported key; reissue it with an RSA \
          (2048 to 8192 bits), P-256, P-384, P-521 or Ed25519 key"

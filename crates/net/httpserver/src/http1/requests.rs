@@ -40,7 +40,7 @@ pub(crate) enum Step {
 /// size of the last body, or that body is malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the start of the next request is unknown")]
-pub(crate) struct UnknownStart;
+pub(crate) struct UnknownStartError;
 
 /// What the next byte of a connection belongs to.
 #[derive(Debug, Default)]
@@ -85,9 +85,9 @@ impl Requests {
         &mut self,
         bytes: &[u8],
         body: impl FnOnce() -> Option<BodySize>,
-    ) -> Result<Step, UnknownStart> {
+    ) -> Result<Step, UnknownStartError> {
         if let Self::Head = self {
-            *self = match body().ok_or(UnknownStart)? {
+            *self = match body().ok_or(UnknownStartError)? {
                 BodySize::Bytes(0) => Self::Line,
                 BodySize::Bytes(size) => Self::Sized(size),
                 BodySize::Chunked => Self::Chunked(Chunks::default()),
@@ -105,7 +105,7 @@ impl Requests {
                 Ok(Step::Pass(step))
             }
             Self::Chunked(chunks) => {
-                let step = chunks.follow(bytes).map_err(|_malformed| UnknownStart)?;
+                let step = chunks.follow(bytes).map_err(|_malformed| UnknownStartError)?;
                 if chunks.is_over() {
                     *self = Self::Line;
                 }

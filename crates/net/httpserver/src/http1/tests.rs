@@ -240,10 +240,10 @@ async fn exchange(
 }
 
 async fn ended(client: &mut DuplexStream) -> Vec<u8> {
-    let mut answer = Vec::new();
-    let read = tokio::time::timeout(TIMEOUT, client.read_to_end(&mut answer)).await;
+    let mut response = Vec::new();
+    let read = tokio::time::timeout(TIMEOUT, client.read_to_end(&mut response)).await;
     read.expect("the connection ends").unwrap();
-    answer
+    response
 }
 
 async fn ask(client: &mut DuplexStream) {
@@ -251,9 +251,9 @@ async fn ask(client: &mut DuplexStream) {
     client.write_all(b"GET / HTTP/1.1\r\nHo").await.unwrap();
     tokio::task::yield_now().await;
     client.write_all(b"st: m\r\n\r\n").await.unwrap();
-    let mut answer = Vec::new();
-    while !answer.ends_with(b"\r\n\r\nx") {
-        answer.push(client.read_u8().await.unwrap());
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\nx") {
+        response.push(client.read_u8().await.unwrap());
     }
 }
 

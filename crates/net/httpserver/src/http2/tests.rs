@@ -140,8 +140,8 @@ async fn malformed_frames_are_left_to_h2() {
         let (mut client, _targets) = serve();
         client.write_all(&opening()).await.unwrap();
         client.write_all(frame).await.unwrap();
-        let mut answer = Vec::new();
-        let read = client.read_to_end(&mut answer);
+        let mut response = Vec::new();
+        let read = client.read_to_end(&mut response);
         tokio::time::timeout(TIMEOUT, read).await.expect("h2 ends the connection").unwrap();
     }
 }

@@ -15,7 +15,7 @@ use http_body::Body;
 use super::{PendingRequest, RequestBody};
 
 /// The future that produces a response. It cannot fail.
-pub type Answer<B> = Pin<Box<dyn Future<Output = Result<Response<B>, Infallible>> + Send>>;
+pub type ResponseFuture<B> = Pin<Box<dyn Future<Output = Result<Response<B>, Infallible>> + Send>>;
 
 /// Answers the requests of one connection. It keeps `pending` until the response starts.
 pub trait Handler: Unpin {
@@ -33,7 +33,11 @@ pub trait Handler: Unpin {
     }
 
     /// Answers an HTTP/1 request.
-    fn answer(&self, request: Request<RequestBody>, pending: PendingRequest) -> Answer<Self::Body>;
+    fn respond(
+        &self,
+        request: Request<RequestBody>,
+        pending: PendingRequest,
+    ) -> ResponseFuture<Self::Body>;
 
     /// Accepts an HTTP/2 request. All calls of a connection run in one task.
     fn call(&self, request: Request<RequestBody>, pending: PendingRequest) -> Self::Call;
@@ -48,7 +52,7 @@ pub trait Call {
     fn respond(self) -> impl Future<Output = Response<Self::Body>> + Send;
 }
 
-impl<B: ResponseBody> Call for Answer<B> {
+impl<B: ResponseBody> Call for ResponseFuture<B> {
     type Body = B;
 
     async fn respond(self) -> Response<B> {

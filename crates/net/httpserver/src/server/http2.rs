@@ -39,7 +39,7 @@ use super::socket::Socket;
 use super::{Call, Limits};
 use crate::frames::HEAD_BYTES;
 use keep_alive::KeepAlive;
-use turn::{PollRound, TURN_BYTES, TurnSocket};
+use turn::{TURN_BYTES, Turn, TurnSocket};
 use window::Growth;
 
 pub(crate) use body::Received;
@@ -65,7 +65,7 @@ struct Connection<S, F, C> {
     /// Starts a call.
     start: F,
     calls: FuturesUnordered<C>,
-    turn: Arc<PollRound>,
+    turn: Arc<Turn>,
     keep_alive: KeepAlive,
     growth: Option<Growth>,
     is_stopping: bool,
@@ -105,7 +105,7 @@ where
     C: Future<Output = ()>,
 {
     fn new(socket: Socket<S>, limits: &Limits, start: F) -> Self {
-        let turn = Arc::<PollRound>::default();
+        let turn = Arc::<Turn>::default();
         let keep_alive = KeepAlive::new(limits.ping_interval, limits.ping_timeout);
         let handshake = h2::server::Builder::new()
             .max_concurrent_streams(limits.streams)
@@ -250,7 +250,7 @@ mod tests {
     use tokio::net::UnixStream;
 
     use super::*;
-    use crate::server::{Answer, PREFACE, ResponseBody};
+    use crate::server::{PREFACE, ResponseBody, ResponseFuture};
     use crate::{ConnectionSlot, Input};
 
     type Page = BoxBody<Bytes, Box<dyn std::error::Error + Send + Sync>>;
@@ -263,7 +263,7 @@ mod tests {
 
     /// Size of a response that does not fit into the test's connection, so that the server cannot
     /// write its last frame either.
-    const ANSWER_BYTES: usize = 60_000;
+    const RESPONSE_BYTES: usize = 60_000;
 
     /// Empty settings, and the request headers of `GET http://a/` in a HEADERS frame.
     const REQUEST: &[u8] = b"\0\0\0\x04\0\0\0\0\0\0\0\x06\x01\x05\0\0\0\x01\x82\x86\x84\x41\x01a";
@@ -276,8 +276,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_client_that_neither_reads_nor_answers_pings_is_disconnected() {
         let (ours, mut theirs) = tokio::io::duplex(1024);
-        let route = |_| -> Answer<Page> {
-            let body = Full::new(vec![0; ANSWER_BYTES].into()).map_err(Into::into).boxed();
+        let route = |_| -> ResponseFuture<Page> {
+            let body = Full::new(vec![0; RESPONSE_BYTES].into()).map_err(Into::into).boxed();
             Box::pin(async { Ok(Response::new(body)) })
         };
         theirs.write_all(REQUEST).await.unwrap();
@@ -296,13 +296,13 @@ mod tests {
                 .unwrap();
         let open = |end: std::os::fd::OwnedFd| UnixStream::from_std(end.into()).unwrap();
         let (ours, mut theirs) = (open(ours), open(theirs));
-        let route = |_| -> Answer<Page> {
+        let route = |_| -> ResponseFuture<Page> {
             let trailers = async { Some(Ok(http::HeaderMap::new())) };
             let body = Full::new(vec![7; 5000].into()).with_trailers(trailers);
             Box::pin(async { Ok(Response::new(body.map_err(Into::into).boxed())) })
         };
         theirs.write_all(REQUEST).await.unwrap();
-        let (limits, mut written) = (Limits::default(), Vec::with_capacity(ANSWER_BYTES));
+        let (limits, mut written) = (Limits::default(), Vec::with_capacity(RESPONSE_BYTES));
         let read = async {
             while written.len() < 5000 {
                 written.clear();

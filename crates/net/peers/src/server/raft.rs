@@ -86,7 +86,7 @@ async fn step_one(transport: &Transport, request: Request<Incoming>) -> Reply {
         *core.contact.posted_at.lock() = Some(Instant::now());
     }
     stats.received_messages.add(1);
-    stats.follower.answered(&message);
+    stats.follower.responded(&message);
     if message.message_type == MessageType::App {
         transport.shared().appends_in.note(1, length);
     }

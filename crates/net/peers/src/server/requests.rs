@@ -20,7 +20,7 @@ use crate::transport::Transport;
 const JSON: &str = "application/json";
 
 /// Answers one request.
-pub(crate) async fn answer(transport: Transport, request: Request<Incoming>) -> Reply {
+pub(crate) async fn respond(transport: Transport, request: Request<Incoming>) -> Reply {
     let path = request.uri().path();
     match path {
         "/raft" => raft::pipeline(&transport, request).await,
@@ -100,10 +100,10 @@ async fn extra(
     };
     match transport.shared().api.extra(PeerRequest { parts, body }).await {
         None => reply::not_found(),
-        Some(answer) => {
-            let mut reply = Response::new(full(answer.body));
-            *reply.status_mut() = answer.status;
-            *reply.headers_mut() = answer.headers;
+        Some(response) => {
+            let mut reply = Response::new(full(response.body));
+            *reply.status_mut() = response.status;
+            *reply.headers_mut() = response.headers;
             let value = headers::value(&cluster_id);
             reply.headers_mut().entry(headers::CLUSTER_ID).or_insert(value);
             reply

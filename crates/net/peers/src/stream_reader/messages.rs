@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use executor::Timer;
 use proto::raftpb::{Message, MessageType};
 
-use super::Ended;
+use super::ReadError;
 use super::response::Response;
 use crate::message_codec::StreamError;
 use crate::peer::{PeerCore, StreamKind};
@@ -24,7 +24,7 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 const PART_BYTES_MIN: usize = 64;
 
 /// Reads messages until the stream ends.
-pub(super) async fn read(core: Arc<PeerCore>, kind: StreamKind, response: Response) -> Ended {
+pub(super) async fn read(core: Arc<PeerCore>, kind: StreamKind, response: Response) -> ReadError {
     let now = Instant::now();
     let mut reader = Reader {
         decoder: Decoder::new(&core, kind),
@@ -55,14 +55,14 @@ struct Reader {
 }
 
 impl Reader {
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ReadError> {
         let (mut received, mut turn) = (0, 0);
         while let Poll::Ready(data) = self.response.poll_data(cx) {
             let data = match data {
                 Ok(Some(data)) => data,
-                Ok(None) if self.decoder.is_empty() => return Poll::Ready(Ended::Closed),
-                Ok(None) => return Poll::Ready(Ended::CutShort),
-                Err(error) => return Poll::Ready(Ended::Broken(error)),
+                Ok(None) if self.decoder.is_empty() => return Poll::Ready(ReadError::Closed),
+                Ok(None) => return Poll::Ready(ReadError::CutShort),
+                Err(error) => return Poll::Ready(ReadError::Broken(error)),
             };
             let bytes = data.len();
             if bytes > 0 {
@@ -84,7 +84,7 @@ impl Reader {
         let limit = self.core.shared.options.network.read_timeout;
         while self.silence.poll_fired(cx).is_ready() {
             if self.heard_at.elapsed() >= limit {
-                return Poll::Ready(Ended::Silent(limit));
+                return Poll::Ready(ReadError::Silent(limit));
             }
             self.silence.set(self.heard_at + limit);
         }

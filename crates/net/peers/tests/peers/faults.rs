@@ -102,9 +102,9 @@ async fn open_stream(member: &Member) -> TcpStream {
     let head =
         format!("GET /raft/stream/message/b HTTP/1.1\r\nHost: x\r\nX-Raft-To: a\r\n{headers}\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
-    let mut answer = [0; 12];
-    stream.read_exact(&mut answer).await.unwrap();
-    assert_eq!(&answer, b"HTTP/1.1 200");
+    let mut response = [0; 12];
+    stream.read_exact(&mut response).await.unwrap();
+    assert_eq!(&response, b"HTTP/1.1 200");
     stream
 }
 
@@ -169,11 +169,11 @@ async fn misbehaving_peer(body: &'static [u8]) -> (String, Arc<AtomicUsize>) {
             if head[..read].starts_with(b"GET /raft/stream/message") {
                 counted.fetch_add(1, Ordering::SeqCst);
             }
-            let answer = format!(
+            let response = format!(
                 "HTTP/1.1 200 OK\r\nX-Server-Version: 3.5.1\r\nX-Etcd-Cluster-ID: {CLUSTER}\r\n\
                  Transfer-Encoding: chunked\r\n\r\n"
             );
-            let _written = stream.write_all(answer.as_bytes()).await;
+            let _written = stream.write_all(response.as_bytes()).await;
             let _written = stream.write_all(body).await;
             kept.push(stream);
         }

@@ -233,9 +233,9 @@ async fn the_bytes_of_a_stream_in_each_version_of_http() {
 async fn a_proxy_may_answer_without_chunks() {
     let (a, (listener, address)) = (Member::start(0xa).await, listen().await);
     let message = Message { to: 0xa, from: B.0, ..Message::default() };
-    let mut answer =
+    let mut response =
         b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.0 200 OK\r\nx-server-version: 3.5.1\r\n\r\n".to_vec();
-    message_codec::encode(&message, &mut answer);
+    message_codec::encode(&message, &mut response);
     a.transport.add_peer(B, &[format!("http://{address}")]);
     loop {
         let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
@@ -243,7 +243,7 @@ async fn a_proxy_may_answer_without_chunks() {
             request.push(stream.read_u8().await.unwrap());
         }
         if request.starts_with(b"GET /raft/stream/message/a HTTP/1.1\r\n") {
-            stream.write_all(&answer).await.unwrap();
+            stream.write_all(&response).await.unwrap();
             break;
         }
     }

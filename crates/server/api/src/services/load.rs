@@ -25,7 +25,7 @@ use types::error::GrpcCode;
 use crate::call::Call;
 use crate::dispatch::Api;
 use crate::error::{Error, Result};
-use crate::messages::Answer;
+use crate::messages::Output;
 use crate::method::Method;
 use crate::subjects::Subjects;
 use tally::Tally;
@@ -176,11 +176,11 @@ async fn count_for(api: &Api, request: TopRequest) -> Result<TopResponse> {
 
 /// Counts a single-request call when it ends or starts to stream responses.
 #[cold]
-pub(crate) fn count_call(call: &Call, method: &Method, request: &Bytes, answer: Option<&Answer>) {
-    let sent_bytes = match answer {
-        Some(Answer::One(batch)) => batch.encoded_len(),
-        Some(Answer::Large(large)) => large.encoded_len,
-        Some(Answer::Many(_)) | None => 0,
+pub(crate) fn count_call(call: &Call, method: &Method, request: &Bytes, response: Option<&Output>) {
+    let sent_bytes = match response {
+        Some(Output::One(batch)) => batch.encoded_len(),
+        Some(Output::Large(large)) => large.encoded_len,
+        Some(Output::Many(_)) | None => 0,
     };
     let author = call.author();
     call.api.load.count(&Traffic {

@@ -45,7 +45,7 @@ impl SrvBootstrap {
 impl V3Bootstrap {
     pub(crate) fn read(reader: &Reader<'_>) -> Result<Option<Self>, ConfigError> {
         let (token, endpoints) =
-            (reader.text("discovery-token"), reader.words("discovery-endpoints"));
+            (reader.text("discovery-token"), reader.list("discovery-endpoints"));
         if token.is_empty() != endpoints.is_empty() {
             let text = "both --discovery-token and --discovery-endpoints must be set";
             return Err(ConfigError::Verify(text.to_owned()));

@@ -101,7 +101,7 @@ fn bad_files_name_line_and_cause() {
 proptest::proptest! {
     #[test]
     fn an_error_is_in_a_line_of_the_file(text in "(name|ETCD_NAME|[-:=&*a'\"#\\\\{}\\[\\],|>é \t\n]){0,30}") {
-        let line = parse(text.as_bytes(), &mut Vec::new()).err().map_or(1, |mistake| mistake.0);
+        let line = parse(text.as_bytes(), &mut Vec::new()).err().map_or(1, |error| error.0);
         assert!((1..=text.lines().count() + 2).contains(&line));
     }
 }

@@ -1,6 +1,6 @@
 //! Files of variables, as systemd and shells read them.
 
-use super::{Mistake, Setting};
+use super::{LineError, Setting};
 use crate::flags::{self, Flag};
 
 /// Whether the first significant line assigns a variable.
@@ -12,7 +12,7 @@ pub(super) fn flag_of(name: &str) -> Option<&'static Flag> {
     flags::all().find(|flag| flag.env_name().eq_ignore_ascii_case(name))
 }
 
-pub(super) fn settings(text: &str) -> Result<Vec<Setting>, Mistake> {
+pub(super) fn settings(text: &str) -> Result<Vec<Setting>, LineError> {
     let (mut lines, mut settings) = ((1..).zip(text.lines()), Vec::new());
     while let Some((line, first)) = lines.find(|(_, line)| !is_comment(line)) {
         let mut whole = first.trim().to_owned();

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use self::tree::{Node, Value};
-use super::{Mistake, Setting, remark};
+use super::{LineError, Setting, remark};
 use crate::flags::{Flag, Kind, find};
 use crate::load::Note;
 
@@ -87,7 +87,7 @@ pub fn nested_key(flag: &str) -> Option<&'static str> {
 }
 
 /// Returns the settings in the order in which a later one overrides an earlier one.
-pub(super) fn settings(text: &str, notes: &mut Vec<Note>) -> Result<Vec<Setting>, Mistake> {
+pub(super) fn settings(text: &str, notes: &mut Vec<Note>) -> Result<Vec<Setting>, LineError> {
     let (root, further) = tree::parse(text).map_err(|error| blame_missing_blank(text, error))?;
     if let Some(line) = further {
         let message = "extra document in the configuration file; ignoring it; remove the `---`";
@@ -100,7 +100,7 @@ pub(super) fn settings(text: &str, notes: &mut Vec<Note>) -> Result<Vec<Setting>
 }
 
 /// YAML reads `key:value` as a scalar that may continue, so the parser fails only at a later line.
-fn blame_missing_blank(text: &str, error: Mistake) -> Mistake {
+fn blame_missing_blank(text: &str, error: LineError) -> LineError {
     let found = text.lines().zip(1..=error.0).find_map(|(line, number)| {
         let (key, value) = line.trim().split_once(':')?;
         let is_key =
@@ -118,7 +118,7 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     /// Reads the map under the key `outer`, which is empty at the top.
-    fn block(&mut self, outer: &str, node: &Node) -> Result<(), Mistake> {
+    fn block(&mut self, outer: &str, node: &Node) -> Result<(), LineError> {
         let entries = match &node.value {
             Value::Map(entries) => entries,
             _ if node.is_empty() => return Ok(()),

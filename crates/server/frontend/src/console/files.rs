@@ -6,7 +6,7 @@ use ::http::{Method, StatusCode, header};
 use super::bundle::File;
 use crate::http::reply::{self, Reply};
 
-pub(super) fn answer(parts: &Parts) -> Reply {
+pub(super) fn respond(parts: &Parts) -> Reply {
     if parts.method != Method::GET && parts.method != Method::HEAD {
         return reply::method_not_allowed(Some("GET, HEAD"));
     }

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::http::{HeaderMap, HeaderValue, Request, Response, header};
-use api::{Answer, Api, Caller, Error, METHODS, PendingCall, Requests, Shape};
+use api::{Api, Caller, Error, METHODS, Output, PendingCall, Requests, Shape};
 use futures_util::FutureExt as _;
 use httpserver::RequestBody;
 use tokio::sync::Semaphore;
@@ -139,7 +139,7 @@ impl Accepted {
     #[inline]
     pub(crate) fn respond(self) -> impl Future<Output = Response<Outgoing>> {
         let Self { call, reply } = self;
-        reply.account.trail.follow(call.answer()).map(|answer| reply.response(answer))
+        reply.account.trail.follow(call.respond()).map(|response| reply.response(response))
     }
 }
 
@@ -153,11 +153,11 @@ struct Reply {
 }
 
 impl Reply {
-    fn response(self, answer: Result<Answer, Error>) -> Response<Outgoing> {
+    fn response(self, reply: Result<Output, Error>) -> Response<Outgoing> {
         let Self { mut account, knows_3_6, content_type } = self;
-        let mut response = match answer {
-            Ok(answer) => {
-                let mut response = Response::new(Outgoing::new(answer, account));
+        let mut response = match reply {
+            Ok(reply) => {
+                let mut response = Response::new(Outgoing::new(reply, account));
                 *response.headers_mut() = HeaderMap::with_capacity(1);
                 response
             }

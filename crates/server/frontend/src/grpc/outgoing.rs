@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use ::http::{HeaderMap, HeaderValue};
-use api::{Answer, Error};
+use api::{Error, Output};
 use bytes::Bytes;
 use http_body::{Body, Frame};
 use shares::Transfer;
@@ -18,7 +18,7 @@ use super::status::status;
 #[derive(Default)]
 pub struct Outgoing {
     /// What is left to send before the trailers.
-    answer: Option<Answer>,
+    response: Option<Output>,
     /// `None` after the trailers, and once the first bytes of a large response are sent.
     account: Option<Box<Account>>,
     /// The latest large response.
@@ -26,8 +26,8 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    pub(super) fn new(answer: Answer, account: Box<Account>) -> Self {
-        Self { answer: Some(answer), account: Some(account), transfer: None }
+    pub(super) fn new(response: Output, account: Box<Account>) -> Self {
+        Self { response: Some(response), account: Some(account), transfer: None }
     }
 
     fn trailers(&mut self, error: Option<Error>) -> Result<Frame<Bytes>, Status> {
@@ -54,15 +54,15 @@ impl Body for Outgoing {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Self { answer, account, transfer } = &mut *self;
-        let batch = match answer {
-            Some(Answer::One(batch)) => {
+        let Self { response, account, transfer } = &mut *self;
+        let batch = match response {
+            Some(Output::One(batch)) => {
                 let batch = std::mem::take(batch);
-                *answer = None;
+                *response = None;
                 Some(Ok(batch))
             }
-            Some(Answer::Many(responses)) => ready!(responses.poll_batch(context)),
-            Some(Answer::Large(large)) => {
+            Some(Output::Many(responses)) => ready!(responses.poll_batch(context)),
+            Some(Output::Large(large)) => {
                 // The call counts as answered now, because how long the rest takes is up to the
                 // client.
                 if let Some(mut account) = account.take() {
@@ -89,7 +89,7 @@ impl Body for Outgoing {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.account.is_none() && self.answer.is_none()
+        self.account.is_none() && self.response.is_none()
     }
 }
 

@@ -84,7 +84,7 @@ pub(crate) fn read(method: &Method, headers: &HeaderMap) -> Result<Preamble, Ref
             return Err(Refusal::new(StatusCode::OK, Status::unimplemented(text)));
         }
     };
-    Ok(Preamble { content_type: answer_type(subtype), timeout, encoding })
+    Ok(Preamble { content_type: response_type(subtype), timeout, encoding })
 }
 
 /// Returns the content type, the timeout and the compression. A call has so few headers that one
@@ -110,7 +110,7 @@ fn subtype(content_type: &str) -> Option<&str> {
     if rest.is_empty() { Some("") } else { rest.strip_prefix(['+', ';']) }
 }
 
-fn answer_type(subtype: &str) -> Option<HeaderValue> {
+fn response_type(subtype: &str) -> Option<HeaderValue> {
     let named = Some(subtype).filter(|subtype| !subtype.is_empty())?;
     HeaderValue::from_str(&format!("{CONTENT_TYPE}+{named}")).ok()
 }
@@ -160,13 +160,13 @@ mod tests {
 
     #[test]
     fn content_types() {
-        for (given, answered) in [
+        for (given, responded) in [
             ("application/grpc", None),
             ("application/grpc+proto", Some("application/grpc+proto")),
             ("application/grpc;x=y", Some("application/grpc+x=y")),
         ] {
             let preamble = call(&[("content-type", given)]).unwrap();
-            assert_eq!(preamble.content_type, answered.map(HeaderValue::from_static), "{given}");
+            assert_eq!(preamble.content_type, responded.map(HeaderValue::from_static), "{given}");
         }
         for bad in ["application/grpc-web", "application/grpcfoo", "text/plain"] {
             let text = format!("invalid gRPC request content-type \"{bad}\"");

@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn cors_headers_name_allowed_origins_only() {
         let access = Access { hosts: None, origins: set(&["http://a:1"]) };
-        let answered = |origin: Option<&'static str>| {
+        let responded = |origin: Option<&'static str>| {
             let mut headers = HeaderMap::new();
             reply::add_cors(&mut headers);
             let origin = origin.map(HeaderValue::from_static);
@@ -174,8 +174,8 @@ mod tests {
             let allowed = headers.get("access-control-allow-origin");
             (headers.len(), allowed.map(|value| value.to_str().unwrap().to_owned()))
         };
-        assert_eq!(answered(Some("http://a:1")), (3, Some("http://a:1".to_owned())));
-        assert_eq!(answered(Some("http://b:1")), (0, None));
-        assert_eq!(answered(None), (0, None));
+        assert_eq!(responded(Some("http://a:1")), (3, Some("http://a:1".to_owned())));
+        assert_eq!(responded(Some("http://b:1")), (0, None));
+        assert_eq!(responded(None), (0, None));
     }
 }

@@ -132,7 +132,7 @@ impl Probe {
     }
 
     /// Runs the selected checks. Answers `ok`, or status 503 with one line per check.
-    pub(crate) async fn answer(
+    pub(crate) async fn respond(
         self,
         member: &impl Member,
         metrics: &Metrics,

@@ -101,9 +101,9 @@ pub async fn respond(handle: &Handle, context: &HttpContext, parts: Parts) -> Re
         Preflight::Done(reply) => return reply,
         Preflight::Route(path) if path == "/metrics" => metrics(handle, context).await,
         Preflight::Route(path) if path == "/debug/vars" => {
-            vars::answer(handle, &parts.method).await
+            vars::respond(handle, &parts.method).await
         }
-        Preflight::Route(path) => answer(handle, context, &parts, &path).await,
+        Preflight::Route(path) => route(handle, context, &parts, &path).await,
     };
     reply::finish(&parts.method, reply)
 }
@@ -151,14 +151,14 @@ pub(crate) fn preflight(parts: &Parts) -> Preflight {
     Preflight::Done(reply::finish(&parts.method, moved))
 }
 
-async fn answer(member: &impl Member, context: &HttpContext, parts: &Parts, path: &str) -> Reply {
+async fn route(member: &impl Member, context: &HttpContext, parts: &Parts, path: &str) -> Reply {
     let is_get = parts.method == Method::GET;
     match Endpoint::of(path) {
         None => reply::not_found(),
         Some(_) if !is_get => reply::method_not_allowed(Some("GET")),
         Some(Endpoint::Version) => version(member, context),
         Some(Endpoint::Health) => health::health(member, &context.metrics, parts).await,
-        Some(Endpoint::Probe(probe)) => probe.answer(member, &context.metrics, parts).await,
+        Some(Endpoint::Probe(probe)) => probe.respond(member, &context.metrics, parts).await,
     }
 }
 

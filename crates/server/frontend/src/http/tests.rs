@@ -15,7 +15,7 @@ async fn respond_with(member: &FakeMember, context: &HttpContext, parts: &Parts)
     match preflight(parts) {
         Preflight::Done(reply) => reply,
         Preflight::Route(path) => {
-            reply::finish(&parts.method, answer(member, context, parts, &path).await)
+            reply::finish(&parts.method, route(member, context, parts, &path).await)
         }
     }
 }

@@ -10,14 +10,14 @@ use super::reply::{self, Reply};
 const SECRET_FLAGS: [&str; 4] = ["-password", "-token", "-user", "-discovery"];
 const HIDDEN: &str = "xxxxx";
 
-pub(super) async fn answer(handle: &Handle, method: &Method) -> Reply {
+pub(super) async fn respond(handle: &Handle, method: &Method) -> Reply {
     if method != Method::GET {
         return reply::method_not_allowed(Some("GET"));
     }
     let process = tokio::task::spawn_blocking(platform::usage).await.ok().flatten();
-    let words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
+    let args = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned());
     let vars = json!({
-        "cmdline": without_secrets(words),
+        "cmdline": without_secrets(args),
         "file_descriptor_limit": process.map(|process| process.open_files_max),
         // Go's other metrics describe its garbage collector.
         "memstats": { "Sys": process.map(|process| process.resident_bytes) },
@@ -46,23 +46,23 @@ fn raft_status(handle: &Handle) -> Option<Value> {
     }))
 }
 
-fn without_secrets(words: impl Iterator<Item = String>) -> Vec<String> {
+fn without_secrets(args: impl Iterator<Item = String>) -> Vec<String> {
     let is_secret = |flag: &str| {
         flag.starts_with('-')
             && !flag.contains('=')
             && SECRET_FLAGS.iter().any(|end| flag.ends_with(end))
     };
     let mut hides_next = false;
-    let shown = |word: String| {
-        if std::mem::replace(&mut hides_next, is_secret(&word)) {
+    let shown = |arg: String| {
+        if std::mem::replace(&mut hides_next, is_secret(&arg)) {
             return HIDDEN.to_owned();
         }
-        match word.split_once('=') {
+        match arg.split_once('=') {
             Some((flag, _)) if is_secret(flag) => format!("{flag}={HIDDEN}"),
-            _ => config::without_password(&word),
+            _ => config::without_password(&arg),
         }
     };
-    words.map(shown).collect()
+    args.map(shown).collect()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use api::{Answer, Api, Caller, Error, METHODS, Requests, Shape};
+use api::{Api, Caller, Error, METHODS, Output, Requests, Shape};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
@@ -89,13 +89,13 @@ impl Exchange {
         let call = api.begin(method, caller, deadline, Requests::Many(requests.boxed()));
         let responses = async move {
             let turn = wait_for_turn(calls, deadline).await;
-            let answer = match turn {
-                Some(_) => account.trail.follow(call.answer()).await,
+            let response = match turn {
+                Some(_) => account.trail.follow(call.respond()).await,
                 None => {
                     Err(Error::new(GrpcCode::ResourceExhausted, grpc_text::TOO_MANY_GATEWAY_CALLS))
                 }
             };
-            let rest = Some(answer.map_err(status::before_3_6));
+            let rest = Some(response.map_err(status::before_3_6));
             let sending = Sending {
                 index,
                 account,
@@ -130,7 +130,7 @@ struct Sending {
     memory: Option<Arc<Grant>>,
     large: Option<Box<PartWriter>>,
     /// What follows the responses in `ready`.
-    rest: Option<Result<Answer, Error>>,
+    rest: Option<Result<Output, Error>>,
     _turn: Option<OwnedSemaphorePermit>,
 }
 
@@ -159,21 +159,21 @@ impl Sending {
 
     async fn next_message(&mut self) -> Result<Option<Bytes>, Error> {
         if self.ready.is_empty()
-            && let Some(answer) = self.rest.take()
+            && let Some(response) = self.rest.take()
         {
-            match answer? {
-                Answer::One(batch) => self.ready.extend(batch.into_messages()),
-                Answer::Large(large) => {
+            match response? {
+                Output::One(batch) => self.ready.extend(batch.into_messages()),
+                Output::Large(large) => {
                     self.account.sent(1, large.encoded_len);
                     let message = json::descriptor(self.index).output();
                     self.large = Some(Box::new(PartWriter::new(large, message)));
                 }
-                Answer::Many(mut more) => {
+                Output::Many(mut more) => {
                     if let Some(batch) = poll_fn(|context| more.poll_batch(context)).await {
                         let batch = batch?;
                         self.memory = batch.memory();
                         self.ready.extend(batch.into_messages());
-                        self.rest = Some(Ok(Answer::Many(more)));
+                        self.rest = Some(Ok(Output::Many(more)));
                     }
                 }
             }

@@ -74,9 +74,9 @@ fn enum_number(kind: &EnumDescriptor, json: &Json) -> Result<i32, String> {
         _ => integer(json),
     };
     number.ok_or_else(|| {
-        let words: Vec<_> = kind.values().map(|value| value.name().to_owned()).collect();
-        let (json, name, words) = (shown(json), kind.full_name(), words.join(", "));
-        format!("unknown value {json} for enum {name}; use one of {words}")
+        let names: Vec<_> = kind.values().map(|value| value.name().to_owned()).collect();
+        let (json, name, names) = (shown(json), kind.full_name(), names.join(", "));
+        format!("unknown value {json} for enum {name}; use one of {names}")
     })
 }
 

@@ -90,7 +90,7 @@ impl<'a> AuthPath<'a> {
 }
 
 /// Answers a request that reads or changes users, roles, or whether auth is enabled.
-pub(super) async fn answer<M, B>(
+pub(super) async fn respond<M, B>(
     member: &M,
     auth: &Auth,
     parts: &Parts,

@@ -3,7 +3,7 @@
 
 use ::http::request::Parts;
 use ::http::{Response, StatusCode, Uri, header};
-use api::audit::{Audited, UNANSWERED};
+use api::audit::{Audited, NO_RESPONSE};
 use api::{Api, Subjects, Traffic};
 use bytes::Bytes;
 use http_body::Body;
@@ -51,7 +51,7 @@ impl<'a> Counted<'a> {
         })
     }
 
-    pub(crate) fn answered(&mut self, reply: &Response<impl Body>) {
+    pub(crate) fn responded(&mut self, reply: &Response<impl Body>) {
         self.subjects = reply.extensions().get().cloned().unwrap_or_default();
         let estimate = reply.extensions().get().map(|EstimatedBytes(bytes)| *bytes);
         self.reply = Some((reply.status(), estimate.unwrap_or(reply.body().size_hint().lower())));
@@ -74,7 +74,7 @@ impl Drop for Counted<'_> {
             sent_bytes: self.reply.map_or(0, |(_, bytes)| bytes),
         });
         if let Some(audit) = self.api.audit() {
-            let error = status.map_or(Some(UNANSWERED.to_owned()), |it| {
+            let error = status.map_or(Some(NO_RESPONSE.to_owned()), |it| {
                 (!it.is_success()).then(|| it.to_string())
             });
             // The query may contain a key's value.

@@ -16,7 +16,7 @@ use v2auth::KeyAccess;
 use super::auth::{self, Auth, AuthPath, ClientAddress};
 use super::counted::Counted;
 use super::watch::Watched;
-use super::{Answer, Resource, answer, keys};
+use super::{Resource, V2Response, keys, route};
 use crate::ClientNames;
 use crate::grpc::Grpc;
 use crate::http::{HttpContext, Preflight, path, preflight, reply};
@@ -51,20 +51,20 @@ pub(crate) async fn respond(
     if is_checked || may_wait || handle.is_v2_auth_on() {
         attach(&mut parts, admission);
     }
-    let answer = if let Err(error) = verdict {
+    let response = if let Err(error) = verdict {
         let error = refusal(handle, action, &error);
         reply::finish(&parts.method, keys::error_reply(&error)).into()
     } else {
         let write = V2Write::begin(&parts.method, caller.address, grpc.observers.slow);
-        let answer = pin!(answer(handle, context, (&parts, &author), body));
+        let response = pin!(route(handle, context, (&parts, &author), body));
         match &write {
-            Some(write) => write.trail.follow(answer).await,
-            None => answer.await,
+            Some(write) => write.trail.follow(response).await,
+            None => response.await,
         }
     };
-    let mut reply = match answer {
-        Answer::Whole(reply) => reply.map(ReplyBody::from),
-        Answer::Streamed(reply) => reply,
+    let mut reply = match response {
+        V2Response::Whole(reply) => reply.map(ReplyBody::from),
+        V2Response::Streamed(reply) => reply,
     };
     if let (Some(watched), ReplyBody::Watch(body)) =
         (reply.extensions_mut().remove(), reply.body_mut())
@@ -81,7 +81,7 @@ pub(crate) async fn respond(
             Box::new(move || Box::pin(Arc::clone(&watch).is_permitted())),
         );
     }
-    counted.iter_mut().for_each(|counted| counted.answered(&reply));
+    counted.iter_mut().for_each(|counted| counted.responded(&reply));
     reply
 }
 

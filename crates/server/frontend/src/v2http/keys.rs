@@ -21,7 +21,7 @@ use super::counted::EstimatedBytes;
 use super::form::Form;
 use super::request::{self, KeysRequest};
 use super::watch::{WatchBody, Watched};
-use super::{Answer, ETCD_INDEX, RAFT_INDEX, RAFT_TERM, set_cluster_id};
+use super::{ETCD_INDEX, RAFT_INDEX, RAFT_TERM, V2Response, set_cluster_id};
 use crate::http::member::Member;
 use crate::http::reply::{self, Reply};
 use crate::http::{HttpContext, Metrics};
@@ -65,13 +65,13 @@ impl From<EtcdError> for Failure {
 }
 
 /// Answers a request for a key. The key is the part of the path after `/v2/keys`.
-pub(super) async fn answer<M, B>(
+pub(super) async fn respond<M, B>(
     member: &M,
     context: &HttpContext,
     (parts, author): (&Parts, &Author<'_>),
     key: &str,
     body: B,
-) -> Answer
+) -> V2Response
 where
     M: Member,
     B: Body<Data = Bytes> + Unpin + Send,
@@ -103,13 +103,13 @@ where
     let mut reply = match allowed {
         Ok(parsed) => {
             let recursive = parsed.request.recursive;
-            let mut answer =
+            let mut response =
                 carry_out(member, &context.metrics, (parts, author), operation, parsed, began)
                     .await;
-            if let Answer::Streamed(reply) = &mut answer {
+            if let V2Response::Streamed(reply) = &mut response {
                 reply.extensions_mut().insert(Watched { key: key.to_owned(), recursive });
             }
-            answer
+            response
         }
         Err(error) => error_reply(&error).into(),
     };
@@ -130,7 +130,7 @@ async fn carry_out(
     operation: Operation,
     mut parsed: KeysRequest,
     began: Instant,
-) -> Answer {
+) -> V2Response {
     let method = parts.method.as_str();
     if !parsed.request.wait {
         metrics.v2_received(method);
@@ -142,12 +142,12 @@ async fn carry_out(
         }
         Ok(Outcome::Large(event, memory)) => {
             metrics.v2_succeeded(method, began.elapsed());
-            Answer::Streamed(large_reply(member, *event, memory))
+            V2Response::Streamed(large_reply(member, *event, memory))
         }
         Ok(Outcome::Watch(watch, memory)) => {
             let client = parts.extensions.get::<ClientProbe>().cloned();
             let body = ReplyBody::Watch(WatchBody::new(watch.events, client, memory));
-            Answer::Streamed(streamed_reply(member, watch.index, body))
+            V2Response::Streamed(streamed_reply(member, watch.index, body))
         }
         Err(failure) => {
             metrics.v2_failed(method, failure.counted_as());

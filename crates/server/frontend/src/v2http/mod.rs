@@ -36,7 +36,7 @@ use self::auth::check_root;
 pub use self::auth::{Auth, ClientAddress};
 pub(crate) use self::entrance::respond;
 pub(crate) use self::stats::{FollowerStats, OwnStats};
-pub use self::watch::{WatchAborted, WatchBody};
+pub use self::watch::{WatchAbortedError, WatchBody};
 
 const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 const ETCD_INDEX: HeaderName = HeaderName::from_static("x-etcd-index");
@@ -44,18 +44,18 @@ const RAFT_INDEX: HeaderName = HeaderName::from_static("x-raft-index");
 const RAFT_TERM: HeaderName = HeaderName::from_static("x-raft-term");
 
 /// A reply of the v2 API, which is complete, or sends a large listing or the events of a watch.
-enum Answer {
+enum V2Response {
     Whole(Reply),
     Streamed(Response<ReplyBody>),
 }
 
-impl From<Reply> for Answer {
+impl From<Reply> for V2Response {
     fn from(reply: Reply) -> Self {
         Self::Whole(reply)
     }
 }
 
-impl Answer {
+impl V2Response {
     fn headers_mut(&mut self) -> &mut HeaderMap {
         match self {
             Self::Whole(reply) => reply.headers_mut(),
@@ -75,12 +75,12 @@ impl Answer {
     }
 }
 
-async fn answer<M, B>(
+async fn route<M, B>(
     member: &M,
     context: &HttpContext,
     (parts, author): (&Parts, &Author<'_>),
     body: B,
-) -> Answer
+) -> V2Response
 where
     M: Member,
     B: Body<Data = Bytes> + Unpin + Send,
@@ -93,7 +93,7 @@ where
     // several times and is as large as its largest variant.
     let reply = match Resource::of(&path).filter(|_| context.v2_enabled) {
         Some(Resource::Keys(key)) => {
-            keys::answer(member, context, (parts, author), key, body).await
+            keys::respond(member, context, (parts, author), key, body).await
         }
         Some(Resource::Members(name)) => {
             match Box::pin(may_change_members(member, context, parts)).await {
@@ -106,10 +106,10 @@ where
         }
         Some(Resource::Machines) => members::machines(member, &parts.method).into(),
         Some(Resource::Auth(place)) => {
-            Box::pin(auth::answer(member, &context.v2_auth, parts, place, body)).await.into()
+            Box::pin(auth::respond(member, &context.v2_auth, parts, place, body)).await.into()
         }
         Some(Resource::Leader) => members::leader_url(member, &parts.method).await.into(),
-        Some(Resource::Stats(stats)) => stats::answer(member, &parts.method, stats).await.into(),
+        Some(Resource::Stats(stats)) => stats::respond(member, &parts.method, stats).await.into(),
         None => reply::not_found().into(),
     };
     reply.finish(&parts.method)

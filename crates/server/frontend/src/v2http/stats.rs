@@ -69,7 +69,7 @@ pub(crate) struct FollowerStats {
     pub(crate) sent: u64,
 }
 
-pub(super) async fn answer(member: &impl Member, method: &Method, stats: Stats) -> Reply {
+pub(super) async fn respond(member: &impl Member, method: &Method, stats: Stats) -> Reply {
     if *method != Method::GET {
         return reply::method_not_allowed(Some("GET"));
     }

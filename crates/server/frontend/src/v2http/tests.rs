@@ -91,10 +91,10 @@ fn lines(method: &Method, reply: &Reply) -> Vec<String> {
     lines
 }
 
-fn whole(answer: Answer) -> Reply {
-    match answer {
-        Answer::Whole(reply) => reply,
-        Answer::Streamed(_) => panic!("a watch instead of a reply"),
+fn whole(response: V2Response) -> Reply {
+    match response {
+        V2Response::Whole(reply) => reply,
+        V2Response::Streamed(_) => panic!("a watch instead of a reply"),
     }
 }
 
@@ -107,7 +107,7 @@ async fn send(member: &FakeMember, request: Request<Vec<u8>>) -> Reply {
     let path = parts.uri.path();
     if path == "/v2" || path.starts_with("/v2/") {
         whole(
-            answer(
+            route(
                 member,
                 &context(true),
                 (&parts, &Default::default()),
@@ -252,7 +252,7 @@ impl Body for Broken {
 async fn a_broken_body_writes_nothing() {
     let member = FakeMember::default();
     let (parts, _) = request("PUT", "/v2/keys/a", "").into_parts();
-    let reply = whole(answer(&member, &context(true), (&parts, &Default::default()), Broken).await);
+    let reply = whole(route(&member, &context(true), (&parts, &Default::default()), Broken).await);
     assert_eq!(
         (reply.status().as_u16(), reply.headers()["x-etcd-index"].as_bytes()),
         (400, &b"0"[..])
@@ -268,7 +268,7 @@ async fn all_paths_are_404_while_v2_is_disabled() {
         let (parts, body) = request("PUT", target, "value=1").into_parts();
         let body = Full::new(Bytes::from(body));
         let reply =
-            whole(answer(&member, &context(false), (&parts, &Default::default()), body).await);
+            whole(route(&member, &context(false), (&parts, &Default::default()), body).await);
         assert_eq!(reply.status(), 404, "{target}");
         assert_eq!(reply.body().as_ref(), b"404 page not found\n");
     }

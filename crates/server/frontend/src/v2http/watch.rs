@@ -72,7 +72,7 @@ enum State {
 /// The error that ends a reply body in which events may be missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the watch was aborted")]
-pub struct WatchAborted;
+pub struct WatchAbortedError;
 
 impl WatchBody {
     pub(super) fn new(
@@ -106,12 +106,12 @@ impl WatchBody {
 
 impl Body for WatchBody {
     type Data = Bytes;
-    type Error = WatchAborted;
+    type Error = WatchAbortedError;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, WatchAborted>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, WatchAbortedError>>> {
         self.state = match std::mem::replace(&mut self.state, State::Over) {
             State::Idle(mut source) => {
                 State::Waiting(Box::pin(async move { (source.next().await, source) }))
@@ -136,7 +136,7 @@ impl Body for WatchBody {
             }
             V2Next::Cut => {
                 self.state = State::Over;
-                Some(Err(WatchAborted))
+                Some(Err(WatchAbortedError))
             }
         })
     }

@@ -38,29 +38,29 @@ async fn paths_and_headers() {
     ] {
         assert_eq!(call(&member, path, &[], &body).await.told(), (200, 12, text));
     }
-    for (given, answered) in [
+    for (given, responded) in [
         ("application/grpc", "application/grpc"),
         ("application/grpc+proto", "application/grpc+proto"),
         ("application/grpc;x=y", "application/grpc+x=y"),
     ] {
-        let answer = call(&member, RANGE, &[("content-type", given.as_bytes())], &body).await;
-        assert_eq!(answer.told(), (200, 0, ""), "{given}");
-        assert_eq!(answer.headers["content-type"], answered);
+        let response = call(&member, RANGE, &[("content-type", given.as_bytes())], &body).await;
+        assert_eq!(response.told(), (200, 0, ""), "{given}");
+        assert_eq!(response.headers["content-type"], responded);
     }
-    let answer = call(&member, RANGE, &[("content-type", b"application/grpcfoo")], &body).await;
+    let response = call(&member, RANGE, &[("content-type", b"application/grpcfoo")], &body).await;
     let text = "invalid gRPC request content-type \"application/grpcfoo\"";
-    assert_eq!(answer.told(), (415, 3, text));
-    let answer = request(&member, "GET", RANGE, &[], &[]).await;
+    assert_eq!(response.told(), (415, 3, text));
+    let response = request(&member, "GET", RANGE, &[], &[]).await;
     let text = "Received a HEADERS frame with :method \"GET\" which should be POST";
-    assert_eq!(answer.told(), (405, 13, text));
+    assert_eq!(response.told(), (405, 13, text));
     for (timeout, http, code) in [("x", 400, 13), ("123456789S", 400, 13), ("0m", 200, 4)] {
-        let answer = call(&member, RANGE, &[("grpc-timeout", timeout.as_bytes())], &body).await;
-        assert_eq!((answer.http, answer.code), (http, code), "{timeout}: {}", answer.message);
+        let response = call(&member, RANGE, &[("grpc-timeout", timeout.as_bytes())], &body).await;
+        assert_eq!((response.http, response.code), (http, code), "{timeout}: {}", response.message);
     }
-    let answer = call(&member, RANGE, &[("client-api-version", b"\xff\xfe")], &body).await;
-    assert_eq!(answer.told(), (200, 3, "etcdserver: invalid client api version"));
-    let answer = call(&member, RANGE, &[("hasleader", b"true")], &body).await;
-    assert_eq!(answer.code, 0);
+    let response = call(&member, RANGE, &[("client-api-version", b"\xff\xfe")], &body).await;
+    assert_eq!(response.told(), (200, 3, "etcdserver: invalid client api version"));
+    let response = call(&member, RANGE, &[("hasleader", b"true")], &body).await;
+    assert_eq!(response.code, 0);
     member.node.stop().await;
 }
 
@@ -88,8 +88,8 @@ async fn malformed_messages() {
         (b"\0\0\0\0\0", 3, "etcdserver: key is not provided".to_owned()),
     ];
     for (body, code, text) in cases {
-        let answer = call(&member, RANGE, &[], body).await;
-        assert_eq!(answer.told(), (200, code, text.as_str()), "{body:?}");
+        let response = call(&member, RANGE, &[], body).await;
+        assert_eq!(response.told(), (200, code, text.as_str()), "{body:?}");
     }
     // In a unary call, the server ignores everything after the first message.
     let twice = [plain.clone(), plain].concat();
@@ -102,8 +102,8 @@ async fn truncated_messages_in_streams() {
     let member = Setup::new().start().await;
     for path in ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseKeepAlive"] {
         for body in [&b"\0\0\0"[..], b"\0\0\0\0\x04\x0a\x01a"] {
-            let answer = call(&member, path, &[], body).await;
-            assert_eq!(answer.told(), (200, 13, "unexpected EOF"), "{path} {body:?}");
+            let response = call(&member, path, &[], body).await;
+            assert_eq!(response.told(), (200, 13, "unexpected EOF"), "{path} {body:?}");
         }
     }
     member.node.stop().await;
@@ -114,22 +114,22 @@ async fn compressed_requests() {
     let member = Setup::new().start().await;
     let body = gzip(&range().encode_to_vec());
     let encoding: [(&str, &[u8]); 1] = [("grpc-encoding", b"gzip")];
-    let answer = call(&member, RANGE, &encoding, &body).await;
-    assert_eq!(answer.told(), (200, 0, ""));
-    let reply = RangeResponse::decode(&answer.body[5..]).unwrap();
+    let response = call(&member, RANGE, &encoding, &body).await;
+    assert_eq!(response.told(), (200, 0, ""));
+    let reply = RangeResponse::decode(&response.body[5..]).unwrap();
     assert_eq!(reply.header.unwrap().revision, 1);
     let plain = frame(&range());
     assert_eq!(call(&member, RANGE, &encoding, &plain).await.code, 0);
     assert_eq!(call(&member, RANGE, &[("grpc-encoding", b"identity")], &plain).await.code, 0);
-    let answer = call(&member, RANGE, &[("grpc-encoding", b"snappy")], &plain).await;
+    let response = call(&member, RANGE, &[("grpc-encoding", b"snappy")], &plain).await;
     let text = "grpc: Decompressor is not installed for grpc-encoding \"snappy\"";
-    assert_eq!(answer.told(), (200, 12, text));
+    assert_eq!(response.told(), (200, 12, text));
     let bomb =
         PutRequest { key: range().key, value: vec![0; 3 << 20].into(), ..PutRequest::default() };
     let bomb = gzip(&bomb.encode_to_vec());
-    let answer = call(&member, "/etcdserverpb.KV/Put", &encoding, &bomb).await;
+    let response = call(&member, "/etcdserverpb.KV/Put", &encoding, &bomb).await;
     let text = "grpc: received message after decompression larger than max 2097152";
-    assert_eq!(answer.told(), (200, 8, text));
+    assert_eq!(response.told(), (200, 8, text));
     member.node.stop().await;
 }
 
@@ -172,19 +172,19 @@ async fn without_a_leader() {
     assert_eq!(call(&member, RANGE, &[], &body).await.code, 0);
     let wanted: [(&str, &[u8]); 1] = [("hasleader", b"true")];
     for path in [RANGE, "/etcdserverpb.KV/Put", "/etcdserverpb.Maintenance/Status"] {
-        let answer = call(&member, path, &wanted, &body).await;
-        assert_eq!(answer.told(), (200, 14, "etcdserver: no leader"), "{path}");
+        let response = call(&member, path, &wanted, &body).await;
+        assert_eq!(response.told(), (200, 14, "etcdserver: no leader"), "{path}");
     }
-    let answer = call(&member, RANGE, &[("hasleader", b"TRUE")], &body).await;
-    assert_eq!(answer.code, 0);
+    let response = call(&member, RANGE, &[("hasleader", b"TRUE")], &body).await;
+    assert_eq!(response.code, 0);
     // A call that waits for a quorum ends at the client's deadline.
     let timeout: [(&str, &[u8]); 1] = [("grpc-timeout", b"200m")];
     for (path, body) in [
         (RANGE, frame(&range())),
         ("/etcdserverpb.KV/Put", frame(&PutRequest { key: range().key, ..PutRequest::default() })),
     ] {
-        let answer = call(&member, path, &timeout, &body).await;
-        assert_eq!(answer.told(), (200, 4, "context deadline exceeded"), "{path}");
+        let response = call(&member, path, &timeout, &body).await;
+        assert_eq!(response.told(), (200, 4, "context deadline exceeded"), "{path}");
     }
     let txn = frame(&TxnRequest::default());
     assert_eq!(call(&member, "/etcdserverpb.KV/Txn", &timeout, &txn).await.code, 0);
@@ -195,16 +195,16 @@ async fn without_a_leader() {
 async fn health_service() {
     let member = Setup::new().start().await;
     let check = "/grpc.health.v1.Health/Check";
-    let answer = call(&member, check, &[], b"\0\0\0\0\0").await;
-    assert_eq!((answer.code, &answer.body[..]), (0, &b"\0\0\0\0\x02\x08\x01"[..]));
-    let answer = call(&member, check, &[], b"\0\0\0\0\x03\x0a\x01a").await;
-    assert_eq!(answer.told(), (200, 5, "unknown service"));
+    let response = call(&member, check, &[], b"\0\0\0\0\0").await;
+    assert_eq!((response.code, &response.body[..]), (0, &b"\0\0\0\0\x02\x08\x01"[..]));
+    let response = call(&member, check, &[], b"\0\0\0\0\x03\x0a\x01a").await;
+    assert_eq!(response.told(), (200, 5, "unknown service"));
     // A watch of the server's health sends the state once and nothing more.
     let watch = "/grpc.health.v1.Health/Watch";
     for (body, state) in [(&b"\0\0\0\0\0"[..], 1_u8), (b"\0\0\0\0\x03\x0a\x01a", 3)] {
-        let answer = call(&member, watch, &[("grpc-timeout", b"100m")], body).await;
-        assert_eq!(answer.body[..], [0, 0, 0, 0, 2, 8, state]);
-        assert_eq!(answer.told(), (200, 4, "context deadline exceeded"));
+        let response = call(&member, watch, &[("grpc-timeout", b"100m")], body).await;
+        assert_eq!(response.body[..], [0, 0, 0, 0, 2, 8, state]);
+        assert_eq!(response.told(), (200, 4, "context deadline exceeded"));
     }
     member.node.stop().await;
 }
@@ -221,7 +221,7 @@ async fn streams_end_with_the_server() {
         }
         member.node.handle().close_streams();
     };
-    let (answer, ()) = tokio::join!(watch, close);
-    assert_eq!(answer.told(), (200, 14, "etcdserver: server stopped"));
+    let (response, ()) = tokio::join!(watch, close);
+    assert_eq!(response.told(), (200, 14, "etcdserver: server stopped"));
     member.node.stop().await;
 }

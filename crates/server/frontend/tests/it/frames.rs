@@ -138,7 +138,7 @@ impl Client {
 
     /// Makes a call that can succeed at any time, and waits until it ends. Returns the frames that
     /// have arrived on other HTTP/2 streams in the meantime.
-    async fn answered(&mut self, stream: u32) -> Vec<Frame> {
+    async fn responded(&mut self, stream: u32) -> Vec<Frame> {
         self.call(stream, RANGE);
         self.ask(stream);
         let mut others = Vec::new();
@@ -184,7 +184,7 @@ async fn unread_messages_block_only_their_own_stream() {
         waiting += fill(&client, stream, &renewal);
     }
     assert!(waiting > 70_000, "{waiting}");
-    let others = client.answered(101).await;
+    let others = client.responded(101).await;
     assert!(others.iter().all(|frame| frame.kind != RST_STREAM));
     let credit = credit(&others);
     assert!(streams.iter().all(|stream| !credit.contains_key(stream)), "{credit:?}");
@@ -197,7 +197,7 @@ async fn a_request_is_answered_however_its_frames_arrive() {
     let member = Setup::new().start().await;
     let mut client = Client::open(&member).await;
     let message = raw::frame(&RangeRequest { key: "k".into(), ..RangeRequest::default() });
-    let (mut streams, mut answers) = ((1..).step_by(2), Vec::new());
+    let (mut streams, mut responses) = ((1..).step_by(2), Vec::new());
     for cut in 0..=message.len() {
         for frames_at_once in 1..=3 {
             let stream = streams.next().unwrap();
@@ -208,16 +208,16 @@ async fn a_request_is_answered_however_its_frames_arrive() {
             ];
             client.send(frames[..frames_at_once].concat());
             // The answer to a later call shows that the server has read these frames.
-            let mut received = client.answered(streams.next().unwrap()).await;
+            let mut received = client.responded(streams.next().unwrap()).await;
             client.send(frames[frames_at_once..].concat());
             while !received.iter().any(|it| it.stream == stream && it.flags & END_STREAM != 0) {
                 received.push(client.next().await);
             }
-            let answer = received.into_iter().find(|it| it.stream == stream && it.kind == DATA);
-            answers.push(answer.expect("a response").payload);
+            let response = received.into_iter().find(|it| it.stream == stream && it.kind == DATA);
+            responses.push(response.expect("a response").payload);
         }
     }
-    assert!(answers.iter().all(|answer| *answer == answers[0]), "{answers:?}");
+    assert!(responses.iter().all(|response| *response == responses[0]), "{responses:?}");
 }
 
 #[tokio::test]
@@ -226,7 +226,7 @@ async fn empty_frames_do_not_end_a_connection() {
     let mut client = Client::open(&member).await;
     client.call(1, WATCH);
     client.send(frame(DATA, 0, 1, &[]).repeat(1000));
-    client.answered(3).await;
+    client.responded(3).await;
     member.node.stop().await;
 }
 
@@ -250,7 +250,7 @@ async fn data_after_the_end_of_a_call_is_ignored() {
     for stream in &calls {
         client.send(frame(DATA, 0, *stream, b"late"));
     }
-    client.answered(2 * CALLS + 1).await;
+    client.responded(2 * CALLS + 1).await;
     member.node.stop().await;
 }
 
@@ -266,7 +266,7 @@ async fn any_number_of_calls_may_be_cancelled_at_once() {
         frames
     });
     client.send(cancelled.collect());
-    client.answered(2 * CALLS + 1).await;
+    client.responded(2 * CALLS + 1).await;
     member.node.stop().await;
 }
 
@@ -277,7 +277,7 @@ async fn too_long_headers_are_refused_without_closing_the_connection() {
     let field = [&[0, 1, b'x', 100][..], &[b'y'; 100]].concat();
     client.send(frame(HEADERS, 0, 1, &[call_headers(RANGE), field.repeat(100)].concat()));
     client.send(frame(CONTINUATION, END_HEADERS, 1, &field.repeat(100)));
-    let others = client.answered(3).await;
+    let others = client.responded(3).await;
     let refused = others.iter().find(|frame| frame.stream == 1).expect("an answer");
     assert_eq!((refused.kind, refused.flags & END_STREAM), (HEADERS, END_STREAM));
     member.node.stop().await;
@@ -288,9 +288,9 @@ async fn a_call_in_progress_at_shutdown_gets_its_response() {
     let member = Setup::new().start().await;
     let mut client = Client::open(&member).await;
     client.call(1, RANGE);
-    client.answered(3).await;
+    client.responded(3).await;
     member.end_connections();
-    let (mut is_told, mut is_answered) = (false, false);
+    let (mut is_told, mut has_response) = (false, false);
     while let Some(Frame { kind, flags, stream, payload }) = client.read().await {
         match kind {
             GOAWAY if !is_told => {
@@ -298,10 +298,10 @@ async fn a_call_in_progress_at_shutdown_gets_its_response() {
                 client.ask(1);
             }
             PING if flags & ACK == 0 => client.send(frame(PING, ACK, 0, &payload)),
-            HEADERS if flags & END_STREAM != 0 => is_answered |= stream == 1,
+            HEADERS if flags & END_STREAM != 0 => has_response |= stream == 1,
             _ => {}
         }
     }
-    assert!(is_told && is_answered);
+    assert!(is_told && has_response);
     member.node.stop().await;
 }

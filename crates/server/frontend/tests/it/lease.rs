@@ -22,11 +22,11 @@ async fn renew(member: &Member, ids: &[i64]) -> Result<Vec<LeaseKeepAliveRespons
     let requests: Vec<_> = ids.iter().map(|id| LeaseKeepAliveRequest { id: *id }).collect();
     let requests = tokio_stream::iter(requests);
     let mut stream = client(member).await.lease_keep_alive(requests).await?.into_inner();
-    let mut answers = Vec::new();
-    while let Some(answer) = stream.message().await? {
-        answers.push(answer);
+    let mut responses = Vec::new();
+    while let Some(response) = stream.message().await? {
+        responses.push(response);
     }
-    Ok(answers)
+    Ok(responses)
 }
 
 #[tokio::test]
@@ -41,14 +41,14 @@ async fn errors_of_invalid_messages_in_a_stream() {
         (framed(0, b"\x08"), 13, wire),
         (b"\0\x00\x20\x00\x01abc".to_vec(), 8, big),
     ] {
-        let answer = call(&member, KEEP_ALIVE, &[], &body).await;
-        assert_eq!(answer.told(), (200, code, text), "{body:?}");
+        let response = call(&member, KEEP_ALIVE, &[], &body).await;
+        assert_eq!(response.told(), (200, code, text), "{body:?}");
     }
     // The server answers the messages before the invalid one.
     let good = frame(&LeaseKeepAliveRequest { id: 7 });
-    let answer = call(&member, KEEP_ALIVE, &[], &[good, framed(0, b"\x08")].concat()).await;
-    assert_eq!((answer.code, answer.message.as_str()), (13, wire));
-    assert!(!answer.body.is_empty());
+    let response = call(&member, KEEP_ALIVE, &[], &[good, framed(0, b"\x08")].concat()).await;
+    assert_eq!((response.code, response.message.as_str()), (13, wire));
+    assert!(!response.body.is_empty());
     member.node.stop().await;
 }
 
@@ -60,8 +60,9 @@ async fn answers_come_in_the_order_of_the_requests() {
         let granted = leases.lease_grant(LeaseGrantRequest { id, ttl }).await.unwrap();
         assert_eq!(granted.into_inner().ttl, ttl);
     }
-    let answers = renew(&member, &[2, 1, 0, 2, i64::MIN]).await.unwrap();
-    let told: Vec<(i64, i64)> = answers.iter().map(|answer| (answer.id, answer.ttl)).collect();
+    let responses = renew(&member, &[2, 1, 0, 2, i64::MIN]).await.unwrap();
+    let told: Vec<(i64, i64)> =
+        responses.iter().map(|response| (response.id, response.ttl)).collect();
     assert_eq!(told, [(2, 70), (1, 60), (0, 0), (2, 70), (i64::MIN, 0)]);
     member.node.stop().await;
 }

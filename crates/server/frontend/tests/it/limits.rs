@@ -131,8 +131,8 @@ async fn streams_beyond_the_limit_of_a_connection_wait() {
     for _ in 0..2 {
         let mut watch = WatchClient::new(channel.clone());
         let (requests, received) = tokio::sync::mpsc::channel(1);
-        let answer = watch.watch(ReceiverStream::new(received)).await.unwrap();
-        clients.push((requests, answer));
+        let response = watch.watch(ReceiverStream::new(received)).await.unwrap();
+        clients.push((requests, response));
     }
     // The server has announced its limit of streams, so the client delays the third call.
     let range = RangeRequest { key: "a".into(), ..RangeRequest::default() };

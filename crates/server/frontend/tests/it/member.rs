@@ -102,7 +102,7 @@ impl Setup {
     /// Starts one member of a cluster of two. The other member does not exist, so there is never a
     /// leader.
     pub(crate) fn start_without_quorum(self) -> Member {
-        let node = self.start_founding(&["a", "b"]);
+        let node = self.start_bootstrapping(&["a", "b"]);
         let handle = node.handle().clone();
         let grpc = Grpc::new(api::Api::new(handle.clone(), self.api), &self.grpc);
         let context = HttpContext::new(&handle, true);
@@ -111,10 +111,10 @@ impl Setup {
     }
 
     fn start_node(&self) -> Node {
-        self.start_founding(&["a"])
+        self.start_bootstrapping(&["a"])
     }
 
-    fn start_founding(&self, names: &[&str]) -> Node {
+    fn start_bootstrapping(&self, names: &[&str]) -> Node {
         let named: BTreeMap<String, Vec<String>> = names
             .iter()
             .enumerate()

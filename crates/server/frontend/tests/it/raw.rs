@@ -11,7 +11,7 @@ use crate::member::Member;
 
 /// The response to a gRPC call.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct GrpcResponse {
     pub(crate) http: u16,
     pub(crate) headers: HeaderMap,
     /// The value of `grpc-status`, from the headers or the trailers.
@@ -20,7 +20,7 @@ pub(crate) struct Answer {
     pub(crate) body: Bytes,
 }
 
-impl Answer {
+impl GrpcResponse {
     /// Returns the HTTP status, the gRPC status code and the gRPC error message.
     pub(crate) fn told(&self) -> (u16, i32, &str) {
         (self.http, self.code, &self.message)
@@ -46,7 +46,7 @@ pub(crate) async fn call(
     path: &str,
     headers: &[(&str, &[u8])],
     body: &[u8],
-) -> Answer {
+) -> GrpcResponse {
     request(member, "POST", path, headers, body).await
 }
 
@@ -56,7 +56,7 @@ pub(crate) async fn request(
     path: &str,
     headers: &[(&str, &[u8])],
     body: &[u8],
-) -> Answer {
+) -> GrpcResponse {
     let stream = TokioIo::new(member.connect());
     let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await.unwrap();
     let driver = tokio::spawn(connection);
@@ -75,7 +75,7 @@ pub(crate) async fn request(
     let code = find("grpc-status").map_or(-1, |code| code.to_str().unwrap().parse().unwrap());
     let message = find("grpc-message").map_or(String::new(), |text| decode(text.as_bytes()));
     driver.abort();
-    Answer {
+    GrpcResponse {
         http: parts.status.as_u16(),
         headers: parts.headers.clone(),
         code,

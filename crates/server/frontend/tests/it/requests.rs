@@ -53,7 +53,7 @@ async fn an_early_response_over_http2_is_not_reset() {
         let head = frame(1, 4, &[method, b"\x86", &path].concat());
         stream.write_all(&[opening, head].concat()).await.unwrap();
         let mut kinds = Vec::new();
-        let mut is_answered = false;
+        let mut has_response = false;
         loop {
             let mut head = [0; 9];
             let read = tokio::time::timeout(TIMEOUT, stream.read_exact(&mut head)).await;
@@ -63,8 +63,8 @@ async fn an_early_response_over_http2_is_not_reset() {
             let [.., kind, flags, _, _, _, id] = head;
             kinds.push(kind);
             // The client sends the rest of its request only after the response is complete.
-            if id == 1 && flags & 1 != 0 && !is_answered {
-                is_answered = true;
+            if id == 1 && flags & 1 != 0 && !has_response {
+                has_response = true;
                 let body = [frame(0, 0, b"x="), frame(0, 1, b"y"), frame(PING, 0, &[7; 8])];
                 stream.write_all(&body.concat()).await.unwrap();
             }
@@ -72,7 +72,7 @@ async fn an_early_response_over_http2_is_not_reset() {
                 break;
             }
         }
-        assert!(is_answered && !kinds.contains(&3), "reset: frames {kinds:?}");
+        assert!(has_response && !kinds.contains(&3), "reset: frames {kinds:?}");
     }
 }
 
@@ -123,8 +123,8 @@ async fn half_a_request_over_http2_changes_nothing() {
             let body = IncompleteBody { part: Some(Bytes::from_static(b"value=ne")), is_broken };
             let request = http::Request::builder().method(method).uri("http://m/v2/keys/k");
             let request = request.header("content-type", kind).body(body).unwrap();
-            let answer = tokio::time::timeout(QUIET, sender.send_request(request)).await;
-            assert!(!matches!(answer, Ok(Ok(_))), "{method} {kind}: {answer:?}");
+            let response = tokio::time::timeout(QUIET, sender.send_request(request)).await;
+            assert!(!matches!(response, Ok(Ok(_))), "{method} {kind}: {response:?}");
             // This closes the connection without a GOAWAY frame.
             driver.abort();
         }

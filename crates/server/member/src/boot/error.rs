@@ -16,7 +16,7 @@ pub enum BootError {
     Engine(#[from] EngineError),
     /// The replicated state cannot be restored.
     #[error("restore state")]
-    State(#[from] apply::Fault),
+    State(#[from] apply::FatalError),
     /// Raft cannot start, because the entries read from the log contradict each other.
     #[error("start raft")]
     Raft(#[from] consensus::StartError),
@@ -34,7 +34,7 @@ pub enum BootError {
         /// The database file.
         database: PathBuf,
         /// The contradiction between the log and the database.
-        why: Contradiction,
+        why: ContradictionError,
         /// Advice for the operator on how to solve the problem.
         advice: String,
     },
@@ -100,7 +100,7 @@ impl BootError {
 
 /// How the log and the database of a member contradict each other.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Contradiction {
+pub enum ContradictionError {
     /// The database has data, but the log directory has no log.
     #[error("there is no log, and the database has data up to entry {database}")]
     NoLog {

@@ -6,10 +6,10 @@
 use std::cell::Cell;
 use std::ops::ControlFlow;
 
-use apply::{Fault, Source};
+use apply::{FatalError, Source};
 use backend::View;
 use bytes::Bytes;
-use mvcc::{HistoryFault, Run};
+use mvcc::{HistoryError, Run};
 use types::Bucket;
 use wal::snap::SnapStore;
 
@@ -19,7 +19,7 @@ use crate::shared::history::ViewSource;
 /// The rows of the bucket `key`, if they were read ahead.
 #[derive(Default)]
 pub(super) struct KeysAhead {
-    runs: Cell<Option<Result<Vec<Run>, Fault>>>,
+    runs: Cell<Option<Result<Vec<Run>, FatalError>>>,
     /// The memory limit for values, in bytes, with which `runs` were read.
     bytes_max: usize,
 }
@@ -61,7 +61,7 @@ struct Joined<'a> {
 }
 
 impl Source for Joined<'_> {
-    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryFault> {
+    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
         self.rest.get(bucket, key)
     }
 
@@ -70,11 +70,11 @@ impl Source for Joined<'_> {
         bucket: Bucket,
         from: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         self.rest.scan(bucket, from, visit)
     }
 
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, Fault> {
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, FatalError> {
         let ahead = self.keys.runs.take().filter(|_| self.keys.bytes_max == bytes_max);
         ahead.unwrap_or_else(|| self.rest.key_runs(bytes_max))
     }

@@ -11,7 +11,7 @@ use wal::snap::SnapStore;
 use wal::{Replay, Wal, WalError};
 
 use super::{
-    BootError, Contradiction, from_database, mismatch, newest_snapshot, start_of, wal_options,
+    BootError, ContradictionError, from_database, mismatch, newest_snapshot, start_of, wal_options,
 };
 use crate::options::Options;
 
@@ -40,7 +40,7 @@ pub(super) fn open(
         snapshot = newest_snapshot(disk, dir, snaps)?;
     }
     let log = open_at(options, snapshot).map_err(|error| match error {
-        WalError::SegmentNotFound { .. } => mismatch(options, Contradiction::BeginsLater),
+        WalError::SegmentNotFound { .. } => mismatch(options, ContradictionError::BeginsLater),
         error => error.into(),
     })?;
     Ok((log, database))

@@ -24,7 +24,7 @@ use types::Bucket;
 use wal::snap::SnapStore;
 use wal::{Replay, Wal};
 
-use super::error::{BootError, Contradiction};
+use super::error::{BootError, ContradictionError};
 use super::{newest_snapshot, start_of};
 use crate::options::Paths;
 
@@ -38,7 +38,7 @@ fn log_inside(paths: &Paths) -> PathBuf {
 
 /// Builds the error for a log and a database that do not belong together. The error's advice names
 /// another log that may match the database, if there is one.
-pub(super) fn refuse(disk: &dyn Disk, paths: &Paths, why: Contradiction) -> BootError {
+pub(super) fn refuse(disk: &dyn Disk, paths: &Paths, why: ContradictionError) -> BootError {
     let inside = log_inside(paths);
     let is_other = inside != paths.wal && Wal::exists(disk, &inside).unwrap_or(false);
     let advice = if is_other {
@@ -68,9 +68,9 @@ impl Pair<'_> {
     /// [`BootError::Mismatch`], or a read error of the database.
     pub(super) fn check(&self) -> Result<(), BootError> {
         let why = if self.has_keys_from_elsewhere()? {
-            Contradiction::KeysFromElsewhere { database: self.end }
+            ContradictionError::KeysFromElsewhere { database: self.end }
         } else if self.belongs_to_log_inside() {
-            Contradiction::OtherLog
+            ContradictionError::OtherLog
         } else {
             return Ok(());
         };

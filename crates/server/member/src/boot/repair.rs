@@ -23,7 +23,7 @@ use proto::raftpb::HardState;
 use types::{Bucket, ClusterId, NodeId};
 use wal::{Metadata, Replay, Salvage, Wal};
 
-use super::{Adoption, BootError, Contradiction, io, open_database, wal_options};
+use super::{Adoption, BootError, ContradictionError, io, open_database, wal_options};
 use crate::options::Options;
 
 pub(super) const BEGUN: &str = "repair.begun";
@@ -53,8 +53,8 @@ impl Damaged {
         let is_log_cut = match error {
             BootError::Engine(error) if error.is_damage() => false,
             BootError::Wal(error) if error.is_damage() => false,
-            BootError::Mismatch { why: Contradiction::OlderThanSnapshot { .. }, .. } => false,
-            BootError::Mismatch { why: Contradiction::BeginsLater, .. }
+            BootError::Mismatch { why: ContradictionError::OlderThanSnapshot { .. }, .. } => false,
+            BootError::Mismatch { why: ContradictionError::BeginsLater, .. }
             | BootError::Raft(
                 StartError::LogEndsBelowCommit { .. }
                 | StartError::LogEndsBelowConsistentIndex { .. },

@@ -12,7 +12,7 @@ mod v3;
 
 use apply::Machine;
 use authors::{Authorship, Reader, Series};
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use proto::etch::{EventsRequest, EventsResponse};
 
 use crate::shared::state::State;
@@ -41,9 +41,9 @@ struct Kept {
 
 /// Answers a request if that needs no rows, as for a client that is up to date.
 #[must_use]
-pub fn answer_from_memory(machine: &Machine, request: &EventsRequest) -> Option<EventsResponse> {
+pub fn respond_from_memory(machine: &Machine, request: &EventsRequest) -> Option<EventsResponse> {
     let kept = if request.v2 { v2::kept(machine) } else { v3::kept(machine) };
-    kept.answer(request.after)
+    kept.respond(request.after)
 }
 
 /// Returns the oldest changes that follow the request's revision and that `is_wanted` accepts. The
@@ -55,7 +55,7 @@ pub fn list(
     state: &State,
     request: &EventsRequest,
     is_wanted: Filter<'_>,
-) -> Result<EventsResponse, HistoryFault> {
+) -> Result<EventsResponse, HistoryError> {
     let (series, mut response) = if request.v2 {
         (Series::V2, v2::list(state, request, is_wanted)?)
     } else {
@@ -77,7 +77,7 @@ pub fn list(
 
 impl Kept {
     /// Returns the response, unless there are rows to read.
-    fn answer(&self, after: i64) -> Option<EventsResponse> {
+    fn respond(&self, after: i64) -> Option<EventsResponse> {
         let at = |revision| EventsResponse { revision, ..EventsResponse::default() };
         if after < 0 {
             Some(at(self.current))
@@ -113,7 +113,11 @@ mod tests {
             (11, gap),
             (i64::MAX, gap),
         ] {
-            assert_eq!(kept.answer(after).map(|it| (it.revision, it.has_gap)), expected, "{after}");
+            assert_eq!(
+                kept.respond(after).map(|it| (it.revision, it.has_gap)),
+                expected,
+                "{after}"
+            );
         }
     }
 }

@@ -23,7 +23,7 @@ pub fn respond(shared: &Shared, host: &dyn Host, Hello { from, is_empty }: &Hell
         Some(Verdict::Admitted(membership.members.values().map(Identity::of).collect()))
     } else {
         let reason = shared.applicants.request(from, shared.clock.now());
-        host.send(Message::Duties(ToDuties::Answered));
+        host.send(Message::Duties(ToDuties::Responded));
         Some(Verdict::Pending(reason))
     };
     let committed = shared.raft.status().map(|it| (it.commit_term, it.commit)).unwrap_or_default();

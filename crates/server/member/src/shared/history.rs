@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use backend::{EngineError, Overlay, Reader, View};
 use bytes::Bytes;
-use mvcc::{History, HistoryFault};
+use mvcc::{History, HistoryError};
 use types::{Bucket, RevKey, with_causes};
 
 /// Reads values by revision for callers that hold the lock on the replicated state.
@@ -17,7 +17,7 @@ pub struct OverlayHistory<'a> {
 }
 
 impl History for OverlayHistory<'_> {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         let reader = Reader::new(self.overlay, self.view);
         reader.get(Bucket::Key, &revision.to_live()).map_err(|error| fault(&error))
     }
@@ -26,7 +26,7 @@ impl History for OverlayHistory<'_> {
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         let mut malformed = None;
         let reader = Reader::new(self.overlay, self.view);
         let scanned = reader.scan(Bucket::Key, &from.to_live(), &mut |key, value| {
@@ -37,7 +37,7 @@ impl History for OverlayHistory<'_> {
             visit(revision, tombstone, &Bytes::copy_from_slice(value))
         });
         scanned.map_err(|error| fault(&error))?;
-        malformed.map_or(Ok(()), |text| Err(HistoryFault(text)))
+        malformed.map_or(Ok(()), |text| Err(HistoryError(text)))
     }
 }
 
@@ -51,7 +51,7 @@ pub struct ViewSource<'a> {
 }
 
 impl apply::Source for ViewSource<'_> {
-    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryFault> {
+    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
         self.view.get(bucket, key).map_err(|error| fault(&error))
     }
 
@@ -60,11 +60,11 @@ impl apply::Source for ViewSource<'_> {
         bucket: Bucket,
         from: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         self.view.scan(bucket, from, visit).map_err(|error| fault(&error))
     }
 
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, apply::Fault> {
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, apply::FatalError> {
         let count = self.threads.max(1);
         let read = |index| {
             apply::collect_run(bytes_max / count, |add| {
@@ -89,8 +89,8 @@ impl apply::Source for ViewSource<'_> {
 
 /// Converts an error of the database, keeping its causes.
 #[must_use]
-pub fn fault(error: &EngineError) -> HistoryFault {
-    HistoryFault(with_causes(error))
+pub fn fault(error: &EngineError) -> HistoryError {
+    HistoryError(with_causes(error))
 }
 
 #[cfg(test)]
@@ -111,10 +111,10 @@ mod tests {
         let refused = || std::io::Error::from_raw_os_error(5);
         let engine =
             EngineError::Bolt(bolt::BoltError::Io { path: "/db".into(), source: refused() });
-        let HistoryFault(text) = fault(&engine);
+        let HistoryError(text) = fault(&engine);
         assert_eq!(text, format!("access database /db: {}", refused()));
         // Apply reports a database error in this form.
-        let fault = apply::Fault::from(HistoryFault(text.clone()));
+        let fault = apply::FatalError::from(HistoryError(text.clone()));
         assert_eq!(fault.to_string(), format!("read database: read key history: {text}"));
     }
 

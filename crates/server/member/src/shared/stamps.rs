@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use authors::Visit;
 use backend::{Overlay, Reader, View};
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use types::Bucket;
 
 use crate::shared::history::fault;
@@ -27,7 +27,7 @@ impl State {
 }
 
 impl authors::Rows for Stamps {
-    fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryFault> {
+    fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryError> {
         let reader = Reader::new(&self.overlay, &self.view);
         reader.scan(Bucket::Authors, from, visit).map_err(|error| fault(&error))
     }

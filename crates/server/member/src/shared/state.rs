@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use apply::Machine;
 use backend::{Engine, Overlay, Sizes, View};
 use bytes::Bytes;
-use mvcc::{History, HistoryFault};
+use mvcc::{History, HistoryError};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::Notify;
 use types::{Bucket, LogIndex, NodeId, Op, RevKey, Revision};
@@ -272,7 +272,7 @@ impl Drop for WakeOnDrop<'_> {
 
 /// Reads values by revision, for threads that may block and hold no lock on the replicated state.
 impl History for State {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         let key = revision.to_live();
         let change = self.blocking_read().overlay.get(Bucket::Key, &key).cloned();
         match change {
@@ -285,7 +285,7 @@ impl History for State {
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         let (overlay, view) = {
             let published = self.blocking_read();
             (published.overlay.clone(), self.view())

@@ -21,7 +21,7 @@ use planted::Bug;
 use proto::raftpb::{ConfState, Entry, EntryType, Snapshot};
 use types::{LogIndex, Op, Revision};
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::{Host, Observed};
 use crate::message::{ApplyJob, Generation, HistoryRows, Message, ToApply, ToCompact, ToFlush};
 use crate::receipt::Receipt;
@@ -77,17 +77,19 @@ impl Step for Apply {
             (ToApply::V2Leave(id), _) => self.v2_watchers.leave(id),
             (ToApply::SnapshotSaved(index, bytes), _) => self.snapshots.ended(index, bytes),
             (ToApply::RoomMade, Some(Waiting::Room)) => self.waiting = None,
-            (ToApply::Replaced(view), Some(Waiting::Database(.., answer))) => *answer = Some(view),
-            (ToApply::ConfState(index, state), Some(Waiting::ConfState(entry, .., answer)))
+            (ToApply::Replaced(view), Some(Waiting::Database(.., response))) => {
+                *response = Some(view)
+            }
+            (ToApply::ConfState(index, state), Some(Waiting::ConfState(entry, .., response)))
                 if index.0 == entry.index =>
             {
-                *answer = Some(state);
+                *response = Some(state);
             }
             (ToApply::RoomMade | ToApply::Replaced(_) | ToApply::ConfState(..), _) => {}
         }
     }
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         self.continue_delete(host)?;
         match self.waiting.take() {
             None => self.next_job(host)?,
@@ -108,8 +110,8 @@ impl Step for Apply {
     }
 }
 
-impl From<apply::Fault> for Fault {
-    fn from(fault: apply::Fault) -> Self {
+impl From<apply::FatalError> for FatalError {
+    fn from(fault: apply::FatalError) -> Self {
         Self(format!("apply: {fault}"))
     }
 }
@@ -146,7 +148,7 @@ impl Apply {
         }
     }
 
-    fn next_job(&mut self, host: &dyn Host) -> Result<(), Fault> {
+    fn next_job(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         if self.must_wait_for_delete() {
             return Ok(());
         }
@@ -185,7 +187,7 @@ impl Apply {
         mut entries: vec::IntoIter<Entry>,
         receipt: Receipt,
         host: &dyn Host,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), FatalError> {
         let Some(first) = entries.as_slice().first() else { return Ok(()) };
         let taken = match first.entry_type {
             EntryType::Normal => self.normal_chunk(entries.as_slice(), receipt, host)?,
@@ -208,7 +210,7 @@ impl Apply {
         entries: &[Entry],
         receipt: Receipt,
         host: &dyn Host,
-    ) -> Result<usize, Fault> {
+    ) -> Result<usize, FatalError> {
         let shared = &self.shared;
         let entries = &entries[..entries.len().min(shared.tuning.apply_entries)];
         let mut done = Vec::with_capacity(entries.len());
@@ -288,7 +290,7 @@ impl Apply {
         entry: Entry,
         receipt: Receipt,
         host: &dyn Host,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), FatalError> {
         let decision = self.shared.state.read().machine.check_conf_change(&entry)?;
         let (index, change) = (LogIndex(entry.index), decision.change.clone());
         host.send(Input::ConfChangeApplied { index, change }.into());
@@ -303,7 +305,7 @@ impl Apply {
         decision: ConfDecision,
         conf_state: &ConfState,
         host: &dyn Host,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), FatalError> {
         let applied = {
             let Published { machine, overlay, receipt: latest } = &mut *self.shared.state.write();
             *latest = receipt;

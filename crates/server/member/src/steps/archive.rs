@@ -26,7 +26,7 @@ use planted::Bug;
 use types::EtcdError;
 
 use super::asker::{Asked, Asker};
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::message::Message;
 use crate::options::archive::{ArchiveOptions, ArchivePace};
@@ -187,7 +187,7 @@ impl Step for Archive {
 
     fn receive(&mut self, (): ()) {}
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let was_writer = self.role.is_writer;
         let decide_at = self.role.decide(&self.shared, &self.asker, &self.pace);
         if let Some(history) = self.role.seen_history.take() {
@@ -207,7 +207,7 @@ impl Step for Archive {
     }
 
     /// Saves the last entries, unless the store has just failed.
-    fn finish(&mut self, _: &dyn Host) -> Result<(), Fault> {
+    fn finish(&mut self, _: &dyn Host) -> Result<(), FatalError> {
         if self.writer.is_appending() && self.failure.is_none() {
             let goal = self.writer.log.goal(None);
             while self.writer.write(&goal) == Ok(Then::Continue) {}

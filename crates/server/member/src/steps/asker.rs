@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use types::NodeId;
 
 use crate::host::Host;
-use crate::message::{Message, Peer, Question};
+use crate::message::{Message, Peer, Query};
 use crate::steps::handles::DutiesHandles;
 
 #[derive(Clone)]
@@ -21,7 +21,7 @@ pub(super) struct Asker {
 
 /// A response that has not been collected yet.
 pub(super) struct Asked<T> {
-    answer: oneshot::Receiver<T>,
+    response: oneshot::Receiver<T>,
     waker: Waker,
 }
 
@@ -29,21 +29,21 @@ pub(super) struct Asked<T> {
 #[derive(Default)]
 pub(super) struct Round<T> {
     open: Vec<(NodeId, Asked<T>)>,
-    answers: Vec<(NodeId, Option<T>)>,
+    responses: Vec<(NodeId, Option<T>)>,
 }
 
-struct SendAnswered(Arc<dyn Host>, fn() -> Message);
+struct SendResponded(Arc<dyn Host>, fn() -> Message);
 
-impl Wake for SendAnswered {
+impl Wake for SendResponded {
     fn wake(self: Arc<Self>) {
         self.0.send(self.1());
     }
 }
 
 impl Asker {
-    /// `answered` creates the message that wakes the step.
-    pub(super) fn new(host: Arc<dyn Host>, answered: fn() -> Message) -> Self {
-        Self { waker: Arc::new(SendAnswered(Arc::clone(&host), answered)).into(), host }
+    /// `responded` creates the message that wakes the step.
+    pub(super) fn new(host: Arc<dyn Host>, responded: fn() -> Message) -> Self {
+        Self { waker: Arc::new(SendResponded(Arc::clone(&host), responded)).into(), host }
     }
 
     /// Returns a waker that schedules the step.
@@ -53,16 +53,16 @@ impl Asker {
 
     /// Returns both ends of a response channel.
     pub(super) fn channel<T>(&self) -> (oneshot::Sender<T>, Asked<T>) {
-        let (sender, answer) = oneshot::channel();
-        let mut asked = Asked { answer, waker: self.waker.clone() };
+        let (sender, response) = oneshot::channel();
+        let mut asked = Asked { response, waker: self.waker.clone() };
         // This registers the waker. There can be no response yet.
         drop(asked.poll());
         (sender, asked)
     }
 
-    pub(super) fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> Question) -> Asked<T> {
+    pub(super) fn ask<T>(&self, query: impl FnOnce(oneshot::Sender<T>) -> Query) -> Asked<T> {
         let (sender, asked) = self.channel();
-        self.host.send(Message::Ask(question(sender)));
+        self.host.send(Message::Ask(query(sender)));
         asked
     }
 
@@ -71,10 +71,10 @@ impl Asker {
         &self,
         shared: &DutiesHandles,
         timeout: Duration,
-        question: impl Fn(Peer, oneshot::Sender<T>) -> Question,
+        query: impl Fn(Peer, oneshot::Sender<T>) -> Query,
     ) -> Round<T> {
         let members = shared.state.read().machine.membership().members.clone();
-        self.ask_each(members.into_values().filter(|it| it.id != shared.local), timeout, question)
+        self.ask_each(members.into_values().filter(|it| it.id != shared.local), timeout, query)
     }
 
     /// Asks who listens at the URLs of these members.
@@ -84,7 +84,7 @@ impl Asker {
         members: impl IntoIterator<Item = membership::Member>,
     ) -> Round<joining::Presence> {
         let timeout = 2 * shared.options.timing.election_timeout();
-        self.ask_each(members.into_iter(), timeout, Question::Presence)
+        self.ask_each(members.into_iter(), timeout, Query::Presence)
     }
 
     /// Like [`Self::ask_peers`], for these members.
@@ -92,17 +92,17 @@ impl Asker {
         &self,
         members: impl Iterator<Item = membership::Member>,
         timeout: Duration,
-        question: impl Fn(Peer, oneshot::Sender<T>) -> Question,
+        query: impl Fn(Peer, oneshot::Sender<T>) -> Query,
     ) -> Round<T> {
         let ask = |member: membership::Member| {
             let peer = Peer { id: member.id, urls: member.peer_urls, timeout };
-            (member.id, self.ask(|sender| question(peer, sender)))
+            (member.id, self.ask(|sender| query(peer, sender)))
         };
         let open: Vec<_> = members.map(ask).collect();
         if open.is_empty() {
             self.waker.wake_by_ref();
         }
-        Round { open, answers: Vec::new() }
+        Round { open, responses: Vec::new() }
     }
 }
 
@@ -110,16 +110,16 @@ impl<T> Asked<T> {
     /// Takes the response; `None` if there will be none. This value must be dropped once it is
     /// ready.
     pub(super) fn poll(&mut self) -> Poll<Option<T>> {
-        Pin::new(&mut self.answer).poll(&mut Context::from_waker(&self.waker)).map(Result::ok)
+        Pin::new(&mut self.response).poll(&mut Context::from_waker(&self.waker)).map(Result::ok)
     }
 }
 
 impl<T> Round<T> {
     /// Takes the responses if none is outstanding. A member that did not respond has `None`.
-    pub(super) fn take_answers(&mut self) -> Option<Vec<(NodeId, Option<T>)>> {
+    pub(super) fn take_responses(&mut self) -> Option<Vec<(NodeId, Option<T>)>> {
         self.open.retain_mut(|(id, asked)| {
-            asked.poll().map(|answer| self.answers.push((*id, answer))).is_pending()
+            asked.poll().map(|response| self.responses.push((*id, response))).is_pending()
         });
-        self.open.is_empty().then(|| std::mem::take(&mut self.answers))
+        self.open.is_empty().then(|| std::mem::take(&mut self.responses))
     }
 }

@@ -15,7 +15,7 @@ use archive::{BaseId, HistoryId, Retention, StoreError};
 use planted::Bug;
 
 use super::asker::{Asked, Asker};
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::clock::{Stopwatch, millis};
 use crate::host::Host;
 use crate::message::{CaptureFor, Captured, Message};
@@ -238,7 +238,7 @@ impl Step for Bases {
 
     fn receive(&mut self, (): ()) {}
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let history = self.shared.archiving.progress().history;
         if self.schedule.as_ref().map(|it| it.history) != history {
             self.stage = Stage::Idle;

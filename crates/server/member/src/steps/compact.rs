@@ -10,11 +10,11 @@ use apply::StampRows;
 use authors::Pruner;
 use backend::{EngineError, View};
 use bytes::Bytes;
-use mvcc::{CompactionHash, HistoryFault};
+use mvcc::{CompactionHash, HistoryError};
 use tokio::sync::watch;
 use types::{Bucket, Op, RevKey, Revision};
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::message::{ApplyJob, CaptureFor, Generation, HistoryRows, Message, ToCompact};
 use crate::shared::history::{ViewSource, fault};
@@ -96,7 +96,7 @@ impl Compact {
         host: &dyn Host,
         from: RevKey,
         at: Revision,
-    ) -> Result<Stage, HistoryFault> {
+    ) -> Result<Stage, HistoryError> {
         let view = self.shared.state.view();
         let rows_max = self.shared.options.compaction.batch_rows;
         let batch = Batch::read(view.as_ref(), from, at, rows_max).map_err(|it| fault(&it))?;
@@ -136,7 +136,7 @@ impl Compact {
         rows: &HistoryRows,
         next: Option<RevKey>,
         at: Revision,
-    ) -> Result<Vec<Op>, HistoryFault> {
+    ) -> Result<Vec<Op>, HistoryError> {
         {
             let published = self.shared.state.read();
             let store = published.machine.store();
@@ -165,7 +165,7 @@ impl Step for Compact {
         }
     }
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let Some(&at) = self.scheduled.front().filter(|_| !self.is_waiting) else {
             return Ok(Next::Idle);
         };
@@ -181,7 +181,7 @@ impl Step for Compact {
             }
             Stage::Read { not_before, .. } if now < not_before => return Ok(Next::At(not_before)),
             Stage::Read { from, .. } => {
-                self.next_batch(host, from, at).map_err(Fault::during("compact database"))?
+                self.next_batch(host, from, at).map_err(FatalError::during("compact database"))?
             }
             Stage::Pause { .. } if self.uncommitted_bytes >= UNCOMMITTED_BYTES_MAX => {
                 self.uncommitted_bytes = 0;

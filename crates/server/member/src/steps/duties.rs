@@ -29,7 +29,7 @@ use consensus::Driver;
 use tokio::sync::watch;
 
 use super::asker::Asker;
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::message::{Message, ToDuties};
 use crate::steps::handles::DutiesHandles;
@@ -83,7 +83,7 @@ impl Duties {
         attributes: Attributes,
     ) -> Self {
         let (now, policies) = (shared.clock.now(), shared.options.policies);
-        let asker = Asker::new(Arc::clone(&host), || Message::Duties(ToDuties::Answered));
+        let asker = Asker::new(Arc::clone(&host), || Message::Duties(ToDuties::Responded));
         Self {
             shared: Arc::clone(shared),
             proposer: Proposer::new(shared, host, asker.clone()),
@@ -127,12 +127,12 @@ impl Step for Duties {
     fn receive(&mut self, message: ToDuties) {
         match message {
             ToDuties::RoleChanged => self.review_at = self.shared.clock.now() + REVIEW_INTERVAL,
-            ToDuties::Answered | ToDuties::CheckSpace => {}
+            ToDuties::Responded | ToDuties::CheckSpace => {}
             ToDuties::CheckHashes(passed) => self.hash_checks.begin_initial(passed, &self.asker),
         }
     }
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let (shared, proposer, asker) = (&*self.shared, &self.proposer, &self.asker);
         let now = shared.clock.now();
         if shared.changes.take() {
@@ -152,7 +152,7 @@ impl Step for Duties {
             self.quota_compaction
                 .as_mut()
                 .map_or(Ok(None), |it| it.run(shared, proposer, host))
-                .map_err(Fault::during("survey history"))?,
+                .map_err(FatalError::during("survey history"))?,
             self.promotion.as_mut().and_then(|it| it.run(shared, proposer, asker)),
             self.priority.as_mut().and_then(|it| it.run(shared, asker, host)),
             self.hash_checks.run(shared, proposer, asker)?,

@@ -9,7 +9,7 @@ use consensus::Input;
 use types::{NodeId, with_causes};
 use wal::Lookup;
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::steps::handles::FetchHandles;
 
@@ -41,7 +41,7 @@ impl Step for Fetch {
         self.requests.push_back(request);
     }
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let Some(request) = self.requests.pop_front() else { return Ok(Next::Idle) };
         let consensus::Fetch { to, first, last, settled } = request;
         let (disk, dir) = (self.shared.options.disk.as_ref(), &self.shared.options.paths.wal);

@@ -16,7 +16,7 @@ use planted::Bug;
 use types::LogIndex;
 use wal::snap::SnapStore;
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::message::{CaptureFor, Message, ToApply, ToCompact, ToDuties, ToFlush, ToSnapshots};
 use crate::receipt::Receipt;
@@ -112,7 +112,7 @@ impl Flush {
     }
 
     /// Commits the rows that were taken, if any.
-    fn commit(&mut self, host: &dyn Host) -> Result<(), Fault> {
+    fn commit(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         let (Some(taken), Some(engine)) = (self.taken.take(), &mut self.engine) else {
             return Ok(());
         };
@@ -120,7 +120,7 @@ impl Flush {
         let is_first = self.flushed.replace(receipt.index()).is_none();
         let batch = if is_first { rows.to_first_batch() } else { rows.to_batch() };
         let began = shared.clock.now();
-        engine.commit(&batch).map_err(Fault::during("commit database"))?;
+        engine.commit(&batch).map_err(FatalError::during("commit database"))?;
         shared.stats.commits.observe(shared.clock.now() - began);
         let view = engine.view();
         shared.state.set_view(Arc::clone(&view));
@@ -198,14 +198,14 @@ impl Step for Flush {
         }
     }
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         if self.taken.is_some() {
             self.commit(host)?;
             return Ok(self.after_commit());
         }
         if let Replacement::Requested(index) = self.replacement {
             self.replacement = Replacement::AwaitsState;
-            let view = self.replace(index).map_err(Fault::during("open received database"))?;
+            let view = self.replace(index).map_err(FatalError::during("open received database"))?;
             host.send(Message::Apply(ToApply::Replaced(view)));
         }
         if self.replacement == Replacement::AwaitsState {
@@ -213,7 +213,7 @@ impl Step for Flush {
         }
         let now = self.shared.clock.now();
         if self.defragment.is_due(self.schedule.has_paused(now)) {
-            self.move_pages().map_err(Fault::during("defragment database"))?;
+            self.move_pages().map_err(FatalError::during("defragment database"))?;
             return Ok(Next::Again);
         }
         let is_hurried = std::mem::take(&mut self.is_hurried);
@@ -232,7 +232,7 @@ impl Step for Flush {
         Ok(if self.taken.is_some() { Next::Again } else { self.after_commit() })
     }
 
-    fn finish(&mut self, host: &dyn Host) -> Result<(), Fault> {
+    fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         if self.replacement != Replacement::None {
             return Ok(());
         }

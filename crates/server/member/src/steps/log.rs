@@ -13,7 +13,7 @@ use types::LogIndex;
 use wal::snap::SnapStore;
 use wal::{CleanStop, Wal, WalError};
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::{Host, Observed};
 use crate::message::{ApplyJob, LogWrite, Message, ToLog, ToPeers, ToRaft, ToSnapshots};
 use crate::receipt::Receipt;
@@ -155,8 +155,8 @@ impl Step for Log {
         self.jobs.push(job);
     }
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
-        let fault = Fault::during("write log");
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
+        let fault = FatalError::during("write log");
         if let Some(written) = self.unsynced.take() {
             if let Some(number) = self.sync(written, host).map_err(fault)? {
                 host.send(Message::Raft(ToRaft::Persisted(number, self.receipt())));
@@ -174,7 +174,7 @@ impl Step for Log {
         Ok(if self.unsynced.is_none() && self.jobs.is_empty() { Next::Idle } else { Next::Again })
     }
 
-    fn finish(&mut self, _: &dyn Host) -> Result<(), Fault> {
+    fn finish(&mut self, _: &dyn Host) -> Result<(), FatalError> {
         if let Err(error) = self.stop.save(self.shared.raft.committed().0) {
             tracing::warn!(%error, "failed to record the clean stop");
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::limits;
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::message::Message;
 use crate::steps::handles::PublishHandles;
@@ -34,7 +34,7 @@ impl Step for Publish {
         self.has_more = true;
     }
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let hub = &self.shared.watch;
         let free = || host.free_memory();
         hub.reclaim(&free);

@@ -15,7 +15,7 @@ use proto::raftpb;
 use types::{EtcdError, LogIndex, NodeId};
 use wal::WalSnapshot;
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::boot::lost_log;
 use crate::host::{Host, Observed};
 use crate::message::{
@@ -112,7 +112,7 @@ impl Step for Raft {
         self.driver.step(input);
     }
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let now = self.shared.clock.now();
         self.wake(now);
         if let Some(index) = self.log_keeper.due(now, self.driver.log_bytes()) {
@@ -135,7 +135,7 @@ impl Step for Raft {
     }
 
     /// The `Log` step must run after this, to write the last commit index.
-    fn finish(&mut self, host: &dyn Host) -> Result<(), Fault> {
+    fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         self.driver.step(Input::RecordCommit);
         let result = self.work(host);
         self.shared.raft.sole_member.set_sole_term(None, LogIndex(0));
@@ -198,7 +198,7 @@ impl Raft {
     }
 
     /// Executes the effects that raft has produced from its inputs.
-    fn work(&mut self, host: &dyn Host) -> Result<(), Fault> {
+    fn work(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         let effects = self.driver.drain();
         let sole_term = self.driver.sole_term().filter(|_| !self.driver.has_peers());
         self.shared.raft.sole_member.set_sole_term(sole_term, self.driver.committed());
@@ -209,7 +209,7 @@ impl Raft {
         self.execute(effects, host)
     }
 
-    fn keep_leases(&mut self, now: Instant, host: &dyn Host) -> Result<(), Fault> {
+    fn keep_leases(&mut self, now: Instant, host: &dyn Host) -> Result<(), FatalError> {
         let Some(keeper) = &mut self.lease_keeper else { return Ok(()) };
         let Some(proposal) = keeper.run(&self.shared, &self.driver, now) else { return Ok(()) };
         self.driver.step(proposal);
@@ -238,7 +238,7 @@ impl Raft {
 
     /// Writes a commit index that no other write has included for half a tick. No timer is set for
     /// this: the next heartbeat wakes the step.
-    fn record_commit_if_due(&mut self, now: Instant, host: &dyn Host) -> Result<(), Fault> {
+    fn record_commit_if_due(&mut self, now: Instant, host: &dyn Host) -> Result<(), FatalError> {
         if !self.driver.has_unrecorded_commit() {
             return Ok(());
         }
@@ -291,7 +291,7 @@ impl Raft {
             .map(|(id, _)| *id)
     }
 
-    fn execute(&mut self, effects: Vec<Effect>, host: &dyn Host) -> Result<(), Fault> {
+    fn execute(&mut self, effects: Vec<Effect>, host: &dyn Host) -> Result<(), FatalError> {
         let mut received = None;
         for effect in effects {
             host.observe(Observed::Effect(&effect));
@@ -349,7 +349,7 @@ impl Raft {
                     self.shared.raft.set_diverged();
                     let membership = self.shared.summary.membership();
                     let members = (self.shared.local, leader);
-                    return Err(Fault(lost_log::contradicted(
+                    return Err(FatalError(lost_log::contradicted(
                         &self.shared.options,
                         &membership,
                         members,

@@ -10,7 +10,7 @@ use types::with_causes;
 use wal::WalError;
 use wal::snap::SnapStore;
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::message::{Message, ToLog, ToScrub};
 use crate::steps::handles::ScrubHandles;
@@ -36,7 +36,7 @@ enum Stage {
 
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
-enum Finding {
+enum ScrubError {
     Wal(#[from] WalError),
     Database(#[from] EngineError),
 }
@@ -48,7 +48,7 @@ impl Scrub {
     }
 
     /// Checks the next part. Returns its size in bytes, or `None` at the end of the pass.
-    fn advance(&mut self, budget_bytes: u64) -> Result<Option<u64>, Finding> {
+    fn advance(&mut self, budget_bytes: u64) -> Result<Option<u64>, ScrubError> {
         let ScrubHandles { options, state, .. } = &self.shared;
         let (bytes, next) = match &mut self.stage {
             Stage::Log(log) => (
@@ -67,15 +67,15 @@ impl Scrub {
         Ok(bytes.or(Some(0)))
     }
 
-    fn end_pass(&mut self, finding: Option<Finding>, host: &dyn Host) {
+    fn end_pass(&mut self, finding: Option<ScrubError>, host: &dyn Host) {
         (self.stage, self.due) = (Stage::Pause, next_pass(&self.shared));
         self.shared.stats.scrub_passes.add(1);
         self.shared.stats.damaged.set(u64::from(finding.is_some()));
         let Some(finding) = finding else { return };
         tracing::error!(error = with_causes(&finding), "scrub found a corrupt or unreadable file");
         let is_damage = match finding {
-            Finding::Wal(error) => error.is_damage(),
-            Finding::Database(error) => error.is_damage(),
+            ScrubError::Wal(error) => error.is_damage(),
+            ScrubError::Database(error) => error.is_damage(),
         };
         if is_damage {
             host.send(Message::Damaged);
@@ -90,7 +90,7 @@ impl Step for Scrub {
         (self.stage, self.due) = (Stage::Log(log), Some(self.shared.clock.now()));
     }
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let now = self.shared.clock.now();
         if self.due.take_if(|due| *due <= now).is_none() {
             return Ok(self.due.map_or(Next::Idle, Next::At));

@@ -13,7 +13,7 @@ use types::LogIndex;
 use wal::WalError;
 use wal::snap::SnapStore;
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::message::{Message, ToApply, ToLog, ToRaft, ToSnapshots};
 use crate::options::Options;
@@ -98,8 +98,8 @@ impl Step for Snapshots {
         }
     }
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
-        let fault = Fault::during("save snapshot");
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
+        let fault = FatalError::during("save snapshot");
         let job = self.jobs.pop_front();
         if matches!(job, Some(ToSnapshots::Recorded | ToSnapshots::Installed(_))) {
             self.purge.plan(self.shared.clock.now());
@@ -110,7 +110,7 @@ impl Step for Snapshots {
             Some(ToSnapshots::Recorded) => self.release(host).map_err(fault)?,
             Some(ToSnapshots::ForFollower(frozen, view)) => {
                 // Corruption must not spread to the follower.
-                view.check().map_err(Fault::during("send snapshot"))?;
+                view.check().map_err(FatalError::during("send snapshot"))?;
                 host.send(Message::Raft(ToRaft::Snapshot(
                     raft_snapshot(&frozen),
                     view,

@@ -8,12 +8,12 @@
 
 use std::sync::Arc;
 
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use tokio::sync::oneshot;
 use types::{V2Error, limits};
 use v2store::{Searches, history};
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::message::ToV2Search;
 use crate::steps::handles::V2SearchHandles;
@@ -47,7 +47,7 @@ impl Step for V2Search {
         self.waiting.push(search);
     }
 
-    fn run(&mut self, _: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, _: &dyn Host) -> Result<Next, FatalError> {
         let Self { shared, waiting, running, next } = self;
         for (search, reply) in waiting.extract_if(.., |(search, _)| search.from >= *next) {
             running.add(search, reply);
@@ -60,7 +60,7 @@ impl Step for V2Search {
             return Ok(if waiting.is_empty() { Next::Idle } else { Next::Again });
         };
         let read = read_chunk(shared, running, lowest.max(*next));
-        *next = read.map_err(Fault::during("read v2 history"))?;
+        *next = read.map_err(FatalError::during("read v2 history"))?;
         Ok(Next::Again)
     }
 }
@@ -71,7 +71,7 @@ fn read_chunk(
     shared: &V2SearchHandles,
     searches: &mut Searches<oneshot::Sender<Found>>,
     from: u64,
-) -> Result<u64, HistoryFault> {
+) -> Result<u64, HistoryError> {
     let (rows, end) = {
         let published = shared.state.read();
         let bounds = published.machine.v2_events().bounds();

@@ -4,10 +4,10 @@
 
 mod history;
 
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use mvcc::watch::Chunk;
 
-use super::{Fault, Next, Step};
+use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::steps::handles::CatchUpHandles;
 use crate::watch::Table;
@@ -34,7 +34,7 @@ impl CatchUp {
         Self { shared: shared.clone(), chunk: None }
     }
 
-    fn begin(&mut self, host: &dyn Host) -> Result<Next, HistoryFault> {
+    fn begin(&mut self, host: &dyn Host) -> Result<Next, HistoryError> {
         let (state, hub) = (&*self.shared.state, &self.shared.watch);
         let compacted = state.read().machine.store().compacted_revision();
         let mut table = hub.lock_table();
@@ -65,7 +65,7 @@ impl CatchUp {
         mut chunk: Chunk,
         stage: Stage,
         host: &dyn Host,
-    ) -> Result<Next, HistoryFault> {
+    ) -> Result<Next, HistoryError> {
         let (state, hub) = (&*self.shared.state, &self.shared.watch);
         let next = match stage {
             Stage::FindPrevious => {
@@ -93,11 +93,11 @@ impl Step for CatchUp {
 
     fn receive(&mut self, (): ()) {}
 
-    fn run(&mut self, host: &dyn Host) -> Result<Next, Fault> {
+    fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         match self.chunk.take() {
             None => self.begin(host),
             Some((chunk, stage)) => self.proceed(chunk, stage, host),
         }
-        .map_err(Fault::during("read database"))
+        .map_err(FatalError::during("read database"))
     }
 }

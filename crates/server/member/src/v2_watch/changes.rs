@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use authors::{CHANGES_MAX, Reader, Series};
 use bytes::Bytes;
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use proto::etch::{ChangesRequest, ChangesResponse, Place};
 use types::limits;
 use v2store::path::KEYS;
@@ -27,7 +27,7 @@ pub fn list(
     shared: &Shared,
     request: &ChangesRequest,
     may_read: &dyn Fn(&[u8]) -> bool,
-) -> Result<ChangesResponse, HistoryFault> {
+) -> Result<ChangesResponse, HistoryError> {
     let limit = usize::try_from(request.limit).ok().filter(|limit| (1..LISTED_MAX).contains(limit));
     let (limit, stamps) = (limit.unwrap_or(LISTED_MAX), shared.state.stamps());
     let kept = shared.state.blocking_read().machine.v2_events().bounds();

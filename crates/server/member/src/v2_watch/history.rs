@@ -6,7 +6,7 @@ use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use backend::{Overlay, Reader, View};
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use types::{Bucket, limits};
 use v2store::event_rows::{self, row_key};
 use v2store::{EventHead, Searches};
@@ -28,7 +28,7 @@ pub struct V2Changes {
 ///
 /// # Errors
 /// The database cannot be read, or has a malformed row.
-pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes, HistoryFault> {
+pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes, HistoryError> {
     let (rows, next) = {
         let published = shared.state.blocking_read();
         let kept = published.machine.v2_events().bounds();
@@ -76,7 +76,7 @@ impl EventRows {
     pub(crate) fn visit(
         &self,
         mut visit: impl FnMut(u64, &[u8]) -> Option<()>,
-    ) -> Result<u64, HistoryFault> {
+    ) -> Result<u64, HistoryError> {
         self.visit_while(|index, row| visit(index, row).map(ControlFlow::Continue))
     }
 
@@ -87,7 +87,7 @@ impl EventRows {
     pub(crate) fn visit_while(
         &self,
         mut visit: impl FnMut(u64, &[u8]) -> Option<ControlFlow<()>>,
-    ) -> Result<u64, HistoryFault> {
+    ) -> Result<u64, HistoryError> {
         let Range { mut start, end } = self.indexes;
         let mut malformed = None;
         let reader = Reader::new(&self.overlay, &self.view);
@@ -104,7 +104,7 @@ impl EventRows {
             ControlFlow::Continue(())
         });
         scanned.map_err(|error| fault(&error))?;
-        malformed.map_or(Ok(start), |text| Err(HistoryFault(text)))
+        malformed.map_or(Ok(start), |text| Err(HistoryError(text)))
     }
 
     /// Passes the events to `searches`. Returns the same as [`EventRows::visit`].
@@ -114,14 +114,14 @@ impl EventRows {
     pub(crate) fn search<T>(
         &self,
         searches: &mut Searches<T>,
-        mut answer: impl FnMut(T, &Arc<V2Notice>),
-    ) -> Result<u64, HistoryFault> {
+        mut respond: impl FnMut(T, &Arc<V2Notice>),
+    ) -> Result<u64, HistoryError> {
         self.visit(|index, row| {
-            let answered = searches.answered_by(index, EventHead::parse(row)?);
-            if !answered.is_empty() {
+            let responded = searches.served_by(index, EventHead::parse(row)?);
+            if !responded.is_empty() {
                 let event = event_rows::decode(index, row)?;
                 let notice = Arc::new(V2Notice::new(Arc::new(event)));
-                answered.into_iter().for_each(|tag| answer(tag, &notice));
+                responded.into_iter().for_each(|tag| respond(tag, &notice));
             }
             Some(())
         })

@@ -200,7 +200,7 @@ async fn an_event_found_in_the_history_answers_the_watcher() {
     assert_eq!((search.from, search.until, scene.watchers.len()), (2, 5, 1));
     scene.set("/1/k");
     let event = Arc::clone(scene.store.history().events().nth(1).unwrap());
-    let mut watch = registered.watch.answered(Arc::new(V2Notice::new(event)));
+    let mut watch = registered.watch.responded(Arc::new(V2Notice::new(event)));
     assert_eq!(index_of(&mut watch.events).await, 2);
     assert!(matches!(watch.events.next().await, V2Next::End));
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::{EtcdError, LogIndex, NodeId, RequestId, Term};
 
-use super::{Answers, Outcome, WaiterTables};
+use super::{Deliveries, Outcome, WaiterTables};
 
 /// The end of the tables that the `Apply` step owns.
 pub(crate) struct ApplyEnd(pub(super) Arc<WaiterTables>);
@@ -16,22 +16,22 @@ impl ApplyEnd {
             return;
         }
         let mut tables = self.0.lock();
-        let mut answers = Answers::default();
-        tables.take_proposals(outcomes, self.0.clock.now(), &mut answers);
-        answers.give(tables);
+        let mut responses = Deliveries::default();
+        tables.take_proposals(outcomes, self.0.clock.now(), &mut responses);
+        responses.give(tables);
     }
 
     /// Records that all entries up to `index` are applied, and answers the proposals in `outcomes`
     /// and the reads that waited for this index.
     pub(crate) fn applied(&self, index: LogIndex, outcomes: Vec<(RequestId, Outcome)>) {
         let mut tables = self.0.lock();
-        let mut answers = Answers::default();
+        let mut responses = Deliveries::default();
         let now = self.0.clock.now();
-        tables.take_proposals(outcomes, now, &mut answers);
+        tables.take_proposals(outcomes, now, &mut responses);
         tables.timeline.applied(index);
         tables.applied = index;
-        tables.take_parked(now, &mut answers);
-        answers.give(tables);
+        tables.take_parked(now, &mut responses);
+        responses.give(tables);
     }
 
     /// Records that the removal of another member was applied.

@@ -9,7 +9,7 @@ use member::message::Peer;
 use types::NodeId;
 
 use super::Node;
-use crate::questions::presence_at;
+use crate::queries::presence_at;
 
 /// If no forwarded proposal arrives for this many ticks, a former leader assumes that all members
 /// know the new leader.

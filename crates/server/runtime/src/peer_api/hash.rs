@@ -21,7 +21,7 @@ struct Body {
 }
 
 /// Answers a request for `/members/hashkv`. Returns `None` if the request is for any other path.
-pub(crate) async fn answer(handle: &Handle, request: PeerRequest) -> Option<PeerReply> {
+pub(crate) async fn respond(handle: &Handle, request: PeerRequest) -> Option<PeerReply> {
     if request.parts.uri.path() != PATH {
         return None;
     }

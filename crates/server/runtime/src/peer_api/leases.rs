@@ -41,8 +41,8 @@ pub(crate) async fn renew(handle: &Handle, body: &Bytes) -> PeerReply {
         };
         match result {
             Renewal::Renewed(ttl) => {
-                let answer = pb::LeaseKeepAliveResponse { header: None, id: request.id, ttl };
-                return protobuf(answer.encode_to_vec());
+                let response = pb::LeaseKeepAliveResponse { header: None, id: request.id, ttl };
+                return protobuf(response.encode_to_vec());
             }
             Renewal::NotFound => return refusal(EtcdError::LeaseNotFound),
             Renewal::Undecided => {
@@ -79,15 +79,15 @@ pub(crate) async fn time_to_live(handle: &Handle, body: &Bytes) -> PeerReply {
     };
     match handle.time_to_live_here(LeaseId(request.id), request.keys).await {
         Ok(found) => {
-            let answer = pb::LeaseTimeToLiveResponse {
+            let response = pb::LeaseTimeToLiveResponse {
                 header: Some(pb::ResponseHeader::default()),
                 id: request.id,
                 ttl: found.ttl_seconds,
                 granted_ttl: found.granted_ttl_seconds,
                 keys: found.keys,
             };
-            let answer = LeaseInternalResponse { lease_time_to_live_response: Some(answer) };
-            protobuf(answer.encode_to_vec())
+            let response = LeaseInternalResponse { lease_time_to_live_response: Some(response) };
+            protobuf(response.encode_to_vec())
         }
         Err(EtcdError::LeaderChanged) => text(StatusCode::INTERNAL_SERVER_ERROR, NOT_LEADING),
         Err(error) => refusal(error),

@@ -101,7 +101,7 @@ impl Handle {
             match self.status_at(url).await {
                 Ok(status) => {
                     if self.is_status_of(member, &status) {
-                        self.transport().note_answer(member.id);
+                        self.transport().note_response(member.id);
                     }
                     return Ok(status);
                 }
@@ -126,13 +126,13 @@ impl Handle {
             url: url.to_owned(),
             reason: error.to_string(),
         };
-        let answer = calls.call(url, &Call::get(PATH), TIMEOUT).await?;
-        if answer.status == StatusCode::OK {
-            let status = serde_json::from_slice(&answer.body).map_err(malformed)?;
-            return Ok(PeerStatus { cluster_id: answer.cluster_id(), ..status });
+        let response = calls.call(url, &Call::get(PATH), TIMEOUT).await?;
+        if response.status == StatusCode::OK {
+            let status = serde_json::from_slice(&response.body).map_err(malformed)?;
+            return Ok(PeerStatus { cluster_id: response.cluster_id(), ..status });
         }
-        let answer = calls.call(url, &Call::get("/version"), TIMEOUT).await?;
-        let versions: ServerVersions = serde_json::from_slice(&answer.body).map_err(malformed)?;
+        let response = calls.call(url, &Call::get("/version"), TIMEOUT).await?;
+        let versions: ServerVersions = serde_json::from_slice(&response.body).map_err(malformed)?;
         let cluster_id = calls.call(url, &Call::get("/members"), TIMEOUT).await?.cluster_id();
         Ok(PeerStatus { version: versions.etcdserver, cluster_id, ..PeerStatus::default() })
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use membership::Member;
 use peers::PeerReply;
-use peers::client::{Answer, Call, ClientError};
+use peers::client::{Call, ClientError, PeerResponse};
 use prost::Message as _;
 use proto::etch::{TopRequest, TopResponse};
 
@@ -40,21 +40,21 @@ impl Handle {
         let mut failure = ClientError::NoUrl;
         for url in &member.peer_urls {
             match self.inner().calls.call(url, &call, timeout).await {
-                Ok(answer) => return self.parse_top(answer),
+                Ok(response) => return self.parse_top(response),
                 Err(error) => failure = error,
             }
         }
         Err(failure.to_string())
     }
 
-    fn parse_top(&self, answer: Answer) -> Result<TopResponse, String> {
-        match answer.status {
+    fn parse_top(&self, response: PeerResponse) -> Result<TopResponse, String> {
+        match response.status {
             StatusCode::NOT_FOUND => Err("it runs Go's etcd or an older etch".to_owned()),
-            _ if answer.cluster_id() != Some(self.cluster_id()) => {
+            _ if response.cluster_id() != Some(self.cluster_id()) => {
                 Err("the server at its address is not a member of this cluster".to_owned())
             }
-            StatusCode::OK => TopResponse::decode(answer.body).map_err(|error| error.to_string()),
-            _ => Err(String::from_utf8_lossy(&answer.body).into_owned()),
+            StatusCode::OK => TopResponse::decode(response.body).map_err(|error| error.to_string()),
+            _ => Err(String::from_utf8_lossy(&response.body).into_owned()),
         }
     }
 

@@ -69,7 +69,7 @@ impl Handle {
         is_wanted: impl Fn(Touched<'_>) -> bool + Send + 'static,
     ) -> Result<EventsResponse, EtcdError> {
         if let Some(response) =
-            self.with_machine(|it| events::answer_from_memory(it, &request)).await
+            self.with_machine(|it| events::respond_from_memory(it, &request)).await
         {
             return Ok(response);
         }

@@ -91,7 +91,7 @@ impl Handle {
                         pause(deadline).await?;
                         continue;
                     }
-                    answer => return answer,
+                    response => return response,
                 }
             }
             let request = pb::LeaseTimeToLiveRequest { id: id.0, keys: with_keys };
@@ -215,37 +215,37 @@ impl Handle {
         let timeout = if former.is_empty() { Duration::MAX } else { MOVED_TIMEOUT };
         let pool = if path == TTL_PATH { &self.inner().calls } else { &self.inner().renewal_calls };
         let present = urls.len();
-        let mut has_answered = false;
+        let mut has_responded = false;
         let mut raft = self.inner().shared.raft.subscribe();
         let mut headers = HeaderMap::new();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/protobuf"));
         let call = Call { method: Method::POST, path: path.to_owned(), headers, body };
         for (place, url) in urls.into_iter().chain(former).enumerate() {
             let is_former = place >= present;
-            if is_former && has_answered {
+            if is_former && has_responded {
                 break;
             }
             let limit = deadline.saturating_duration_since(Instant::now()).min(timeout);
-            let answer = tokio::select! {
-                answer = pool.call(&url, &call, limit) => answer,
+            let response = tokio::select! {
+                response = pool.call(&url, &call, limit) => response,
                 _ = raft.wait_for(|view| view.leader != Some(leader)) => return Ok(None),
                 _ = self.stopped() => return Err(EtcdError::Stopped),
             };
-            has_answered |= answer.is_ok();
-            match answer {
+            has_responded |= response.is_ok();
+            match response {
                 // A "not found" from a former URL of the leader proves nothing, because another
                 // server may use that URL by now.
-                Ok(answer) if answer.status == StatusCode::NOT_FOUND && !is_former => {
+                Ok(response) if response.status == StatusCode::NOT_FOUND && !is_former => {
                     return Err(EtcdError::LeaseNotFound);
                 }
-                Ok(answer) if answer.status == StatusCode::OK => {
-                    if let Some(found) = read(answer.body) {
+                Ok(response) if response.status == StatusCode::OK => {
+                    if let Some(found) = read(response.body) {
                         return Ok(Some(found));
                     }
                     tracing::warn!(%leader, url, path, "leader's response cannot be read");
                 }
-                Ok(answer) => {
-                    tracing::debug!(%leader, url, path, status = %answer.status, "leader refused");
+                Ok(response) => {
+                    tracing::debug!(%leader, url, path, status = %response.status, "leader refused");
                 }
                 Err(error) => tracing::debug!(%leader, path, %error, "cannot reach the leader"),
             }
@@ -255,16 +255,16 @@ impl Handle {
 }
 
 fn renewed_ttl(id: LeaseId, body: Bytes) -> Option<i64> {
-    let answer = pb::LeaseKeepAliveResponse::decode(body).ok()?;
-    (answer.id == id.0).then_some(answer.ttl)
+    let response = pb::LeaseKeepAliveResponse::decode(body).ok()?;
+    (response.id == id.0).then_some(response.ttl)
 }
 
 fn time_to_live(id: LeaseId, body: Bytes) -> Option<LeaseTtl> {
-    let answer = LeaseInternalResponse::decode(body).ok()?.lease_time_to_live_response?;
-    (answer.id == id.0).then_some(LeaseTtl {
-        ttl_seconds: answer.ttl,
-        granted_ttl_seconds: answer.granted_ttl,
-        keys: answer.keys,
+    let response = LeaseInternalResponse::decode(body).ok()?.lease_time_to_live_response?;
+    (response.id == id.0).then_some(LeaseTtl {
+        ttl_seconds: response.ttl,
+        granted_ttl_seconds: response.granted_ttl,
+        keys: response.keys,
     })
 }
 

@@ -89,15 +89,15 @@ impl Handle {
         let mut raft = self.inner().shared.raft.subscribe();
         for url in member.unwrap_or_default().peer_urls {
             let limit = deadline.saturating_duration_since(Instant::now());
-            let answer = tokio::select! {
-                answer = self.inner().calls.call(&url, &call, limit) => answer,
+            let response = tokio::select! {
+                response = self.inner().calls.call(&url, &call, limit) => response,
                 _ = raft.wait_for(|view| view.leader != Some(leader)) => break,
             };
-            let Ok(answer) = answer else { continue };
-            if answer.status == StatusCode::OK {
-                return json::members_from_json(&answer.body).map_err(|_| EtcdError::NotLeader);
+            let Ok(response) = response else { continue };
+            if response.status == StatusCode::OK {
+                return json::members_from_json(&response.body).map_err(|_| EtcdError::NotLeader);
             }
-            let text = answer.body.trim_ascii();
+            let text = response.body.trim_ascii();
             if let Some((error, ..)) = refusals().into_iter().find(|row| row.2.as_bytes() == text) {
                 return Err(error);
             }

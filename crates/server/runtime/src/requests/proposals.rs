@@ -52,31 +52,31 @@ pub struct ProposeReply {
 struct Registered<'a> {
     inner: &'a Inner,
     id: RequestId,
-    answered: bool,
+    responded: bool,
     trail: Option<Trail>,
 }
 
 impl<'a> Registered<'a> {
     fn new(inner: &'a Inner, id: RequestId) -> Self {
-        Self { inner, id, answered: false, trail: Trail::current() }
+        Self { inner, id, responded: false, trail: Trail::current() }
     }
 
     /// Records that the proposal has its outcome. It was removed from `waiters` at the same time,
     /// so dropping the guard need not do that.
-    fn answered(mut self, outcome: &Outcome, deadline: Instant) {
+    fn responded(mut self, outcome: &Outcome, deadline: Instant) {
         if let Some(trail) = &self.trail {
             // A proposal that ends without an entry was refused at once, or has lost its leader.
             let began = || deadline - self.inner.shared.options.timing.request_timeout();
             let passage = outcome.passage.as_deref().copied();
             trail.note(passage.unwrap_or_else(|| without_quorum(began().into_std())));
         }
-        self.answered = true;
+        self.responded = true;
     }
 }
 
 impl Drop for Registered<'_> {
     fn drop(&mut self) {
-        if !self.answered {
+        if !self.responded {
             let passage = self.inner.shared.waiters.forget(self.id);
             if let Some(trail) = &self.trail {
                 trail.note(passage);
@@ -352,7 +352,7 @@ impl Handle {
         let outcome = timeout_at(deadline, receiver).await;
         match outcome {
             Ok(Ok(outcome)) => {
-                registered.answered(&outcome, deadline);
+                registered.responded(&outcome, deadline);
                 Ok(outcome)
             }
             Ok(Err(_)) => Err(EtcdError::Stopped),

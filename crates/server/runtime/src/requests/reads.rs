@@ -18,7 +18,7 @@ use member::shared::state::AllRows;
 use member::v2_watch::history::{self as v2_history, V2Changes};
 use mvcc::kv::Pair;
 use mvcc::{
-    CursorStep, HashReply, History, HistoryFault, Latest, Metered, NoHistory, OpReply, RangeCursor,
+    CursorStep, HashReply, History, HistoryError, Latest, Metered, NoHistory, OpReply, RangeCursor,
     RangeReply, TxnReply,
 };
 use proto::etcdserverpb::request_op::Request;
@@ -309,7 +309,7 @@ impl Handle {
             .await
     }
 
-    fn settle<T>(&self, read: Result<Result<T, EtcdError>, HistoryFault>) -> Result<T, EtcdError> {
+    fn settle<T>(&self, read: Result<Result<T, EtcdError>, HistoryError>) -> Result<T, EtcdError> {
         settle(self.inner(), read)
     }
 }
@@ -438,7 +438,7 @@ fn check_wanted(wanted: &AtomicBool) -> Result<(), EtcdError> {
 fn metered<T>(
     inner: &Inner,
     budget: &Budget<'_>,
-    read: impl FnOnce(&dyn History) -> Result<Result<T, EtcdError>, HistoryFault>,
+    read: impl FnOnce(&dyn History) -> Result<Result<T, EtcdError>, HistoryError>,
 ) -> Result<T, EtcdError> {
     let history = Metered::new(budget, limits::REPLY_READ_BYTES_MAX);
     let reply = settle(inner, read(&history));
@@ -449,10 +449,10 @@ fn metered<T>(
 /// member: the member stops, and the client gets an error in place of a wrong answer.
 pub(crate) fn settle<T>(
     inner: &Inner,
-    read: Result<Result<T, EtcdError>, HistoryFault>,
+    read: Result<Result<T, EtcdError>, HistoryError>,
 ) -> Result<T, EtcdError> {
     read.unwrap_or_else(|fault| {
-        inner.router.stop.begin(StopReason::Fault(format!("read database: {fault}")));
+        inner.router.stop.begin(StopReason::FatalError(format!("read database: {fault}")));
         Err(EtcdError::Stopped)
     })
 }

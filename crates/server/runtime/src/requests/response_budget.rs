@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
-use mvcc::{History, HistoryFault};
+use mvcc::{History, HistoryError};
 use shares::{Client, Demand, Grant, Resource};
 use types::{EtcdError, RevKey, limits};
 
@@ -170,7 +170,7 @@ impl Budget<'_> {
 }
 
 impl History for Budget<'_> {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         let (rows, needed) = (self.rows.replace(self.rows.get() + 1), self.needed.get());
         if self.has_run_out.get() {
             self.needed.set(needed + needed / rows.max(1));
@@ -185,7 +185,7 @@ impl History for Budget<'_> {
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         self.inner.shared.state.scan(from, visit)
     }
 }

@@ -55,7 +55,7 @@ impl Trail {
         self.lock().is_read_only
     }
 
-    /// Divides the time of the request among its stages. Without raft, all of it is `answer`.
+    /// Divides the time of the request among its stages. Without raft, all of it is `response`.
     #[must_use]
     pub fn stages(&self, began: Instant, ended: Instant) -> Stages {
         let passage = self.lock().passage.unwrap_or(StageTimes::not_taken(began));

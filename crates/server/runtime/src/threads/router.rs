@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use executor::Executor;
-use member::message::{Message, Question, ToPeers};
+use member::message::{Message, Query, ToPeers};
 use member::{Host, Shared};
 use peers::Transport;
 use shares::Shares;
@@ -22,7 +22,7 @@ pub(crate) struct Router {
     pub(crate) stop: Stop,
     pub(crate) removal: Arc<Removal>,
     pub(crate) transport: Transport,
-    pub(crate) questions: mpsc::UnboundedSender<Question>,
+    pub(crate) queries: mpsc::UnboundedSender<Query>,
     pub(crate) damage_found: Notify,
     pub(crate) shares: Arc<Shares>,
 }
@@ -51,7 +51,7 @@ impl Host for Router {
             Message::Bases => queues.bases.push(()),
             Message::Damaged => self.damage_found.notify_one(),
             Message::Peers(message) => self.send_to_peers(message),
-            Message::Ask(question) => drop(self.questions.send(question)),
+            Message::Ask(query) => drop(self.queries.send(query)),
             Message::Removed => self.removal.record(removal::Step::Applied),
         }
     }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use executor::{Priority, Task, Timer};
 use member::Host;
 use member::message::Message;
-use member::steps::{Fault, Log, Next, Raft, Step};
+use member::steps::{FatalError, Log, Next, Raft, Step};
 use parking_lot::Mutex;
 
 use crate::threads::AbortOnPanic;
@@ -82,7 +82,7 @@ pub(crate) fn spawn_log(mut log: Log, router: &Arc<Router>) -> Task<()> {
     })
 }
 
-fn spawn_with<F: Future<Output = Result<(), Fault>> + Send + 'static>(
+fn spawn_with<F: Future<Output = Result<(), FatalError>> + Send + 'static>(
     router: &Arc<Router>,
     run: impl FnOnce(Arc<Router>, Pace) -> F,
 ) -> Task<()> {

@@ -7,7 +7,7 @@ use std::task::{Poll, Wake, Waker};
 use std::thread::{JoinHandle, Thread};
 use std::time::Instant;
 
-use member::steps::{Fault, Next, Step};
+use member::steps::{FatalError, Next, Step};
 
 use crate::threads;
 use crate::threads::queues::{Queue, Queues};
@@ -34,7 +34,7 @@ impl Wake for Unpark {
     }
 }
 
-fn run<S: Step>(mut step: S, queue: &Queue<S::Message>, router: &Router) -> Result<(), Fault> {
+fn run<S: Step>(mut step: S, queue: &Queue<S::Message>, router: &Router) -> Result<(), FatalError> {
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
     let (mut next, mut messages) = (Next::Again, VecDeque::new());
     loop {

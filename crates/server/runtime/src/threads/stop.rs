@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use member::Shared;
-use member::steps::Fault;
+use member::steps::FatalError;
 use tokio::sync::watch;
 
 use crate::threads::queues::Queues;
@@ -17,7 +17,7 @@ pub enum StopReason {
     Removed,
     /// An error after which the member cannot continue: a failure of the disk or the database
     /// engine, or an inconsistent state.
-    Fault(String),
+    FatalError(String),
 }
 
 /// The stop signal of a member.
@@ -39,7 +39,7 @@ impl Stop {
             let first = current.is_none();
             if first {
                 match &reason {
-                    StopReason::Fault(text) => tracing::error!(error = %text, "member failed"),
+                    StopReason::FatalError(text) => tracing::error!(error = %text, "member failed"),
                     other => tracing::info!(reason = ?other, "member stops"),
                 }
                 *current = Some(reason);
@@ -51,8 +51,8 @@ impl Stop {
         self.queues.close();
     }
 
-    pub(crate) fn fail(&self, Fault(text): Fault) {
-        self.begin(StopReason::Fault(text));
+    pub(crate) fn fail(&self, FatalError(text): FatalError) {
+        self.begin(StopReason::FatalError(text));
     }
 
     pub(crate) fn reason(&self) -> Option<StopReason> {

@@ -117,7 +117,7 @@ impl Search {
     async fn look(&mut self) -> Result<Seen, ServiceError> {
         loop {
             match self.registry.list().await {
-                Ok(listing) => return Ok(judge(listing, self.local)),
+                Ok(listing) => return Ok(classify(listing, self.local)),
                 Err(error) if error.is_temporary() => {
                     self.pause.after("cluster status check", &self.registry, &error).await;
                 }
@@ -196,7 +196,7 @@ impl Search {
 
 /// Sorts the registered members by time of registration. The first ones form the cluster, as many
 /// as the cluster size says.
-fn judge(listing: Listing, local: Option<NodeId>) -> Seen {
+fn classify(listing: Listing, local: Option<NodeId>) -> Seen {
     let Listing { size, mut nodes, index } = listing;
     nodes.sort_by_key(|node| node.created_index);
     let local = local.map(|local| local.to_string());

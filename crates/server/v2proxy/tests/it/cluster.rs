@@ -36,7 +36,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Behaviour {
     /// Answers 200 with its name, the method, the target and the body.
-    Answers,
+    Responds,
     /// Answers 500.
     Fails,
     /// Answers 508, like a URL that leads back to the proxy, which then finds its own ID in the
@@ -149,7 +149,7 @@ impl Cluster {
         format!("[{}]\n", all.join(","))
     }
 
-    async fn answer(
+    async fn respond(
         &self,
         name: &str,
         request: Request<Incoming>,
@@ -168,7 +168,7 @@ impl Cluster {
         self.got.lock().push(format!("{line} for {}", client.unwrap_or("nobody")));
         let whole = |text: String| Response::new(Full::from(text).boxed());
         match self.behaviour_of(name) {
-            Behaviour::Answers => Ok(whole(line)),
+            Behaviour::Responds => Ok(whole(line)),
             Behaviour::Fails => {
                 Ok(Response::builder().status(500).body(Full::from("broken").boxed()).unwrap())
             }
@@ -214,7 +214,7 @@ impl Connector for Network {
             cluster.connections.fetch_add(1, Ordering::SeqCst);
             cluster.made.fetch_add(usize::from(!is_peer), Ordering::SeqCst);
             tokio::spawn(async move {
-                let service = service_fn(|request| cluster.answer(&name, request));
+                let service = service_fn(|request| cluster.respond(&name, request));
                 let connection = hyper::server::conn::http1::Builder::new()
                     .serve_connection(TokioIo::new(theirs), service);
                 // Serving the connection fails if the simulated member closes it early.
@@ -328,16 +328,16 @@ impl Running {
         let head = format!("{line} HTTP/1.1\r\nHost: p\r\nConnection: close\r\n{header}\r\n");
         let request = format!("{head}{length}\r\n{body}");
         stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        let read = tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut answer)).await;
+        let mut response = String::new();
+        let read = tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut response)).await;
         read.expect("a response within the time limit").unwrap();
-        answer
+        response
     }
 
     /// Sends a request, and returns status and body of the response.
     pub(crate) async fn told(&self, line: &str, body: &str) -> (u16, String) {
-        let answer = self.ask(line, body).await;
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+        let response = self.ask(line, body).await;
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
         (head[9..12].parse().unwrap(), body.to_owned())
     }
 

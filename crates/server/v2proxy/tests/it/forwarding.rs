@@ -9,17 +9,17 @@ use http_body_util::{BodyExt, Full};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 
 use crate::cluster::Behaviour::{
-    Answers, Fails, HangsUp, IsFarAway, IsSilent, IsStuck, LeadsBack, Refuses,
+    Fails, HangsUp, IsFarAway, IsSilent, IsStuck, LeadsBack, Refuses, Responds,
 };
 use crate::cluster::{TIMEOUT, cluster, settings, start};
 
 #[tokio::test]
 async fn requests_arrive_whole_and_answers_too() {
-    let cluster = cluster(&[Answers]);
+    let cluster = cluster(&[Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
-    let answer = proxy.told("PUT /v2/keys/a%2Fb?prevExist=false", "value=1").await;
+    let response = proxy.told("PUT /v2/keys/a%2Fb?prevExist=false", "value=1").await;
     let line = "a: PUT /v2/keys/a%2Fb?prevExist=false value=1";
-    assert_eq!(answer, (200, line.to_owned()));
+    assert_eq!(response, (200, line.to_owned()));
     assert_eq!(cluster.got(), [format!("{line} for 10.0.0.9")]);
     cluster.is_now("a", Fails);
     assert_eq!(proxy.told("GET /x", "").await, (500, "broken".to_owned()));
@@ -28,7 +28,7 @@ async fn requests_arrive_whole_and_answers_too() {
 
 #[tokio::test]
 async fn http2_clients_are_served_too() {
-    let cluster = cluster(&[Answers]);
+    let cluster = cluster(&[Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     let stream = TokioIo::new(proxy.connect_http2());
     let (mut sender, connection) =
@@ -39,16 +39,16 @@ async fn http2_clients_are_served_too() {
         request.body(Full::new(Bytes::from("value=1"))).unwrap()
     };
     let (one, two) = (sender.send_request(ask(1)), sender.send_request(ask(2)));
-    for (number, answer) in [(1, one.await.unwrap()), (2, two.await.unwrap())] {
-        assert_eq!(answer.status(), 200);
-        let body = answer.into_body().collect().await.unwrap().to_bytes();
+    for (number, response) in [(1, one.await.unwrap()), (2, two.await.unwrap())] {
+        assert_eq!(response.status(), 200);
+        let body = response.into_body().collect().await.unwrap().to_bytes();
         assert_eq!(body, format!("a: POST /v2/keys/{number} value=1"));
     }
 }
 
 #[tokio::test]
 async fn a_connection_serves_many_requests() {
-    let cluster = cluster(&[Answers]);
+    let cluster = cluster(&[Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     for _ in 0..5 {
         assert_eq!(proxy.told("GET /x", "").await.0, 200);
@@ -60,7 +60,7 @@ async fn a_connection_serves_many_requests() {
 /// requests, and could end too early for the second one.
 #[tokio::test]
 async fn a_connection_with_a_read_timeout_serves_one_request() {
-    let cluster = cluster(&[Answers]);
+    let cluster = cluster(&[Responds]);
     let mut settings = settings(ProxyMode::On);
     settings.read_timeout = Some(TIMEOUT);
     let proxy = start(&cluster, settings).await;
@@ -72,7 +72,7 @@ async fn a_connection_with_a_read_timeout_serves_one_request() {
 
 #[tokio::test]
 async fn the_next_member_is_tried_and_the_failed_one_skipped() {
-    let cluster = cluster(&[Answers, Refuses, Answers]);
+    let cluster = cluster(&[Responds, Refuses, Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     for _ in 0..20 {
         assert_eq!(proxy.told("POST /v2/keys/q", "value=1").await.0, 200);
@@ -103,7 +103,7 @@ async fn without_an_answer_a_read_is_repeated_and_a_write_is_not() {
 
 #[tokio::test]
 async fn a_request_passes_a_proxy_once() {
-    let cluster = cluster(&[LeadsBack, LeadsBack, Answers]);
+    let cluster = cluster(&[LeadsBack, LeadsBack, Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     assert_eq!(proxy.told("POST /v2/keys/a", "value=1").await.0, 200);
     let again =
@@ -114,7 +114,7 @@ async fn a_request_passes_a_proxy_once() {
 
 #[tokio::test]
 async fn an_error_is_returned_when_no_member_answers() {
-    let cluster = cluster(&[Answers, Answers]);
+    let cluster = cluster(&[Responds, Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     cluster.is_now("a", Refuses);
     cluster.is_now("b", Refuses);
@@ -140,11 +140,11 @@ async fn a_silent_member_is_given_up_only_by_a_read_timeout() {
 async fn blocked_members_are_skipped() {
     let limit = Some(Duration::from_millis(50));
     for (behaviour, body) in [(IsFarAway, 1), (IsStuck, 200_000)] {
-        let cluster = cluster(&[behaviour, behaviour, Answers]);
+        let cluster = cluster(&[behaviour, behaviour, Responds]);
         let mut settings = settings(ProxyMode::On);
         (settings.dial_timeout, settings.write_timeout) = (limit, limit);
         let proxy = start(&cluster, settings).await;
-        let answer = proxy.told("GET /v2/keys/a", &"x".repeat(body)).await;
-        assert_eq!(answer.0, 200, "{behaviour:?}");
+        let response = proxy.told("GET /v2/keys/a", &"x".repeat(body)).await;
+        assert_eq!(response.0, 200, "{behaviour:?}");
     }
 }

@@ -9,6 +9,6 @@ mod forwarding;
 #[cfg(test)]
 mod members;
 #[cfg(test)]
-mod own_answers;
+mod own_responses;
 #[cfg(test)]
 mod streams;

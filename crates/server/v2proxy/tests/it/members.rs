@@ -6,33 +6,33 @@ use std::time::Duration;
 use config::ProxyMode;
 use v2proxy::{ClusterFile, ClusterFileError};
 
-use crate::cluster::Behaviour::{Answers, Refuses};
+use crate::cluster::Behaviour::{Refuses, Responds};
 use crate::cluster::{Directory, cluster, settings, start, until};
 
 #[tokio::test]
 async fn new_members_are_found_and_written_down() {
-    let cluster = cluster(&[Answers]);
+    let cluster = cluster(&[Responds]);
     let mut settings = settings(ProxyMode::On);
     settings.refresh_interval = Duration::from_millis(5);
     let proxy = start(&cluster, settings).await;
     let path = proxy.directory.path().join("proxy/cluster");
     let text = || std::fs::read_to_string(&path).unwrap_or_default();
     assert_eq!(text(), r#"{"PeerURLs":["http://a:2"]}"#);
-    cluster.is_now("b", Answers);
+    cluster.is_now("b", Responds);
     until(|| text() == r#"{"PeerURLs":["http://a:2","http://b:2"]}"#).await;
     let mode = std::fs::metadata(&path).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     // The proxy now knows all members, so it no longer needs member `a`, from which it first
     // requested the list.
     cluster.is_now("a", Refuses);
-    cluster.is_now("c", Answers);
+    cluster.is_now("c", Responds);
     until(|| text().contains("http://c:2")).await;
     assert_eq!(proxy.told("GET /x", "").await.0, 200);
 }
 
 #[tokio::test]
 async fn members_that_cannot_be_asked_are_not_forgotten() {
-    let cluster = cluster(&[Answers, Answers]);
+    let cluster = cluster(&[Responds, Responds]);
     let mut settings = settings(ProxyMode::On);
     settings.refresh_interval = Duration::from_millis(1);
     settings.failure_wait = Duration::ZERO;
@@ -40,7 +40,7 @@ async fn members_that_cannot_be_asked_are_not_forgotten() {
     cluster.is_now("a", Refuses);
     cluster.is_now("b", Refuses);
     assert_eq!(proxy.told("GET /x", "").await.0, 502);
-    cluster.is_now("b", Answers);
+    cluster.is_now("b", Responds);
     assert_eq!(proxy.told("GET /x", "").await.0, 200);
 }
 

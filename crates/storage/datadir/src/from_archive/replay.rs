@@ -5,12 +5,12 @@
 
 use std::ops::ControlFlow;
 
-use apply::{Applied, Fault, Machine, Settings, SnapshotBase, StampRows};
+use apply::{Applied, FatalError, Machine, Settings, SnapshotBase, StampRows};
 use authors::Pruner;
 use backend::Overlay;
 use bolt::Bolt;
 use bytes::Bytes;
-use mvcc::{History, HistoryFault};
+use mvcc::{History, HistoryError};
 use proto::raftpb::{ConfChangeType, Entry, EntryType};
 use types::{Bucket, Op, RevKey, Revision};
 
@@ -114,7 +114,7 @@ impl Replay {
     }
 
     /// Applies a membership change, with the same result as in raft.
-    fn change_members(&mut self, entry: &Entry) -> Result<Applied, Fault> {
+    fn change_members(&mut self, entry: &Entry) -> Result<Applied, FatalError> {
         let decision = self.machine.check_conf_change(entry)?;
         let mut changed = self.machine.conf_state().clone();
         if let Some(change) =
@@ -169,7 +169,7 @@ impl Replay {
                     rows.extend(key.map(|key| (revision, is_tombstone, key)));
                     ControlFlow::Continue(())
                 });
-            scanned.map_err(Fault::from)?;
+            scanned.map_err(FatalError::from)?;
             for (revision, _, key) in &rows {
                 if self.machine.store().compaction_keeps(key, *revision, at) {
                     pruner.keep(revision.main.0.cast_unsigned());
@@ -177,7 +177,7 @@ impl Replay {
             }
             let passed = from.map_or(at, |next| next.main).0.cast_unsigned();
             let stamps = pruner.prune_before(passed, &StampRows(&self.changes.committed));
-            self.changes.overlay.extend(stamps.map_err(Fault::from)?);
+            self.changes.overlay.extend(stamps.map_err(FatalError::from)?);
             self.changes.overlay.extend(self.machine.compact_step(&rows, at));
             self.commit()?;
         }
@@ -188,7 +188,7 @@ impl Replay {
 }
 
 impl History for Changes {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         match self.overlay.get(Bucket::Key, &revision.to_live()) {
             Some(change) => Ok(change.clone()),
             None => self.committed.value(revision),
@@ -199,7 +199,7 @@ impl History for Changes {
         &self,
         _: RevKey,
         _: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
-        Err(HistoryFault("no entry scans the history".to_owned()))
+    ) -> Result<(), HistoryError> {
+        Err(HistoryError("no entry scans the history".to_owned()))
     }
 }

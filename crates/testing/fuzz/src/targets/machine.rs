@@ -4,7 +4,7 @@ mod rows;
 
 use std::sync::LazyLock;
 
-use apply::{Fault, Machine, Settings, SnapshotBase};
+use apply::{FatalError, Machine, Settings, SnapshotBase};
 use bytes::Bytes;
 use membership::{ClusterVersion, json, v2_tree};
 use prost::Message;
@@ -124,7 +124,7 @@ struct State {
 }
 
 impl State {
-    fn start(mut rows: Rows, index: LogIndex) -> Result<Self, Fault> {
+    fn start(mut rows: Rows, index: LogIndex) -> Result<Self, FatalError> {
         let settings = Settings {
             records_authors: true,
             local: NodeId(1),
@@ -142,7 +142,7 @@ impl State {
         Ok(Self { machine, rows })
     }
 
-    fn apply(&mut self, log: &[u8]) -> Result<(), Fault> {
+    fn apply(&mut self, log: &[u8]) -> Result<(), FatalError> {
         let Self { machine, rows } = self;
         for (number, data) in parts(log) {
             let (index, data) = (machine.applied_index().0 + 1, Bytes::copy_from_slice(data));

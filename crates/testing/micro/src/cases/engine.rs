@@ -9,7 +9,7 @@ use runtime::ViewSource;
 use types::Op;
 
 use crate::case::Run;
-use crate::folder::Folder;
+use crate::directory::Directory;
 use crate::input::{self, scattered};
 use crate::member;
 
@@ -20,8 +20,8 @@ pub(super) const RESTART_ROWS: u64 = 20_000;
 /// Number of flushes after which the rows repeat, so that the file stays small.
 const FLUSHES: u64 = 4;
 
-fn engine(folder: &Folder) -> BoltEngine {
-    BoltEngine::open(&osdisk::OsDisk, &folder.path().join("db"), true).expect("open database")
+fn engine(directory: &Directory) -> BoltEngine {
+    BoltEngine::open(&osdisk::OsDisk, &directory.path().join("db"), true).expect("open database")
 }
 
 fn put_rows(engine: &mut BoltEngine, rows: impl Iterator<Item = Op>) {
@@ -32,27 +32,27 @@ fn put_rows(engine: &mut BoltEngine, rows: impl Iterator<Item = Op>) {
 
 /// Measures a commit of the database that adds new revisions after the existing ones.
 pub(super) fn commit() -> Run {
-    let folder = Folder::new();
-    let mut engine = engine(&folder);
+    let directory = Directory::new();
+    let mut engine = engine(&directory);
     let rows: Vec<Op> = (0..FLUSHES * ROWS).map(|turn| input::row(turn + 2, turn)).collect();
     let size = usize::try_from(ROWS).expect("a small number");
     let mut flushes = input::Cycle::of(rows.chunks(size).map(<[Op]>::to_vec));
     Box::new(move || {
         // The closure uses the directory, so that the directory exists as long as the closure.
-        let _ = folder.path();
+        let _ = directory.path();
         put_rows(&mut engine, flushes.next().iter().cloned());
     })
 }
 
 /// Reads a database and restores the state machine from it.
 pub(super) fn restart() -> Run {
-    let folder = Folder::new();
-    let mut first = engine(&folder);
+    let directory = Directory::new();
+    let mut first = engine(&directory);
     let rows = (0..RESTART_ROWS).map(|turn| input::row(turn + 2, scattered(turn, RESTART_ROWS)));
     put_rows(&mut first, rows);
     drop(first);
     Box::new(move || {
-        let engine = engine(&folder);
+        let engine = engine(&directory);
         let view = engine.view();
         let base = SnapshotBase::default();
         let restored = Machine::restore(

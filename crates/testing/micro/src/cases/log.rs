@@ -3,7 +3,7 @@
 use proto::raftpb::{Entry, HardState};
 
 use crate::case::Run;
-use crate::folder::Folder;
+use crate::directory::Directory;
 use crate::input;
 use crate::member::{self, Sync};
 
@@ -26,13 +26,13 @@ pub(super) fn append_batch() -> Run {
 }
 
 fn appending(entries: u64, sync: Sync) -> Run {
-    let folder = Folder::new();
-    let mut wal = member::log(&folder, sync);
+    let directory = Directory::new();
+    let mut wal = member::log(&directory, sync);
     let data = input::put(1, 1);
     let mut index = 0;
     Box::new(move || {
         // The closure uses the directory, so that the directory exists as long as the closure.
-        let _ = folder.path();
+        let _ = directory.path();
         let group: Vec<Entry> = (1..=entries)
             .map(|number| Entry {
                 term: 2,

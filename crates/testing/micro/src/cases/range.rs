@@ -12,7 +12,7 @@ use types::{LeaseId, RevKey};
 
 use crate::case::Run;
 use crate::input::{self, Cycle, scattered};
-use crate::member::{Member, answer};
+use crate::member::{Member, respond};
 
 /// Number of keys in most of the measured stores.
 const KEYS: u64 = 10_000;
@@ -44,15 +44,15 @@ impl Bulk {
         Self { store: restored.store, overlay: Overlay::new(), view: MemoryEngine::new().view() }
     }
 
-    fn answer(&self, request: &Bytes) -> Vec<u8> {
+    fn respond(&self, request: &Bytes) -> Vec<u8> {
         let history = OverlayHistory { overlay: &self.overlay, view: &self.view };
-        answer(&self.store, &history, ResponseHeader::default(), request)
+        respond(&self.store, &history, ResponseHeader::default(), request)
     }
 
     /// Runs one request, whose response must be longer than `bytes_min`.
     fn run(self, request: &RangeRequest, bytes_min: usize) -> Run {
         let request = Bytes::from(request.encode_to_vec());
-        Box::new(move || assert!(self.answer(&request).len() > bytes_min))
+        Box::new(move || assert!(self.respond(&request).len() > bytes_min))
     }
 }
 

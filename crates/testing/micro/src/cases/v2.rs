@@ -12,7 +12,7 @@ use crate::member::Member;
 /// Number of v2 nodes in the tree.
 const NODES: u64 = 10_000;
 /// Number of directories that contain the nodes.
-const FOLDERS: u64 = 100;
+const DIRECTORIES: u64 = 100;
 /// Number of requests that are prepared before the measurement.
 const REQUESTS: u64 = 1_024;
 /// The current time in ns since 1970, from which response bodies calculate TTLs.
@@ -20,7 +20,7 @@ const NOW_NS: i64 = 1_700_000_000_000_000_000;
 
 fn path(turn: u64) -> String {
     let number = scattered(turn, NODES);
-    format!("/1/services/{:03}/instance-{number:06}", number % FOLDERS)
+    format!("/1/services/{:03}/instance-{number:06}", number % DIRECTORIES)
 }
 
 fn member() -> Member {

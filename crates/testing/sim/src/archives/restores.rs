@@ -25,7 +25,7 @@ const PATH: &str = "/restored";
 impl World {
     /// Restores a random index, revision or time, and compares the result with the state that the
     /// cluster has had there.
-    pub(super) fn judge_restore(&mut self, histories: &[History]) -> Result<(), Violation> {
+    pub(super) fn check_restore(&mut self, histories: &[History]) -> Result<(), Violation> {
         let has_true_clocks = self.config.faults.clock_ms == 0;
         let Some(archives) = &mut self.archives else { return Ok(()) };
         let Some(history) = histories.choose(&mut archives.rng) else { return Ok(()) };
@@ -42,7 +42,7 @@ impl World {
                 Target::Time(rng.random_range(base.unix_ms..=end.until_ms))
             }
             2 => Target::Revision(rng.random_range(base.revision..=end.revision)),
-            3 => return self.judge_drill(&reader, history),
+            3 => return self.check_drill(&reader, history),
             _ => Target::Index(index),
         };
         let mut plan = match Plan::new(&reader, std::slice::from_ref(history), target) {
@@ -83,7 +83,7 @@ impl World {
     }
 
     /// Checks that `verify --restore` raises no false alarm.
-    fn judge_drill(&mut self, reader: &Reader, history: &History) -> Result<(), Violation> {
+    fn check_drill(&mut self, reader: &Reader, history: &History) -> Result<(), Violation> {
         let mut plan =
             Plan::new(reader, std::slice::from_ref(history), Target::End).map_err(failed)?;
         let Some((index, recorded)) = plan.digest().map_err(failed)? else { return Ok(()) };

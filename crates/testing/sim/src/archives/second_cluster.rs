@@ -14,7 +14,7 @@ const CLOCK_AHEAD_US: i64 = 30 * 86_400_000_000;
 
 impl World {
     /// Checks that the second cluster leaves this one's histories alone, and is not taken for it.
-    pub(crate) fn judge_second_cluster(&mut self) -> Result<(), Violation> {
+    pub(crate) fn check_second_cluster(&mut self) -> Result<(), Violation> {
         let Some(archives) = self.archives.as_ref().filter(|_| self.config.seed % 8 == 2) else {
             return Ok(());
         };

@@ -13,7 +13,7 @@ const OBSERVATION_US: u64 = 2_000_000;
 
 impl World {
     /// Checks the cluster in which a member is about to start.
-    pub(super) fn judge_cluster(&self, cluster: ClusterId) -> Result<(), Violation> {
+    pub(super) fn check_cluster(&self, cluster: ClusterId) -> Result<(), Violation> {
         match self.members.values().map(|it| it.founding.cluster_id).find(|it| *it != cluster) {
             Some(first) => {
                 Err(Violation::new("one cluster", format!("{cluster} starts beside {first}")))
@@ -23,7 +23,7 @@ impl World {
     }
 
     /// Checks that a leader removes by itself only a member whose volume is gone.
-    pub(crate) fn judge_replacement(&mut self, id: NodeId) -> Result<(), Violation> {
+    pub(crate) fn check_replacement(&mut self, id: NodeId) -> Result<(), Violation> {
         self.stats.add("members replaced", 1);
         if self.machines.iter().any(|machine| machine.own.id == id) {
             return Err(Violation::new("replacement", format!("{id} still has its volume")));
@@ -41,7 +41,7 @@ impl World {
 
     /// Deletes all volumes but one. The emptied machines must wait, whether or not they can reach
     /// the survivor.
-    pub(crate) fn judge_lost_majority(&mut self) -> Result<(), Violation> {
+    pub(crate) fn check_lost_majority(&mut self) -> Result<(), Violation> {
         self.machines.iter_mut().for_each(|machine| machine.reason.clear());
         let mut victims: Vec<usize> =
             (0..self.machines.len()).filter(|it| !self.machines[*it].is_duplicate).collect();

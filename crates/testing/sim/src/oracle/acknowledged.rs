@@ -13,7 +13,7 @@ use super::permissions::Permissions;
 use super::{Floor, Verdict, compaction_safety};
 use crate::Violation;
 use crate::notes::AppliedNote;
-use crate::requests::{Answer, Request};
+use crate::requests::{ClientResponse, Request};
 
 /// All requests of clients, with their outcomes.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ pub(super) struct Acknowledged {
     fence: Fence,
     issued: BTreeMap<RequestId, Request>,
     /// For every applied request, the response that is correct according to the model.
-    applied: BTreeMap<RequestId, Answer>,
+    applied: BTreeMap<RequestId, ClientResponse>,
     refused: BTreeSet<RequestId>,
 }
 
@@ -41,7 +41,7 @@ impl Acknowledged {
         }
         // A member that replays entries after a restart creates no reply. The client then has the
         // reply of another member, or does not wait for one.
-        let told = note.reply.clone().unwrap_or(Answer::Strange);
+        let told = note.reply.clone().unwrap_or(ClientResponse::Strange);
         self.fence.applied(request, &told)?;
         let is_permitted =
             self.permissions.applied((note.request, request), &told, self.model.revision())?;
@@ -59,11 +59,11 @@ impl Acknowledged {
     }
 
     /// Checks the reply that a member computed for a request.
-    pub(super) fn check_reply(&self, id: RequestId, answer: &Answer) -> Verdict {
+    pub(super) fn check_reply(&self, id: RequestId, response: &ClientResponse) -> Verdict {
         match self.applied.get(&id) {
-            Some(right) if right != answer => {
+            Some(right) if right != response => {
                 let request = self.issued.get(&id);
-                let detail = format!("{request:?} is answered {answer:?}, not {right:?}");
+                let detail = format!("{request:?} is answered {response:?}, not {right:?}");
                 Err(Violation::new("model", detail))
             }
             _ => Ok(()),
@@ -71,11 +71,11 @@ impl Acknowledged {
     }
 
     /// Checks the response that a client received, and returns the request of the client.
-    pub(super) fn answered(
+    pub(super) fn responded(
         &mut self,
         id: RequestId,
         floor: Floor,
-        answer: &Answer,
+        response: &ClientResponse,
     ) -> Result<Request, Violation> {
         let Some(request) = self.issued.get(&id) else {
             return Err(Violation::new("acknowledged", format!("request {id} does not exist")));
@@ -84,26 +84,26 @@ impl Acknowledged {
             Request::Read { key }
             | Request::SerializableRead { key }
             | Request::BackupRead { key }
-            | Request::V2Read { key } => self.model.check_read(key, answer)?,
+            | Request::V2Read { key } => self.model.check_read(key, response)?,
             Request::UserRead { key, is_serializable } => {
                 let first = if is_serializable { 0 } else { floor.auth_changes };
-                self.permissions.check_read(key, first, answer)?;
-                if let Answer::Read { .. } = answer {
-                    self.model.check_read(key, answer)?;
+                self.permissions.check_read(key, first, response)?;
+                if let ClientResponse::Read { .. } = response {
+                    self.model.check_read(key, response)?;
                 }
             }
             Request::ReadAt { key, at } => {
-                compaction_safety::check(&self.model, floor, (key, at), answer)?
+                compaction_safety::check(&self.model, floor, (key, at), response)?
             }
-            Request::AwaitLock { key } => lock_exclusion::check_holder(&self.model, key, answer)?,
+            Request::AwaitLock { key } => lock_exclusion::check_holder(&self.model, key, response)?,
             Request::Renew { .. } | Request::Defragment => {}
-            _ if self.applied.contains_key(&id) => self.check_reply(id, answer)?,
+            _ if self.applied.contains_key(&id) => self.check_reply(id, response)?,
             _ => {
                 let detail = format!("request {id} is answered, but not applied");
                 return Err(Violation::new("acknowledged", detail));
             }
         }
-        self.permissions.answered(id);
+        self.permissions.responded(id);
         Ok(request.clone())
     }
 

@@ -15,7 +15,7 @@ use crate::notes::AppliedNote;
 
 /// Term of the log entries that describe the initial members. Each initial member writes these
 /// entries itself.
-const FOUNDING_TERM: u64 = 1;
+const BOOTSTRAP_TERM: u64 = 1;
 
 /// The voters after each configuration change, by the log index of the configuration change.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ pub(super) struct AppliedDurable {
 impl AppliedDurable {
     pub(super) fn first_applied(&self, id: NodeId, note: &AppliedNote, logs: &LogBooks) -> Verdict {
         let Entry { index, term, .. } = note.entry;
-        if term == FOUNDING_TERM {
+        if term == BOOTSTRAP_TERM {
             return Ok(());
         }
         // A voter that has acknowledged the entry counts even if its disk was replaced afterwards,
@@ -46,7 +46,7 @@ impl AppliedDurable {
 
     /// Records the voters that a configuration change has led to.
     pub(super) fn changed(&mut self, entry: &Entry, voters: Vec<u64>) {
-        if entry.term == FOUNDING_TERM {
+        if entry.term == BOOTSTRAP_TERM {
             self.voters.clear();
         }
         self.voters.insert(entry.index, voters);

@@ -7,21 +7,26 @@ use types::EtcdError;
 use super::model::Model;
 use super::{Floor, Verdict};
 use crate::Violation;
-use crate::requests::Answer;
+use crate::requests::ClientResponse;
 
 /// Checks a linearizable read of `key` at the revision `at`.
-pub(super) fn check(model: &Model, floor: Floor, (key, at): (u8, i64), answer: &Answer) -> Verdict {
-    let is_right = match answer {
-        Answer::Read { revision, value } => {
+pub(super) fn check(
+    model: &Model,
+    floor: Floor,
+    (key, at): (u8, i64),
+    response: &ClientResponse,
+) -> Verdict {
+    let is_right = match response {
+        ClientResponse::Read { revision, value } => {
             (floor.compacted..=*revision).contains(&at) && *value == model.value_at(key, at)
         }
-        Answer::Failed(EtcdError::Compacted) => at < model.compacted(),
-        Answer::Failed(EtcdError::FutureRev) => at > floor.revision,
+        ClientResponse::Failed(EtcdError::Compacted) => at < model.compacted(),
+        ClientResponse::Failed(EtcdError::FutureRev) => at > floor.revision,
         _ => false,
     };
     if is_right {
         return Ok(());
     }
-    let detail = format!("key {key} at revision {at} is {answer:?} after {floor:?}");
+    let detail = format!("key {key} at revision {at} is {response:?} after {floor:?}");
     Err(Violation::new("compaction safety", detail))
 }

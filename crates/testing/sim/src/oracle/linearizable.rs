@@ -11,7 +11,7 @@ use types::RequestId;
 
 use super::Verdict;
 use crate::Violation;
-use crate::requests::{Answer, Request};
+use crate::requests::{ClientResponse, Request};
 
 /// The highest revision and the highest v2 index that clients knew at some moment.
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,7 +40,7 @@ impl History {
         id: RequestId,
         floor: Floor,
         request: &Request,
-        answer: &Answer,
+        response: &ClientResponse,
     ) -> Verdict {
         if matches!(
             request,
@@ -48,14 +48,14 @@ impl History {
         ) {
             return Ok(());
         }
-        if let (Request::Compact { revision }, Answer::Compacted) = (request, answer) {
+        if let (Request::Compact { revision }, ClientResponse::Compacted) = (request, response) {
             self.latest.compacted = self.latest.compacted.max(*revision);
         }
-        if let Some((revision, is_new)) = revision(answer) {
+        if let Some((revision, is_new)) = revision(response) {
             check(id, revision, floor.revision, is_new)?;
             self.latest.revision = self.latest.revision.max(revision);
         }
-        if let Some((index, is_new)) = index(answer) {
+        if let Some((index, is_new)) = index(response) {
             check(id, index, floor.index, is_new)?;
             self.latest.index = self.latest.index.max(index);
         }
@@ -72,20 +72,26 @@ fn check<T: Ord + std::fmt::Display>(id: RequestId, at: T, floor: T, is_new: boo
 }
 
 /// Returns the revision in a response, and whether the answered operation created this revision.
-fn revision(answer: &Answer) -> Option<(i64, bool)> {
-    match answer {
-        Answer::Put { revision } | Answer::ReadAndPut { revision, .. } => Some((*revision, true)),
-        Answer::Deleted { revision, count } => Some((*revision, *count > 0)),
-        Answer::Swapped { revision, seen } => Some((*revision, seen.is_none())),
-        Answer::Read { revision, .. } | Answer::Locked { revision, .. } => Some((*revision, false)),
+fn revision(response: &ClientResponse) -> Option<(i64, bool)> {
+    match response {
+        ClientResponse::Put { revision } | ClientResponse::ReadAndPut { revision, .. } => {
+            Some((*revision, true))
+        }
+        ClientResponse::Deleted { revision, count } => Some((*revision, *count > 0)),
+        ClientResponse::Swapped { revision, seen } => Some((*revision, seen.is_none())),
+        ClientResponse::Read { revision, .. } | ClientResponse::Locked { revision, .. } => {
+            Some((*revision, false))
+        }
         _ => None,
     }
 }
 
-fn index(answer: &Answer) -> Option<(u64, bool)> {
-    match answer {
-        Answer::V2 { index, .. } => Some((*index, true)),
-        Answer::V2Failed { index, .. } | Answer::V2Read { index, .. } => Some((*index, false)),
+fn index(response: &ClientResponse) -> Option<(u64, bool)> {
+    match response {
+        ClientResponse::V2 { index, .. } => Some((*index, true)),
+        ClientResponse::V2Failed { index, .. } | ClientResponse::V2Read { index, .. } => {
+            Some((*index, false))
+        }
         _ => None,
     }
 }

@@ -4,16 +4,16 @@
 use super::Verdict;
 use super::model::Model;
 use crate::Violation;
-use crate::requests::{Answer, LOCK_KEYS, Request};
+use crate::requests::{ClientResponse, LOCK_KEYS, Request};
 
 /// Checks that a client that is told that it holds the lock had the oldest key in the queue.
-pub(super) fn check_holder(model: &Model, key: u8, answer: &Answer) -> Verdict {
-    let &Answer::Locked { revision, token } = answer else { return Ok(()) };
+pub(super) fn check_holder(model: &Model, key: u8, response: &ClientResponse) -> Verdict {
+    let &ClientResponse::Locked { revision, token } = response else { return Ok(()) };
     let holder = LOCK_KEYS.filter_map(|key| Some((model.created(key, revision)?, key))).min();
     if holder == Some((token, key)) {
         return Ok(());
     }
-    let detail = format!("{key} is told {answer:?}, but the holder is {holder:?}");
+    let detail = format!("{key} is told {response:?}, but the holder is {holder:?}");
     Err(Violation::new("lock exclusion", detail))
 }
 
@@ -23,9 +23,9 @@ pub(super) struct Fence(i64);
 
 impl Fence {
     /// Checks requests in the order of the log.
-    pub(super) fn applied(&mut self, request: &Request, answer: &Answer) -> Verdict {
-        if let (Request::LockedPut { token, .. }, Answer::Swapped { seen: None, .. }) =
-            (request, answer)
+    pub(super) fn applied(&mut self, request: &Request, response: &ClientResponse) -> Verdict {
+        if let (Request::LockedPut { token, .. }, ClientResponse::Swapped { seen: None, .. }) =
+            (request, response)
         {
             let before = std::mem::replace(&mut self.0, *token);
             if *token < before {

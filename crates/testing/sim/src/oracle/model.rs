@@ -13,7 +13,7 @@ use types::{EtcdError, NodeId};
 
 use super::Verdict;
 use crate::Violation;
-use crate::requests::{Answer, Request};
+use crate::requests::{ClientResponse, Request};
 
 const KEY_NOT_FOUND: u16 = 100;
 const COMPARE_FAILED: u16 = 101;
@@ -105,7 +105,7 @@ impl Model {
     /// Applies a request to the model and returns the correct response. `told` is the response of
     /// the real system. Only the v2 index in `told` is used: the model cannot compute it, because
     /// entries that the model does not see increase the v2 index too.
-    pub(super) fn apply(&mut self, request: &Request, told: &Answer) -> Answer {
+    pub(super) fn apply(&mut self, request: &Request, told: &ClientResponse) -> ClientResponse {
         match request {
             Request::Put { .. }
             | Request::Swap { .. }
@@ -114,7 +114,7 @@ impl Model {
             | Request::Grant { .. }
                 if self.has_alarm() =>
             {
-                Answer::Failed(EtcdError::NoSpace)
+                ClientResponse::Failed(EtcdError::NoSpace)
             }
             Request::Put { key, value, lease } => self.put(*key, value, *lease),
             Request::Delete { key } => self.delete(*key),
@@ -124,7 +124,7 @@ impl Model {
             Request::Compact { revision } => self.compact(*revision),
             Request::Grant { lease } => {
                 self.leases.insert(*lease, BTreeSet::new());
-                Answer::Granted
+                ClientResponse::Granted
             }
             Request::Revoke { lease } => self.revoke(*lease),
             Request::V2Set { key, value } => self.v2_set(*key, value, told),
@@ -137,7 +137,7 @@ impl Model {
                 Some(previous) => {
                     let index = self.next_index(told);
                     self.nodes.entry(*key).or_default().insert(index, None);
-                    Answer::V2 { index, previous: Some(previous) }
+                    ClientResponse::V2 { index, previous: Some(previous) }
                 }
                 None => self.v2_failed(KEY_NOT_FOUND, told),
             },
@@ -149,7 +149,7 @@ impl Model {
             Request::AsUser { request, .. } => self.apply(request, told),
             Request::V2Fading { .. } | Request::Auth(_) => told.clone(),
             // The other requests are never in the log.
-            _ => Answer::Strange,
+            _ => ClientResponse::Strange,
         }
     }
 
@@ -178,107 +178,112 @@ impl Model {
         });
     }
 
-    fn put(&mut self, key: u8, value: &str, lease: i64) -> Answer {
+    fn put(&mut self, key: u8, value: &str, lease: i64) -> ClientResponse {
         if lease != 0 && !self.leases.contains_key(&lease) {
-            return Answer::Failed(EtcdError::LeaseNotFound);
+            return ClientResponse::Failed(EtcdError::LeaseNotFound);
         }
         self.revision += 1;
         self.write(key, Some(value.to_owned()));
         if let Some(keys) = self.leases.get_mut(&lease) {
             keys.insert(key);
         }
-        Answer::Put { revision: self.revision }
+        ClientResponse::Put { revision: self.revision }
     }
 
-    fn delete(&mut self, key: u8) -> Answer {
+    fn delete(&mut self, key: u8) -> ClientResponse {
         let count = i64::from(self.value(key).is_some());
         if count > 0 {
             self.revision += 1;
             self.write(key, None);
         }
-        Answer::Deleted { revision: self.revision, count }
+        ClientResponse::Deleted { revision: self.revision, count }
     }
 
-    fn read_and_put(&mut self, key: u8, at: i64, value: &str) -> Answer {
+    fn read_and_put(&mut self, key: u8, at: i64, value: &str) -> ClientResponse {
         if at > self.revision {
-            return Answer::Failed(EtcdError::FutureRev);
+            return ClientResponse::Failed(EtcdError::FutureRev);
         }
         if at < self.compacted {
-            return Answer::Failed(EtcdError::Compacted);
+            return ClientResponse::Failed(EtcdError::Compacted);
         }
         self.put(key, value, 0);
-        Answer::ReadAndPut { revision: self.revision, seen: self.value_at(key, at) }
+        ClientResponse::ReadAndPut { revision: self.revision, seen: self.value_at(key, at) }
     }
 
-    fn put_if(&mut self, condition: bool, key: u8, value: &str) -> Answer {
+    fn put_if(&mut self, condition: bool, key: u8, value: &str) -> ClientResponse {
         if !condition {
-            return Answer::Swapped { revision: self.revision, seen: Some(self.value(key)) };
+            return ClientResponse::Swapped {
+                revision: self.revision,
+                seen: Some(self.value(key)),
+            };
         }
         self.put(key, value, 0);
-        Answer::Swapped { revision: self.revision, seen: None }
+        ClientResponse::Swapped { revision: self.revision, seen: None }
     }
 
-    fn compact(&mut self, revision: i64) -> Answer {
+    fn compact(&mut self, revision: i64) -> ClientResponse {
         if revision <= self.compacted {
-            return Answer::Failed(EtcdError::Compacted);
+            return ClientResponse::Failed(EtcdError::Compacted);
         }
         if revision > self.revision {
-            return Answer::Failed(EtcdError::FutureRev);
+            return ClientResponse::Failed(EtcdError::FutureRev);
         }
         self.compacted = revision;
-        Answer::Compacted
+        ClientResponse::Compacted
     }
 
-    fn revoke(&mut self, lease: i64) -> Answer {
+    fn revoke(&mut self, lease: i64) -> ClientResponse {
         let Some(keys) = self.leases.remove(&lease) else {
-            return Answer::Failed(EtcdError::LeaseNotFound);
+            return ClientResponse::Failed(EtcdError::LeaseNotFound);
         };
         if !keys.is_empty() {
             self.revision += 1;
             keys.into_iter().for_each(|key| self.write(key, None));
         }
-        Answer::Revoked
+        ClientResponse::Revoked
     }
 
-    fn v2_set(&mut self, key: u8, value: &str, told: &Answer) -> Answer {
+    fn v2_set(&mut self, key: u8, value: &str, told: &ClientResponse) -> ClientResponse {
         let previous = self.node(key);
         let index = self.next_index(told);
         self.nodes.entry(key).or_default().insert(index, Some(value.to_owned()));
-        Answer::V2 { index, previous }
+        ClientResponse::V2 { index, previous }
     }
 
     /// Returns the v2 index in the response `told` of the real system if it is higher than all
     /// previous ones. Otherwise returns another index, so that the response counts as wrong.
-    fn next_index(&mut self, told: &Answer) -> u64 {
+    fn next_index(&mut self, told: &ClientResponse) -> u64 {
         self.index = match told {
-            Answer::V2 { index, .. } if *index > self.index => *index,
+            ClientResponse::V2 { index, .. } if *index > self.index => *index,
             _ => self.index + 1,
         };
         self.index
     }
 
-    fn v2_failed(&self, code: u16, told: &Answer) -> Answer {
+    fn v2_failed(&self, code: u16, told: &ClientResponse) -> ClientResponse {
         match told {
-            Answer::V2Failed { index, .. } if *index >= self.index => {
-                Answer::V2Failed { code, index: *index }
+            ClientResponse::V2Failed { index, .. } if *index >= self.index => {
+                ClientResponse::V2Failed { code, index: *index }
             }
-            _ => Answer::V2Failed { code, index: self.index },
+            _ => ClientResponse::V2Failed { code, index: self.index },
         }
     }
 
     /// Checks that a read returned the value that the key had at the revision in the response.
-    pub(super) fn check_read(&self, key: u8, answer: &Answer) -> Verdict {
-        let right = match answer {
-            Answer::Read { revision, value } => {
+    pub(super) fn check_read(&self, key: u8, response: &ClientResponse) -> Verdict {
+        let right = match response {
+            ClientResponse::Read { revision, value } => {
                 *revision <= self.revision && self.value_at(key, *revision) == *value
             }
-            Answer::V2Read { index, value } => latest(self.nodes.get(&key), *index) == *value,
+            ClientResponse::V2Read { index, value } => {
+                latest(self.nodes.get(&key), *index) == *value
+            }
             _ => false,
         };
         if right {
             return Ok(());
         }
-        Err(Violation::new("model", format!("a read of key {key} is answered {answer:?}")))
+        Err(Violation::new("model", format!("a read of key {key} is answered {response:?}")))
     }
 
     /// Returns whether a v3 key currently has this value in the model.

@@ -13,7 +13,7 @@ use types::{EtcdError, RequestId};
 
 use super::Verdict;
 use crate::Violation;
-use crate::requests::{Answer, AuthChange, Request};
+use crate::requests::{AuthChange, ClientResponse, Request};
 
 /// What the user may do between two changes.
 #[derive(Clone, Debug)]
@@ -54,7 +54,7 @@ impl Permissions {
     pub(super) fn applied(
         &mut self,
         (id, request): (RequestId, &Request),
-        told: &Answer,
+        told: &ClientResponse,
         revision: i64,
     ) -> Result<bool, Violation> {
         let mut is_permitted = true;
@@ -63,7 +63,7 @@ impl Permissions {
             Request::AsUser { key, .. } => is_permitted = self.present.permits(*key),
             _ => {}
         }
-        if is_permitted == (*told == Answer::Failed(EtcdError::PermissionDenied)) {
+        if is_permitted == (*told == ClientResponse::Failed(EtcdError::PermissionDenied)) {
             let detail = format!("{request:?} is answered {told:?} in {:?}", self.present);
             return Err(Violation::new("permissions", detail));
         }
@@ -86,7 +86,7 @@ impl Permissions {
     }
 
     /// Records that a client knows the outcome of a request.
-    pub(super) fn answered(&mut self, id: RequestId) {
+    pub(super) fn responded(&mut self, id: RequestId) {
         self.acknowledged = self.acknowledged.max(self.begun_by.get(&id).copied().unwrap_or(0));
     }
 
@@ -96,16 +96,18 @@ impl Permissions {
     }
 
     /// Checks the response to a user's read, which cannot have happened before the period `first`.
-    pub(super) fn check_read(&self, key: u8, first: usize, answer: &Answer) -> Verdict {
+    pub(super) fn check_read(&self, key: u8, first: usize, response: &ClientResponse) -> Verdict {
         let mut periods = self.periods().skip(first);
-        let fits = match answer {
-            Answer::Read { revision, .. } => {
+        let fits = match response {
+            ClientResponse::Read { revision, .. } => {
                 periods.any(|period| period.permits(key) && period.revisions.contains(revision))
             }
-            Answer::Failed(EtcdError::PermissionDenied) => periods.any(|it| !it.permits(key)),
+            ClientResponse::Failed(EtcdError::PermissionDenied) => {
+                periods.any(|it| !it.permits(key))
+            }
             _ => false,
         };
-        check(fits, || format!("a user's read of key {key} is answered {answer:?}"))
+        check(fits, || format!("a user's read of key {key} is answered {response:?}"))
     }
 
     /// Checks that the user could read a key at some time since its change at this revision.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::oracle::WatchedEvent;
-use crate::requests::{Answer, Request, v3_key};
+use crate::requests::{ClientResponse, Request, v3_key};
 
 /// Something that a client did or saw.
 #[derive(Clone, Debug)]
@@ -16,7 +16,7 @@ pub enum Record {
         call: Call,
     },
     /// A response has arrived.
-    Answered {
+    Responded {
         /// The number of the request.
         id: u64,
         /// The response.
@@ -138,18 +138,18 @@ impl Call {
         }
     }
 
-    pub(super) fn answer(&self, reply: &Reply) -> Answer {
+    pub(super) fn respond(&self, reply: &Reply) -> ClientResponse {
         let (revision, index) = (reply.revision, reply.revision.cast_unsigned());
         let value = reply.found.as_ref().map(|found| found.value.clone());
         match self.action {
-            Action::Put(_) => Answer::Put { revision },
-            Action::Delete => Answer::Deleted { revision, count: reply.has_written.into() },
+            Action::Put(_) => ClientResponse::Put { revision },
+            Action::Delete => ClientResponse::Deleted { revision, count: reply.has_written.into() },
             Action::Swap { .. } => {
-                Answer::Swapped { revision, seen: (!reply.has_written).then_some(value) }
+                ClientResponse::Swapped { revision, seen: (!reply.has_written).then_some(value) }
             }
-            Action::Read | Action::SerializableRead => Answer::Read { revision, value },
-            Action::V2Set(_) => Answer::V2 { index, previous: value },
-            Action::V2Read => Answer::V2Read { index, value },
+            Action::Read | Action::SerializableRead => ClientResponse::Read { revision, value },
+            Action::V2Set(_) => ClientResponse::V2 { index, previous: value },
+            Action::V2Read => ClientResponse::V2Read { index, value },
         }
     }
 }

@@ -35,14 +35,14 @@ impl Order {
         for (position, record) in history.iter().enumerate() {
             match record {
                 Record::Sent { id, call } => {
-                    authors.unanswered.insert(*id, call);
+                    authors.outstanding.insert(*id, call);
                     authors.values.extend(call.action.value().map(|value| (value, *id)));
                 }
-                Record::Answered { id, reply } => {
-                    order.answered(&mut authors, position, *id, reply)?;
+                Record::Responded { id, reply } => {
+                    order.responded(&mut authors, position, *id, reply)?;
                 }
                 Record::Refused { id } => {
-                    authors.unanswered.remove(id);
+                    authors.outstanding.remove(id);
                 }
                 Record::Watched { changes, .. } => {
                     for change in changes {
@@ -73,14 +73,14 @@ impl Order {
         writes.pop_first().map(|(revision, _, id)| (revision, id))
     }
 
-    fn answered(
+    fn responded(
         &mut self,
         authors: &mut Authors<'_>,
         position: usize,
         id: u64,
         reply: &Reply,
     ) -> Result<(), Violation> {
-        let Some(call) = authors.unanswered.remove(&id) else { return Ok(()) };
+        let Some(call) = authors.outstanding.remove(&id) else { return Ok(()) };
         match call.action {
             Action::Delete | Action::Swap { .. } if !reply.has_written => {
                 self.add(Api::V3, reply.revision, position, id);
@@ -108,7 +108,7 @@ struct Authors<'a> {
     values: BTreeMap<&'a str, u64>,
     /// Acknowledged deletes by revision.
     deletes: BTreeMap<i64, u64>,
-    unanswered: BTreeMap<u64, &'a Call>,
+    outstanding: BTreeMap<u64, &'a Call>,
 }
 
 impl Authors<'_> {
@@ -126,10 +126,10 @@ impl Authors<'_> {
         }
         // Deletes of a key look alike. The oldest one fits wherever a later one does.
         let fits = |call: &Call| call.action == Action::Delete && key_name(call.key) == change.key;
-        let Some((&id, _)) = self.unanswered.iter().find(|(_, call)| fits(call)) else {
+        let Some((&id, _)) = self.outstanding.iter().find(|(_, call)| fits(call)) else {
             return Err(Violation::new("model", format!("nobody has requested {change:?}")));
         };
-        self.unanswered.remove(&id);
+        self.outstanding.remove(&id);
         Ok(id)
     }
 }

@@ -9,7 +9,7 @@ use mvcc::watch::{Refusal, WatchSpec};
 use types::{EtcdError, KeyRange, Revision};
 
 use super::{Ending, Service};
-use crate::requests::{Answer, USER, v3_key};
+use crate::requests::{ClientResponse, USER, v3_key};
 
 /// Number of turns of a member's requests that a read takes. The server reads while another thread
 /// applies entries, and a large read takes long.
@@ -55,11 +55,11 @@ impl Service {
         let read = async {
             checks.authorize(self, |may| may.read(&name, &[])).await?;
             take_turns(READ_TURNS).await;
-            let answer = self.read(key, 0);
-            checks.reauthorize(self, |may| may.read(&name, &[])).map(|()| answer)
+            let response = self.read(key, 0);
+            checks.reauthorize(self, |may| may.read(&name, &[])).map(|()| response)
         };
         match read.await {
-            Err(error @ EtcdError::PermissionDenied) => Ok(Answer::Failed(error)),
+            Err(error @ EtcdError::PermissionDenied) => Ok(ClientResponse::Failed(error)),
             other => other?,
         }
     }

@@ -8,7 +8,7 @@ use super::{Checked, SECOND_US, STEP_US, Sites};
 use crate::Violation;
 use crate::notes::StateNote;
 use crate::process::poll_once;
-use crate::requests::{Answer, Request};
+use crate::requests::{ClientResponse, Request};
 
 /// How long the operator waits for the cluster to heal by itself.
 const HEAL_TIMEOUT_US: u64 = 25 * SECOND_US;
@@ -44,15 +44,15 @@ impl Sites {
     /// Returns the written value if it was acknowledged.
     pub(super) fn write(&mut self, index: usize) -> Checked<Option<u64>> {
         let value = self.requests + 1;
-        let answers =
+        let responses =
             self.request(&[index], &Request::Put { key: 0, value: value.to_string(), lease: 0 })?;
-        Ok(answers.first().map(|_| value))
+        Ok(responses.first().map(|_| value))
     }
 
     fn read_all(&mut self, site: usize) -> Checked<Vec<usize>> {
-        let answers = self.request(&self.site(site), &Request::Read { key: 0 })?;
-        for (index, answer) in &answers {
-            let Answer::Read { value, .. } = answer else { unreachable!("{answer:?}") };
+        let responses = self.request(&self.site(site), &Request::Read { key: 0 })?;
+        for (index, response) in &responses {
+            let ClientResponse::Read { value, .. } = response else { unreachable!("{response:?}") };
             let (found, expected) = (
                 value.as_ref().and_then(|it| it.parse().ok()).unwrap_or(0),
                 self.acknowledged[site],
@@ -64,12 +64,16 @@ impl Sites {
                 ));
             }
         }
-        Ok(answers.into_iter().map(|it| it.0).collect())
+        Ok(responses.into_iter().map(|it| it.0).collect())
     }
 
     /// Sends a request to each of these machines that has a leader, and returns the responses.
-    fn request(&mut self, machines: &[usize], request: &Request) -> Checked<Vec<(usize, Answer)>> {
-        let mut answers = Vec::new();
+    fn request(
+        &mut self,
+        machines: &[usize],
+        request: &Request,
+    ) -> Checked<Vec<(usize, ClientResponse)>> {
+        let mut responses = Vec::new();
         self.requests += 1;
         for &index in machines {
             if let Some(running) =
@@ -85,14 +89,14 @@ impl Sites {
             for &index in machines {
                 let Some(running) = self.machines[index].running() else { continue };
                 running.process.calls.retain(|_, call| {
-                    poll_once(call).map(|it| answers.extend(it.map(|it| (index, it)))).is_none()
+                    poll_once(call).map(|it| responses.extend(it.map(|it| (index, it)))).is_none()
                         && step < REQUEST_STEPS
                 });
                 is_pending |= !running.process.calls.is_empty();
             }
             self.advance(if is_pending { STEP_US } else { 0 })?;
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     fn is_whole(&self, site: usize) -> Checked<bool> {

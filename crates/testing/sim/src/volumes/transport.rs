@@ -6,7 +6,7 @@ use backend::View;
 use consensus::Input;
 use joining::{Action, Ending, Hello, Listed, Occupant, Presence, Reply, Round};
 use member::boot::repair::Peers;
-use member::message::{Message, Peer, Question, ToPeers};
+use member::message::{Message, Peer, Query, ToPeers};
 use member::requests::hello;
 use member::steps::Next;
 use member::{Host as _, Shared};
@@ -19,7 +19,7 @@ use super::{Checked, Sites};
 use crate::Violation;
 use crate::members::EPOCH_US;
 use crate::process::Task;
-use crate::questions::give;
+use crate::queries::give;
 use crate::transfers::{finish_image, read_image, snaps, write_image};
 
 /// How often each task may run in one step.
@@ -85,7 +85,7 @@ impl Sites {
                 Message::Peers(ToPeers::Snapshot(message, view)) => {
                     self.deliver(index, *message, Some(&*view))?
                 }
-                Message::Ask(question) => drop(self.answer(index, question)),
+                Message::Ask(query) => drop(self.respond(index, query)),
                 _ => {}
             }
         }
@@ -135,14 +135,14 @@ impl Sites {
         Ok(())
     }
 
-    fn answer(&self, from: usize, question: Question) -> bool {
+    fn respond(&self, from: usize, query: Query) -> bool {
         let shared = |peer: Peer| Some(self.process_of(self.reach(from, &peer.urls)?)?.shared());
-        match question {
-            Question::Version(peer, to) => give(to, shared(peer).map(Shared::announced_version)),
-            Question::Presence(peer, to) => {
+        match query {
+            Query::Version(peer, to) => give(to, shared(peer).map(Shared::announced_version)),
+            Query::Presence(peer, to) => {
                 give(to, self.reach(from, &peer.urls).map(|it| self.presence(it)))
             }
-            Question::IsConnected(id, to) => {
+            Query::IsConnected(id, to) => {
                 give(to, self.process_of(from).map(|it| self.peer(from, it, id).is_some()))
             }
             _ => false,

@@ -10,14 +10,14 @@ use std::ffi::OsString;
 use config::go_flag::FlagArgument;
 pub(crate) use config::go_flag::UNDEFINED;
 
-use super::{Mistake, Parsed, read};
+use super::{Parsed, ValueError, read};
 use crate::call::Flags;
 use crate::grammar::{Flag, HELP, Kind};
 
 /// Parses flags up to the first argument. That argument and all words after it are not parsed.
-pub(crate) fn leading(flags: &'static [Flag], words: &[OsString]) -> Result<Parsed, String> {
+pub(crate) fn leading(flags: &'static [Flag], args: &[OsString]) -> Result<Parsed, String> {
     let mut parsed = Parsed::of(flags);
-    let mut rest = words;
+    let mut rest = args;
     while let Some(argument) = FlagArgument::take(&mut rest) {
         let flag = find(flags, &argument).ok_or_else(|| argument.unknown())?;
         store(flag, &argument, &mut rest, &mut parsed.flags)?;
@@ -27,19 +27,19 @@ pub(crate) fn leading(flags: &'static [Flag], words: &[OsString]) -> Result<Pars
 }
 
 /// Parses flags anywhere before `--`.
-pub(crate) fn anywhere(flags: &'static [Flag], words: &[OsString]) -> Result<Parsed, String> {
+pub(crate) fn anywhere(flags: &'static [Flag], args: &[OsString]) -> Result<Parsed, String> {
     let mut parsed = Parsed::of(flags);
-    let mut rest = words;
-    while let Some(word) = rest.split_off_first() {
-        if word == "--" {
+    let mut rest = args;
+    while let Some(arg) = rest.split_off_first() {
+        if arg == "--" {
             parsed.separator = Some(parsed.arguments.len());
             parsed.arguments.extend_from_slice(rest);
             break;
         }
-        match FlagArgument::parse(word).map(|argument| (find(flags, &argument), argument)) {
+        match FlagArgument::parse(arg).map(|argument| (find(flags, &argument), argument)) {
             Some((Some(flag), argument)) => store(flag, &argument, &mut rest, &mut parsed.flags)?,
             Some((None, argument)) if parsed.arguments.is_empty() => return Err(argument.unknown()),
-            _ => parsed.arguments.push(word.clone()),
+            _ => parsed.arguments.push(arg.clone()),
         }
     }
     Ok(parsed)
@@ -60,8 +60,8 @@ fn store<'a>(
     let value = argument.take_value(is_boolean, rest)?;
     let value = read(flag.kind, value).map_err(|error| {
         let reason = match error {
-            Mistake::Range => "value out of range",
-            Mistake::Syntax => "parse error",
+            ValueError::Range => "value out of range",
+            ValueError::Syntax => "parse error",
         };
         argument.invalid(is_boolean, &value.to_string_lossy(), reason)
     })?;
@@ -81,14 +81,14 @@ mod tests {
         Flag::new(&["timeout"], Kind::Time, ""),
     ];
 
-    fn words(text: &str) -> Vec<OsString> {
+    fn args(text: &str) -> Vec<OsString> {
         text.split_whitespace().map(OsString::from).collect()
     }
 
     #[track_caller]
     fn arguments(text: &str, expected: &str) -> Parsed {
-        let parsed = anywhere(FLAGS, &words(text)).unwrap();
-        assert_eq!(parsed.arguments, words(expected), "{text}");
+        let parsed = anywhere(FLAGS, &args(text)).unwrap();
+        assert_eq!(parsed.arguments, args(expected), "{text}");
         parsed
     }
 
@@ -115,8 +115,8 @@ mod tests {
 
     #[test]
     fn flags_of_the_program_end_at_the_command() {
-        let parsed = leading(FLAGS, &words("--ttl 1 -r set -r --ttl 2")).unwrap();
-        assert_eq!((parsed.flags.number("ttl"), parsed.arguments), (1, words("set -r --ttl 2")));
+        let parsed = leading(FLAGS, &args("--ttl 1 -r set -r --ttl 2")).unwrap();
+        assert_eq!((parsed.flags.number("ttl"), parsed.arguments), (1, args("set -r --ttl 2")));
     }
 
     #[test]
@@ -134,7 +134,7 @@ mod tests {
             ("-r=maybe", r#"invalid boolean value "maybe" for -r: parse error"#),
             ("--timeout 5", r#"invalid value "5" for flag -timeout: parse error"#),
         ] {
-            assert_eq!(anywhere(FLAGS, &words(text)).unwrap_err(), expected, "{text}");
+            assert_eq!(anywhere(FLAGS, &args(text)).unwrap_err(), expected, "{text}");
         }
     }
 }

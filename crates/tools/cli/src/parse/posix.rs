@@ -8,7 +8,7 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
-use super::{Mistake, read};
+use super::{ValueError, read};
 use crate::call::{Call, Flags};
 use crate::grammar::{Command, Flag, HELP, Kind};
 
@@ -17,7 +17,7 @@ use crate::grammar::{Command, Flag, HELP, Kind};
 pub(crate) fn parse(
     globals: &'static [Flag],
     path: &[&'static Command],
-    words: &[OsString],
+    args: &[OsString],
 ) -> Result<Call, String> {
     let own = path.last().map_or(&[][..], |command| command.flags);
     let mut call = Call {
@@ -27,10 +27,10 @@ pub(crate) fn parse(
         ..Call::default()
     };
     let has_go_flags = path.last().is_some_and(|command| command.has_go_flags);
-    let mut rest = words;
-    while let Some((word, after)) = rest.split_first() {
+    let mut rest = args;
+    while let Some((arg, after)) = rest.split_first() {
         rest = after;
-        let bytes = word.as_bytes();
+        let bytes = arg.as_bytes();
         if bytes == b"--" {
             call.separator = Some(call.arguments.len());
             call.arguments.extend_from_slice(after);
@@ -42,7 +42,7 @@ pub(crate) fn parse(
         } else if bytes.len() > 1 && bytes[0] == b'-' {
             rest = take_short(&mut call, (globals, own), &bytes[1..], after)?;
         } else {
-            call.arguments.push(word.clone());
+            call.arguments.push(arg.clone());
         }
     }
     Ok(call)
@@ -55,8 +55,8 @@ fn is_long(flag: &[u8]) -> bool {
 
 /// Returns how many words a flag and its value take. The command is not known yet, so a flag without `=` counts as one
 /// with a value, unless one of the tables lists it as a switch.
-pub(crate) fn width(mut tables: impl Iterator<Item = &'static [Flag]>, word: &OsStr) -> usize {
-    let bytes = word.as_bytes();
+pub(crate) fn width(mut tables: impl Iterator<Item = &'static [Flag]>, arg: &OsStr) -> usize {
+    let bytes = arg.as_bytes();
     let name = match bytes.strip_prefix(b"--") {
         Some(long) => long,
         None if bytes.len() == 2 => &bytes[1..],
@@ -82,7 +82,7 @@ fn keep(
     flag: &'static Flag,
     value: &OsStr,
 ) -> Result<(), String> {
-    let read = read(flag.kind, value).map_err(|mistake| refusal(flag, value, mistake))?;
+    let read = read(flag.kind, value).map_err(|error| refusal(flag, value, error))?;
     let is_own = own.iter().chain([&HELP]).any(|known| known.names == flag.names);
     let flags = if is_own { &mut call.flags } else { &mut call.globals };
     flags.push(flag, read);
@@ -145,21 +145,23 @@ fn take_short<'a>(
 }
 
 /// The error message of Go's package `pflag` for an invalid value.
-fn refusal(flag: &Flag, value: &OsStr, mistake: Mistake) -> String {
+fn refusal(flag: &Flag, value: &OsStr, error: ValueError) -> String {
     let value = value.to_string_lossy();
     let names: Vec<String> = {
         let mut names: Vec<String> = flag.spellings().collect();
         names.sort_by_key(String::len);
         names
     };
-    let why = match (flag.kind, mistake) {
+    let why = match (flag.kind, error) {
         (Kind::Switch, _) => format!("strconv.ParseBool: parsing {value:?}: invalid syntax"),
         (Kind::Time, _) if value.parse::<f64>().is_ok() => {
             format!("time: missing unit in duration {value:?}")
         }
         (Kind::Time, _) => format!("time: invalid duration {value:?}"),
-        (_, Mistake::Syntax) => format!("strconv.ParseInt: parsing {value:?}: invalid syntax"),
-        (_, Mistake::Range) => format!("strconv.ParseInt: parsing {value:?}: value out of range"),
+        (_, ValueError::Syntax) => format!("strconv.ParseInt: parsing {value:?}: invalid syntax"),
+        (_, ValueError::Range) => {
+            format!("strconv.ParseInt: parsing {value:?}: value out of range")
+        }
     };
     format!("invalid argument {value:?} for {:?} flag: {why}", names.join(", "))
 }
@@ -186,14 +188,14 @@ mod tests {
     }
     static COMMAND: Command = Command::new("get", "", "", FLAGS, nothing);
 
-    fn words(text: &str) -> Vec<OsString> {
+    fn args(text: &str) -> Vec<OsString> {
         text.split_whitespace().map(OsString::from).collect()
     }
 
     #[track_caller]
     fn arguments(text: &str, expected: &str) -> Call {
-        let call = parse(GLOBALS, &[&COMMAND], &words(text)).unwrap();
-        assert_eq!(call.arguments, words(expected), "{text}");
+        let call = parse(GLOBALS, &[&COMMAND], &args(text)).unwrap();
+        assert_eq!(call.arguments, args(expected), "{text}");
         call
     }
 
@@ -214,10 +216,10 @@ mod tests {
     #[test]
     fn one_dash_is_enough_for_a_command_with_go_flags() {
         static GO: Command = COMMAND.with_go_flags();
-        let call = parse(GLOBALS, &[&GO], &words("-limit 3 k -all=false -hex -w=json")).unwrap();
+        let call = parse(GLOBALS, &[&GO], &args("-limit 3 k -all=false -hex -w=json")).unwrap();
         assert_eq!((call.flags.number("limit"), call.flags.is("all")), (3, false));
         assert!(call.globals.is("hex") && call.globals.string("write-out") == "json");
-        assert_eq!(call.arguments, words("k"));
+        assert_eq!(call.arguments, args("k"));
     }
 
     #[test]
@@ -248,7 +250,7 @@ mod tests {
                 r#"invalid argument "5" for "--command-timeout" flag: time: missing unit in duration "5""#
             }),
         ] {
-            assert_eq!(parse(GLOBALS, &[&COMMAND], &words(text)).unwrap_err(), expected, "{text}");
+            assert_eq!(parse(GLOBALS, &[&COMMAND], &args(text)).unwrap_err(), expected, "{text}");
         }
     }
 }

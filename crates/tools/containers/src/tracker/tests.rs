@@ -12,7 +12,7 @@ struct Bench {
     now: Duration,
     containers: BTreeMap<Id, Condition>,
     /// The answers that are on their way.
-    answers: VecDeque<Input>,
+    responses: VecDeque<Input>,
     is_failing: bool,
     /// How often all containers have been restarted.
     run: usize,
@@ -33,7 +33,7 @@ impl Bench {
             tracker: Tracker::new(deregister, Some(Duration::from_secs(60))),
             now: Duration::ZERO,
             containers: (0..count).map(|number| (id(number), Condition::Ready)).collect(),
-            answers: VecDeque::new(),
+            responses: VecDeque::new(),
             is_failing: false,
             run: 0,
             registered: BTreeSet::new(),
@@ -53,7 +53,7 @@ impl Bench {
                 Effect::Inspect(id) => {
                     let found = self.containers.get(&id).map(|it| inspection(&id, *it, self.run));
                     let outcome = if self.is_failing { Err("500".to_owned()) } else { Ok(found) };
-                    self.answers.push_back(Input::Inspected(id, outcome));
+                    self.responses.push_back(Input::Inspected(id, outcome));
                 }
                 Effect::Update(Update::Set(id, entries)) if entries.is_empty() => {
                     assert!(self.registered.remove(&id));
@@ -66,7 +66,7 @@ impl Bench {
                 Effect::Update(Update::Synced) => self.synced += 1,
             }
         }
-        assert!(self.answers.len() <= INSPECTIONS_MAX);
+        assert!(self.responses.len() <= INSPECTIONS_MAX);
         assert!(self.tracker.queue.len() <= self.tracker.containers.len());
     }
 
@@ -84,8 +84,8 @@ impl Bench {
     fn pass(&mut self, seconds: u64) -> usize {
         let end = self.now + Duration::from_secs(seconds);
         loop {
-            while let Some(answer) = self.answers.pop_front() {
-                self.step(answer);
+            while let Some(response) = self.responses.pop_front() {
+                self.step(response);
             }
             let Some(time) = self.tracker.wake_at().filter(|time| *time <= end) else { break };
             self.now = self.now.max(time);
@@ -237,7 +237,7 @@ fn flapping_containers_end_up_right() {
             bench.containers.insert(id.clone(), condition);
             stream.push_back(Input::Event(Event::Of(id, change)));
             for _ in 0..random.random_range(0..5) {
-                let from = if random.random() { &mut stream } else { &mut bench.answers };
+                let from = if random.random() { &mut stream } else { &mut bench.responses };
                 from.pop_front().into_iter().for_each(|input| bench.step(input));
             }
             match random.random_range(0..10 * count) {

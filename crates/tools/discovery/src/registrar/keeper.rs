@@ -56,7 +56,7 @@ pub(super) struct Keeper {
     report: Report,
     /// The number of requests that have failed in a row.
     failures: u32,
-    answered_at: Instant,
+    responded_at: Instant,
     is_trouble_reported: bool,
     refused: BTreeMap<String, String>,
     yielded: BTreeSet<String>,
@@ -80,7 +80,7 @@ impl Keeper {
             progress,
             report: Arc::clone(report),
             failures: 0,
-            answered_at: Instant::now(),
+            responded_at: Instant::now(),
             is_trouble_reported: false,
             refused: BTreeMap::new(),
             yielded: BTreeSet::new(),
@@ -117,21 +117,21 @@ impl Keeper {
             // The registrar is gone, and aborts this task.
             std::future::pending::<()>().await;
         }
-        self.answered_at = Instant::now();
+        self.responded_at = Instant::now();
     }
 
     pub(super) fn response_timeout(&self) -> Duration {
         RESPONSE_TIMEOUT_MAX.min(RESPONSE_TIMEOUT_MIN.saturating_mul(1 + self.failures / 2))
     }
 
-    pub(super) fn answered(&mut self) {
-        (self.failures, self.answered_at) = (0, Instant::now());
+    pub(super) fn responded(&mut self) {
+        (self.failures, self.responded_at) = (0, Instant::now());
     }
 
     /// Records a failure that affects all keys, and backs off before the next attempt.
     pub(super) async fn failed(&mut self, failure: Failure) {
         match failure {
-            Failure::Outage(text) if self.answered_at.elapsed() >= UNREPORTED => {
+            Failure::Outage(text) if self.responded_at.elapsed() >= UNREPORTED => {
                 self.trouble(&format!("the cluster is not responding: {text}"));
             }
             Failure::Outage(_) => {}

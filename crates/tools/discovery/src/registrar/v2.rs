@@ -30,7 +30,7 @@ struct Written {
     index: u64,
     value: String,
     /// The value of a write that got no response. The write may have succeeded at an unknown index.
-    unanswered: Option<String>,
+    outstanding: Option<String>,
 }
 
 enum Outcome {
@@ -57,7 +57,7 @@ pub(super) async fn keep(mut keeper: Keeper, client: client::v3::Client) {
                 Err(error) => Err(Failure::Refused(error.to_string())),
             };
             match outcome {
-                Ok(()) => keeper.answered(),
+                Ok(()) => keeper.responded(),
                 Err(failure) => keeper.failed(failure).await,
             }
         }
@@ -90,7 +90,7 @@ async fn carry_out(
     for (key, outcome) in batch.iter().zip(outcomes) {
         match outcome {
             Ok(Outcome::Ours(Node { modified_index: index, value, .. })) => {
-                written.insert(key.clone(), Written { index, value, unanswered: None });
+                written.insert(key.clone(), Written { index, value, outstanding: None });
                 keeper.done(key);
             }
             Ok(Outcome::NotOurs) => {
@@ -116,7 +116,7 @@ async fn carry_out(
                 }
                 failure => {
                     if let Some(want) = keeper.plan.wanted().get(key) {
-                        written.entry(key.clone()).or_default().unanswered =
+                        written.entry(key.clone()).or_default().outstanding =
                             Some(want.value.clone());
                     }
                     result = Err(failure);
@@ -139,7 +139,7 @@ struct Visit<'a> {
 impl Visit<'_> {
     async fn run(self) -> Result<Outcome, Error> {
         match self.written {
-            Some(Written { index, value, unanswered: None }) => {
+            Some(Written { index, value, outstanding: None }) => {
                 match self.act(Holder::Us, value, *index).await? {
                     Outcome::Raced => {}
                     outcome => return Ok(outcome),
@@ -167,7 +167,7 @@ impl Visit<'_> {
         let is_overdue = left + self.timing.renewal < self.timing.ttl();
         match self.written {
             _ if node.expiration.is_none() => Holder::Nobody,
-            Some(written) if written.unanswered.as_ref() == Some(&node.value) => Holder::Us,
+            Some(written) if written.outstanding.as_ref() == Some(&node.value) => Holder::Us,
             // Only a restore gives a key an older index.
             Some(written) if node.modified_index <= written.index => Holder::Us,
             _ if is_wanted && is_overdue => Holder::Us,

@@ -172,7 +172,7 @@ impl Lease<'_> {
                 continue;
             };
             match outcome.map_err(|error| (error.is_text(LEASE_NOT_FOUND), failure(&error))) {
-                Ok(()) => self.keeper.answered(),
+                Ok(()) => self.keeper.responded(),
                 Err((true, _)) => return,
                 Err((_, Failure::KeyRefused(reason))) => match batch.as_slice() {
                     // The lease has a key that the user may no longer read.
@@ -256,8 +256,8 @@ impl Lease<'_> {
             RequestOp { request: Some(Request::RequestRange(range)) }
         });
         let request = TxnRequest { success: reads.collect(), ..TxnRequest::default() };
-        let answers = self.client().txn(request).await?.responses.into_iter();
-        let pairs = answers.map(|answer| match answer.response {
+        let responses = self.client().txn(request).await?.responses.into_iter();
+        let pairs = responses.map(|response| match response.response {
             Some(Response::Range(mut range)) => range.kvs.pop().unwrap_or_default(),
             _ => KeyValue::default(),
         });

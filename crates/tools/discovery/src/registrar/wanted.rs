@@ -14,7 +14,7 @@ const ENTRIES_MAX: usize = 100_000;
 
 /// Why a registrar rejects entries.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TooLarge {
+pub enum LimitError {
     /// One entry has this many bytes.
     #[error("an entry is {0} bytes; the limit for key and value together is {ENTRY_MAX_BYTES}")]
     Entry(usize),
@@ -61,10 +61,10 @@ impl Wanted {
     }
 
     /// Returns whether anything has changed, as do `remove` and `abandon`.
-    pub(super) fn set(&mut self, owner: &str, entries: Vec<Entry>) -> Result<bool, TooLarge> {
+    pub(super) fn set(&mut self, owner: &str, entries: Vec<Entry>) -> Result<bool, LimitError> {
         let mut sizes = entries.iter().map(|entry| entry.key.len() + entry.value.len());
         if let Some(bytes) = sizes.find(|bytes| *bytes > ENTRY_MAX_BYTES) {
-            return Err(TooLarge::Entry(bytes));
+            return Err(LimitError::Entry(bytes));
         }
         if entries.is_empty() {
             return Ok(self.remove(owner));
@@ -75,7 +75,7 @@ impl Wanted {
         }
         let count = self.entry_count - old.map_or(0, |old| old.entries.len()) + entries.len();
         if count > ENTRIES_MAX {
-            return Err(TooLarge::Count);
+            return Err(LimitError::Count);
         }
         self.entry_count = count;
         self.version += 1;
@@ -179,10 +179,10 @@ mod tests {
     fn what_is_too_large_changes_nothing() {
         let mut wanted = Wanted::default();
         let large = entry("k", &"v".repeat(ENTRY_MAX_BYTES), Store::V3);
-        assert_eq!(wanted.set("a", vec![large]), Err(TooLarge::Entry(ENTRY_MAX_BYTES + 1)));
+        assert_eq!(wanted.set("a", vec![large]), Err(LimitError::Entry(ENTRY_MAX_BYTES + 1)));
         let small = entry("k", "v", Store::V3);
         assert_eq!(wanted.set("a", vec![small.clone(); ENTRIES_MAX]), Ok(true));
-        assert_eq!(wanted.set("b", vec![small.clone()]), Err(TooLarge::Count));
+        assert_eq!(wanted.set("b", vec![small.clone()]), Err(LimitError::Count));
         assert_eq!(wanted.version(), 1);
         assert_eq!(wanted.set("a", Vec::new()), Ok(true));
         assert_eq!(wanted.set("b", vec![small]), Ok(true));

@@ -60,7 +60,7 @@ fn confd_computes() {
 
 #[test]
 fn templates_read_the_machine() {
-    let (folder, host) = (env!("CARGO_MANIFEST_DIR"), nix::unistd::gethostname().unwrap());
+    let (directory, host) = (env!("CARGO_MANIFEST_DIR"), nix::unistd::gethostname().unwrap());
     let table = r#"
         {{getenv "CARGO_PKG_NAME" "x"}} {{getenv "NO_SUCH" "x"}} [{{getenv "a=\x00"}}] → gotemplate x []
         {{fileExists "FOLDER"}} {{fileExists "FOLDER/no"}} {{hostname}} → true false HOST
@@ -68,7 +68,7 @@ fn templates_read_the_machine() {
         {{lookupIfaceIPV4 "lo"}} [{{lookupIfaceIPV6 "no such"}}] → 127.0.0.1 []
         {{lookupIPV4 "localhost"}} {{lookupSRV "a" "tcp" "no..name"}} → [127.0.0.1] []
         "#;
-    check(Confd, &table.replace("FOLDER", folder).replace("HOST", &host.to_string_lossy()));
+    check(Confd, &table.replace("FOLDER", directory).replace("HOST", &host.to_string_lossy()));
     let table = r#"
         {{env "CARGO_PKG_NAME"}} {{envOrDefault "NO_SUCH" "x"}} [{{env "NO_SUCH"}}] → gotemplate x []
         {{mustEnv "NO_SUCH"}} ✗ required environment variable NO_SUCH is empty
@@ -76,7 +76,7 @@ fn templates_read_the_machine() {
         {{file "FOLDER"}} ✗ not a regular file
         {{len timestamp}} {{len (timestamp "unix")}} {{timestamp "MST"}} → 20 10 UTC
         "#;
-    check(Consul, &table.replace("FOLDER", folder));
+    check(Consul, &table.replace("FOLDER", directory));
 }
 
 #[test]

@@ -3,8 +3,8 @@ use std::ffi::OsString;
 use super::*;
 
 fn read(line: &str, file: &str, variables: &[(&str, &str)]) -> Result<Settings, String> {
-    let words: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
-    let (flags, caller) = crate::confd_flags(&words).unwrap();
+    let args: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
+    let (flags, caller) = crate::confd_flags(&args).unwrap();
     let variable = &|name: &str| Some(variables.iter().find(|it| it.0 == name)?.1.to_owned());
     let file = Fields::parse(file).unwrap();
     Sources { flags: &flags, variable, file, path: "confd.toml".into() }.settings(caller)

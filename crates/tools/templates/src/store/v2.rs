@@ -32,7 +32,7 @@ pub(crate) struct V2 {
 }
 
 /// The response for one key.
-struct Answer {
+struct KeyResponse {
     index: u64,
     /// The error if the key is absent.
     node: Result<Node, String>,
@@ -73,16 +73,16 @@ impl V2 {
         if may_close && closed_at().is_some_and(|at| at.elapsed() < CLOSED_MEMORY) {
             return Ok(None);
         }
-        let answers = match self.read_at_one_index(spans).await {
+        let responses = match self.read_at_one_index(spans).await {
             Err(error) if may_close && Self::is_closed(&error) => {
                 *closed_at() = Some(Instant::now());
                 return Ok(None);
             }
-            answers => answers.map_err(|error| self.failure(&error))?,
+            responses => responses.map_err(|error| self.failure(&error))?,
         };
         let mut absent = BTreeMap::new();
-        for (span, answer) in spans.iter().zip(answers) {
-            match answer.node {
+        for (span, response) in spans.iter().zip(responses) {
+            match response.node {
                 Err(error) => drop(absent.insert(span.clone(), Some(error))),
                 Ok(node) if span.key.is_empty() && is_empty(&node) => {
                     drop(absent.insert(span.clone(), None))
@@ -142,46 +142,46 @@ impl V2 {
 
     /// v2 has no reads at a past index. Two rounds with equal responses show that nothing has
     /// changed between them.
-    async fn read_at_one_index(&self, spans: &[Subtree]) -> Result<Vec<Answer>, Error> {
-        let (mut answers, mut least) = (Vec::<Answer>::new(), self.index.load(Relaxed));
+    async fn read_at_one_index(&self, spans: &[Subtree]) -> Result<Vec<KeyResponse>, Error> {
+        let (mut responses, mut least) = (Vec::<KeyResponse>::new(), self.index.load(Relaxed));
         for _ in 0..ATTEMPTS_MAX {
-            let before = std::mem::take(&mut answers);
+            let before = std::mem::take(&mut responses);
             for span in spans {
-                let answer = self.read_span(span, least).await?;
-                least = answer.index;
-                answers.push(answer);
+                let response = self.read_span(span, least).await?;
+                least = response.index;
+                responses.push(response);
             }
-            let is_equal = |(one, other): (&Answer, &Answer)| {
+            let is_equal = |(one, other): (&KeyResponse, &KeyResponse)| {
                 one.node.as_ref().ok() == other.node.as_ref().ok()
             };
-            if answers.iter().all(|answer| answer.index == answers[0].index)
-                || (!before.is_empty() && before.iter().zip(&answers).all(is_equal))
+            if responses.iter().all(|response| response.index == responses[0].index)
+                || (!before.is_empty() && before.iter().zip(&responses).all(is_equal))
             {
                 break;
             }
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     /// Reads a span. A v2 quorum read writes to the log, so a local read is used if the member has
     /// reached index `least`. That index comes from a watch or an earlier read, and is 0 if
     /// unknown.
-    async fn read_span(&self, span: &Subtree, least: u64) -> Result<Answer, Error> {
+    async fn read_span(&self, span: &Subtree, least: u64) -> Result<KeyResponse, Error> {
         let how = Get { recursive: span.is_tree, sorted: true, quorum: false };
         if least > 0 {
-            let answer = self.get(&span.key, how).await?;
-            if answer.index >= least {
-                return Ok(answer);
+            let response = self.get(&span.key, how).await?;
+            if response.index >= least {
+                return Ok(response);
             }
         }
         self.get(&span.key, Get { quorum: true, ..how }).await
     }
 
-    async fn get(&self, key: &str, how: Get) -> Result<Answer, Error> {
+    async fn get(&self, key: &str, how: Get) -> Result<KeyResponse, Error> {
         match self.keys.get(if key.is_empty() { "/" } else { key }, how).await {
-            Ok(response) => Ok(Answer { index: response.index, node: Ok(response.node) }),
+            Ok(response) => Ok(KeyResponse { index: response.index, node: Ok(response.node) }),
             Err(Error::Key(error)) if matches!(error.code, NOT_FOUND | NOT_A_DIRECTORY) => {
-                Ok(Answer { index: error.index, node: Err(error.to_string()) })
+                Ok(KeyResponse { index: error.index, node: Err(error.to_string()) })
             }
             Err(error) => Err(error),
         }

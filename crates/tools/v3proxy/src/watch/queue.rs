@@ -7,7 +7,7 @@ use futures_util::stream::{self, StreamExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::Status;
 
-use crate::calls::Answers;
+use crate::calls::Responses;
 
 /// Once this many bytes are queued for the client, its watchers block. One response always fits.
 const QUEUE_MAX_BYTES: u32 = 1 << 20;
@@ -31,7 +31,7 @@ pub(super) struct Reservation {
 
 impl Queue {
     /// Returns an empty queue and the client's end of it.
-    pub(super) fn new() -> (Self, Answers) {
+    pub(super) fn new() -> (Self, Responses) {
         let (items, mut queued) = mpsc::unbounded_channel::<Item>();
         let queued = stream::poll_fn(move |context| queued.poll_recv(context));
         let room = Arc::new(Semaphore::new(QUEUE_MAX_BYTES as usize));

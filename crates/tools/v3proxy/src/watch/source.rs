@@ -96,15 +96,15 @@ impl Source {
                 }
                 continue;
             };
-            let answer = tokio::select! {
-                answer = call.next() => answer,
+            let reply = tokio::select! {
+                reply = call.next() => reply,
                 () = progress.notified() => {
                     *asked = true;
                     ask_for_progress(call);
                     continue;
                 }
             };
-            match answer {
+            match reply {
                 Ok(Some(response)) => return decode(&response),
                 Err(status) if !matches!(status.code(), Code::Unavailable | Code::Cancelled) => {
                     return Err(status);

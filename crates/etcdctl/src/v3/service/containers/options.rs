@@ -154,7 +154,7 @@ fn backend(call: &Call) -> Result<Backend, Stop> {
         return Err(wrong(format!("--{name} cannot be used with a URI, which sets the layout")));
     }
     let backend =
-        Backend::parse(&call.word(0)).map_err(|error| wrong(format!("bad URI: {error}")))?;
+        Backend::parse(&call.arg(0)).map_err(|error| wrong(format!("bad URI: {error}")))?;
     if backend.endpoint.is_some() && call.globals.is_given("endpoints") {
         return Err(wrong("both the URI and --endpoints name the cluster")
             .with_hint("leave the host out of the URI, as in etcd:///services"));

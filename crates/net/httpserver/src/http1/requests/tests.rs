@@ -6,7 +6,7 @@ fn pass(
     stream: &[u8],
     chunk: usize,
     sizes: &[BodySize],
-) -> Result<(Vec<u8>, Requests), UnknownStart> {
+) -> Result<(Vec<u8>, Requests), UnknownStartError> {
     let mut requests = Requests::default();
     let mut sizes = sizes.iter().copied();
     let (mut held, mut out) = (Vec::new(), Vec::new());
@@ -49,10 +49,10 @@ fn only_request_targets_are_changed() {
 #[test]
 fn nothing_is_passed_on_before_hyper_reports_the_body_size() {
     let stream = b"GET / HTTP/1.1\r\n\r\nDELETE /a#b HTTP/1.1\r\n\r\n";
-    assert_eq!(pass(stream, 1000, &[]).unwrap_err(), UnknownStart);
+    assert_eq!(pass(stream, 1000, &[]).unwrap_err(), UnknownStartError);
     assert_eq!(
         pass(b"POST / HTTP/1.1\r\n\r\nx", 1000, &[BodySize::Chunked]).unwrap_err(),
-        UnknownStart
+        UnknownStartError
     );
 }
 

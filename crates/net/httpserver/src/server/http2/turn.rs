@@ -19,14 +19,14 @@ pub(super) const TURN_BYTES: usize = 64 << 10;
 /// Counts the bytes read from a connection since its task last started to run. This period is
 /// called a turn.
 #[derive(Debug)]
-pub(super) struct PollRound {
+pub(super) struct Turn {
     read_bytes: AtomicUsize,
     origin: Instant,
     /// Time from `origin` until data last arrived from the client, in nanoseconds.
     last_received_ns: AtomicU64,
 }
 
-impl Default for PollRound {
+impl Default for Turn {
     fn default() -> Self {
         Self {
             read_bytes: AtomicUsize::new(0),
@@ -36,7 +36,7 @@ impl Default for PollRound {
     }
 }
 
-impl PollRound {
+impl Turn {
     /// Starts a new turn. Must be called each time the task of the connection runs.
     pub(super) fn begin(&self) {
         self.read_bytes.store(0, Ordering::Relaxed);
@@ -67,11 +67,11 @@ impl PollRound {
 /// a packet of their own. The connection flushes at the end of its turn.
 pub(super) struct TurnSocket<S> {
     socket: S,
-    turn: Arc<PollRound>,
+    turn: Arc<Turn>,
 }
 
 impl<S> TurnSocket<S> {
-    pub(super) fn new(socket: S, turn: Arc<PollRound>) -> Self {
+    pub(super) fn new(socket: S, turn: Arc<Turn>) -> Self {
         Self { socket, turn }
     }
 }

@@ -83,7 +83,7 @@ async fn observe(
         report: status.report.clone(),
         gap: if status.report.is_none() { gap.to_owned() } else { String::new() },
     };
-    let state = handle.is_status_of(member, &status).then(|| answering(status));
+    let state = handle.is_status_of(member, &status).then(|| responding(status));
     (state.unwrap_or_default(), Some(observation))
 }
 
@@ -114,7 +114,7 @@ pub(crate) async fn make_leader(
     Ok(pb::MakeLeaderResponse {})
 }
 
-fn answering(status: PeerStatus) -> pb::MemberState {
+fn responding(status: PeerStatus) -> pb::MemberState {
     let stats = status.stats.unwrap_or_default();
     pb::MemberState {
         version: status.version,

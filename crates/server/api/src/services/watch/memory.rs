@@ -16,7 +16,7 @@ const RANGE_INCLUDED_BYTES: usize = 192;
 pub(super) struct WatchMemory {
     grant: Option<Grant>,
     /// The cost of each request whose response is still queued; 0 if it was rejected.
-    unanswered: VecDeque<usize>,
+    outstanding: VecDeque<usize>,
     /// The cost of the watchers with long keys, by ID.
     large: BTreeMap<i64, usize>,
 }
@@ -27,7 +27,7 @@ impl WatchMemory {
         let cost = WATCHER_BYTES + range_bytes.saturating_sub(RANGE_INCLUDED_BYTES);
         let stream = if self.grant.is_none() { limits::WATCH_STREAM_COST_BYTES } else { 0 };
         let more = client.acquire_now(Resource::WatchMemory, stream + cost);
-        self.unanswered.push_back(if more.is_ok() { cost } else { 0 });
+        self.outstanding.push_back(if more.is_ok() { cost } else { 0 });
         match &mut self.grant {
             Some(grant) => grant.merge(more?),
             None => self.grant = Some(more?),
@@ -40,10 +40,10 @@ impl WatchMemory {
     pub(super) fn follow(&mut self, item: &WatchItem) {
         let freed = match item {
             WatchItem::Created { id, .. } => {
-                let cost = self.unanswered.pop_front().filter(|cost| *cost > WATCHER_BYTES);
+                let cost = self.outstanding.pop_front().filter(|cost| *cost > WATCHER_BYTES);
                 return self.large.extend(cost.map(|cost| (*id, cost)));
             }
-            WatchItem::Refused { .. } => self.unanswered.pop_front().unwrap_or(0),
+            WatchItem::Refused { .. } => self.outstanding.pop_front().unwrap_or(0),
             WatchItem::Canceled { id, .. } => self.large.remove(id).unwrap_or(WATCHER_BYTES),
             WatchItem::Compacted { .. } | WatchItem::Events { .. } | WatchItem::Progress { .. } => {
                 return;

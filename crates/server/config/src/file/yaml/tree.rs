@@ -6,7 +6,7 @@ use std::rc::Rc;
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
 
 use super::scalar::Scalar;
-use crate::file::{BYTES_MAX, Mistake};
+use crate::file::{BYTES_MAX, LineError};
 
 /// Limit for the nesting of maps and lists. etcd's keys have up to four levels.
 const DEPTH_MAX: usize = 64;
@@ -42,7 +42,7 @@ impl Node {
 /// The first document that is not empty, and the line where another one begins.
 pub(super) type Document = (Option<Rc<Node>>, Option<usize>);
 
-pub(super) fn parse(text: &str) -> Result<Document, Mistake> {
+pub(super) fn parse(text: &str) -> Result<Document, LineError> {
     // YAML forbids tabs where people use them to indent and align.
     let untab = |line: &str| {
         let (indent, rest) = line.split_at(line.len() - line.trim_start().len());

@@ -4,7 +4,7 @@ use ::http::StatusCode;
 use api::passwords::Busy;
 use api::v2_users::LookupError;
 use types::{EtcdError, V2Error};
-use v2auth::{AuthError, Malformed};
+use v2auth::{AuthError, MalformedError};
 
 use crate::http::reply::{self, Reply};
 use crate::v2http::keys;
@@ -64,8 +64,8 @@ impl From<Busy> for Failure {
     }
 }
 
-impl From<Malformed> for Failure {
-    fn from(error: Malformed) -> Self {
+impl From<MalformedError> for Failure {
+    fn from(error: MalformedError) -> Self {
         Self::Internal(error.to_string())
     }
 }

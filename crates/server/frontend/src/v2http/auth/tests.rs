@@ -7,7 +7,7 @@ use super::*;
 use crate::ClientNames;
 use crate::http::HttpContext;
 use crate::http::member::fake::FakeMember;
-use crate::v2http::{Answer, answer};
+use crate::v2http::{V2Response, route};
 
 /// The `Authorization` headers for user `root` and user `alice`, both with password `pw`.
 const ROOT: &str = "Basic cm9vdDpwdw==";
@@ -53,12 +53,12 @@ impl Server {
         adjust(&mut request);
         let (parts, ()) = request.into_parts();
         let body = Full::new(Bytes::from(body.to_owned()));
-        match answer(&self.member, &self.context, (&parts, &Default::default()), body).await {
-            Answer::Whole(reply) => {
+        match route(&self.member, &self.context, (&parts, &Default::default()), body).await {
+            V2Response::Whole(reply) => {
                 let text = String::from_utf8(reply.body().to_vec()).unwrap();
                 (reply.status().as_u16(), text)
             }
-            Answer::Streamed(reply) => (reply.status().as_u16(), "watch".to_owned()),
+            V2Response::Streamed(reply) => (reply.status().as_u16(), "watch".to_owned()),
         }
     }
 

@@ -7,19 +7,14 @@ use super::*;
 
 async fn watch(member: &FakeMember, target: &str) -> Response<WatchBody> {
     let (parts, body) = request("GET", target, "").into_parts();
-    match answer(
-        member,
-        &context(true),
-        (&parts, &Default::default()),
-        Full::new(Bytes::from(body)),
-    )
-    .await
+    match route(member, &context(true), (&parts, &Default::default()), Full::new(Bytes::from(body)))
+        .await
     {
-        Answer::Streamed(reply) => reply.map(|body| match body {
+        V2Response::Streamed(reply) => reply.map(|body| match body {
             ReplyBody::Watch(body) => body,
             _ => panic!("a listing instead of a watch"),
         }),
-        Answer::Whole(reply) => panic!("{} instead of a watch", body_of(&reply)),
+        V2Response::Whole(reply) => panic!("{} instead of a watch", body_of(&reply)),
     }
 }
 
@@ -33,7 +28,7 @@ async fn put(member: &FakeMember, target: &str) {
 }
 
 /// Returns the next line of a reply body, or `None` at the end of the body.
-async fn line(body: &mut WatchBody) -> Option<Result<String, WatchAborted>> {
+async fn line(body: &mut WatchBody) -> Option<Result<String, WatchAbortedError>> {
     let frame = body.frame().await?;
     Some(frame.map(|frame| String::from_utf8(frame.into_data().unwrap().to_vec()).unwrap()))
 }
@@ -75,7 +70,7 @@ async fn a_stream_has_a_line_for_each_event_until_the_server_stops() {
     let twice = [line(&mut body).await, line(&mut body).await];
     assert_eq!(twice[0], twice[1], "a stream on a removed node is told twice");
     member.closing.send_replace(true);
-    assert_eq!(line(&mut body).await, Some(Err(WatchAborted)));
+    assert_eq!(line(&mut body).await, Some(Err(WatchAbortedError)));
     assert_eq!(line(&mut body).await, None);
 }
 

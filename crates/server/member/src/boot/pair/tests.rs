@@ -218,7 +218,7 @@ fn copy(sim: &SimDisk, from: &str, to: &str) {
 }
 
 #[track_caller]
-fn contradiction(options: &Options) -> Contradiction {
+fn contradiction(options: &Options) -> ContradictionError {
     match Running::open(options, None).map(|running| running.revision()) {
         Err(error @ BootError::Mismatch { .. }) => {
             let text = error.to_string();
@@ -250,7 +250,7 @@ fn an_old_log_is_refused_beside_restored_data() {
         restore(&sim, "/old", "/new", ids);
         let database = ids.len() as u64;
         let wrong = options(&sim, "/new", Some("/wal"));
-        assert_eq!(contradiction(&wrong), Contradiction::KeysFromElsewhere { database });
+        assert_eq!(contradiction(&wrong), ContradictionError::KeysFromElsewhere { database });
         // The log created by a restore is accepted both where the restore has created it and in a
         // directory to which it was copied, also after a crash at any time.
         copy(&sim, "/new/member/wal", "/moved");
@@ -277,7 +277,7 @@ fn an_old_log_is_refused_beside_restored_data_in_use() {
     member.put_all("new", 8);
     member.flush();
     drop(member);
-    assert_eq!(contradiction(&options(&sim, "/new", Some("/wal"))), Contradiction::OtherLog);
+    assert_eq!(contradiction(&options(&sim, "/new", Some("/wal"))), ContradictionError::OtherLog);
     assert_eq!(Running::open(&right, None).unwrap().revision(), 19);
 }
 
@@ -299,7 +299,10 @@ fn the_log_of_an_earlier_restore_is_refused() {
     second.put_all("second", 3);
     second.flush();
     drop(second);
-    assert_eq!(contradiction(&options(&sim, "/second", Some("/again"))), Contradiction::OtherLog);
+    assert_eq!(
+        contradiction(&options(&sim, "/second", Some("/again"))),
+        ContradictionError::OtherLog
+    );
     assert_eq!(Running::open(&first, None).unwrap().revision(), 16);
 }
 
@@ -353,7 +356,7 @@ fn a_log_without_a_database_and_the_reverse() {
     let sim = SimDisk::new(1);
     old_member(&sim);
     let lost = contradiction(&options(&sim, "/old", Some("/empty")));
-    assert_eq!(lost, Contradiction::NoLog { database: 14 });
+    assert_eq!(lost, ContradictionError::NoLog { database: 14 });
     // The log has all entries, so a lost database can be rebuilt from it.
     let member = Running::open(&options(&sim, "/lost", Some("/wal")), None).unwrap();
     assert_eq!(member.revision(), 11);
@@ -401,12 +404,12 @@ fn a_log_that_begins_later_needs_its_snapshot() {
     assert_eq!(Running::open(&live, None).unwrap().revision(), 607);
 
     let early = options(&sim, "/early", Some("/wal"));
-    assert_eq!(contradiction(&early), Contradiction::BeginsLater);
+    assert_eq!(contradiction(&early), ContradictionError::BeginsLater);
     // Only the database is replaced with an older copy; the log and the snapshot files stay.
     SnapStore::new(sim.disk(), &early.paths.snap).save(&snapshot).unwrap();
     let why = contradiction(&early);
     let is_older =
-        matches!(why, Contradiction::OlderThanSnapshot { database: 6, snapshot: 606, .. });
+        matches!(why, ContradictionError::OlderThanSnapshot { database: 6, snapshot: 606, .. });
     assert!(is_older, "{why:?}");
 }
 

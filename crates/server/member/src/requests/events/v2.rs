@@ -1,7 +1,7 @@
 //! Reads the changes of v2 keys from the rows of their events.
 
 use apply::Machine;
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use proto::etch::{EventsRequest, EventsResponse};
 use types::limits;
 use v2store::path::KEYS;
@@ -22,11 +22,11 @@ pub(super) fn list(
     state: &State,
     request: &EventsRequest,
     is_wanted: Filter<'_>,
-) -> Result<EventsResponse, HistoryFault> {
+) -> Result<EventsResponse, HistoryError> {
     let (kept, rows, last) = {
         let Published { machine, overlay, .. } = &*state.blocking_read();
         let kept = kept(machine);
-        if let Some(response) = kept.answer(request.after) {
+        if let Some(response) = kept.respond(request.after) {
             return Ok(response);
         }
         let after = request.after.cast_unsigned();

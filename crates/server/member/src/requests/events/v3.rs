@@ -4,7 +4,7 @@ use std::ops::{Bound, ControlFlow};
 
 use apply::Machine;
 use backend::{Overlay, Reader};
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use mvcc::kv::KvView;
 use proto::etch::{EventsRequest, EventsResponse};
 use types::{Bucket, Op, RevKey, Revision};
@@ -25,12 +25,12 @@ pub(super) fn list(
     state: &State,
     request: &EventsRequest,
     is_wanted: Filter<'_>,
-) -> Result<EventsResponse, HistoryFault> {
+) -> Result<EventsResponse, HistoryError> {
     let from = RevKey::new(Revision(request.after.max(0).saturating_add(1)), 0).to_live();
     let (kept, waiting, view) = {
         let Published { machine, overlay, .. } = &*state.blocking_read();
         let kept = kept(machine);
-        if let Some(response) = kept.answer(request.after) {
+        if let Some(response) = kept.respond(request.after) {
             return Ok(response);
         }
         (kept, first_rows(overlay, &from), state.view())
@@ -40,7 +40,7 @@ pub(super) fn list(
     let (mut batch, mut malformed) = (Batch::new(request), None);
     let scanned = Reader::new(&overlay, &view).scan(Bucket::Key, &from, &mut |key, row| {
         let (Some((at, is_delete)), Ok(pair)) = (RevKey::parse(key), KvView::parse(row)) else {
-            malformed = Some(HistoryFault(format!("malformed row of revision key {key:x?}")));
+            malformed = Some(HistoryError(format!("malformed row of revision key {key:x?}")));
             return ControlFlow::Break(());
         };
         if at.main.0 > kept.complete {

@@ -19,7 +19,7 @@ use crate::message::{Message, ToCompact, ToFlush, ToPeers, ToSnapshots};
 use crate::receipt::Receipt;
 use crate::shared::history::ViewSource;
 use crate::shared::state::Published;
-use crate::steps::Fault;
+use crate::steps::FatalError;
 
 impl Apply {
     /// Asks for the database file to be replaced.
@@ -43,8 +43,9 @@ impl Apply {
         receipt: Receipt,
         view: Arc<dyn View>,
         host: &dyn Host,
-    ) -> Result<(), Fault> {
-        let base = SnapshotBase::of(&snapshot).map_err(Fault::during("v2 tree of snapshot"))?;
+    ) -> Result<(), FatalError> {
+        let base =
+            SnapshotBase::of(&snapshot).map_err(FatalError::during("v2 tree of snapshot"))?;
         let index = base.index;
         let source = ViewSource { view: view.as_ref(), threads: 1 };
         let (machine, mut restored) = Machine::restore(&source, self.settings.clone(), base)?;
@@ -77,7 +78,11 @@ impl Apply {
         Ok(())
     }
 
-    fn replace_state(&mut self, new: Published, view: Arc<dyn View>) -> Result<(), apply::Fault> {
+    fn replace_state(
+        &mut self,
+        new: Published,
+        view: Arc<dyn View>,
+    ) -> Result<(), apply::FatalError> {
         let (shared, state) = (&self.shared, &self.shared.state);
         let old = {
             let mut published = state.write();

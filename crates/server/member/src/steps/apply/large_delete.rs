@@ -15,7 +15,7 @@ use crate::host::Host;
 use crate::message::{ApplyJob, Message, ToFlush};
 use crate::shared::history::OverlayHistory;
 use crate::shared::state::Published;
-use crate::steps::Fault;
+use crate::steps::FatalError;
 use crate::waiters::Outcome;
 
 /// Pause before each step, in which readers get the lock.
@@ -44,7 +44,7 @@ impl LargeDelete {
 
 impl Apply {
     /// Runs the next step of the large delete, if there is one and its pause is over.
-    pub(super) fn continue_delete(&mut self, host: &dyn Host) -> Result<(), Fault> {
+    pub(super) fn continue_delete(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         let shared = &self.shared;
         let Some(delete) = self.large_delete.as_mut().filter(|it| it.step_at <= shared.clock.now())
         else {

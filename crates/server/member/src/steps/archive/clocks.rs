@@ -8,7 +8,7 @@ use archive::{Seen, Skew};
 use types::NodeId;
 
 use crate::clock::millis;
-use crate::message::{PeerArchive, Question};
+use crate::message::{PeerArchive, Query};
 use crate::options::archive::ArchivePace;
 use crate::steps::asker::{Asker, Round};
 use crate::steps::handles::ArchiveHandles;
@@ -34,7 +34,7 @@ impl Clocks {
     /// Collects the responses, and asks again if that is due.
     pub(super) fn poll(&mut self, shared: &ArchiveHandles, asker: &Asker, pace: &ArchivePace) {
         let now = shared.clock.now();
-        if let Some(responses) = self.poll.as_mut().and_then(Round::take_answers) {
+        if let Some(responses) = self.poll.as_mut().and_then(Round::take_responses) {
             self.poll = None;
             let times = Vec::from_iter(
                 responses.iter().filter_map(|(id, it)| Some((*id, (*it)?.unix_ms?))),
@@ -59,7 +59,7 @@ impl Clocks {
                     .map(|id| (*id, self.peers.get(id).copied().unwrap_or(0)))
                     .collect();
                 self.poll =
-                    Some(asker.ask_each(peers.into_values(), pace.backoff / 2, Question::Archive));
+                    Some(asker.ask_each(peers.into_values(), pace.backoff / 2, Query::Archive));
                 self.polled_at = Some(now);
             }
         }

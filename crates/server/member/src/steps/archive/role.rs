@@ -9,7 +9,7 @@ use archive::HistoryId;
 use membership::Member;
 use types::NodeId;
 
-use crate::message::{PeerArchive, Question};
+use crate::message::{PeerArchive, Query};
 use crate::options::archive::ArchivePace;
 use crate::steps::asker::{Asker, Round};
 use crate::steps::handles::ArchiveHandles;
@@ -48,7 +48,7 @@ impl Role {
             self.polled_at = None;
             self.poll = None;
         }
-        if let Some(responses) = self.poll.as_mut().and_then(Round::take_answers) {
+        if let Some(responses) = self.poll.as_mut().and_then(Round::take_responses) {
             self.poll = None;
             self.evaluate(leader, &responses);
         }
@@ -65,7 +65,7 @@ impl Role {
             let ranks_before =
                 |it: &Member| archives(it.id) && (it.id == leader || it.id < shared.local);
             let peers = members.into_values().filter(ranks_before);
-            self.poll = Some(asker.ask_each(peers, pace.backoff, Question::Archive));
+            self.poll = Some(asker.ask_each(peers, pace.backoff, Query::Archive));
             self.polled_at = Some(now);
         }
         now + interval

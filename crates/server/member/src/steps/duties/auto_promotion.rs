@@ -11,7 +11,7 @@ use types::{EtcdError, LogIndex, NodeId};
 
 use super::proposer::{Pending, Proposer};
 use super::timer::Timer;
-use crate::message::Question;
+use crate::message::Query;
 use crate::requests::promotion;
 use crate::steps::asker::{Asked, Asker, Round};
 use crate::steps::handles::DutiesHandles;
@@ -70,7 +70,7 @@ impl AutoPromotion {
                         let membership = shared.summary.membership();
                         let both =
                             [id, shared.local].map(|id| membership.members.get(&id).cloned());
-                        let is_connected = asker.ask(|to| Question::IsConnected(id, to));
+                        let is_connected = asker.ask(|to| Query::IsConnected(id, to));
                         Stage::Asked(
                             id,
                             is_connected,
@@ -85,7 +85,7 @@ impl AutoPromotion {
                     Poll::Ready(_) => Stage::Next,
                 },
                 Stage::Connected(id, round) => {
-                    let (id, responses) = (*id, round.take_answers()?);
+                    let (id, responses) = (*id, round.take_responses()?);
                     if self.should_vote(shared, id, &responses) {
                         propose(shared, proposer, id)
                     } else {

@@ -8,7 +8,7 @@ use types::{EtcdError, Term};
 
 use super::proposer::{Pending, Proposer, encode, take_result};
 use crate::clock::millis;
-use crate::message::Question;
+use crate::message::Query;
 use crate::steps::asker::{Asker, Round};
 use crate::steps::handles::DutiesHandles;
 
@@ -122,7 +122,7 @@ impl ClusterDuties {
         for action in self.schedule.step(input) {
             match action {
                 Action::AskVersions => {
-                    let ask = || asker.ask_peers(shared, VERSION_TIMEOUT, Question::Version);
+                    let ask = || asker.ask_peers(shared, VERSION_TIMEOUT, Query::Version);
                     self.versions.get_or_insert_with(ask);
                 }
                 Action::Propose { term, proposal } => {
@@ -135,9 +135,9 @@ impl ClusterDuties {
 
     /// Returns the versions of all members once the others have responded.
     fn take_versions(&mut self, shared: &DutiesHandles) -> Option<Vec<Option<String>>> {
-        let answers = self.versions.as_mut()?.take_answers()?;
+        let responses = self.versions.as_mut()?.take_responses()?;
         self.versions = None;
-        let others = answers.into_iter().map(|(_, version)| version);
+        let others = responses.into_iter().map(|(_, version)| version);
         let cluster = shared.summary.membership().version;
         let own = membership::announced_version(&shared.options.server_version, cluster);
         Some(others.chain([Some(own)]).collect())

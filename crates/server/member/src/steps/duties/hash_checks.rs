@@ -16,9 +16,9 @@ use types::{EtcdError, NodeId, Revision};
 use super::proposer::{Pending, Proposer};
 use super::timer::Timer;
 use crate::boot::lost_log::how_to_replace;
-use crate::message::Question;
+use crate::message::Query;
 use crate::options::Policies;
-use crate::steps::Fault;
+use crate::steps::FatalError;
 use crate::steps::asker::{Asked, Asker, Round};
 use crate::steps::handles::DutiesHandles;
 
@@ -47,7 +47,7 @@ impl HashChecks {
 
     pub(super) fn begin_initial(&mut self, passed: oneshot::Sender<()>, asker: &Asker) {
         tracing::info!("starting initial corruption check");
-        self.initial = Some((Comparison::Hashing(asker.ask(Question::OwnHash)), passed));
+        self.initial = Some((Comparison::Hashing(asker.ask(Query::OwnHash)), passed));
     }
 
     /// Returns when the next check is due.
@@ -59,11 +59,11 @@ impl HashChecks {
         shared: &DutiesHandles,
         proposer: &Proposer,
         asker: &Asker,
-    ) -> Result<Option<Instant>, Fault> {
+    ) -> Result<Option<Instant>, FatalError> {
         if let Some(result) = self.initial.as_mut().and_then(|it| it.0.advance(shared, asker))
             && let Some((_, passed)) = self.initial.take()
         {
-            judge_initial(shared, result)?;
+            check_initial(shared, result)?;
             let _ = passed.send(());
         }
         let repeated = self.repeated.iter_mut().filter_map(|it| it.run(shared, proposer, asker));
@@ -71,16 +71,16 @@ impl HashChecks {
     }
 }
 
-fn judge_initial(shared: &DutiesHandles, result: Compared) -> Result<(), Fault> {
+fn check_initial(shared: &DutiesHandles, result: Compared) -> Result<(), FatalError> {
     let (_, hashes) =
-        result.map_err(|error| Fault(format!("initial corruption check: {error}")))?;
+        result.map_err(|error| FatalError(format!("initial corruption check: {error}")))?;
     let (local, suspects) = (shared.local, hashes.suspects());
     if !suspects.contains(&local) && !suspects.contains(&UNKNOWN) {
         tracing::info!("initial corruption checking passed; no corruption");
         return Ok(());
     }
     let replace = how_to_replace(&shared.options, shared.state.read().machine.membership(), local);
-    Err(Fault(format!(
+    Err(FatalError(format!(
         "{local} found data inconsistency with peers; to take their data, {replace}"
     )))
 }
@@ -132,7 +132,7 @@ impl Repeated {
     fn begin(&mut self, shared: &DutiesHandles, asker: &Asker) {
         match self.subject {
             Subject::Everything => {
-                self.check = Some(Comparison::Hashing(asker.ask(Question::OwnHash)));
+                self.check = Some(Comparison::Hashing(asker.ask(Query::OwnHash)));
             }
             Subject::Compactions => {
                 self.older = shared.compaction_hashes.all().into_iter().rev().collect();
@@ -213,12 +213,12 @@ impl Comparison {
             },
             &mut Self::Pause(own, until) if shared.clock.now() >= until => {
                 let timeout = shared.options.timing.request_timeout();
-                let question = |peer, to| Question::Hash(peer, own.hash_revision, to);
-                *self = Self::Asking(own, asker.ask_peers(shared, timeout, question));
+                let query = |peer, to| Query::Hash(peer, own.hash_revision, to);
+                *self = Self::Asking(own, asker.ask_peers(shared, timeout, query));
             }
             Self::Pause(..) => {}
             Self::Asking(own, round) => {
-                let hashes = Hashes::of((shared.local, *own), round.take_answers()?);
+                let hashes = Hashes::of((shared.local, *own), round.take_responses()?);
                 return Some(Ok((own.hash_revision, hashes)));
             }
         }

@@ -48,7 +48,7 @@ impl Joins {
             }
             Self::Asking(applicant, membership, round) => {
                 let present: Vec<_> =
-                    round.take_answers()?.into_iter().filter_map(|it| it.1).collect();
+                    round.take_responses()?.into_iter().filter_map(|it| it.1).collect();
                 let pending = attempt(shared, proposer, applicant, membership, &present);
                 pending.map_or(Self::Idle, |pending| Self::Proposed(applicant.identity.id, pending))
             }

@@ -56,7 +56,7 @@ impl LeaderPriority {
             (self.checks, self.round) = (0, None);
         }
         if let Some(round) = &mut self.round {
-            let voters = round.take_answers()?;
+            let voters = round.take_responses()?;
             self.round = None;
             self.check(shared, &voters, host);
         }

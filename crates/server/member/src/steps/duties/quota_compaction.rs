@@ -9,7 +9,7 @@ mod survey;
 use std::time::{Duration, Instant};
 
 use duties::{HistoryBudget, Space};
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use planted::Bug;
 use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use types::{Bucket, EtcdError, Revision};
@@ -73,7 +73,7 @@ impl QuotaCompaction {
         shared: &DutiesHandles,
         proposer: &Proposer,
         host: &dyn Host,
-    ) -> Result<Option<Instant>, HistoryFault> {
+    ) -> Result<Option<Instant>, HistoryError> {
         // Only a commit shows whether a waiting write needs a compaction.
         let needs_commit =
             shared.quota.gate.wanted_bytes() > 0 && shared.state.uncommitted_bytes() > 0;
@@ -121,7 +121,7 @@ impl QuotaCompaction {
         proposer: &Proposer,
         mut round: Round,
         reading: Reading,
-    ) -> Result<Option<Instant>, HistoryFault> {
+    ) -> Result<Option<Instant>, HistoryError> {
         if round.took.is_none() && round.survey.advance(&shared.state)? {
             round.took = Some(shared.clock.now() - round.began);
             self.live_bytes = reading.size.saturating_sub(round.survey.history_bytes());

@@ -12,8 +12,8 @@ use membership::Member;
 
 use crate::boot::lost_log::how_to_replace;
 use crate::host::Host;
-use crate::message::Question;
-use crate::steps::Fault;
+use crate::message::Query;
+use crate::steps::FatalError;
 use crate::steps::asker::{Asker, Round};
 use crate::steps::handles::DutiesHandles;
 
@@ -53,14 +53,14 @@ impl Admission {
         shared: &DutiesHandles,
         asker: &Asker,
         host: &dyn Host,
-    ) -> Result<Option<Instant>, Fault> {
+    ) -> Result<Option<Instant>, FatalError> {
         let now = shared.clock.now();
         match self {
             Self::Due(at) if now >= *at => {
-                *self = Self::Asking(asker.ask_peers(shared, LIST_TIMEOUT, Question::Members));
+                *self = Self::Asking(asker.ask_peers(shared, LIST_TIMEOUT, Query::Members));
             }
             Self::Asking(round) => {
-                let Some(lists) = round.take_answers() else { return Ok(None) };
+                let Some(lists) = round.take_responses() else { return Ok(None) };
                 let members = lists.iter().filter_map(|(_, list)| list.as_ref()).flatten();
                 let listed: Vec<_> = members.filter(|it| it.id == shared.local).collect();
                 if listed.iter().any(|member| !member.client_urls.is_empty()) {
@@ -87,10 +87,10 @@ fn is_newly_restored(status: &consensus::Status) -> bool {
         && status.last_index.0 + 1 == status.first_index.0
 }
 
-fn has_run_before(shared: &DutiesHandles) -> Fault {
+fn has_run_before(shared: &DutiesHandles) -> FatalError {
     let local = shared.local;
     let replace = how_to_replace(&shared.options, shared.state.read().machine.membership(), local);
-    Fault(format!(
+    FatalError(format!(
         "member {local} has already run in this cluster, and its data directory has since been \
          replaced by a restored snapshot, which is not a part of the cluster's history. To \
          bring the member back, {replace}"

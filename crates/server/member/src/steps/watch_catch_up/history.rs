@@ -8,7 +8,7 @@ use std::sync::Arc;
 use backend::{Rows, View};
 use bytes::Bytes;
 use mvcc::watch::Chunk;
-use mvcc::{History, HistoryFault};
+use mvcc::{History, HistoryError};
 use planted::Bug;
 use types::{Bucket, RevKey, Revision, limits};
 
@@ -20,7 +20,7 @@ pub(super) fn read_chunk(
     state: &State,
     (from, to): (Revision, Revision),
     bytes_max: usize,
-) -> Result<Chunk, HistoryFault> {
+) -> Result<Chunk, HistoryError> {
     let (flushing, active, view, compacted) = {
         let Published { machine, overlay, .. } = &*state.read();
         let active = rows_between(overlay.active(), (from, to));
@@ -79,7 +79,7 @@ struct Pinned {
 }
 
 impl History for Pinned {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         match self.rows.get(&revision) {
             Some((_, row)) => Ok(Some(row.clone())),
             None => self.view.get(Bucket::Key, &revision.to_live()).map_err(|error| fault(&error)),
@@ -91,7 +91,7 @@ impl History for Pinned {
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         let mut last = None;
         let mut flow = ControlFlow::Continue(());
         let mut malformed = None;
@@ -107,7 +107,7 @@ impl History for Pinned {
             })
             .map_err(|error| fault(&error))?;
         if let Some(text) = malformed {
-            return Err(HistoryFault(text));
+            return Err(HistoryError(text));
         }
         let newer = self.rows.range(from..).filter(|(revision, _)| Some(**revision) > last);
         for (revision, (tombstone, row)) in newer {

@@ -9,7 +9,7 @@ fn node(name: &str, value: &str, created_index: u64) -> Node {
 
 fn seen(size: usize, names: &[(&str, u64)], local: Option<u64>) -> (Vec<String>, bool) {
     let nodes = names.iter().map(|(name, index)| node(name, "", *index)).collect();
-    let seen = judge(Listing { size, nodes, index: 9 }, local.map(NodeId));
+    let seen = classify(Listing { size, nodes, index: 9 }, local.map(NodeId));
     (seen.nodes.iter().map(|node| name_of(node).to_owned()).collect(), seen.is_full)
 }
 

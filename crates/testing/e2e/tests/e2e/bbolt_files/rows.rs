@@ -6,7 +6,7 @@ use std::path::Path;
 
 use bolt::{Bolt, Options, View};
 use bytes::Bytes;
-use mvcc::{HashReply, History, HistoryFault, Store};
+use mvcc::{HashReply, History, HistoryError, Store};
 use prost::Message as _;
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
@@ -62,22 +62,22 @@ impl Rows {
 }
 
 impl History for Rows {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         let row = self.view.get(b"key", &revision.to_live());
-        row.map_err(|error| HistoryFault(error.to_string()))
+        row.map_err(|error| HistoryError(error.to_string()))
     }
 
     fn scan(
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         let mut each = |key: &[u8], value: &[u8]| {
             let (revision, tombstone) = RevKey::parse(key).expect("a revision");
             visit(revision, tombstone, &Bytes::copy_from_slice(value))
         };
         let scanned = self.view.scan(b"key", &from.to_live(), &mut each);
-        scanned.map_err(|error| HistoryFault(error.to_string()))
+        scanned.map_err(|error| HistoryError(error.to_string()))
     }
 }
 

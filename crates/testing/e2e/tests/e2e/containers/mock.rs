@@ -41,7 +41,7 @@ struct State {
     streams: Vec<UnixStream>,
     /// Streams that are not subscribed yet, and whether they have asked for past events.
     waiting: Vec<(UnixStream, bool)>,
-    unanswered: Vec<UnixStream>,
+    outstanding: Vec<UnixStream>,
 }
 
 /// A running container of the image `shop:1`. The words are `HOST:CONTAINER` for a published port,
@@ -141,7 +141,7 @@ impl Mock {
     pub(super) fn set_mode(&self, mode: Mode) {
         let mut state = self.state();
         state.mode = mode;
-        state.unanswered.clear();
+        state.outstanding.clear();
         if mode == Mode::Down {
             state.streams.clear();
             state.history.clear();
@@ -173,7 +173,7 @@ impl State {
         let name = path.strip_prefix("/containers/").and_then(|it| it.strip_suffix("/json"));
         let (status, body) = match (self.mode, path, name.and_then(|it| self.containers.get(it))) {
             (Mode::Down, _, _) => return,
-            (Mode::Hanging, _, _) => return self.unanswered.push(stream),
+            (Mode::Hanging, _, _) => return self.outstanding.push(stream),
             _ if is_rejected => (400, "unsupported API version".to_owned()),
             (_, "/_ping", _) => (200, "OK".to_owned()),
             (_, "/containers/json", _) => {

@@ -80,7 +80,7 @@ fn v2_mistake(history: &[Record], keys: &Range<u8>, events: &[Event]) -> Option<
             {
                 sent.insert(id, (Bytes::from(format!("/{key}")), Some(value.clone())));
             }
-            Record::Answered { id, reply } => {
+            Record::Responded { id, reply } => {
                 let (revision, write) = (reply.revision, sent.get(id).cloned());
                 due.extend(write.map(|(key, value)| Event { revision, key, value }));
             }

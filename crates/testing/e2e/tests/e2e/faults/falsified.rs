@@ -58,7 +58,7 @@ fn a_lost_v2_write_is_rejected() {
         let set = |id, value: &str| sent(id, Action::V2Set(value.into()));
         verdict([set(3, "x"), wrote(3, 9), set(4, "y"), sent(5, Action::V2Read), last])
     };
-    let nothing = |revision| Record::Answered {
+    let nothing = |revision| Record::Responded {
         id: 5,
         reply: Reply { revision, has_written: false, found: None },
     };
@@ -135,12 +135,12 @@ fn sent(id: u64, action: Action) -> Record {
 }
 
 fn wrote(id: u64, revision: i64) -> Record {
-    Record::Answered { id, reply: Reply { revision, has_written: true, found: None } }
+    Record::Responded { id, reply: Reply { revision, has_written: true, found: None } }
 }
 
 fn saw(id: u64, revision: i64, (value, written_at): (&str, i64)) -> Record {
     let found = Some(Found { value: value.into(), revision: written_at });
-    Record::Answered { id, reply: Reply { revision, has_written: false, found } }
+    Record::Responded { id, reply: Reply { revision, has_written: false, found } }
 }
 
 fn event(revision: i64, value: Option<&str>, previous: &str) -> Record {

@@ -16,7 +16,7 @@ impl Recorder {
         let id = self.add_numbered(|id| Record::Sent { id, call: call.clone() });
         let outcome = connection.send(call);
         match &outcome {
-            Ok(reply) => self.add(Record::Answered { id, reply: reply.clone() }),
+            Ok(reply) => self.add(Record::Responded { id, reply: reply.clone() }),
             Err(NoReply::Refused) => self.add(Record::Refused { id }),
             Err(NoReply::Unknown) => {}
         }

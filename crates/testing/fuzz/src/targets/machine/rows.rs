@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use apply::{Fault, Source};
+use apply::{FatalError, Source};
 use bytes::Bytes;
-use mvcc::{History, HistoryFault};
+use mvcc::{History, HistoryError};
 use types::{Bucket, Op, RevKey};
 
 #[derive(Clone, Default)]
@@ -23,7 +23,7 @@ impl Rows {
 }
 
 impl Source for Rows {
-    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryFault> {
+    fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
         Ok(self.0.get(&(bucket, Bytes::copy_from_slice(key))).cloned())
     }
 
@@ -32,7 +32,7 @@ impl Source for Rows {
         bucket: Bucket,
         from: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         for ((found, key), value) in self.0.range((bucket, Bytes::copy_from_slice(from))..) {
             if *found != bucket || visit(key, value).is_break() {
                 break;
@@ -41,13 +41,13 @@ impl Source for Rows {
         Ok(())
     }
 
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, Fault> {
+    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, FatalError> {
         Ok(vec![apply::read_run(self, bytes_max)?])
     }
 }
 
 impl History for Rows {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryFault> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         self.get(Bucket::Key, &revision.to_live())
     }
 
@@ -55,7 +55,7 @@ impl History for Rows {
         &self,
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryFault> {
+    ) -> Result<(), HistoryError> {
         Source::scan(self, Bucket::Key, &from.to_live(), &mut |key, value| {
             let (revision, tombstone) = RevKey::parse(key).expect("the start has checked the keys");
             visit(revision, tombstone, &Bytes::copy_from_slice(value))

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use apply::StampRows;
 use authors::{Authorship, Reader, Series};
 use backend::View;
-use mvcc::HistoryFault;
+use mvcc::HistoryError;
 use mvcc::kv::KvView;
 use types::{Bucket, RevKey, Revision};
 
@@ -56,7 +56,7 @@ impl Survey {
     }
 
     /// Reads the next batch, and returns whether the pass has ended.
-    pub(super) fn advance(&mut self, state: &State) -> Result<bool, HistoryFault> {
+    pub(super) fn advance(&mut self, state: &State) -> Result<bool, HistoryError> {
         let end = self.read_bytes + BATCH_BYTES;
         let (mut rows, mut has_ended) = (Vec::new(), true);
         let scanned = state.view().scan(Bucket::Key, &self.next.to_live(), &mut |key, value| {
@@ -117,7 +117,7 @@ impl Survey {
         view: &dyn View,
         from: Revision,
         to: Revision,
-    ) -> Result<Loss, HistoryFault> {
+    ) -> Result<Loss, HistoryError> {
         let rows = StampRows(&ViewSource { view, threads: 1 });
         let mut stamps = Reader::new(&rows, Series::V3);
         let mut author_of = |at: Revision| stamps.stamp(at.0.cast_unsigned()).map(Authorship::from);

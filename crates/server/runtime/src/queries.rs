@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
 use joining::Presence;
-use member::message::{Peer, PeerArchive, Question};
+use member::message::{Peer, PeerArchive, Query};
 use membership::Member;
 use membership::json::members_from_json;
 use mvcc::HashReply;
@@ -20,39 +20,39 @@ use crate::handle::Handle;
 use crate::peer_api::{hash, hello, status};
 
 /// Runs queries concurrently until the member stops. The steps limit their number.
-pub(crate) async fn answer_all(handle: Handle, mut asked: mpsc::UnboundedReceiver<Question>) {
+pub(crate) async fn respond_to_all(handle: Handle, mut asked: mpsc::UnboundedReceiver<Query>) {
     let mut open = JoinSet::new();
     loop {
         tokio::select! {
-            Some(question) = asked.recv() => drop(open.spawn(answer(handle.clone(), question))),
+            Some(query) = asked.recv() => drop(open.spawn(respond(handle.clone(), query))),
             Some(_) = open.join_next() => {}
             _ = handle.stopped() => return,
         }
     }
 }
 
-async fn answer(handle: Handle, question: Question) {
-    match question {
-        Question::Version(peer, to) => {
+async fn respond(handle: Handle, query: Query) {
+    match query {
+        Query::Version(peer, to) => {
             let versions = handle.transport().client().get_version(&peer.urls, peer.timeout).await;
             give(to, versions.ok().map(|versions| versions.etcdserver));
         }
-        Question::Members(peer, to) => give(to, members_of(&handle, &peer).await),
-        Question::Hash(peer, revision, to) => give(to, hash_of(&handle, &peer, revision).await),
-        Question::OwnHash(to) => {
+        Query::Members(peer, to) => give(to, members_of(&handle, &peer).await),
+        Query::Hash(peer, revision, to) => give(to, hash_of(&handle, &peer, revision).await),
+        Query::OwnHash(to) => {
             give(to, Some(hash::for_peers(&handle, Revision::ZERO).await.map(|(own, _)| own)));
         }
-        Question::Archive(peer, to) => give(to, archive_of(&handle, &peer).await),
-        Question::Presence(peer, to) => give(to, presence_at(&handle, &peer).await),
-        Question::IsConnected(id, to) => {
+        Query::Archive(peer, to) => give(to, archive_of(&handle, &peer).await),
+        Query::Presence(peer, to) => give(to, presence_at(&handle, &peer).await),
+        Query::IsConnected(id, to) => {
             give(to, Some(handle.transport().active_since(id).is_some()));
         }
     }
 }
 
-fn give<T>(to: oneshot::Sender<T>, answer: Option<T>) {
-    if let Some(answer) = answer {
-        drop(to.send(answer));
+fn give<T>(to: oneshot::Sender<T>, response: Option<T>) {
+    if let Some(response) = response {
+        drop(to.send(response));
     }
 }
 
@@ -66,10 +66,10 @@ pub(crate) async fn presence_at(handle: &Handle, peer: &Peer) -> Option<Presence
     }
     for url in &peer.urls {
         match handle.inner().calls.call(url, &Call::get(hello::PRESENCE_PATH), peer.timeout).await {
-            Ok(answer) if answer.status == StatusCode::NOT_FOUND => {
+            Ok(response) if response.status == StatusCode::NOT_FOUND => {
                 return Some(Presence::default());
             }
-            Ok(answer) => return serde_json::from_slice(&answer.body).ok(),
+            Ok(response) => return serde_json::from_slice(&response.body).ok(),
             Err(_) => {}
         }
     }
@@ -101,8 +101,8 @@ async fn hash_of(handle: &Handle, peer: &Peer, revision: Revision) -> Option<Has
     let mut call = Call { body, ..Call::get(hash::PATH) };
     let cluster_id = HeaderValue::try_from(handle.cluster_id().to_string()).ok()?;
     call.headers.insert("x-etcd-cluster-id", cluster_id);
-    let answer = call_peer(handle, peer, &call).await?;
-    let Body { hash, compact_revision, etch } = serde_json::from_slice(&answer).ok()?;
+    let response = call_peer(handle, peer, &call).await?;
+    let Body { hash, compact_revision, etch } = serde_json::from_slice(&response).ok()?;
     Some(HashReply {
         hash,
         compact_revision: Revision(compact_revision),
@@ -114,9 +114,9 @@ async fn hash_of(handle: &Handle, peer: &Peer, revision: Revision) -> Option<Has
 /// Returns the body from the first URL at which the call succeeds.
 async fn call_peer(handle: &Handle, peer: &Peer, call: &Call) -> Option<Bytes> {
     for url in &peer.urls {
-        let answer = handle.inner().calls.call(url, call, peer.timeout).await;
-        if let Some(answer) = answer.ok().filter(|answer| answer.status == StatusCode::OK) {
-            return Some(answer.body);
+        let response = handle.inner().calls.call(url, call, peer.timeout).await;
+        if let Some(response) = response.ok().filter(|response| response.status == StatusCode::OK) {
+            return Some(response.body);
         }
     }
     None

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 static NEXT: AtomicU32 = AtomicU32::new(0);
 
 /// A directory that is removed on drop.
-pub(crate) struct Folder {
+pub(crate) struct Directory {
     path: PathBuf,
 }
 
-impl Folder {
+impl Directory {
     pub(crate) fn new() -> Self {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("etch-micro-{}-{number}", std::process::id());
@@ -24,7 +24,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for Directory {
     fn drop(&mut self) {
         // An error does not matter, because the next run uses another name.
         let _ = std::fs::remove_dir_all(&self.path);

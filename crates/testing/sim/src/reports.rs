@@ -12,13 +12,13 @@ use crate::Violation;
 use crate::members::{EPOCH_US, LogOnDisk};
 use crate::notes::{AppliedNote, Note, StateNote};
 use crate::oracle::{alarms, quota_compaction};
-use crate::requests::{Answer, Request};
+use crate::requests::{ClientResponse, Request};
 use crate::schedule::ProcessRun;
 use crate::world::World;
 
 impl World {
     /// Checks a member that has just started with this log.
-    pub(crate) fn judge_start(&mut self, id: NodeId, log: &LogOnDisk) -> Result<(), Violation> {
+    pub(crate) fn check_start(&mut self, id: NodeId, log: &LogOnDisk) -> Result<(), Violation> {
         let Some(running) = &self.members[&id].running else { return Ok(()) };
         let (status, machine) = (running.driver().status(), &running.state().machine);
         let index = machine.consistent_index().0;
@@ -32,17 +32,17 @@ impl World {
     }
 
     /// Checks the reports from one run of a step.
-    pub(crate) fn judge(
+    pub(crate) fn check_reports(
         &mut self,
         process: ProcessRun,
         mut notes: Vec<Note>,
     ) -> Result<(), Violation> {
         // The log of a new leader must be known when its election is checked.
         notes.sort_by_key(|note| matches!(note, Note::Role { .. }));
-        notes.into_iter().try_for_each(|note| self.judge_note(process, note))
+        notes.into_iter().try_for_each(|note| self.check_note(process, note))
     }
 
-    fn judge_note(&mut self, process: ProcessRun, note: Note) -> Result<(), Violation> {
+    fn check_note(&mut self, process: ProcessRun, note: Note) -> Result<(), Violation> {
         let (id, now_us) = (process.id, self.schedule.now_us());
         match note {
             Note::Role { term, leader, role } => {
@@ -60,7 +60,7 @@ impl World {
                 let latest_ns = (self.latest_wall_us * 1_000).cast_signed();
                 self.oracles.v2_event(&event, &removed, latest_ns)?;
             }
-            Note::Applied(note) => self.judge_applied(process, *note)?,
+            Note::Applied(note) => self.check_applied(process, *note)?,
             Note::Installed(state) => {
                 self.stats.add("snapshots installed", 1);
                 self.trace.line(now_us, || format!("{id}: installed snapshot {}", state.index));
@@ -71,7 +71,7 @@ impl World {
         Ok(())
     }
 
-    fn judge_applied(
+    fn check_applied(
         &mut self,
         process: ProcessRun,
         mut note: AppliedNote,
@@ -86,17 +86,17 @@ impl World {
         self.oracles.revision_times.reached(note.revision, now_us);
         self.oracles.archived.applied(&note.entry, (EPOCH_US + now_us) / 1_000);
         if is_first && !self.clients.has_issued(note.request) {
-            self.judge_duty(&mut note)?;
+            self.check_duty(&mut note)?;
         }
         let view = self.running(process).map(|running| running.service.shared.raft.view());
         self.oracles.applied(id, &note, view.map_or(term, |view| view.term.0.max(term)))
     }
 
     /// Checks a member's own proposals, while the member is still in the state that caused them.
-    pub(crate) fn judge_input(&mut self, from: ProcessRun, input: &Input) -> Result<(), Violation> {
+    pub(crate) fn check_input(&mut self, from: ProcessRun, input: &Input) -> Result<(), Violation> {
         match input {
             Input::Propose(proposals) => proposals.iter().try_for_each(|(id, data)| {
-                if self.clients.has_issued(*id) { Ok(()) } else { self.judge_proposal(from, data) }
+                if self.clients.has_issued(*id) { Ok(()) } else { self.check_proposal(from, data) }
             }),
             Input::ProposeConfChange(id, change) if !self.clients.has_issued(*id) => {
                 match change.change_type {
@@ -113,8 +113,8 @@ impl World {
                         );
                         Ok(())
                     }
-                    ConfChangeType::AddNode => self.judge_promotion(from, NodeId(change.node_id)),
-                    ConfChangeType::RemoveNode => self.judge_replacement(NodeId(change.node_id)),
+                    ConfChangeType::AddNode => self.check_promotion(from, NodeId(change.node_id)),
+                    ConfChangeType::RemoveNode => self.check_replacement(NodeId(change.node_id)),
                     ConfChangeType::AddLearnerNode | ConfChangeType::UpdateNode => Ok(()),
                 }
             }
@@ -126,7 +126,7 @@ impl World {
         }
     }
 
-    fn judge_proposal(&mut self, from: ProcessRun, data: &Bytes) -> Result<(), Violation> {
+    fn check_proposal(&mut self, from: ProcessRun, data: &Bytes) -> Result<(), Violation> {
         let request = InternalRaftRequest::decode(data.clone()).unwrap_or_default();
         let (id, now_us) = (from.id, self.schedule.now_us());
         if let Some(compaction) = request.compaction {
@@ -160,7 +160,7 @@ impl World {
         Ok(())
     }
 
-    fn judge_promotion(&mut self, leader: ProcessRun, learner: NodeId) -> Result<(), Violation> {
+    fn check_promotion(&mut self, leader: ProcessRun, learner: NodeId) -> Result<(), Violation> {
         let now_us = self.schedule.now_us();
         self.trace.line(now_us, || format!("{}: promotes {learner}", leader.id));
         self.admin.change_proposed(now_us, self.oracles.committed_entries());
@@ -173,23 +173,23 @@ impl World {
 
     /// Passes an entry that no client proposed to the model. If it expires a lease, checks the
     /// expiry.
-    fn judge_duty(&mut self, note: &mut AppliedNote) -> Result<(), Violation> {
+    fn check_duty(&mut self, note: &mut AppliedNote) -> Result<(), Violation> {
         let request = InternalRaftRequest::decode(note.entry.data.clone()).unwrap_or_default();
         self.stats.add("lease checkpoints", u64::from(request.lease_checkpoint.is_some()));
-        if let (Some(alarm), Some(Answer::Strange)) = (request.alarm, &note.reply) {
+        if let (Some(alarm), Some(ClientResponse::Strange)) = (request.alarm, &note.reply) {
             let is_raised = alarm.action() == AlarmAction::Activate;
             self.stats.add("alarms raised", u64::from(is_raised));
             self.oracles.alarm_changed(NodeId(alarm.member_id), is_raised);
         }
         let request = match (request.lease_revoke, request.compaction, &note.reply) {
-            (Some(revoke), _, Some(Answer::Revoked)) => {
+            (Some(revoke), _, Some(ClientResponse::Revoked)) => {
                 let (lease, now_us) = (revoke.id, self.schedule.now_us());
                 self.trace.line(now_us, || format!("lease {lease} has expired"));
                 self.stats.add("leases expired", 1);
                 self.oracles.leases.expired(lease, now_us)?;
                 Request::Revoke { lease }
             }
-            (_, Some(compaction), Some(Answer::Compacted)) => {
+            (_, Some(compaction), Some(ClientResponse::Compacted)) => {
                 self.stats.add("automatic compactions", 1);
                 Request::Compact { revision: compaction.revision }
             }

@@ -40,14 +40,14 @@ pub type ReadResult = Result<(), EtcdError>;
 
 /// An answer, with the senders that deliver it to the waiting requests.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum Delivery {
     /// The outcome of one proposal.
     Proposal(oneshot::Sender<Outcome>, Outcome),
     /// The common result of several reads.
     Reads(Vec<oneshot::Sender<ReadResult>>, ReadResult),
 }
 
-impl Answer {
+impl Delivery {
     /// Sends the answer. Requests whose clients have disconnected are skipped.
     pub(super) fn give(self) {
         match self {

@@ -2,12 +2,12 @@
 
 use config::ProxyMode;
 
-use crate::cluster::Behaviour::Answers;
+use crate::cluster::Behaviour::Responds;
 use crate::cluster::{cluster, settings, start, start_with};
 
 #[tokio::test]
 async fn a_readonly_proxy_lets_get_through_alone() {
-    let cluster = cluster(&[Answers]);
+    let cluster = cluster(&[Responds]);
     let proxy = start(&cluster, settings(ProxyMode::Readonly)).await;
     for method in ["PUT", "POST", "DELETE", "HEAD", "OPTIONS", "PATCH"] {
         assert_eq!(proxy.told(&format!("{method} /v2/keys/a"), "").await, (501, String::new()));
@@ -18,7 +18,7 @@ async fn a_readonly_proxy_lets_get_through_alone() {
 
 #[tokio::test]
 async fn requests_answered_by_the_proxy() {
-    let cluster = cluster(&[Answers]);
+    let cluster = cluster(&[Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     let listed = proxy.ask("GET /v2/config/local/proxy", "").await;
     assert!(listed.starts_with("HTTP/1.1 200 OK\r\n"), "{listed}");
@@ -42,7 +42,7 @@ async fn requests_answered_by_the_proxy() {
 
 #[tokio::test]
 async fn the_cors_headers_of_the_proxy_replace_those_of_members() {
-    let cluster = cluster(&[Answers]);
+    let cluster = cluster(&[Responds]);
     let proxy = start_with(&cluster, settings(ProxyMode::On), Some("http://x:1")).await;
     let allowed = proxy.ask_with("GET /a", "Origin: http://x:1", "").await;
     assert!(allowed.contains("\r\nAccess-Control-Allow-Origin: http://x:1\r\n"), "{allowed}");
