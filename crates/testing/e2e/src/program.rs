@@ -26,20 +26,20 @@ pub enum Program {
     GoEtcdctl351,
     /// Go's offline tool 3.5.1: the file `etcdutl` in the directory `GO_ETCD_351_DIR`.
     GoEtcdutl351,
-    /// Go's server 3.6, built from `clients/go/member`: the file `member-3.6` in `CLIENTS_DIR`.
+    /// Go's server 3.6, built from `tests/clients/go/member`: the file `member-3.6` in `CLIENTS_DIR`.
     GoEtcd36,
     /// Go's server 3.7, likewise: the file `member-3.7` in `CLIENTS_DIR`.
     GoEtcd37,
     /// Go's client 3.7: the file `etcdctl-3.7` in `CLIENTS_DIR`.
     GoEtcdctl37,
-    /// The binary of `clients/go/contender`: the file `contender` in `CLIENTS_DIR`.
+    /// The binary of `tests/clients/go/contender`: the file `contender` in `CLIENTS_DIR`.
     GoContender,
     /// Python with the client libraries python-etcd and etcd3. Its path is in `CLIENTS_PYTHON`.
     ClientsPython,
     /// Node.js. Its path is in `CLIENTS_NODE`. The client library node-etcd must be in the
     /// directory `node_modules` beside it.
     ClientsNode,
-    /// The binary of `clients/rust`, which uses the crate etcd-client. Its path is in
+    /// The binary of `tests/clients/rust`, which uses the crate etcd-client. Its path is in
     /// `CLIENTS_RUST_BIN`.
     ClientsRust,
 }

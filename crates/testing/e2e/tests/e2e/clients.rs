@@ -3,7 +3,7 @@
 //!
 //! Owns:       the members of the cluster. The test kills and starts them when the client program
 //!             requests it.
-//! Uses:       the programs in `clients/`. With feature `real`, they also run against Go's server,
+//! Uses:       the programs in `tests/clients/`. With feature `real`, they also run against Go's server,
 //!             which shows that they expect the right behaviour.
 //! Invariants: if a client program fails or does not end in time, the test fails and prints the
 //!             program's output.
@@ -75,9 +75,9 @@ fn rust_etcd_client_on_go() {
     run("clients-rust-go", Program::GoEtcd351, &[Program::ClientsRust.path()]);
 }
 
-/// The path of a file or directory in `clients/`.
+/// The path of a file or directory in `tests/clients/`.
 fn source(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../clients").join(name)
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../tests/clients").join(name)
 }
 
 /// The program and the argument that run a Python script.

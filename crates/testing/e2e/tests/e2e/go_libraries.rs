@@ -1,6 +1,6 @@
 //! Compares us, on generated inputs, with the Go libraries from which etcd inherits behaviour.
 //!
-//! A judge is a small program in `clients/go/judges` that says what Go makes of each input.
+//! An oracle is a small program in `tests/clients/go/oracles` that says what Go makes of each input.
 
 pub(crate) mod addresses;
 mod certificates;
@@ -10,8 +10,8 @@ mod yaml;
 
 use std::path::PathBuf;
 
-/// The path of the judge for `subject`, which `.ci/clients` builds.
-fn judge(subject: &str) -> PathBuf {
+/// The path of the oracle for `subject`, which `.ci/clients` builds.
+fn oracle(subject: &str) -> PathBuf {
     let folder = std::env::var_os("CLIENTS_DIR").expect("CLIENTS_DIR is set (see .ci/clients)");
-    PathBuf::from(folder).join(format!("judge-{subject}"))
+    PathBuf::from(folder).join(format!("oracle-{subject}"))
 }

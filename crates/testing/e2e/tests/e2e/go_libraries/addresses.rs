@@ -46,9 +46,9 @@ fn address(rng: &mut StdRng) -> String {
 fn ask_go(network: &Network, question: &str, texts: &[String]) -> Vec<Value> {
     let input = network.directory.join("input.json");
     std::fs::write(&input, json!(texts).to_string()).expect("write");
-    let mut judge = Command::new(super::judge("addresses"));
-    let judged = judge.env("GODEBUG", "netdns=go").arg(question).arg(input).output();
-    let answers: Vec<Value> = serde_json::from_slice(&judged.expect("judge").stdout).expect("JSON");
+    let mut oracle = Command::new(super::oracle("addresses"));
+    let judged = oracle.env("GODEBUG", "netdns=go").arg(question).arg(input).output();
+    let answers: Vec<Value> = serde_json::from_slice(&judged.expect("oracle").stdout).expect("JSON");
     assert_eq!(answers.len(), texts.len());
     answers
 }

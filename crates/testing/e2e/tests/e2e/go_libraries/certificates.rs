@@ -1,6 +1,6 @@
 //! Certificate chains, as Go's `crypto/x509` judges them.
 //!
-//! The judge generates the chains, half for clients and half for servers. Each goes through a
+//! The oracle generates the chains, half for clients and half for servers. Each goes through a
 //! handshake between our client and our server. `ETCH_CERTIFICATES_SEED` chooses other chains.
 
 use std::path::PathBuf;
@@ -34,8 +34,8 @@ const REASONS: &[&str] = &[
 #[tokio::test]
 async fn chains_are_judged_as_go_judges_them() {
     let seed = std::env::var("ETCH_CERTIFICATES_SEED").unwrap_or_else(|_| "1".to_owned());
-    let mut judge = Command::new(super::judge("certificates"));
-    let judged = judge.args([&seed, &CHAINS.to_string()]).output().expect("run the judge");
+    let mut oracle = Command::new(super::oracle("certificates"));
+    let judged = oracle.args([&seed, &CHAINS.to_string()]).output().expect("run the oracle");
     assert!(judged.status.success(), "{}", String::from_utf8_lossy(&judged.stderr));
     let verdicts = serde_json::Deserializer::from_slice(&judged.stdout).into_iter();
     let verdicts: Vec<Value> = verdicts.map(|verdict| verdict.expect("JSON")).collect();

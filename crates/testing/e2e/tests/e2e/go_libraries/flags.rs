@@ -143,8 +143,8 @@ fn is_documented(label: &str) -> bool {
 fn ask_go(directory: &TempDir, cases: &Value) -> Vec<Option<Values>> {
     let input = directory.join("input.json");
     std::fs::write(&input, cases.to_string()).expect("write");
-    let mut judge = Command::new(super::judge("flags"));
-    let output = judge.arg(input).current_dir(directory.path()).output().expect("run the judge");
+    let mut oracle = Command::new(super::oracle("flags"));
+    let output = oracle.arg(input).current_dir(directory.path()).output().expect("run the oracle");
     // The lines before the last are the logs of the cases with `--log-outputs=stdout`.
     let output = String::from_utf8_lossy(&output.stdout);
     serde_json::from_str(output.lines().last().unwrap_or_default()).expect("verdicts")

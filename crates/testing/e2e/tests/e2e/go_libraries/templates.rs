@@ -79,7 +79,7 @@ fn gos(cases: &[(Vec<u8>, Dialect)]) -> Vec<Verdict> {
     let path = folder.path().join("input.json");
     std::fs::write(&path, input.to_string()).expect("the input is written");
     let output =
-        Command::new(super::judge("templates")).arg(path).output().expect("the judge runs");
+        Command::new(super::oracle("templates")).arg(path).output().expect("the oracle runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let verdicts: Vec<Value> = serde_json::from_slice(&output.stdout).expect("verdicts");
     let verdict = |it: &Value| match ["ParseError", "ExecuteError", "Output"]

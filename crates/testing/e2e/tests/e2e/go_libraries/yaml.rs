@@ -12,7 +12,7 @@ use serde_json::Value;
 const SEED: u64 = 9;
 const FILES: usize = 4000;
 
-/// The keys that the judge knows, each with a valid value.
+/// The keys that the oracle knows, each with a valid value.
 const KEYS: &[(&str, &str)] = &[
     ("data-dir", "/d"),
     ("initial-cluster-token", "t"),
@@ -130,7 +130,7 @@ fn generated_files_mean_what_they_mean_to_go() {
     let directory = TempDir::new("yaml");
     let input = directory.join("input.json");
     std::fs::write(&input, Value::from(texts.clone()).to_string()).expect("write");
-    let judged = Command::new(super::judge("yaml")).arg(input).output().expect("run the judge");
+    let judged = Command::new(super::oracle("yaml")).arg(input).output().expect("run the oracle");
     let verdicts: Vec<Value> = serde_json::from_slice(&judged.stdout).expect("verdicts");
     let taken = verdicts.iter().filter(|it| it["error"].is_null()).count();
     assert!(verdicts.len() == FILES && (FILES / 5..FILES * 4 / 5).contains(&taken), "{taken}");

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"clients/judges/templates/memkv"
+	"clients/oracles/templates/memkv"
 )
 
 // errUndefined marks a case in which etch differs on purpose: Go would replace bytes that are not

@@ -8,10 +8,10 @@
 
 mod auth;
 mod concurrency;
+mod failover;
 mod harness;
 mod kv;
 mod lease;
-mod trouble;
 mod txn;
 mod watch;
 
@@ -32,6 +32,6 @@ async fn main() -> Result<()> {
     lease::leases_are_listed_and_revoked().await?;
     concurrency::locks_exclude().await?;
     concurrency::elections_hand_over().await?;
-    trouble::clients_survive_the_end_of_each_member().await?;
+    failover::clients_survive_the_end_of_each_member().await?;
     auth::users_log_in_again().await
 }

@@ -69,7 +69,7 @@ func collect(block reflect.Value, flags map[string]string) {
 	}
 }
 
-func judge(text string) verdict {
+func evaluate(text string) verdict {
 	var read file
 	if err := yaml.Unmarshal([]byte(text), &read); err != nil {
 		return verdict{Error: err.Error()}
@@ -90,7 +90,7 @@ func main() {
 	}
 	verdicts := make([]verdict, len(texts))
 	for i, text := range texts {
-		verdicts[i] = judge(text)
+		verdicts[i] = evaluate(text)
 	}
 	if err := json.NewEncoder(os.Stdout).Encode(verdicts); err != nil {
 		log.Fatal(err)

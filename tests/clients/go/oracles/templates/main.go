@@ -42,9 +42,9 @@ func main() {
 	verdicts := []Verdict{}
 	for _, c := range input.Cases {
 		if c.Confd {
-			verdicts = append(verdicts, judge(c.Text, functions, nil))
+			verdicts = append(verdicts, evaluate(c.Text, functions, nil))
 		} else {
-			verdicts = append(verdicts, judge(c.Text, nil, dot))
+			verdicts = append(verdicts, evaluate(c.Text, nil, dot))
 		}
 	}
 	check(json.NewEncoder(os.Stdout).Encode(verdicts))
@@ -56,7 +56,7 @@ func check(err error) {
 	}
 }
 
-func judge(text []byte, functions template.FuncMap, dot any) Verdict {
+func evaluate(text []byte, functions template.FuncMap, dot any) Verdict {
 	parsed, err := template.New("t").Funcs(functions).Parse(string(text))
 	if err != nil {
 		return Verdict{ParseError: err.Error()}

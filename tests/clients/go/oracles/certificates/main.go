@@ -46,7 +46,7 @@ func main() {
 			Themes: s.themes, Roots: toPEM(roots), Chain: toPEM(chain), Key: key.pem,
 			Host: s.host, Stricter: s.stricter || !bytes.Contains(chain[0], key.info),
 		}
-		v.Names, v.Error = judge(v.Roots, chain, key.signer.Public(), s.host)
+		v.Names, v.Error = evaluate(v.Roots, chain, key.signer.Public(), s.host)
 		if err := json.NewEncoder(out).Encode(v); err != nil {
 			log.Fatal(err)
 		}
@@ -56,8 +56,8 @@ func main() {
 	}
 }
 
-// judge does with a presented chain what crypto/tls does.
-func judge(roots string, chain [][]byte, key crypto.PublicKey, host string) ([]string, string) {
+// evaluate does with a presented chain what crypto/tls does.
+func evaluate(roots string, chain [][]byte, key crypto.PublicKey, host string) ([]string, string) {
 	options := x509.VerifyOptions{
 		Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), DNSName: host,
 	}

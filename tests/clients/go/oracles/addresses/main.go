@@ -77,7 +77,7 @@ func srv(name string) any {
 }
 
 func main() {
-	judge := map[string]func(string) any{"address": address, "url": url, "srv": srv}[os.Args[1]]
+	evaluate := map[string]func(string) any{"address": address, "url": url, "srv": srv}[os.Args[1]]
 	input, err := os.ReadFile(os.Args[2])
 	if err != nil {
 		log.Fatal(err)
@@ -86,11 +86,11 @@ func main() {
 	if err := json.Unmarshal(input, &texts); err != nil {
 		log.Fatal(err)
 	}
-	answers := make([]any, len(texts))
+	results := make([]any, len(texts))
 	for i, text := range texts {
-		answers[i] = judge(text)
+		results[i] = evaluate(text)
 	}
-	if err := json.NewEncoder(os.Stdout).Encode(answers); err != nil {
+	if err := json.NewEncoder(os.Stdout).Encode(results); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -41,7 +41,7 @@ type input struct {
 	Variables [][2]string
 }
 
-func judge(given input) map[string]string {
+func evaluate(given input) map[string]string {
 	// etcd refuses some values with a panic.
 	defer func() { _ = recover() }()
 	os.Clearenv()
@@ -119,7 +119,7 @@ func main() {
 	}
 	verdicts := make([]map[string]string, len(cases))
 	for i, given := range cases {
-		verdicts[i] = judge(given)
+		verdicts[i] = evaluate(given)
 	}
 	if err := json.NewEncoder(os.Stdout).Encode(verdicts); err != nil {
 		log.Fatal(err)
