@@ -10,6 +10,7 @@ use crate::address::Addresses;
 use crate::etcd::{Etcd, START_TIMEOUT, Spec, StartStyle, client_url, peer_url};
 use crate::program::Program;
 use crate::tempdir::TempDir;
+use crate::v3::Client;
 use crate::{http, wait};
 
 /// Maximum time for a member to respond to a request for its metrics.
@@ -33,6 +34,13 @@ impl Cluster {
     #[track_caller]
     pub fn start(label: &str, program: Program, count: usize) -> Self {
         Self::start_with(label, &vec![program; count], |_, spec| spec)
+    }
+
+    /// Starts members with cheap password hashes and these further options.
+    #[must_use]
+    #[track_caller]
+    pub fn with_options(label: &str, programs: &[Program], options: &[(&str, &str)]) -> Self {
+        Self::start_with(label, programs, |_, spec| spec.set("bcrypt-cost", "4").set_all(options))
     }
 
     /// Starts one member for each program in `programs`. Before that, `adjust` can change the
@@ -146,6 +154,18 @@ impl Cluster {
     /// The member with this number, for callers that stop or restart the member.
     pub fn member_mut(&mut self, number: usize) -> &mut Etcd {
         &mut self.members[number]
+    }
+
+    /// Returns an anonymous client with a new connection to this member.
+    #[must_use]
+    pub fn connect(&self, number: usize) -> Client {
+        self.members[number].connect()
+    }
+
+    /// Returns a client for each member.
+    #[must_use]
+    pub fn connect_all(&self) -> Vec<Client> {
+        self.members.iter().map(Etcd::connect).collect()
     }
 
     /// All members of the cluster.

@@ -15,6 +15,7 @@ use nix::sys::signal::Signal;
 use crate::http;
 use crate::process::{Exit, Process};
 use crate::program::Program;
+use crate::v3::Client;
 use crate::wait;
 
 /// Maximum time until a started server is healthy, even on a busy machine.
@@ -86,6 +87,12 @@ impl Spec {
     pub fn set(mut self, option: &str, value: impl Into<String>) -> Self {
         self.settings.insert(option.to_owned(), value.into());
         self
+    }
+
+    /// Sets several options.
+    #[must_use]
+    pub fn set_all(self, options: &[(&str, &str)]) -> Self {
+        options.iter().fold(self, |spec, (option, value)| spec.set(option, *value))
     }
 
     /// Removes a setting, so that the server uses its default.
@@ -256,6 +263,12 @@ impl Etcd {
     #[must_use]
     pub fn client_url(&self) -> String {
         format!("http://{}", self.client())
+    }
+
+    /// Returns an anonymous client with a new connection.
+    #[must_use]
+    pub fn connect(&self) -> Client {
+        Client::new(self.client())
     }
 
     /// The process ID of the server.

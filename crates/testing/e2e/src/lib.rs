@@ -3,37 +3,56 @@
 //! Owns:       the processes that it starts, with their addresses, directories and logs.
 //! Uses:       the standard library, signals and a gRPC client. It starts the tested binaries and
 //!             talks to them, but does not call their code.
-//! Never:      has an asynchronous interface; uses code of the server, fixed addresses or
-//!             127.0.0.1.
+//! Never:      has an asynchronous interface; uses fixed addresses, 127.0.0.1, or code of the
+//!             server other than its messages and its table of methods.
 //! Invariants: a process is killed when the value that represents it is dropped. The log of a
 //!             process is printed if the test fails. Every wait has a timeout.
 //! Source:     CONTRIBUTING.md.
 
+pub mod acknowledged;
 pub mod address;
 pub mod certificates;
 pub mod cluster;
 pub mod etcd;
 pub mod etcdctl;
+pub mod h2;
 pub mod http;
 pub mod http_stream;
+pub mod logs;
 pub mod mask;
+#[cfg(feature = "json")]
+pub mod membership;
+pub mod mount;
+pub mod namespace;
+#[cfg(feature = "json")]
+pub mod operator;
 pub mod process;
 pub mod program;
+pub mod proxy;
+pub mod sandbox;
 pub mod shared;
 pub mod shell;
+pub mod slow_syncs;
 pub mod tempdir;
+pub mod transcripts;
 pub mod v3;
 pub mod wait;
 
+pub use acknowledged::Acknowledged;
 pub use address::Addresses;
 pub use certificates::{Authority, Identity};
 pub use cluster::Cluster;
 pub use etcd::{Etcd, Spec, StartStyle};
 pub use etcdctl::{Api, Etcdctl, Finished};
 pub use http_stream::HttpStream;
+#[cfg(feature = "json")]
+pub use operator::Operator;
 pub use process::{Exit, Process};
 pub use program::Program;
+pub use proxy::Proxy;
+pub use sandbox::Sandbox;
 pub use shared::Shared;
 pub use shell::Shell;
 pub use tempdir::TempDir;
-pub use wait::{SetAtEnd, eventually, poll_every, simulate_latency, time_for, until};
+pub use v3::Client;
+pub use wait::{SetAtEnd, TIMEOUT, eventually, poll_every, simulate_latency, time_for, until};

@@ -1,12 +1,17 @@
-//! A blocking gRPC client that can call any method. It sends typed messages or arbitrary bytes,
-//! which may be malformed.
+//! A blocking gRPC client that can call any method. It sends typed messages, JSON, or arbitrary
+//! bytes, which may be malformed.
 //!
 //! Owns:       one connection per [`Client`], and the thread that runs it.
 //! Uses:       tonic for the connection, and the message types of the crate `proto`.
-//! Never:      repeats a failed request; contains code for one particular method.
+//! Never:      repeats a failed request.
 //! Invariants: every wait has a timeout. Messages of a stream are returned in order. Only a few of
 //!             them are buffered, so if a test stops reading, the server soon cannot send more.
 //! Source:     etcd's v3 API.
+
+#[cfg(feature = "json")]
+pub mod json;
+pub mod leases;
+pub mod typed;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -53,6 +58,12 @@ pub struct Client {
     runtime: Arc<Runtime>,
     channel: Channel,
     unary_timeout: Duration,
+    /// The address of the member.
+    pub server: SocketAddr,
+    /// Whether JSON calls use the gateway. All other calls use gRPC.
+    pub uses_gateway: bool,
+    /// The auth token for all calls except [`Client::raw`].
+    pub token: Option<String>,
 }
 
 impl Client {
@@ -68,7 +79,14 @@ impl Client {
         let guard = runtime.enter();
         let channel = endpoint.connect_timeout(TIMEOUT).connect_lazy();
         drop(guard);
-        Self { runtime: Arc::new(runtime), channel, unary_timeout: TIMEOUT }
+        Self {
+            runtime: Arc::new(runtime),
+            channel,
+            unary_timeout: TIMEOUT,
+            server,
+            uses_gateway: false,
+            token: None,
+        }
     }
 
     /// Gives up unary calls after this time instead of [`TIMEOUT`].
@@ -103,7 +121,7 @@ impl Client {
         metadata: &[(&str, &str)],
         request: Bytes,
     ) -> Result<Bytes, Failure> {
-        let request = with_metadata(tonic::Request::new(request), metadata);
+        let request = self.with_metadata(tonic::Request::new(request), metadata);
         let (mut grpc, path) = (self.grpc(), method(path));
         let reply = async {
             grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -123,7 +141,7 @@ impl Client {
         let (received, replies) = mpsc::channel(STREAM_MESSAGES_MAX);
         let outgoing = tonic::Request::new(UnboundedReceiverStream::new(outgoing));
         let (mut grpc, path) = (self.grpc(), method(path));
-        let outgoing = with_metadata(outgoing, metadata);
+        let outgoing = self.with_metadata(outgoing, metadata);
         self.runtime.spawn(async move {
             let outcome = async {
                 grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -174,7 +192,20 @@ impl Client {
             Ok::<_, String>(RawReply { status, headers: head, body: body.to_bytes(), trailers })
         };
         let failed = |message: String| Failure { code: Code::Unavailable, message };
-        self.within(TIMEOUT, reply).unwrap_or_else(|| Err("no answer".to_owned())).map_err(failed)
+        self.within(TIMEOUT, reply).unwrap_or_else(|| Err("no response".to_owned())).map_err(failed)
+    }
+
+    fn with_metadata<T>(
+        &self,
+        mut request: tonic::Request<T>,
+        metadata: &[(&str, &str)],
+    ) -> tonic::Request<T> {
+        let token = self.token.as_deref().map(|token| ("token", token));
+        for (name, value) in token.iter().chain(metadata) {
+            let key: tonic::metadata::AsciiMetadataKey = name.parse().expect("a name of metadata");
+            request.metadata_mut().insert(key, value.parse().expect("a value of metadata"));
+        }
+        request
     }
 
     fn grpc(&self) -> Grpc<Channel> {
@@ -284,18 +315,7 @@ fn method(path: &str) -> PathAndQuery {
 }
 
 fn late(time_limit: Duration) -> Status {
-    Status::deadline_exceeded(format!("no answer within {time_limit:?}"))
-}
-
-fn with_metadata<T>(
-    mut request: tonic::Request<T>,
-    metadata: &[(&str, &str)],
-) -> tonic::Request<T> {
-    for (name, value) in metadata {
-        let key: tonic::metadata::AsciiMetadataKey = name.parse().expect("a name of metadata");
-        request.metadata_mut().insert(key, value.parse().expect("a value of metadata"));
-    }
-    request
+    Status::deadline_exceeded(format!("no response within {time_limit:?}"))
 }
 
 /// A codec that passes encoded messages through unchanged.

@@ -3,12 +3,14 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+/// Maximum time for a response or a change of state, even on a busy machine.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two checks of a condition.
-const PAUSE: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Calls `probe` until it returns a value, or returns `None` after `timeout`.
 pub fn until<T>(timeout: Duration, probe: impl FnMut() -> Option<T>) -> Option<T> {
-    poll_every(PAUSE, timeout, probe)
+    poll_every(POLL_INTERVAL, timeout, probe)
 }
 
 /// Like [`until`], with a longer interval for a check that is expensive.

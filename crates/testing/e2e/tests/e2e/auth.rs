@@ -10,10 +10,9 @@ mod two_apis;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use api::{METHODS, Method};
-use e2e::{Program, SetAtEnd, eventually};
+use e2e::v3::json::{credentials, expand};
+use e2e::{Client, Cluster, Program, SetAtEnd, TIMEOUT, eventually};
 use serde_json::{Value, json};
-
-use crate::calls::{self, Caller, TIMEOUT};
 
 /// Returns the name of a method and a well-formed request for it that concerns the key `k`.
 fn sample(method: &Method) -> (&'static str, &'static str) {
@@ -48,8 +47,8 @@ fn refusal(response: &Value) -> Option<&str> {
 
 #[test]
 fn item_131_every_method_needs_a_login_and_most_need_more() {
-    let cluster = calls::start("auth-methods", &[Program::Ours], &[]);
-    let guest = Caller::new(cluster.member(0).client());
+    let cluster = Cluster::with_options("auth-methods", &[Program::Ours], &[]);
+    let guest = cluster.connect(0);
     guest.enable_auth().add_user("ann");
     for guest in [guest.through_gateway(true), guest] {
         let (ann, stranger) = (guest.login("ann"), guest.with_token(Some("abc.1")));
@@ -74,10 +73,10 @@ fn item_131_every_method_needs_a_login_and_most_need_more() {
 
 #[test]
 fn users_change_their_own_password_only_with_the_current_one() {
-    let cluster = calls::start("auth-own-password", &[Program::Ours], &[]);
-    let guest = Caller::new(cluster.member(0).client());
+    let cluster = Cluster::with_options("auth-own-password", &[Program::Ours], &[]);
+    let guest = cluster.connect(0);
     guest.enable_auth().add_user("ann");
-    let (ann, current) = (guest.login("ann"), calls::credentials("ann")["password"].take());
+    let (ann, current) = (guest.login("ann"), credentials("ann")["password"].take());
     for (password, is_accepted) in [(json!("wrong"), false), (json!(""), false), (current, true)] {
         let request = json!({"password": password, "new_password": "next"});
         assert_eq!(refusal(&ann.call("etch/change-password", request)).is_none(), is_accepted);
@@ -90,8 +89,8 @@ fn users_change_their_own_password_only_with_the_current_one() {
 #[test]
 fn switching_auth_during_calls_leaks_nothing() {
     const ROUNDS: usize = 8;
-    let cluster = calls::start("auth-switch", &[Program::Ours], &[]);
-    let guest = Caller::new(cluster.member(0).client());
+    let cluster = Cluster::with_options("auth-switch", &[Program::Ours], &[]);
+    let guest = cluster.connect(0);
     guest.add_user("root");
     guest.ok("lease/grant", r#"{"ID":1,"TTL":600}"#);
     guest.ok("election/campaign", r#"{"name":`e`,"lease":1}"#);
@@ -103,7 +102,7 @@ fn switching_auth_during_calls_leaks_nothing() {
                 let root = guest.login("root");
                 root.ok("kv/put", r#"{"key":`k`,"value":`secret`}"#);
                 let before = root.ok("kv/put", r#"{"key":`k`,"prev_kv":true}"#);
-                assert_eq!(calls::text(&before["prev_kv"]["value"]), "secret");
+                assert_eq!(e2e::v3::json::text(&before["prev_kv"]["value"]), "secret");
                 root.ok("auth/disable", "{}");
                 switches.fetch_add(1, Ordering::Relaxed);
             }
@@ -115,7 +114,7 @@ fn switching_auth_during_calls_leaks_nothing() {
             for (name, request) in guarded().filter(|it| it.name != "AuthEnable").map(sample) {
                 let response = guest.call(name, request);
                 assert!(response["code"] != 13, "{name}: {response}");
-                assert!(!response.to_string().contains(&calls::expand("`secret`")), "{name}");
+                assert!(!response.to_string().contains(&expand("`secret`")), "{name}");
             }
         }
     });
@@ -123,8 +122,8 @@ fn switching_auth_during_calls_leaks_nothing() {
 
 #[test]
 fn items_119_129_tokens_work_at_once_on_all_members_and_passwords_are_not_logged() {
-    let cluster = calls::start("auth-members", &[Program::Ours; 3], &[]);
-    let members = Caller::for_all(&cluster);
+    let cluster = Cluster::with_options("auth-members", &[Program::Ours; 3], &[]);
+    let members = cluster.connect_all();
     let root = members[0].enable_auth();
     for round in 0..9 {
         let name = format!("user{round}");
@@ -145,8 +144,8 @@ fn tokens_expire() {
     let secret = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
     let jwt = format!("jwt,sign-method=HS512,ttl=1s,priv-key={secret}");
     for option in [("auth-token-ttl", "1"), ("auth-token", &jwt)] {
-        let cluster = calls::start("auth-expiry", &[Program::Ours], &[option]);
-        let guest = Caller::new(cluster.member(0).client());
+        let cluster = Cluster::with_options("auth-expiry", &[Program::Ours], &[option]);
+        let guest = cluster.connect(0);
         let root = guest.enable_auth();
         // Each use would extend a simple token, so the test cannot poll.
         let issued = std::time::Instant::now();
@@ -163,8 +162,8 @@ fn a_renewed_key_ends_the_old_tokens() {
     let (key, next) = (directory.join("key"), directory.join("next"));
     std::fs::write(&key, "first").and_then(|()| std::fs::write(&next, "second")).expect("write");
     let jwt = format!("jwt,sign-method=HS512,priv-key={}", key.display());
-    let cluster = calls::start("auth-renewal", &[Program::Ours], &[("auth-token", &jwt)]);
-    let root = Caller::new(cluster.member(0).client()).enable_auth();
+    let cluster = Cluster::with_options("auth-renewal", &[Program::Ours], &[("auth-token", &jwt)]);
+    let root = cluster.connect(0).enable_auth();
     let is_refused =
         || refusal(&root.call("kv/put", r#"{"key":`k`}"#)) == Some("invalid auth token");
     assert!(!is_refused());
@@ -178,8 +177,8 @@ fn a_jwt_outlives_other_changes_and_a_restart_but_not_its_password() {
     let key = directory.join("key");
     std::fs::write(&key, "key").expect("write");
     let jwt = format!("jwt,sign-method=HS256,priv-key={}", key.display());
-    let mut cluster = calls::start("auth-jwt", &[Program::Ours], &[("auth-token", &jwt)]);
-    let token = Caller::new(cluster.member(0).client()).enable_auth().token;
+    let mut cluster = Cluster::with_options("auth-jwt", &[Program::Ours], &[("auth-token", &jwt)]);
+    let token = cluster.connect(0).enable_auth().token;
     // Only the claims that Go's etcd issues: root, at auth revision 3.
     let go_token = "eyJhbGciOiJIUzI1NiJ9.eyJleHAiOjk5OTk5OTk5OTksInJldmlzaW9uIjozLCJ1c2Vyb\
                     mFtZSI6InJvb3QifQ.MlTBaOC0Ht4JeklmAd3ABm_uotWhnyouJHUQxZZoTuI";
@@ -189,7 +188,7 @@ fn a_jwt_outlives_other_changes_and_a_restart_but_not_its_password() {
         ("auth/user/changepw", r#"{"name":"root","password":"new"}"#, Some("invalid auth token")),
     ] {
         let address = cluster.member(0).client();
-        let root = || Caller::new(address).with_token(token.as_deref());
+        let root = || Client::new(address).with_token(token.as_deref());
         root().ok(method, change);
         cluster.member_mut(0).terminate();
         cluster.member_mut(0).restart();
@@ -207,8 +206,9 @@ fn a_revoked_jwt_stays_revoked_when_its_auth_revision_repeats() {
     let jwt = format!("jwt,sign-method=HS256,priv-key={}", key.display());
     let mut earlier = None;
     for _ in 0..2 {
-        let cluster = calls::start("auth-repeat", &[Program::Ours], &[("auth-token", &jwt)]);
-        let root = Caller::new(cluster.member(0).client()).enable_auth();
+        let cluster =
+            Cluster::with_options("auth-repeat", &[Program::Ours], &[("auth-token", &jwt)]);
+        let root = cluster.connect(0).enable_auth();
         assert!(
             refusal(&root.with_token(earlier.as_deref()).call("auth/user/list", "{}")).is_some()
         );
@@ -218,8 +218,8 @@ fn a_revoked_jwt_stays_revoked_when_its_auth_revision_repeats() {
 
 #[test]
 fn a_deleted_user_leaves_the_queue_of_a_lock() {
-    let cluster = calls::start("auth-queue", &[Program::Ours], &[]);
-    let guest = Caller::new(cluster.member(0).client());
+    let cluster = Cluster::with_options("auth-queue", &[Program::Ours], &[]);
+    let guest = cluster.connect(0);
     let root = guest.enable_auth();
     root.add_user("ann");
     root.ok("lock/lock", r#"{"name":`ann/l`}"#);
@@ -235,9 +235,9 @@ fn a_deleted_user_leaves_the_queue_of_a_lock() {
 #[test]
 fn a_member_that_catches_up_by_snapshot_has_the_users() {
     let options = [("snapshot-count", "5"), ("snapshot-catchup-entries", "1")];
-    let mut cluster = calls::start("auth-snapshot", &[Program::Ours; 3], &options);
+    let mut cluster = Cluster::with_options("auth-snapshot", &[Program::Ours; 3], &options);
     let leader = cluster.wait_leader(TIMEOUT);
-    let root = Caller::new(cluster.member(leader).client()).enable_auth();
+    let root = cluster.connect(leader).enable_auth();
     root.add_user("ann");
     for _ in 0..50 {
         root.ok("kv/put", r#"{"key":`k`}"#);
@@ -250,7 +250,7 @@ fn a_member_that_catches_up_by_snapshot_has_the_users() {
     let member = cluster.join(&spec);
     member.wait_ready(TIMEOUT);
     member.wait_log("installing snapshot", TIMEOUT);
-    let guest = Caller::new(member.client());
+    let guest = member.connect();
     assert_eq!(refusal(&guest.call("kv/range", r#"{"key":`k`}"#)), Some("user name is empty"));
     guest.login("ann").ok("kv/put", r#"{"key":`ann/k`}"#);
 }
@@ -260,8 +260,8 @@ fn the_member_list_needs_a_login_unless_it_is_opened() {
     const LIST: &str = "cluster/member/list";
     for is_open in [false, true] {
         let option = [("auth-open-member-list", if is_open { "true" } else { "false" })];
-        let cluster = calls::start("auth-member-list", &[Program::Ours], &option);
-        let guest = Caller::new(cluster.member(0).client());
+        let cluster = Cluster::with_options("auth-member-list", &[Program::Ours], &option);
+        let guest = cluster.connect(0);
         guest.enable_auth().ok(LIST, "{}");
         for guest in [guest.through_gateway(true), guest] {
             let list = guest.call(LIST, "{}");

@@ -9,6 +9,10 @@
 //!             engine, and if it accepts a damaged one.
 //! Source:     internals/disk-formats.md.
 
+mod damage;
+mod rows;
+mod writer;
+
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,10 +23,6 @@ use e2e::tempdir::TempDir;
 use e2e::{Addresses, Api, Etcd, Etcdctl, Exit, Finished, Program};
 use osdisk::OsDisk;
 use serde_json::Value;
-
-mod damage;
-mod rows;
-mod writer;
 
 use rows::Rows;
 

@@ -47,7 +47,7 @@ fn start(directory: &TempDir, command: Command) -> Process {
 fn range(etcd: &Etcd, prefix: &str) -> RangeResponse {
     let range_end = client::v3::prefix_end(prefix.as_bytes()).into();
     let request = RangeRequest { key: prefix.to_owned().into(), range_end, ..Default::default() };
-    e2e::v3::Client::new(etcd.client()).unary("/etcdserverpb.KV/Range", &request).expect("read v3")
+    etcd.connect().unary("/etcdserverpb.KV/Range", &request).expect("read v3")
 }
 
 fn v3(etcd: &Etcd, prefix: &str) -> Entries {

@@ -35,8 +35,9 @@ mod v3_ties;
 mod v3_txn;
 mod v3_watch;
 
-use accepted::Accepted;
 use e2e::{Addresses, Etcd, Program, TempDir, eventually, http};
+
+use accepted::Accepted;
 use run::{Plan, Side};
 
 /// Default number of operations of a run. CI makes one run with each seed in `SEEDS`.

@@ -16,13 +16,13 @@ mod world;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use e2e::{Cluster, Etcd, Program, Spec, http, v3};
+use e2e::{Cluster, Etcd, Program, Spec, http};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
     DeleteRangeRequest, LeaseGrantRequest, PutRequest, RequestOp, TxnRequest,
 };
 
-use self::resolver::Resolver;
+use resolver::Resolver;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The port on the member's own address.
@@ -54,11 +54,11 @@ fn metric(member: &Etcd, name: &str) -> u64 {
 }
 
 /// Writes through one member. A key that does not begin with a slash is below [`ZONE_KEY`].
-struct Writer(v3::Client);
+struct Writer(e2e::Client);
 
 impl Writer {
     fn new(member: &Etcd) -> Self {
-        Self(v3::Client::new(member.client()))
+        Self(member.connect())
     }
 
     /// Single quotes in the value stand for double ones.

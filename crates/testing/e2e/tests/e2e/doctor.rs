@@ -1,9 +1,8 @@
 //! `etcdctl doctor` with logins and wrong endpoints. The console's tests break clusters in more ways.
 
-use e2e::{Api, Etcdctl, Program, eventually};
+use e2e::v3::json::credentials;
+use e2e::{Api, Cluster, Etcdctl, Program, TIMEOUT, eventually};
 use serde_json::Value;
-
-use crate::calls::{self, Caller, TIMEOUT};
 
 pub(crate) fn etcdctl(endpoints: &[String]) -> Etcdctl {
     Etcdctl::new(Program::OurEtcdctl, Api::V3, endpoints.to_vec())
@@ -24,10 +23,10 @@ pub(crate) fn expect(endpoints: &[String], flags: &[&str], code: i32, kinds: &[&
 
 #[test]
 fn a_lost_quorum_is_found_although_nobody_can_log_in() {
-    let mut cluster = calls::start("doctor-auth", &[Program::Ours; 3], &[]);
+    let mut cluster = Cluster::with_options("doctor-auth", &[Program::Ours; 3], &[]);
     let endpoints = cluster.endpoints();
-    Caller::new(cluster.member(0).client()).enable_auth();
-    let password = calls::credentials("root")["password"].take();
+    cluster.connect(0).enable_auth();
+    let password = credentials("root")["password"].take();
     let login = [
         "--user=root",
         "--password",
@@ -49,7 +48,7 @@ fn a_lost_quorum_is_found_although_nobody_can_log_in() {
 #[test]
 fn endpoints_that_lead_elsewhere_are_named() {
     let [one, mut other] =
-        ["doctor-a", "doctor-b"].map(|it| calls::start(it, &[Program::Ours], &[]));
+        ["doctor-a", "doctor-b"].map(|it| Cluster::with_options(it, &[Program::Ours], &[]));
     let endpoints = [one.endpoints(), other.endpoints()].concat();
     let text = etcdctl(&endpoints).run(&["doctor"]).stdout;
     let line = format!("critical [foreign-endpoint]: the endpoint {} belongs", endpoints[1]);

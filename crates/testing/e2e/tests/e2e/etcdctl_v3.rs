@@ -19,10 +19,10 @@ mod normal;
 use std::time::Duration;
 
 use e2e::etcd::{client_url, peer_url};
+use e2e::transcripts::{Output, Side, Step, Terminal, Transcript, is_equal};
 use e2e::{Addresses, Cluster, Program, Shell};
-use normal::Normal;
 
-use crate::transcripts::{Output, Side, Step, Terminal, Transcript, is_equal};
+use normal::Normal;
 
 /// Maximum time for a command.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -6,21 +6,20 @@
 mod bare_database;
 mod identity;
 mod lock_timeout;
-mod recover;
-mod restore;
-mod v2_data;
-mod words;
-
 #[cfg(feature = "real")]
 mod owners;
+mod recover;
+mod restore;
 #[cfg(feature = "real")]
 mod travel;
+mod v2_data;
+mod words;
 
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use e2e::{Addresses, Api, Etcd, Etcdctl, Finished, Program, Spec, TempDir, http, v3};
+use e2e::{Addresses, Api, Etcd, Etcdctl, Finished, Program, Spec, TempDir, http};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -84,7 +83,7 @@ fn keys(etcd: &Etcd) -> (i64, i64) {
         count_only: true,
         ..RangeRequest::default()
     };
-    let client = v3::Client::new(etcd.client());
+    let client = etcd.connect();
     let reply: RangeResponse = client.unary("/etcdserverpb.KV/Range", &all).expect("range");
     (reply.header.expect("a header").revision, reply.count)
 }

@@ -8,7 +8,7 @@
 //! Source:     docs/internals/fault-tests.md.
 
 mod checker;
-pub(crate) mod disk;
+mod disk;
 mod falsified;
 mod fault;
 mod first_start;
@@ -17,7 +17,6 @@ pub(crate) mod load;
 mod locks;
 mod lost_host;
 pub(crate) mod member;
-pub(crate) mod namespace;
 pub(crate) mod network;
 mod poller;
 mod recorder;
@@ -27,6 +26,7 @@ mod watcher;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
+use e2e::namespace;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};

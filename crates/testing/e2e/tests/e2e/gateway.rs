@@ -8,10 +8,9 @@ mod spellings;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 
-use e2e::{Program, eventually, http};
+use e2e::v3::json::{UNAVAILABLE, expand, parse, text};
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually, http};
 use tokio_tungstenite::tungstenite::{self, ClientRequestBuilder, Message};
-
-use crate::calls::{self, Caller, TIMEOUT, expand, parse};
 
 /// Sends the head of a POST whose body has this length.
 fn begin(server: SocketAddr, path: &str, length: usize) -> TcpStream {
@@ -23,7 +22,7 @@ fn begin(server: SocketAddr, path: &str, length: usize) -> TcpStream {
 
 #[test]
 fn items_150_151_152_154_spellings_and_statuses() {
-    let cluster = calls::start("gateway-table", &[Program::Ours], &[]);
+    let cluster = Cluster::with_options("gateway-table", &[Program::Ours], &[]);
     let nested =
         |depth| r#"{"success":[{"request_txn":"#.repeat(depth) + "{}" + &"}]}".repeat(depth);
     let large = |bytes| format!(r#"{{"key":`a`,"value":"{}"}}"#, "A".repeat(bytes));
@@ -68,7 +67,7 @@ fn items_150_151_152_154_spellings_and_statuses() {
 
 #[test]
 fn a_misspelt_word_changes_nothing_and_base64_may_have_line_ends() {
-    let cluster = calls::start("gateway-words", &[Program::Ours], &[]);
+    let cluster = Cluster::with_options("gateway-words", &[Program::Ours], &[]);
     let post = |path: &str, body: &str| {
         let (server, path) = (cluster.member(0).client(), format!("/v3/{path}"));
         let reply = http::request(server, "POST", &path, &[], &expand(body)).expect("a reply");
@@ -92,7 +91,7 @@ fn a_misspelt_word_changes_nothing_and_base64_may_have_line_ends() {
 
 #[test]
 fn slow_bodies_work_and_cut_or_huge_ones_change_nothing() {
-    let cluster = calls::start("gateway-bodies", &[Program::Ours], &[]);
+    let cluster = Cluster::with_options("gateway-bodies", &[Program::Ours], &[]);
     let (server, body) = (cluster.member(0).client(), expand(r#"{"key":`a`}"#));
     let mut cut = begin(server, "kv/put", body.len() + 1);
     cut.write_all(body.as_bytes()).and_then(|()| cut.shutdown(Shutdown::Write)).expect("send");
@@ -105,7 +104,7 @@ fn slow_bodies_work_and_cut_or_huge_ones_change_nothing() {
     assert_eq!(status, "HTTP/1.1 429 Too Many Requests");
 
     let mut slow = begin(server, "kv/put", body.len());
-    let other = Caller::new(server).through_gateway(true);
+    let other = Client::new(server).through_gateway(true);
     for byte in body.bytes() {
         assert_eq!(other.ok("kv/range", &body)["header"]["revision"], "1");
         slow.write_all(&[byte]).expect("send a byte");
@@ -118,7 +117,7 @@ fn slow_bodies_work_and_cut_or_huge_ones_change_nothing() {
 
 #[test]
 fn item_153_each_response_is_a_chunk_and_a_watch_ends_with_its_connection() {
-    let cluster = calls::start("gateway-chunks", &[Program::Ours], &[]);
+    let cluster = Cluster::with_options("gateway-chunks", &[Program::Ours], &[]);
     let (server, body) = (cluster.member(0).client(), r#"{"create_request":{}}"#.repeat(3));
     let mut socket = begin(server, "watch", body.len());
     socket.write_all(body.as_bytes()).expect("send");
@@ -138,10 +137,13 @@ fn item_153_each_response_is_a_chunk_and_a_watch_ends_with_its_connection() {
 
 #[test]
 fn websockets_carry_requests_responses_and_a_token() {
-    let mut cluster =
-        calls::start("gateway-websocket", &[Program::Ours], &[("cors", "http://good.test:8080")]);
+    let mut cluster = Cluster::with_options(
+        "gateway-websocket",
+        &[Program::Ours],
+        &[("cors", "http://good.test:8080")],
+    );
     let server = cluster.member(0).client();
-    let root = Caller::new(server).enable_auth();
+    let root = Client::new(server).enable_auth();
     let connect = |path: &str, origin: &str| {
         let request =
             ClientRequestBuilder::new(format!("ws://{server}/v3/{path}").parse().expect("a URL"))
@@ -163,16 +165,19 @@ fn websockets_carry_requests_responses_and_a_token() {
         let mut put = connect("kv/put", "http://good.test:8080").expect("a handshake");
         put.send(Message::text(request)).expect("send");
         assert!(read(&mut put)["header"].is_object() && put.read().expect("a frame").is_close());
-        assert_eq!(calls::text(&read(&mut watch)["result"]["events"][0]["kv"]["key"]), key);
+        assert_eq!(text(&read(&mut watch)["result"]["events"][0]["kv"]["key"]), key);
     }
     let _ = cluster.member_mut(0).terminate();
-    assert_eq!(read(&mut watch)["error"]["code"], calls::UNAVAILABLE);
+    assert_eq!(read(&mut watch)["error"]["code"], UNAVAILABLE);
 }
 
 #[test]
 fn all_clients_share_the_limit_of_streams() {
-    let cluster =
-        calls::start("gateway-streams", &[Program::Ours], &[("max-concurrent-streams", "1")]);
+    let cluster = Cluster::with_options(
+        "gateway-streams",
+        &[Program::Ours],
+        &[("max-concurrent-streams", "1")],
+    );
     let (server, body) = (cluster.member(0).client(), r#"{"create_request":{}}"#);
     let status = |timeout| {
         let headers = [("Grpc-Timeout", timeout)];
@@ -190,7 +195,7 @@ fn all_clients_share_the_limit_of_streams() {
 #[test]
 fn the_gateway_can_be_turned_off() {
     let cluster =
-        calls::start("gateway-off", &[Program::Ours], &[("enable-grpc-gateway", "false")]);
+        Cluster::with_options("gateway-off", &[Program::Ours], &[("enable-grpc-gateway", "false")]);
     let reply =
         http::request(cluster.member(0).client(), "POST", "/v3/maintenance/status", &[], "");
     assert_eq!(reply.expect("a reply").status, 404);

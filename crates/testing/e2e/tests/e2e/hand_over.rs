@@ -6,15 +6,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use e2e::v3::{Client, Failure};
-use e2e::{Cluster, Exit, Program, SetAtEnd, eventually, http};
+use e2e::v3::Failure;
+use e2e::{Client, Cluster, Exit, Program, SetAtEnd, eventually, http};
 use nix::sys::signal::Signal;
 use prost::Message as _;
+use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     MemberListRequest, MemberListResponse, MemberRemoveRequest, MemberRemoveResponse,
     MemberUpdateRequest, MemberUpdateResponse, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, RequestOp, TxnRequest, TxnResponse, request_op::Request,
+    RangeResponse, RequestOp, TxnRequest, TxnResponse,
 };
 use tonic::Code;
 
@@ -122,11 +123,11 @@ fn the_removal_of_the_leader_is_answered_by_every_member() {
     for asked in 0..3 {
         let cluster = Cluster::start("remove-leader", Program::Ours, 3);
         let leader = cluster.wait_leader(TIMEOUT);
-        let leader_id = id_of(&Client::new(cluster.member(leader).client()));
+        let leader_id = id_of(&cluster.connect(leader));
         // The first round asks the leader to remove itself. The other rounds send the same request
         // to a follower.
         let number = (leader + asked) % 3;
-        let client = Client::new(cluster.member(number).client());
+        let client = cluster.connect(number);
         put(&client, "before").expect("a put");
         // The strict reconfiguration check refuses the removal until all members have been
         // connected for a while.

@@ -6,8 +6,9 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use e2e::v3::{Client, Received, Stream, TIMEOUT};
-use e2e::{Cluster, Program, http};
+use e2e::v3::json::{UNAVAILABLE, number};
+use e2e::v3::{Received, Stream, TIMEOUT};
+use e2e::{Client, Cluster, Program, http};
 use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
@@ -15,8 +16,6 @@ use proto::etcdserverpb::{
     WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use proto::mvccpb::KeyValue;
-
-use crate::calls::{Caller, UNAVAILABLE, number};
 
 const PODS: &[u8] = b"/registry/pods/";
 const PODS_END: &[u8] = b"/registry/pods0";
@@ -89,7 +88,7 @@ fn read_until_progress(watch: &mut Stream, mut delivered: i64, revision: i64) ->
 #[test]
 fn progress_never_overtakes_the_events_before_it() {
     let cluster = Cluster::start("kubernetes-progress", Program::Ours, 1);
-    let client = Client::new(cluster.member(0).client());
+    let client = cluster.connect(0);
     let first = put(&client, &[PODS, b"0"].concat());
     for round in 0..20 {
         let mut last = first;
@@ -111,7 +110,7 @@ fn progress_never_overtakes_the_events_before_it() {
 #[test]
 fn a_new_watch_without_events_gets_progress_notifications() {
     let cluster = Cluster::start("kubernetes-quiet", Program::Ours, 1);
-    let client = Client::new(cluster.member(0).client());
+    let client = cluster.connect(0);
     for _ in 0..20 {
         let revision = put(&client, b"/registry/leases/busy");
         let mut watch = watch_and_ask(&client, PODS, PODS_END, revision);
@@ -127,7 +126,8 @@ fn a_new_watch_without_events_gets_progress_notifications() {
 fn every_member_announces_a_version_that_kubernetes_accepts() {
     let cluster = Cluster::start("kubernetes-version", Program::Ours, 3);
     for member in cluster.members() {
-        let status: StatusResponse = Client::new(member.client())
+        let status: StatusResponse = member
+            .connect()
             .unary("/etcdserverpb.Maintenance/Status", &StatusRequest {})
             .expect("status");
         let parts: Vec<u32> = status.version.split('.').map(|part| part.parse().unwrap()).collect();
@@ -147,7 +147,7 @@ fn the_first_line_of_the_version_has_one_colon() {
 #[test]
 fn reads_and_terms_never_go_back_and_a_stop_breaks_streams() {
     let mut cluster = Cluster::start("kubernetes-reads", Program::Ours, 3);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     let mut terms = [1; 3];
     for round in 0..60 {
         let written = members[(round + 1) % 3].ok("kv/put", r#"{"key":`k`}"#);

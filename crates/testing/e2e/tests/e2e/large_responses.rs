@@ -1,10 +1,9 @@
 //! Responses that are encoded in chunks have the same content as small ones.
 
+use e2e::v3::json::parse;
 use e2e::{Cluster, Program, http};
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::{self, Message};
-
-use crate::calls::parse;
 
 #[test]
 fn json_lists_equal_their_single_keys_in_every_position() {

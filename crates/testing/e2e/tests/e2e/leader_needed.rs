@@ -3,7 +3,7 @@
 //! Source:     etcd's v3 API.
 
 use bytes::Bytes;
-use e2e::v3::{Client, TIMEOUT};
+use e2e::v3::TIMEOUT;
 use e2e::{Cluster, Program, eventually};
 use nix::sys::signal::Signal;
 use prost::Message as _;
@@ -22,7 +22,7 @@ fn calls_and_streams_wait_for_the_election() {
     });
     let leader = cluster.wait_leader(TIMEOUT);
     let (asked, paused) = ((leader + 1) % 3, (leader + 2) % 3);
-    let client = Client::new(cluster.member(asked).client());
+    let client = cluster.connect(asked);
     let status = || client.unary::<StatusResponse>(STATUS, &StatusRequest {}).expect("the status");
     eventually("the follower to know its leader", TIMEOUT, || (status().leader != 0).then_some(()));
 

@@ -8,7 +8,6 @@
 
 #[cfg(feature = "real")]
 mod busy_streams;
-pub(crate) mod client;
 mod lifetime;
 #[cfg(feature = "real")]
 mod long_entries;

@@ -7,12 +7,11 @@ pub(crate) mod link;
 mod stopping;
 mod tokens;
 
-use e2e::{Addresses, Etcd, Program, Shell, TempDir, eventually};
+use e2e::transcripts::{Side, Step, Terminal, Transcript, is_equal};
+use e2e::v3::json::{UNAVAILABLE, credentials, number};
+use e2e::{Addresses, Client, Cluster, Etcd, Program, Shell, TIMEOUT, TempDir, eventually};
 use nix::sys::signal::Signal;
 use serde_json::json;
-
-use crate::calls::{self, Caller, TIMEOUT, UNAVAILABLE, number};
-use crate::transcripts::{Side, Step, Terminal, Transcript, is_equal};
 
 #[test]
 fn a_command_runs_only_during_its_turn() {
@@ -27,9 +26,9 @@ fn a_command_runs_only_during_its_turn() {
 
 #[test]
 fn a_hundred_waiters_get_the_lock_in_order_although_the_leader_is_killed() {
-    let mut cluster = calls::start("locks-order", &[Program::Ours; 3], &[]);
+    let mut cluster = Cluster::with_options("locks-order", &[Program::Ours; 3], &[]);
     let leader = cluster.wait_leader(TIMEOUT);
-    let mut members = Caller::for_all(&cluster);
+    let mut members = cluster.connect_all();
     members.remove(leader);
     let queue =
         || members[0].call("kv/range", r#"{"key":`l/`,"range_end":`l0`,"count_only":true}"#);
@@ -57,14 +56,14 @@ fn a_hundred_waiters_get_the_lock_in_order_although_the_leader_is_killed() {
 /// The leader is frozen, so each call is in progress when it is replaced.
 #[test]
 fn calls_that_lose_their_leader_succeed_or_ask_for_a_retry() {
-    let mut cluster = calls::start("locks-leader-lost", &[Program::Ours; 3], &[]);
+    let mut cluster = Cluster::with_options("locks-leader-lost", &[Program::Ours; 3], &[]);
     let leader = cluster.wait_leader(TIMEOUT);
-    let root = Caller::new(cluster.member((leader + 1) % 3).client()).enable_auth();
+    let root = Client::new(cluster.member((leader + 1) % 3).client()).enable_auth();
     ["ann", "bob", "eve"].into_iter().for_each(|name| root.add_user(name));
     root.ok("lease/grant", r#"{"ID":1,"TTL":600}"#);
     let won = root.ok("election/campaign", r#"{"name":`e`,"lease":1}"#);
     let (proclaim, login) =
-        (json!({"leader": won["leader"]}).to_string(), calls::credentials("root").to_string());
+        (json!({"leader": won["leader"]}).to_string(), credentials("root").to_string());
     let requests = [
         ("lock/lock", r#"{"name":`l`,"lease":1}"#),
         ("lock/unlock", r#"{"key":`other`}"#),

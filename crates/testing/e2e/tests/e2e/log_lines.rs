@@ -1,6 +1,7 @@
 //! The log lines that start scripts and test containers wait for (docs/guides/observability.md).
 
 use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::v3::json::parse;
 use e2e::{Api, Cluster, Etcd, Etcdctl, Program, Spec, http};
 
 const CONNECTED: &str = "established TCP streaming connection with remote peer";
@@ -26,7 +27,7 @@ fn a_member_logs_whether_it_belongs_to_the_cluster() {
         expect(cluster.member(0), line);
     }
     let stats = http::get(cluster.member(2).client(), "/v2/stats/self").expect("statistics");
-    let id = crate::calls::parse(&stats.body)["id"].as_str().expect("an ID").to_owned();
+    let id = parse(&stats.body)["id"].as_str().expect("an ID").to_owned();
     let members = http::get(cluster.member(0).client(), "/v2/members").expect("members");
     let headers = [
         ("X-Etcd-Cluster-ID", members.header("X-Etcd-Cluster-Id").expect("an ID")),

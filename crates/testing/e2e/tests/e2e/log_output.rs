@@ -6,7 +6,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use e2e::{Cluster, Program, Spec, eventually, http, v3};
+use e2e::{Cluster, Program, Spec, eventually, http};
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -67,7 +67,7 @@ fn members_serve_and_stop_while_nobody_reads_their_standard_error() {
             let reply = http::get_within(server(host), "/health", Duration::from_secs(2));
             reply.is_ok_and(|reply| reply.status == 200).then_some(())
         });
-        let client = v3::Client::new(server(host));
+        let client = e2e::Client::new(server(host));
         let key = bytes::Bytes::from(host.to_string());
         let put = PutRequest { key: key.clone(), value: key.clone(), ..PutRequest::default() };
         let put: PutResponse = client.unary("/etcdserverpb.KV/Put", &put).expect("a put");

@@ -2,17 +2,15 @@
 
 use client::v3::etcdserverpb::AuthRoleAddRequest;
 use client::v3::{Client, Config, Session, User, op};
-use e2e::{Api, Cluster, Etcdctl, Process, Program, eventually};
+use e2e::{Api, Cluster, Etcdctl, Process, Program, TIMEOUT, eventually};
 use serde_json::json;
-
-use crate::calls::{self, Caller, TIMEOUT};
 
 const JWT: &str =
     concat!("jwt,sign-method=HS512,priv-key=", env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
 
 fn start(program: Program, tokens: &str) -> (Cluster, Etcdctl) {
-    let cluster = calls::start("logins", &[program], &[("auth-token", tokens)]);
-    let guest = Caller::new(cluster.member(0).client());
+    let cluster = Cluster::with_options("logins", &[program], &[("auth-token", tokens)]);
+    let guest = cluster.connect(0);
     guest.add_user("ann");
     guest.enable_auth();
     let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
@@ -91,7 +89,7 @@ fn a_watch_follows_its_password_file() {
     let flag = format!("--password-file={}", file.display());
     let command = etcdctl.command(&["--user=ann", &flag, "watch", "--rev=1", "ann/k"]);
     let mut watch = Process::spawn("watch", command, &file.with_extension("watch"));
-    let root = || Caller::new(address).login("root");
+    let root = || e2e::Client::new(address).login("root");
     let assert_seen = |value: &str| {
         root().ok("kv/put", format!(r#"{{"key":`ann/k`,"value":`{value}`}}"#));
         eventually(value, TIMEOUT, || watch.log().contains(value).then_some(()));

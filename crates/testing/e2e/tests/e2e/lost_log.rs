@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use e2e::etcd::START_TIMEOUT;
 use e2e::tempdir::copy_tree;
-use e2e::v3::{Client, Failure};
+use e2e::v3::Failure;
 use e2e::{Cluster, Etcd, Program};
 use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
 
@@ -27,7 +27,7 @@ fn put(member: &Etcd, key: &str, value: &str) -> Result<PutResponse, Failure> {
         value: value.to_owned().into(),
         ..PutRequest::default()
     };
-    Client::new(member.client()).unary("/etcdserverpb.KV/Put", &request)
+    member.connect().unary("/etcdserverpb.KV/Put", &request)
 }
 
 /// Counts the keys under `prefix` with a linearizable read through this member.
@@ -40,8 +40,7 @@ fn count(member: &Etcd, prefix: &str) -> Result<i64, Failure> {
         count_only: true,
         ..RangeRequest::default()
     };
-    let reply: RangeResponse =
-        Client::new(member.client()).unary("/etcdserverpb.KV/Range", &request)?;
+    let reply: RangeResponse = member.connect().unary("/etcdserverpb.KV/Range", &request)?;
     Ok(reply.count)
 }
 

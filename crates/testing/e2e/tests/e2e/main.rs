@@ -5,14 +5,21 @@
 //! Invariants: without the feature `real`, the tests use only our server.
 
 mod auth;
+#[cfg(feature = "real")]
+mod bbolt_files;
 mod browse;
 mod busy_consumers;
-mod calls;
 mod changed_history;
 mod checklist_v2;
 mod checklist_v3;
+#[cfg(feature = "real")]
+mod clients;
+#[cfg(feature = "real")]
+mod compared;
 mod compatibility;
 mod containers;
+#[cfg(feature = "real")]
+mod differential;
 mod dns;
 mod doctor;
 mod etcdctl_choice;
@@ -20,10 +27,14 @@ mod etcdctl_client;
 mod etcdctl_v3;
 mod etcdutl;
 mod examples;
+#[cfg(feature = "slow")]
+mod failover;
+#[cfg(feature = "real")]
+mod faults;
 mod first_start;
 mod gateway;
-#[cfg_attr(not(feature = "slow"), expect(dead_code, reason = "mostly for the slow tests"))]
-mod h2;
+#[cfg(feature = "real")]
+mod go_libraries;
 mod hand_over;
 mod kubernetes;
 mod large_responses;
@@ -35,6 +46,8 @@ mod log_output;
 mod logins;
 mod lost_log;
 mod maintenance;
+#[cfg(feature = "slow")]
+mod many_streams;
 mod observability;
 mod past;
 mod port_zero;
@@ -44,43 +57,26 @@ mod quota_compaction;
 mod raw_requests;
 mod readable_output;
 mod reference;
+#[cfg(feature = "real")]
+mod releases;
 mod rust_client;
 mod safe_output;
 mod scripts;
 mod services;
 mod settings;
+#[cfg(feature = "real")]
+mod shells;
 mod snapshot_save;
 mod templates;
+#[cfg(feature = "real")]
+mod timed;
 mod tls;
-mod transcripts;
+#[cfg(feature = "slow")]
+mod trouble;
 mod tutorial;
 mod upstream;
+#[cfg(feature = "slow")]
+mod v2;
 mod v2_members;
 mod v2_to_v3;
 mod versions;
-
-#[cfg(feature = "slow")]
-mod failover;
-#[cfg(feature = "slow")]
-mod many_streams;
-#[cfg(feature = "slow")]
-mod trouble;
-#[cfg(feature = "slow")]
-mod v2;
-
-#[cfg(feature = "real")]
-mod bbolt_files;
-#[cfg(feature = "real")]
-mod clients;
-#[cfg(feature = "real")]
-mod differential;
-#[cfg(feature = "real")]
-mod faults;
-#[cfg(feature = "real")]
-mod go_libraries;
-#[cfg(feature = "real")]
-mod releases;
-#[cfg(feature = "real")]
-mod shells;
-#[cfg(feature = "real")]
-mod timed;

@@ -4,21 +4,17 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use e2e::{Cluster, Etcd, Program, SetAtEnd, eventually, http};
+use e2e::membership::{add_and_promote, move_leader};
+use e2e::v3::json::{number, text};
+use e2e::{Client, Cluster, Etcd, Program, SetAtEnd, TIMEOUT, eventually, http};
 use serde_json::{Value, json};
-
-use crate::calls::{self, Caller, TIMEOUT, number};
-
-fn status(member: &Caller) -> Value {
-    member.ok("maintenance/status", "{}")
-}
 
 fn put_request(key: &str, bytes: usize) -> String {
     format!(r#"{{"key":`{key}`,"value":`{}`}}"#, "x".repeat(bytes))
 }
 
 /// Deletes the keys that begin with `old`, and their history.
-fn purge(member: &Caller) {
+fn purge(member: &Client) {
     let deleted = member.ok("kv/deleterange", r#"{"key":`old`,"range_end":`ole`}"#);
     member
         .ok("kv/compaction", json!({"revision": deleted["header"]["revision"], "physical": true}));
@@ -33,8 +29,8 @@ fn wait_for(member: &Etcd, path: &str, text: &str) {
 
 #[test]
 fn defragmenting_shrinks_the_file_while_writes_go_on() {
-    let mut cluster = calls::start("defragment", &[Program::Ours], &[]);
-    let member = Caller::new(cluster.member(0).client());
+    let mut cluster = Cluster::with_options("defragment", &[Program::Ours], &[]);
+    let member = cluster.connect(0);
     for number in 0..200 {
         member.ok("kv/put", put_request(&format!("old{number}"), 100_000));
         member.ok("kv/put", put_request(&format!("kept{number}"), 5_000));
@@ -53,13 +49,13 @@ fn defragmenting_shrinks_the_file_while_writes_go_on() {
         let _done = SetAtEnd(&is_done);
         member.ok("maintenance/defragment", "{}");
     });
-    let after = status(&member);
+    let after = member.status();
     let free = number(&after["dbSize"]) - number(&after["dbSizeInUse"]);
     assert!(size() <= 4 << 20 && free < 1 << 20, "{} bytes: {after}", size());
     let hash = member.ok("maintenance/hash", "{}");
     cluster.member_mut(0).kill9();
     cluster.member_mut(0).restart();
-    let member = Caller::new(cluster.member(0).client());
+    let member = cluster.connect(0);
     assert_eq!(member.ok("maintenance/hash", "{}")["hash"], hash["hash"]);
     assert_eq!(
         member.ok("kv/range", r#"{"key":`k`,"range_end":`l`,"count_only":true}"#)["count"],
@@ -69,7 +65,7 @@ fn defragmenting_shrinks_the_file_while_writes_go_on() {
 
 /// Puts the keys `k00000`, `k00001` and so on, 50 at a time, until the quota refuses or there are
 /// `keys_max`. Then deletes every other one, and returns the revision.
-fn fill_and_halve(member: &Caller, keys_max: usize) -> Value {
+fn fill_and_halve(member: &Client, keys_max: usize) -> Value {
     let txn = |operation: &str, numbers: &mut dyn Iterator<Item = usize>, bytes| {
         let request = |number| match bytes {
             0 => format!(r#"{{"key":`k{number:05}`}}"#),
@@ -86,7 +82,7 @@ fn fill_and_halve(member: &Caller, keys_max: usize) -> Value {
         let deleted = txn("request_delete_range", &mut (first..first + 50).step_by(2), 0);
         assert!(deleted["code"].is_null(), "{deleted}");
     }
-    status(member)["header"]["revision"].clone()
+    member.status()["header"]["revision"].clone()
 }
 
 #[test]
@@ -94,14 +90,14 @@ fn a_full_store_takes_writes_again_after_half_of_its_keys_are_deleted() {
     let options = [("quota-backend-bytes", "2000000"), ("quota-alarm", "manual")];
     // Without `physical`, the defragmentation has to wait for the compaction.
     for physical in [true, false] {
-        let cluster = calls::start("half-empty", &[Program::Ours], &options);
-        let member = Caller::new(cluster.member(0).client());
+        let cluster = Cluster::with_options("half-empty", &[Program::Ours], &options);
+        let member = cluster.connect(0);
         let revision = fill_and_halve(&member, 90_000);
         let full = member.ok("kv/range", r#"{"key":`k`,"range_end":`l`,"count_only":true}"#);
-        eventually("the alarm", TIMEOUT, || status(&member).get("errors").cloned());
+        eventually("the alarm", TIMEOUT, || member.status().get("errors").cloned());
         member.ok("kv/compaction", json!({"revision": revision, "physical": physical}));
         member.ok("maintenance/defragment", "{}");
-        let after = status(&member);
+        let after = member.status();
         assert!(
             number(&after["dbSize"]) < number(&full["count"]) * 900 + 150_000,
             "{after} {full}"
@@ -116,12 +112,12 @@ fn a_full_store_takes_writes_again_after_half_of_its_keys_are_deleted() {
 #[test]
 fn a_defragmentation_ends_near_the_size_that_go_reaches() {
     let [ours, go] = [Program::Ours, Program::GoEtcd351].map(|program| {
-        let mut cluster = calls::start("as-small-as-go", &[program], &[]);
-        let member = Caller::new(cluster.member(0).client());
+        let mut cluster = Cluster::with_options("as-small-as-go", &[program], &[]);
+        let member = cluster.connect(0);
         let revision = fill_and_halve(&member, 3000);
         member.ok("kv/compaction", json!({"revision": revision, "physical": true}));
         member.ok("maintenance/defragment", "{}");
-        let size = number(&status(&member)["dbSize"]);
+        let size = number(&member.status()["dbSize"]);
         cluster.member_mut(0).kill9();
         // This command runs bbolt's own check of all pages.
         let mut check = std::process::Command::new(Program::GoEtcdutl351.path());
@@ -136,8 +132,8 @@ fn a_defragmentation_ends_near_the_size_that_go_reaches() {
 
 #[test]
 fn the_revision_of_a_compaction_keeps_its_hash() {
-    let cluster = calls::start("kept-hash", &[Program::Ours], &[]);
-    let member = Caller::new(cluster.member(0).client());
+    let cluster = Cluster::with_options("kept-hash", &[Program::Ours], &[]);
+    let member = cluster.connect(0);
     let hash = |revision: u64| {
         let mut reply = member.call("maintenance/hashkv", json!({ "revision": revision }));
         reply["header"].take();
@@ -164,18 +160,18 @@ fn the_revision_of_a_compaction_keeps_its_hash() {
 #[test]
 fn the_quota_warns_and_its_alarm_ends_when_there_is_space() {
     let mut cluster =
-        calls::start("quota", &[Program::Ours], &[("quota-backend-bytes", "2000000")]);
-    let fill = |member: &Caller| {
+        Cluster::with_options("quota", &[Program::Ours], &[("quota-backend-bytes", "2000000")]);
+    let fill = |member: &Client| {
         let put = |number| member.call("kv/put", put_request(&format!("old{number}"), 50_000));
         assert!((0..5000).any(|number| put(number)["code"] == 8));
-        eventually("the alarm", TIMEOUT, || status(member).get("errors").cloned());
+        eventually("the alarm", TIMEOUT, || member.status().get("errors").cloned());
     };
-    let wait_for_space = |member: &Caller| {
+    let wait_for_space = |member: &Client| {
         eventually("a write", TIMEOUT, || {
             member.call("kv/put", put_request("a", 1)).get("header").cloned()
         });
     };
-    let member = Caller::new(cluster.member(0).client());
+    let member = cluster.connect(0);
     fill(&member);
     wait_for(cluster.member(0), "/metrics", "\netcd_server_quota_backend_warning 1");
     cluster.member_mut(0).wait_log("80 % of its quota", TIMEOUT);
@@ -185,20 +181,20 @@ fn the_quota_warns_and_its_alarm_ends_when_there_is_space() {
     fill(&member);
     cluster.member_mut(0).kill9();
     let larger = cluster.specs()[0].clone().unset("quota-backend-bytes").start();
-    wait_for_space(&Caller::new(larger.client()));
+    wait_for_space(&larger.connect());
 }
 
 #[test]
 fn reading_alarms_and_users_writes_no_log_entry_and_a_downgrade_lowers_the_version() {
-    let cluster = calls::start("reads", &[Program::Ours], &[("enable-v2", "false")]);
+    let cluster = Cluster::with_options("reads", &[Program::Ours], &[("enable-v2", "false")]);
     wait_for(cluster.member(0), "/version", r#""etcdcluster":"3.5.0""#);
-    let member = Caller::new(cluster.member(0).client());
+    let member = cluster.connect(0);
     member.ok("kv/put", put_request("a", 1));
-    let before = status(&member);
+    let before = member.status();
     for method in ["maintenance/alarm", "auth/status", "auth/user/list", "auth/role/list"] {
         member.ok(method, "{}");
     }
-    assert_eq!(status(&member)["raftAppliedIndex"], before["raftAppliedIndex"]);
+    assert_eq!(member.status()["raftAppliedIndex"], before["raftAppliedIndex"]);
     member.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.4.0"}"#);
     wait_for(cluster.member(0), "/version", r#""etcdcluster":"3.4.0""#);
     assert_eq!(
@@ -209,8 +205,9 @@ fn reading_alarms_and_users_writes_no_log_entry_and_a_downgrade_lowers_the_versi
 
 #[test]
 fn a_sorted_stream_is_sorted_across_its_chunks() {
-    let cluster = calls::start("sorted-stream", &[Program::Ours], &[("max-request-bytes", "2000")]);
-    let member = Caller::new(cluster.member(0).client());
+    let cluster =
+        Cluster::with_options("sorted-stream", &[Program::Ours], &[("max-request-bytes", "2000")]);
+    let member = cluster.connect(0);
     let keys: Vec<String> = (100..200).rev().map(|number| number.to_string()).collect();
     keys.iter().for_each(|key| drop(member.ok("kv/put", put_request(key, 200))));
     let mut stream =
@@ -218,60 +215,21 @@ fn a_sorted_stream_is_sorted_across_its_chunks() {
     let chunks: Vec<Value> =
         std::iter::from_fn(|| stream.next().get("range_response").cloned()).collect();
     let pairs = chunks.iter().flat_map(|chunk| chunk["kvs"].as_array().expect("no empty chunk"));
-    assert_eq!(pairs.map(|pair| calls::text(&pair["key"])).collect::<Vec<_>>(), keys);
+    assert_eq!(pairs.map(|pair| text(&pair["key"])).collect::<Vec<_>>(), keys);
     assert!(chunks.len() > 5 && chunks[chunks.len() - 1]["count"] == "100");
-}
-
-/// Makes a member the leader.
-#[track_caller]
-pub(crate) fn move_leader(members: &[Caller], to: usize) {
-    let target = status(&members[to])["header"]["member_id"].clone();
-    eventually("the new leader", TIMEOUT, || {
-        for member in members {
-            match member.open("maintenance/transfer-leadership", json!({ "targetID": target })) {
-                // Go's server never responds if the target loses its election.
-                calls::Responses::Grpc(mut stream, _) => drop(stream.receive(TIMEOUT / 10)),
-                mut response => drop(response.next()),
-            }
-        }
-        members.iter().all(|member| status(member)["leader"] == target).then_some(())
-    });
-}
-
-/// Adds a learner and promotes it through `follower`.
-#[track_caller]
-pub(crate) fn add_and_promote(cluster: &mut Cluster, follower: &Caller) {
-    let (peer, spec) = cluster.describe_joiner(Program::Ours);
-    let add = json!({"peerURLs": [peer], "isLearner": true});
-    let added = eventually("the learner", TIMEOUT, || {
-        follower.call("cluster/member/add", &add).get("member").cloned()
-    });
-    // A joining member asks any other member for the list of members. And a leader of 3.4 that has
-    // not applied the addition yet would promote the learner without looking at its progress.
-    for member in cluster.members() {
-        eventually("all to know the learner", TIMEOUT, || {
-            http::get(member.peer(), "/members").ok()?.body.contains(&peer).then_some(())
-        });
-    }
-    let promote = || follower.call("cluster/member/promote", json!({"ID": added["ID"]}));
-    let lagging = "etcdserver: can only promote a learner member which is in sync with leader";
-    eventually("the refusal", TIMEOUT, || (promote()["message"] == lagging).then_some(()));
-    cluster.join(&spec);
-    let members = eventually("the promotion", TIMEOUT, || promote().get("members").cloned());
-    assert!(!members.to_string().contains("isLearner"), "{members}");
 }
 
 #[test]
 fn items_138_141_146_leaders_move_learners_are_promoted_and_hashes_agree() {
-    let mut cluster = calls::start("promote", &[Program::Ours; 2], &[]);
-    let members = Caller::for_all(&cluster);
+    let mut cluster = Cluster::with_options("promote", &[Program::Ours; 2], &[]);
+    let members = cluster.connect_all();
     move_leader(&members, 0);
     move_leader(&members, 1);
     let refused = members[0].call("maintenance/transfer-leadership", r#"{"targetID":1}"#);
     assert_eq!(refused["message"], "etcdserver: not leader");
     add_and_promote(&mut cluster, &members[0]);
     cluster.member_mut(2).wait_ready(TIMEOUT);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     move_leader(&members, 2);
     for method in ["maintenance/hash", "maintenance/hashkv"] {
         let before = members[2].ok(method, "{}");
@@ -288,8 +246,8 @@ fn items_138_141_146_leaders_move_learners_are_promoted_and_hashes_agree() {
 
 #[test]
 fn a_new_leader_continues_from_the_checkpoint_of_a_lease_unless_it_was_renewed() {
-    let cluster = calls::start("checkpoints", &[Program::Ours; 2], &[]);
-    let members = Caller::for_all(&cluster);
+    let cluster = Cluster::with_options("checkpoints", &[Program::Ours; 2], &[]);
+    let members = cluster.connect_all();
     move_leader(&members, 0);
     for id in [1, 2] {
         members[0].ok("lease/grant", json!({"ID": id, "TTL": 26}));

@@ -13,7 +13,10 @@ use std::net::{SocketAddr, TcpStream};
 use std::ops::AddAssign;
 use std::time::{Duration, Instant};
 
-use e2e::{Addresses, Cluster, Etcd, Program, TempDir};
+use e2e::h2::{
+    self, ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, RST_STREAM, SETTINGS, WINDOW_UPDATE,
+};
+use e2e::{Addresses, Cluster, Etcd, Program, Proxy, TempDir};
 use nix::sys::signal::Signal;
 use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -21,11 +24,6 @@ use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutRequest, RangeRequest,
     WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
-
-use crate::h2::{
-    self, ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, RST_STREAM, SETTINGS, WINDOW_UPDATE,
-};
-use crate::proxies::Proxy;
 
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";

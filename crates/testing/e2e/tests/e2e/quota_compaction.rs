@@ -2,13 +2,11 @@
 
 use std::net::SocketAddr;
 
-use e2e::v3::Client;
-use e2e::{Cluster, Program, eventually, http};
+use e2e::membership::move_leader;
+use e2e::v3::json::{Responses, number};
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually, http};
 use proto::etcdserverpb::{PutRequest, PutResponse, WatchResponse};
 use serde_json::json;
-
-use crate::calls::{Caller, Responses, TIMEOUT, number};
-use crate::maintenance::move_leader;
 
 const MIB: usize = 1 << 20;
 const COMPACTED: &str = "compacted the history to stay under the quota";
@@ -23,7 +21,7 @@ fn start(programs: &[Program], first_with_flag: usize, quota: usize) -> Cluster 
         let spec = spec.set("auto-compaction-retention", "1h");
         if has_flag { spec.set("compact-before-quota", "true") } else { spec }
     });
-    move_leader(&Caller::for_all(&cluster), 0);
+    move_leader(&cluster.connect_all(), 0);
     cluster
 }
 
@@ -37,7 +35,7 @@ fn put(client: &Client, key: &str, bytes: usize) -> Result<(), String> {
 /// Overwrites one key with `total` bytes. No put may fail, and a watcher must see them all.
 fn overwrite(writers: &[SocketAddr], value_bytes: usize, total: usize) {
     let each = total.div_ceil(value_bytes * writers.len());
-    let watcher = Caller::new(writers[0]);
+    let watcher = Client::new(writers[0]);
     let mut watch = watcher.open("watch", r#"{"create_request":{"key":`hot`}}"#);
     assert_eq!(watch.next()["created"], true);
     let Responses::Grpc(mut stream, _) = watch else { panic!("not a gRPC stream") };
@@ -60,7 +58,7 @@ fn overwrite(writers: &[SocketAddr], value_bytes: usize, total: usize) {
     assert!(watcher.ok("maintenance/alarm", "{}")["alarms"].is_null());
 }
 
-fn read_at(member: &Caller, revision: u64) -> u64 {
+fn read_at(member: &Client, revision: u64) -> u64 {
     let request = json!({"key": "AA==", "revision": revision});
     number(&member.ok("kv/range", request)["header"]["revision"])
 }
@@ -69,7 +67,7 @@ fn read_at(member: &Caller, revision: u64) -> u64 {
 #[test]
 fn a_writer_sends_twenty_quotas_beside_a_go_member_and_a_watcher() {
     let cluster = start(&[Program::Ours, Program::Ours, Program::GoEtcd37], 0, 16 * MIB);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     for leader in [0, 2] {
         move_leader(&members, leader);
         overwrite(&[cluster.member(0).client()], 50_000, 160 * MIB);
@@ -99,9 +97,9 @@ fn a_member_that_catches_up_raises_no_alarm() {
 #[test]
 fn recent_history_stays_and_the_log_names_the_writer() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);
-    let (server, member) = (cluster.member(0), Caller::new(cluster.member(0).client()));
+    let (server, member) = (cluster.member(0), cluster.connect(0));
     overwrite(&[server.client()], 50_000, 5 * MIB / 2);
-    assert!(put(&Client::new(server.client()), "hot", 2_000_000).is_err());
+    assert!(put(&server.connect(), "hot", 2_000_000).is_err());
     read_at(&member, 1);
     overwrite(&[server.client()], 50_000, 8 * MIB);
     // These revisions take half of the quota.
@@ -121,7 +119,7 @@ fn recent_history_stays_and_the_log_names_the_writer() {
 fn live_data_fills_the_quota_without_a_compaction_until_keys_are_deleted() {
     let mut cluster = start(&[Program::Ours], 0, 4 * MIB);
     let address = cluster.member(0).client();
-    let (client, member) = (Client::new(address), Caller::new(address));
+    let (client, member) = (Client::new(address), Client::new(address));
     overwrite(&[address], 1000, 10_000);
     let refused = (0..5000).find_map(|it| put(&client, &format!("k{it:04}"), 50_000).err());
     assert!(refused.expect("a full quota").contains("database space exceeded"));
@@ -137,7 +135,7 @@ fn live_data_fills_the_quota_without_a_compaction_until_keys_are_deleted() {
 fn tombstones_that_nearly_fill_the_quota_do_not_keep_the_alarm() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);
     let address = cluster.member(0).client();
-    let (client, member) = (Client::new(address), Caller::new(address));
+    let (client, member) = (Client::new(address), Client::new(address));
     (0..73).for_each(|it| assert_eq!(put(&client, &format!("{it:053000}"), 1), Ok(())));
     assert!((0..5000).any(|it| put(&client, &format!("0-{it}"), 50_000).is_err()));
     member.ok("kv/deleterange", r#"{"key":`0`,"range_end":`1`}"#);
@@ -149,7 +147,7 @@ fn tombstones_that_nearly_fill_the_quota_do_not_keep_the_alarm() {
 fn turning_the_flag_on_ends_an_alarm() {
     let mut cluster = start(&[Program::Ours], 1, 4 * MIB);
     let address = cluster.member(0).client();
-    let (client, member) = (Client::new(address), Caller::new(address));
+    let (client, member) = (Client::new(address), Client::new(address));
     assert!((0..5000).any(|_| put(&client, "hot", 50_000).is_err()));
     eventually("the alarm", TIMEOUT, || {
         member.ok("maintenance/alarm", "{}").get("alarms").cloned()
@@ -157,7 +155,7 @@ fn turning_the_flag_on_ends_an_alarm() {
     read_at(&member, 1);
     cluster.member_mut(0).kill9();
     let server = cluster.specs()[0].clone().set("compact-before-quota", "true").start();
-    let (client, member) = (Client::new(server.client()), Caller::new(server.client()));
+    let (client, member) = (server.connect(), server.connect());
     eventually("space", TIMEOUT, || put(&client, "hot", 50_000).ok());
     read_at(&member, read_at(&member, 0) - 30);
 }

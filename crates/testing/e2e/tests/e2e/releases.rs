@@ -44,10 +44,11 @@ mod stale_rows;
 mod to_go;
 mod transactions;
 
-use e2e::{Api, Cluster, Etcd, Etcdctl, Finished, Program, Spec, eventually, http};
+use e2e::v3::json::{number, parse, text};
+use e2e::{
+    Api, Client, Cluster, Etcd, Etcdctl, Finished, Program, Spec, TIMEOUT, eventually, http,
+};
 use serde_json::{Value, json};
-
-use crate::calls::{Caller, TIMEOUT, number, parse, text};
 
 /// Settings with which a member saves snapshots often, and keeps little of its log. Go's 3.4 and
 /// 3.5 ignore the second one, and keep 5000 entries until their next start.
@@ -142,7 +143,7 @@ fn add_member(
 ) -> (Value, Spec) {
     let (peer, spec) = cluster.describe_joiner(program);
     let request = json!({"peerURLs": [peer], "isLearner": is_learner});
-    let added = Caller::new(cluster.member(through).client()).ok("cluster/member/add", request);
+    let added = cluster.connect(through).ok("cluster/member/add", request);
     let members = added["members"].as_array().expect("members");
     let entry = |member: &Value| {
         let name = member["name"].as_str().or(spec.setting("name")).expect("a name");
@@ -174,7 +175,7 @@ fn join(cluster: &mut Cluster, through: usize, program: Program) -> Value {
 /// Promotes the member that has joined last.
 #[track_caller]
 fn promote(cluster: &mut Cluster, through: usize, id: &Value) {
-    let caller = Caller::new(cluster.member(through).client());
+    let caller = cluster.connect(through);
     eventually("the promotion", TIMEOUT, || {
         caller.call("cluster/member/promote", json!({ "ID": id })).get("members").cloned()
     });
@@ -182,32 +183,32 @@ fn promote(cluster: &mut Cluster, through: usize, id: &Value) {
 }
 
 /// Returns clients of the members with these numbers.
-fn callers(cluster: &Cluster, numbers: &[usize]) -> Vec<Caller> {
-    numbers.iter().map(|number| Caller::new(cluster.member(*number).client())).collect()
+fn callers(cluster: &Cluster, numbers: &[usize]) -> Vec<Client> {
+    numbers.iter().map(|number| cluster.connect(*number)).collect()
 }
 
-fn status(member: &Caller) -> Value {
+fn status(member: &Client) -> Value {
     member.ok("maintenance/status", "{}")
 }
 
-fn id_of(member: &Caller) -> Value {
+fn id_of(member: &Client) -> Value {
     status(member)["header"]["member_id"].take()
 }
 
 /// Repeats a write until the member has a leader that takes it.
 #[track_caller]
-fn put_after_election(member: &Caller, key: &str, value: &str) {
+fn put_after_election(member: &Client, key: &str, value: &str) {
     let request = format!(r#"{{"key":`{key}`,"value":`{value}`}}"#);
     eventually("a write", TIMEOUT, || member.call("kv/put", &request).get("header").cloned());
 }
 
 #[track_caller]
-fn put(member: &Caller, key: &str, value: &str) {
+fn put(member: &Client, key: &str, value: &str) {
     member.ok("kv/put", format!(r#"{{"key":`{key}`,"value":`{value}`}}"#));
 }
 
 #[track_caller]
-fn get(member: &Caller, key: &str) -> String {
+fn get(member: &Client, key: &str) -> String {
     text(&member.ok("kv/range", format!(r#"{{"key":`{key}`}}"#))["kvs"][0]["value"])
 }
 
@@ -217,11 +218,11 @@ fn v2(member: &Etcd, method: &str, key: &str, form: &str) -> http::Response {
 
 /// Asserts that all members have the same history up to the present revision.
 #[track_caller]
-fn assert_equal_hashes(members: &[Caller]) {
-    let revision = |it: &Caller| number(&it.ok("kv/range", r#"{"key":`k`}"#)["header"]["revision"]);
+fn assert_equal_hashes(members: &[Client]) {
+    let revision = |it: &Client| number(&it.ok("kv/range", r#"{"key":`k`}"#)["header"]["revision"]);
     let revision = members.iter().map(revision).min();
     let hash =
-        |it: &Caller| it.ok("maintenance/hashkv", json!({ "revision": revision }))["hash"].clone();
+        |it: &Client| it.ok("maintenance/hashkv", json!({ "revision": revision }))["hash"].clone();
     let hashes: Vec<Value> = members.iter().map(hash).collect();
     assert!(hashes.iter().all(|hash| hash.is_u64() && *hash == hashes[0]), "{hashes:?}");
 }

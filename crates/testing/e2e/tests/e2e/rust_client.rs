@@ -1,8 +1,9 @@
 //! The short forms of the crate `client`, and its examples, against a real member.
 
-mod applications;
 #[path = "../../../../etch-client/examples/use_cases/cases/mod.rs"]
 mod use_cases;
+
+mod applications;
 
 use std::time::Duration;
 

@@ -4,13 +4,11 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 
 use e2e::etcdctl::run;
-use e2e::{Api, Etcdctl, Program, http};
-
-use crate::calls::{self, TIMEOUT};
+use e2e::{Api, Cluster, Etcdctl, Program, TIMEOUT, http};
 
 #[test]
 fn unknown_variables_do_not_reveal_secrets() {
-    let cluster = calls::start("safe-variables", &[Program::Ours], &[]);
+    let cluster = Cluster::with_options("safe-variables", &[Program::Ours], &[]);
     let mut get =
         Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints()).command(&["get", "k"]);
     get.envs(["ETCDCTL_PASSWD", "ETCDCTL_USR", "ETCDCTL_TOKEN"].map(|name| (name, "hunter2")));
@@ -29,7 +27,7 @@ fn json_output_and_logs_escape_control_characters() {
     const ESCAPED: &str = r"a\u007f\u009b\u202eé";
     for format in ["json", "console"] {
         let options = [("log-format", format), ("initial-cluster-token", RAW)];
-        let cluster = calls::start("safe-json", &[Program::Ours], &options);
+        let cluster = Cluster::with_options("safe-json", &[Program::Ours], &options);
         let etcdctl = |api, arguments: &[&str]| {
             Etcdctl::new(Program::OurEtcdctl, api, cluster.endpoints()).run(arguments).success()
         };

@@ -1,7 +1,7 @@
 //! Runs the scripts in `scripts/` over gRPC and through the gateway, each time on a new server.
 //! Their comments name the items of tests/etcd/checklists.md 2 and 3.
 //!
-//! They are [transcripts](crate::transcripts), whose settings are options of the server. Commands:
+//! They are [transcripts](e2e::transcripts), whose settings are options of the server. Commands:
 //!
 //! ```text
 //! add USER, login USER, restart         see `calls::Caller`
@@ -16,11 +16,10 @@
 
 use std::collections::BTreeMap;
 
-use e2e::{Cluster, Program};
+use e2e::transcripts::{Output, Side, Step, Transcript};
+use e2e::v3::json::{Responses, expand, number, parse};
+use e2e::{Client, Cluster, Program, TIMEOUT};
 use serde_json::Value;
-
-use crate::calls::{self, Caller, Responses, TIMEOUT};
-use crate::transcripts::{Output, Side, Step, Transcript};
 
 macro_rules! scripts {
     ($module:ident on $program:ident: $($name:ident),*) => {
@@ -45,9 +44,9 @@ fn run(name: &str, program: Program, uses_gateway: bool) {
     let values: Vec<_> = script.settings.iter().map(|it| it.1.replace("$SCRIPT", &path)).collect();
     let options: Vec<_> =
         script.settings.iter().zip(&values).map(|(it, value)| (&*it.0, &**value)).collect();
-    let cluster = calls::start(&format!("script-{name}"), &[program], &options);
-    let caller = Caller::new(cluster.member(0).client()).through_gateway(uses_gateway);
-    let member = calls::number(&caller.ok("maintenance/status", "{}")["leader"]).to_string();
+    let cluster = Cluster::with_options(&format!("script-{name}"), &[program], &options);
+    let caller = cluster.connect(0).through_gateway(uses_gateway);
+    let member = number(&caller.ok("maintenance/status", "{}")["leader"]).to_string();
     let spare = cluster.addresses().claim().to_string();
     let fill = |text: &str| text.trim_end().replace("$MEMBER", &member).replace("$SPARE", &spare);
     let mut session = Session { cluster, caller, tokens: BTreeMap::new(), open: BTreeMap::new() };
@@ -68,7 +67,7 @@ fn run(name: &str, program: Program, uses_gateway: bool) {
 
 struct Session {
     cluster: Cluster,
-    caller: Caller,
+    caller: Client,
     tokens: BTreeMap<String, String>,
     open: BTreeMap<String, Responses>,
 }
@@ -85,8 +84,7 @@ impl Session {
                 let member = self.cluster.member_mut(0);
                 member.kill9();
                 member.restart();
-                self.caller =
-                    Caller::new(member.client()).through_gateway(self.caller.uses_gateway);
+                self.caller = member.connect().through_gateway(self.caller.uses_gateway);
             }
             ("open", rest) => {
                 let (name, call) = first_word(rest);
@@ -122,9 +120,7 @@ fn is_expected(found: &Value, expected: &str) -> bool {
     match code.parse::<u8>() {
         Ok(code) => found["code"] == code && found["message"] == message,
         Err(_) if expected.is_empty() => found["code"].is_null(),
-        Err(_) => {
-            found["code"].is_null() && matches(found, &calls::parse(&calls::expand(expected)))
-        }
+        Err(_) => found["code"].is_null() && matches(found, &parse(&expand(expected))),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
-use e2e::{Addresses, Api, Etcd, Etcdctl, Exit, Program, TempDir, v3};
+use e2e::{Addresses, Api, Etcd, Etcdctl, Exit, Program, TempDir};
 use proto::etcdserverpb::{PutRequest, PutResponse};
 
 /// Number of keys. They are so many that the server sends the snapshot in more than one chunk.
@@ -15,7 +15,7 @@ fn item_137_a_database_is_saved_completely_or_not_at_all() {
     let (addresses, directory) = (Addresses::new(), TempDir::new("snapshot-save"));
     let etcd =
         Etcd::builder(Program::Ours).member("m0", addresses.claim(), directory.path()).start();
-    let client = v3::Client::new(etcd.client());
+    let client = etcd.connect();
     for number in 0..KEYS {
         let (key, value) = (format!("k{number}").into(), vec![b'v'; VALUE_BYTES].into());
         let put = PutRequest { key, value, ..PutRequest::default() };

@@ -11,13 +11,11 @@ mod v2_expiry;
 
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Program, eventually, v3};
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually, v3};
 use nix::sys::signal::Signal;
 use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
 
-use crate::calls::{self, TIMEOUT};
 use crate::faults::load::{self, Load};
-use crate::leases::client::Holder;
 
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a member waits for the result of a request: 5 s and two election timeouts.
@@ -53,7 +51,7 @@ fn writes_go_on_soon_after_a_kill_and_none_runs_into_its_timeout() {
 
 #[test]
 fn each_write_is_in_the_archive_within_two_seconds() {
-    let mut site = crate::past::Site::archiving("timed-archive", &[Program::Ours; 3], |spec| spec);
+    let mut site = e2e::Operator::archiving("timed-archive", &[Program::Ours; 3], |spec| spec);
     site.wait_archived();
     for member in ["$M0", "$M1", "$M2"] {
         let revision = site.json(&format!("via {member} put /k v"))["header"]["revision"].as_u64();
@@ -96,13 +94,13 @@ fn a_paused_leader_is_replaced_in_time_and_its_leases_expire() {
     let mut cluster = Cluster::start("timed-pause", Program::Ours, 3);
     let leader = cluster.wait_leader(TIMEOUT);
     let server = cluster.member((leader + 1) % 3).client();
-    let holder = Holder::new(server);
-    let lease = holder.grant(0, TTL.as_secs().cast_signed()).expect("a lease").id;
-    holder.put("leased/k", lease).expect("a key");
+    let holder = Client::new(server);
+    let lease = holder.grant_with_id(0, TTL.as_secs().cast_signed()).expect("a lease").id;
+    holder.put_with_lease("leased/k", lease).expect("a key");
 
     let paused = Instant::now();
     cluster.member_mut(leader).signal(Signal::SIGSTOP);
-    let hasty = v3::Client::new(server).with_timeout(ELECTION_TIMEOUT / 4);
+    let hasty = Client::new(server).with_timeout(ELECTION_TIMEOUT / 4);
     let put = PutRequest { key: "k".into(), ..Default::default() };
     let _: PutResponse =
         eventually("a write", TIMEOUT, || hasty.unary("/etcdserverpb.KV/Put", &put).ok());
@@ -110,7 +108,9 @@ fn a_paused_leader_is_replaced_in_time_and_its_leases_expire() {
     assert!(gap <= 6 * ELECTION_TIMEOUT, "no write for {gap:?}");
 
     // A new leader begins the TTL again, and adds at most two election timeouts.
-    eventually("the end of the key", TIMEOUT, || (holder.count("leased") == Ok(0)).then_some(()));
+    eventually("the end of the key", TIMEOUT, || {
+        (holder.count_local("leased") == Ok(0)).then_some(())
+    });
     let lived = paused.elapsed() - gap;
     assert!(lived <= TTL + 2 * ELECTION_TIMEOUT + LATE_MAX, "the lease lived {lived:?} longer");
 }
@@ -122,9 +122,10 @@ fn a_get_and_a_put_wake_few_threads() {
     /// would need over 40.
     const WAKE_UPS_MAX: u64 = 18;
     // The number of sleeps in a sync depends on the disk.
-    let cluster = calls::start("timed-wake", &[Program::Ours; 3], &[("unsafe-no-fsync", "true")]);
+    let cluster =
+        Cluster::with_options("timed-wake", &[Program::Ours; 3], &[("unsafe-no-fsync", "true")]);
     let follower = (cluster.wait_leader(TIMEOUT) + 1) % 3;
-    let client = v3::Client::new(cluster.member(follower).client());
+    let client = cluster.connect(follower);
     let all_wake_ups = || cluster.members().iter().map(|member| wake_ups(member.id())).sum::<u64>();
     let put = PutRequest { key: "k".into(), value: vec![7; 4096].into(), ..Default::default() };
     let get = RangeRequest { key: "k".into(), ..Default::default() };

@@ -21,9 +21,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use e2e::etcd::START_TIMEOUT;
-use e2e::{Addresses, Api, Authority, Etcd, Etcdctl, Identity, Program, Spec, TempDir, http, v3};
+use e2e::{Addresses, Api, Authority, Etcd, Etcdctl, Identity, Program, Spec, TempDir, http};
 use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
 use tls::{Alpn, ClientSettings};
+
 use tunnel::Tunnel;
 
 /// A port of the server that accepts only TLS.
@@ -120,7 +121,7 @@ fn everything_is_also_served_over_tls() {
         }
         assert_eq!(plain.failures(), Vec::<String>::new());
         let grpc = place.tunnel(to, None, Alpn::Http2);
-        let client = v3::Client::new(grpc.entry);
+        let client = e2e::Client::new(grpc.entry);
         let value = "x".repeat(300_000);
         let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put("k", &value)).expect("put");
         let range = RangeRequest { key: "k".into(), ..RangeRequest::default() };
@@ -191,7 +192,7 @@ fn a_renewed_certificate_needs_no_restart() {
     let identity = place.identity();
     let mut server = place.server(&identity).start();
     let grpc = place.tunnel(place.secure(), None, Alpn::Http2);
-    let client = v3::Client::new(grpc.entry);
+    let client = e2e::Client::new(grpc.entry);
     let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put("k", "1")).expect("put");
     let other = Authority::new(place.directory.path(), "next");
     identity.replace_with(&other.server("renewed", &[&place.host.to_string()]));

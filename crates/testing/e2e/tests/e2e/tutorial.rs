@@ -1,4 +1,4 @@
-//! Follows the tutorials and guides that are [transcripts](crate::transcripts).
+//! Follows the tutorials and guides that are [transcripts](e2e::transcripts).
 //!
 //! Owns:       `original.md`, which is the complete classic v2 tutorial.
 //! Invariants: only the values that `normal` replaces may differ: times, indexes, the leader, and
@@ -14,11 +14,11 @@ mod site;
 use std::os::unix::net::UnixDatagram;
 
 use e2e::etcd::{START_TIMEOUT, variable_of};
+use e2e::transcripts::{Side, Step, Transcript};
 use e2e::{Addresses, Etcd, Program, TempDir};
+
 use session::Session;
 use site::Site;
-
-use crate::transcripts::{Side, Step, Transcript};
 
 /// The classic v2 tutorial, and our own tutorial in English. The Chinese version of our tutorial
 /// has the same commands, so it is not tested separately.

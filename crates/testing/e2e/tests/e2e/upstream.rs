@@ -4,11 +4,10 @@
 
 use std::time::Duration;
 
-use e2e::{Cluster, Program, eventually, http};
+use e2e::v3::json::{Responses, number};
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually, http};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-
-use crate::calls::{self, Caller, Responses, TIMEOUT, number};
 
 const KEY: &str = r#"{"key":`k`}"#;
 const FREQUENT_SNAPSHOTS: &[(&str, &str)] =
@@ -20,7 +19,7 @@ fn a_compaction_at_a_delete_keeps_its_event_and_revision() {
     client.ok("kv/put", KEY);
     let deleted = revision(&client.ok("kv/deleterange", KEY));
     client.ok("kv/compaction", json!({"revision": deleted, "physical": true}));
-    let check = |client: &Caller| {
+    let check = |client: &Client| {
         assert_eq!(revision(&client.ok("kv/range", KEY)), deleted);
         assert_eq!(watch(client, deleted).next()["events"][0]["type"], "DELETE");
     };
@@ -30,8 +29,8 @@ fn a_compaction_at_a_delete_keeps_its_event_and_revision() {
 
 #[test]
 fn a_transaction_with_an_unreadable_revision_writes_on_no_member() {
-    let mut cluster = calls::start("upstream-txn", &[Program::Ours; 2], &[]);
-    let clients = Caller::for_all(&cluster);
+    let mut cluster = Cluster::with_options("upstream-txn", &[Program::Ours; 2], &[]);
+    let clients = cluster.connect_all();
     let compacted = revision(&clients[0].ok("kv/put", KEY));
     let current = revision(&clients[0].ok("kv/put", KEY));
     clients[0].ok("kv/compaction", json!({ "revision": current }));
@@ -48,11 +47,12 @@ fn a_transaction_with_an_unreadable_revision_writes_on_no_member() {
 
 #[test]
 fn a_snapshot_installed_during_defragmentation_keeps_watchers_and_data() {
-    let mut cluster = calls::start("upstream-watch", &[Program::Ours; 3], FREQUENT_SNAPSHOTS);
+    let mut cluster =
+        Cluster::with_options("upstream-watch", &[Program::Ours; 3], FREQUENT_SNAPSHOTS);
     let old_leader = cluster.wait_leader(TIMEOUT);
     let lagging = (old_leader + 1) % 3;
     let leader = (old_leader + 2) % 3;
-    let clients = Caller::for_all(&cluster);
+    let clients = cluster.connect_all();
     let put = || revision(&clients[leader].ok("kv/put", KEY));
     let start = put();
     clients[lagging].ok("kv/range", KEY);
@@ -83,7 +83,7 @@ fn a_snapshot_installed_during_defragmentation_keeps_watchers_and_data() {
     }
     cluster.member_mut(lagging).terminate();
     assert_eq!(future.next()["events"], Value::Null);
-    let hash = |client: &Caller| client.ok("HashKV", json!({ "revision": last }))["hash"].clone();
+    let hash = |client: &Client| client.ok("HashKV", json!({ "revision": last }))["hash"].clone();
     assert_eq!(hash(&crash(&mut cluster, lagging)), hash(&clients[leader]));
 }
 
@@ -106,9 +106,9 @@ fn a_member_restarts_after_snapshots_of_requests_that_change_nothing() {
 #[test]
 fn a_learner_becomes_a_voter_only_by_promotion_and_stays_one() {
     let options = [FREQUENT_SNAPSHOTS, &[("strict-reconfig-check", "false")]].concat();
-    let mut cluster = calls::start("upstream-learner", &[Program::Ours; 2], &options);
+    let mut cluster = Cluster::with_options("upstream-learner", &[Program::Ours; 2], &options);
     let follower = 1 - cluster.wait_leader(TIMEOUT);
-    let root = Caller::new(cluster.member(follower).client()).enable_auth();
+    let root = cluster.connect(follower).enable_auth();
     let (peer, spec) = cluster.describe_joiner(Program::Ours);
     let id = add_learner(&root, &peer);
     let promote = || root.call("cluster/member/promote", json!({ "ID": id }));
@@ -135,7 +135,7 @@ fn a_forced_new_cluster_drops_learners_from_the_log_and_from_a_snapshot() {
         }
         cluster.member_mut(0).kill9();
         let forced = cluster.specs()[0].clone().set("force-new-cluster", "true").start();
-        assert_eq!(voters_and_learners(&Caller::new(forced.client())), (1, 0));
+        assert_eq!(voters_and_learners(&forced.connect()), (1, 0));
     }
 }
 
@@ -185,13 +185,13 @@ fn a_space_alarm_refuses_nested_puts_but_no_reads() {
 #[test]
 fn a_renewal_that_clears_a_checkpoint_after_a_revoke_is_refused() {
     let options = [("election-timeout", "5000")];
-    let mut cluster = calls::start("upstream-renewal", &[Program::Ours; 2], &options);
+    let mut cluster = Cluster::with_options("upstream-renewal", &[Program::Ours; 2], &options);
     let leader = 1 - cluster.wait_leader(TIMEOUT);
-    Caller::for_all(&cluster)[leader].ok("lease/grant", r#"{"ID":1,"TTL":600}"#);
+    cluster.connect_all()[leader].ok("lease/grant", r#"{"ID":1,"TTL":600}"#);
     // A leader that has read a lease from its database clears the checkpoint at the first renewal.
     cluster.member_mut(leader).terminate();
     let client = crash(&mut cluster, leader);
-    move_leader(&Caller::for_all(&cluster)[cluster.wait_leader(TIMEOUT)], &client);
+    move_leader(&cluster.connect_all()[cluster.wait_leader(TIMEOUT)], &client);
     client.ok("kv/put", KEY);
 
     let server = cluster.member(leader).client();
@@ -216,7 +216,7 @@ fn a_renewal_that_clears_a_checkpoint_after_a_revoke_is_refused() {
 /// A request for a TTL reaches a follower if the leader changes while it is forwarded.
 #[test]
 fn only_the_leader_reports_a_lease_as_missing() {
-    let cluster = calls::start("upstream-ttl", &[Program::Ours; 2], &[]);
+    let cluster = Cluster::with_options("upstream-ttl", &[Program::Ours; 2], &[]);
     let leader = cluster.wait_leader(TIMEOUT);
     let status = |member| {
         // An encoded `LeaseInternalRequest` for lease 1.
@@ -227,18 +227,18 @@ fn only_the_leader_reports_a_lease_as_missing() {
     assert_eq!((status(leader), status(1 - leader)), (404, 500));
 }
 
-fn single(label: &str, options: &[(&str, &str)]) -> (Cluster, Caller) {
-    let cluster = calls::start(label, &[Program::Ours], options);
-    let client = Caller::new(cluster.member(0).client());
+fn single(label: &str, options: &[(&str, &str)]) -> (Cluster, Client) {
+    let cluster = Cluster::with_options(label, &[Program::Ours], options);
+    let client = cluster.connect(0);
     (cluster, client)
 }
 
 /// Kills and restarts a member, and returns a new client for it.
-fn crash(cluster: &mut Cluster, member: usize) -> Caller {
+fn crash(cluster: &mut Cluster, member: usize) -> Client {
     let member = cluster.member_mut(member);
     member.kill9();
     member.restart();
-    Caller::new(member.client())
+    member.connect()
 }
 
 /// Repeats `write` until the member has saved a snapshot and dropped the log written before this
@@ -252,24 +252,24 @@ fn await_snapshot(cluster: &Cluster, member: usize, write: impl Fn()) {
     });
 }
 
-fn move_leader(from: &Caller, to: &Caller) {
+fn move_leader(from: &Client, to: &Client) {
     let id = &to.ok("maintenance/status", "{}")["header"]["member_id"];
     from.ok("MoveLeader", json!({ "targetID": id }));
 }
 
-fn watch(client: &Caller, start: u64) -> Responses {
+fn watch(client: &Client, start: u64) -> Responses {
     let request = format!(r#"{{"create_request":{{"key":`k`,"start_revision":{start}}}}}"#);
     let mut responses = client.open("watch", request);
     assert_eq!(responses.next()["created"], true);
     responses
 }
 
-fn add_learner(client: &Caller, peer_url: &str) -> Value {
+fn add_learner(client: &Client, peer_url: &str) -> Value {
     let request = json!({"peerURLs": [peer_url], "isLearner": true});
     client.ok("cluster/member/add", request)["member"]["ID"].clone()
 }
 
-fn voters_and_learners(client: &Caller) -> (usize, usize) {
+fn voters_and_learners(client: &Client) -> (usize, usize) {
     let list = client.ok("cluster/member/list", r#"{"linearizable":true}"#);
     let members = list["members"].as_array().expect("members");
     let learners = members.iter().filter(|member| member["isLearner"] == true).count();

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
-use e2e::{Addresses, Etcd, Exit, Finished, Program, TempDir, http, v3};
+use e2e::{Addresses, Etcd, Exit, Finished, Program, TempDir, http};
 use prost::Message as _;
 use proto::etcdserverpb::{
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutRequest, PutResponse, RangeRequest,
@@ -65,7 +65,7 @@ fn write_v2(server: SocketAddr) {
 
 /// Returns all key-value pairs in the v3 store.
 #[track_caller]
-fn pairs(client: &v3::Client) -> Vec<KeyValue> {
+fn pairs(client: &e2e::Client) -> Vec<KeyValue> {
     let all =
         RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
     let reply: RangeResponse = client.unary("/etcdserverpb.KV/Range", &all).expect("range");
@@ -74,7 +74,7 @@ fn pairs(client: &v3::Client) -> Vec<KeyValue> {
 
 /// Checks that all keys that [`write_v2`] wrote are in the v3 store, with their remaining TTLs.
 #[track_caller]
-fn assert_moved(client: &v3::Client, hidden: bool) {
+fn assert_moved(client: &e2e::Client, hidden: bool) {
     let pairs = pairs(client);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let find = |key: &str| pairs.iter().find(|pair| text(&pair.key) == key);
@@ -109,7 +109,7 @@ fn between_running(source: Program, target: Option<Program>) {
     let from = format!("--endpoints={}", source.client_url());
     let to = target.as_ref().map(|etcd| format!("--target-endpoints={}", etcd.client_url()));
     let arguments: Vec<&str> = std::iter::once(from.as_str()).chain(to.as_deref()).collect();
-    let client = v3::Client::new(target.as_ref().unwrap_or(&source).client());
+    let client = e2e::Client::new(target.as_ref().unwrap_or(&source).client());
     let dry = move_keys(&[&arguments[..], &["--dry-run"]].concat()).success();
     assert!(dry.contains(&format!("to be written: {}\n", LISTED + 5)), "{dry}");
     assert_eq!(pairs(&client), []);
@@ -153,7 +153,7 @@ fn a_part_of_the_tree_ends_with_what_is_above_it() {
     let from = format!("--endpoints={}", etcd.client_url());
     let _ = move_keys(&[&from, "--path=/leased/one"]).success();
     let _ = move_keys(&[&from, "--path=/leased/deep", "--hidden=/leased/deep/_hidden"]).success();
-    let moved = pairs(&v3::Client::new(etcd.client()));
+    let moved = pairs(&etcd.connect());
     let keys: Vec<_> = moved.iter().map(|pair| String::from_utf8_lossy(&pair.key)).collect();
     assert_eq!(keys, ["/leased/deep/_hidden/k", "/leased/one"]);
     assert!(moved.iter().all(|pair| pair.lease != 0), "{moved:?}");
@@ -172,13 +172,13 @@ fn out_of_directory(source: Program, target: Program) {
     // `etcdutl v2-to-v3` can read the data of a running member, but it can write only to the data
     // directory of a stopped one.
     let _ = move_keys(&[&dir, &to]).success();
-    assert_moved(&v3::Client::new(target.client()), true);
+    assert_moved(&target.connect(), true);
     let refused = move_keys(&[&dir]);
     assert!(refused.stderr.contains("another process has locked it"), "{refused:?}");
     source.terminate();
     let _ = move_keys(&[&dir]).success();
     source.restart();
-    assert_moved(&v3::Client::new(source.client()), true);
+    assert_moved(&source.connect(), true);
     let key = http::get(source.client(), "/v2/keys/a/b/c").expect("GET");
     assert_eq!(key.status, 200, "{key:?}");
 }

@@ -1,20 +1,19 @@
 //! The versions that clients and peers see, and changes of the cluster version.
 
-use e2e::{Api, Etcdctl, Program, eventually, http};
-
-use crate::calls::{self, Caller, TIMEOUT};
+use e2e::v3::json::parse;
+use e2e::{Api, Cluster, Etcdctl, Program, TIMEOUT, eventually, http};
 
 #[test]
 fn clients_see_3_7_unless_a_flag_says_otherwise_and_peers_never_do() {
     const OLD: &str = r#"{"etcdserver":"3.5.33","etcdcluster":"3.4.0"}"#;
     const NEW: &str = r#"{"etcdserver":"3.7.1","etcdcluster":"3.4.0","storage":"3.5.0"}"#;
     for (options, expected) in [(&[][..], NEW), (&[("report-peer-version", "true")], OLD)] {
-        let cluster = calls::start("versions", &[Program::Ours], options);
+        let cluster = Cluster::with_options("versions", &[Program::Ours], options);
         let (member, get) =
             (cluster.member(0), |at, path| http::get(at, path).expect("a response").body);
         assert_eq!(get(member.client(), "/version"), expected);
         assert_eq!(get(member.peer(), "/version"), OLD);
-        let (caller, expected) = (Caller::new(member.client()), calls::parse(expected));
+        let (caller, expected) = (member.connect(), parse(expected));
         let server = &expected["etcdserver"];
         assert_eq!(caller.ok("maintenance/status", "{}")["version"], *server);
         assert_eq!(caller.ok("maintenance/snapshot", "{}")["version"], expected["storage"]);
@@ -24,13 +23,11 @@ fn clients_see_3_7_unless_a_flag_says_otherwise_and_peers_never_do() {
 
 #[test]
 fn the_cluster_version_rises_on_request_and_returns_after_a_cancelled_downgrade() {
-    let mut cluster = calls::start("raise", &[Program::Ours; 3], &[]);
+    let mut cluster = Cluster::with_options("raise", &[Program::Ours; 3], &[]);
     let address = cluster.member(0).client();
     let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![cluster.member(0).client_url()]);
-    let version = || {
-        calls::parse(&http::get(address, "/version").expect("a response").body)["etcdcluster"]
-            .take()
-    };
+    let version =
+        || parse(&http::get(address, "/version").expect("a response").body)["etcdcluster"].take();
     let run = |line: &str| {
         let done = etcdctl.run(&Vec::from_iter(line.split(' ')));
         done.stdout + &done.stderr

@@ -14,10 +14,10 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use api::{METHODS, Method};
-use e2e::poll_every;
+use e2e::v3::json::credentials;
+use e2e::{TIMEOUT, poll_every};
 use serde_json::json;
 
-use crate::calls::{TIMEOUT, credentials};
 use entrance::{Client, Entrance};
 use rules::{Event, Outcome};
 use site::{Credential, KEYS, Proxies, Site};
@@ -75,7 +75,7 @@ fn expiry() {
 fn a_snapshot_ends_with_its_password() {
     let site = Site::start(Credential::Jwt, None);
     let proxies = Proxies::start(&site, "root");
-    let writer = e2e::v3::Client::new(site.member());
+    let writer = e2e::Client::new(site.member());
     for number in 0..24 {
         let value = vec![number; 1 << 20].into();
         let put = proto::etcdserverpb::PutRequest { key: "k".into(), value, ..Default::default() };

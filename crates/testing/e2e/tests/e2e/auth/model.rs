@@ -4,13 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use e2e::Program;
+use e2e::v3::json::{credentials, expand, number, text};
+use e2e::{Client, Cluster, Program};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
-
-use crate::calls::{self, Caller, number, text};
 
 const KEYS: [&str; 6] = ["a", "b", "c/1", "c/2", "d", "e"];
 const USERS: usize = 30;
@@ -84,15 +83,15 @@ impl Random {
 type State = BTreeMap<String, Value>;
 type Keys = BTreeSet<&'static str>;
 
-fn state(root: &Caller) -> State {
+fn state(root: &Client) -> State {
     let all = root.ok("kv/range", r#"{"key":`\0`,"range_end":`\0`}"#);
     all["kvs"].as_array().into_iter().flatten().map(|kv| (text(&kv["key"]), kv.clone())).collect()
 }
 
 /// Adds a user with random roles; returns the keys that the user may read and write.
-fn add_user(root: &Caller, name: &str, random: &mut Random) -> (Keys, Keys) {
+fn add_user(root: &Client, name: &str, random: &mut Random) -> (Keys, Keys) {
     let (mut readable, mut writable) = (Keys::new(), Keys::new());
-    root.ok("auth/user/add", calls::credentials(name));
+    root.ok("auth/user/add", credentials(name));
     for role in (0..4).map(|number| format!("{name}-{number}")) {
         let ((range, keys), kind) = (random.range(), random.0.random_range(0..3));
         root.ok("auth/role/add", json!({ "name": role }));
@@ -116,8 +115,8 @@ fn add_user(root: &Caller, name: &str, random: &mut Random) -> (Keys, Keys) {
 
 #[test]
 fn no_call_returns_or_changes_a_forbidden_key() {
-    let cluster = calls::start("auth-model", &[Program::Ours], &[]);
-    let root = Caller::new(cluster.member(0).client()).enable_auth();
+    let cluster = Cluster::with_options("auth-model", &[Program::Ours], &[]);
+    let root = cluster.connect(0).enable_auth();
     let mut random = Random(StdRng::seed_from_u64(1));
     let (mut reads, mut writes) = (0, 0);
     for name in (0..USERS).map(|number| format!("user{number}")) {
@@ -136,7 +135,7 @@ fn no_call_returns_or_changes_a_forbidden_key() {
             }
             let (response, after) = (response.to_string(), state(&root));
             for key in KEYS {
-                let is_read = response.contains(&calls::expand(&format!("`{key}`")));
+                let is_read = response.contains(&expand(&format!("`{key}`")));
                 let is_written = before.get(key) != after.get(key);
                 assert!(!is_read || readable.contains(key), "{method} {request} returned {key}");
                 assert!(!is_written || writable.contains(key), "{method} {request} changed {key}");

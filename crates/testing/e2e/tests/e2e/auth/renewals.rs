@@ -1,12 +1,12 @@
 //! Tests for how long a stream of lease renewals outlives the token with which it was opened.
 
-use e2e::v3::{Client, Received, Stream};
-use e2e::{Cluster, Program, eventually};
+use e2e::v3::json::credentials;
+use e2e::v3::{Received, Stream};
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually};
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 
 use super::refusal;
-use crate::calls::{self, Caller, TIMEOUT};
 
 /// A lease with a key of the user `ann`, and a lease without keys.
 const WITH_KEY: i64 = 1;
@@ -15,15 +15,16 @@ const DENIED: &str = "etcdserver: permission denied";
 
 struct Site {
     cluster: Cluster,
-    guest: Caller,
+    guest: Client,
 }
 
 impl Site {
     fn start(token_ttl: &str) -> Self {
         let secret = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
         let jwt = format!("jwt,sign-method=HS512,ttl={token_ttl},priv-key={secret}");
-        let cluster = calls::start("auth-renewals", &[Program::Ours], &[("auth-token", &jwt)]);
-        let guest = Caller::new(cluster.member(0).client());
+        let cluster =
+            Cluster::with_options("auth-renewals", &[Program::Ours], &[("auth-token", &jwt)]);
+        let guest = cluster.connect(0);
         for id in [WITH_KEY, EMPTY] {
             guest.ok("lease/grant", format!(r#"{{"ID":{id},"TTL":600}}"#));
         }
@@ -33,9 +34,9 @@ impl Site {
         Self { cluster, guest }
     }
 
-    fn stream(&self, user: &Caller) -> Stream {
+    fn stream(&self, user: &Client) -> Stream {
         let token = [("token", user.token.as_deref().expect("a token"))];
-        let client = Client::new(self.cluster.member(0).client());
+        let client = self.cluster.connect(0);
         client.stream("/etcdserverpb.Lease/LeaseKeepAlive", &token)
     }
 }
@@ -71,7 +72,7 @@ fn renewals_go_on_for_as_long_as_their_user_may() {
     let ann = site.guest.login("ann");
     let mut stream = site.stream(&ann);
     assert_eq!(renew(&mut stream, WITH_KEY), Ok(600));
-    as_root("auth/user/add", &calls::credentials("bob").to_string());
+    as_root("auth/user/add", &credentials("bob").to_string());
     assert_eq!(renew(&mut stream, WITH_KEY), Ok(600));
 
     assert_eq!(renew(&mut site.stream(&ann), WITH_KEY), Ok(600), "with an outdated token");
@@ -82,8 +83,8 @@ fn renewals_go_on_for_as_long_as_their_user_may() {
 
 #[test]
 fn renewals_end_with_their_user() {
-    let cluster = calls::start("auth-renewals-user", &[Program::Ours], &[]);
-    let site = Site { guest: Caller::new(cluster.member(0).client()), cluster };
+    let cluster = Cluster::with_options("auth-renewals-user", &[Program::Ours], &[]);
+    let site = Site { guest: cluster.connect(0), cluster };
     let root = site.guest.enable_auth();
     root.add_user("ann");
     root.ok("lease/grant", format!(r#"{{"ID":{EMPTY},"TTL":600}}"#));

@@ -2,17 +2,17 @@
 
 use std::net::SocketAddr;
 
-use e2e::{Program, http};
+use e2e::v3::json::expand;
+use e2e::{Client, Cluster, Program, TIMEOUT, http};
 
 use super::refusal;
-use crate::calls::{self, Caller, TIMEOUT};
 
 const V3_ROOT: &str = "root:root-password";
 const V2_ROOT: &str = "root:other";
 
 /// `login` is empty, a token, or `NAME:PASSWORD`.
 fn status(server: SocketAddr, login: &str, request: &str, body: &str) -> u16 {
-    let basic = format!("Basic {}", calls::expand(&format!("`{login}`")).trim_matches('"'));
+    let basic = format!("Basic {}", expand(&format!("`{login}`")).trim_matches('"'));
     let authorization = if login.contains(':') { &basic } else { login };
     let headers = [("Authorization", authorization), ("Content-Type", "application/json")];
     let (method, path) = request.split_once(' ').expect("a method");
@@ -22,9 +22,9 @@ fn status(server: SocketAddr, login: &str, request: &str, body: &str) -> u16 {
 #[test]
 fn the_root_of_v3_outranks_everybody_in_v2() {
     for (is_open, options) in [(false, &[][..]), (true, &[("enable-v2", "true")])] {
-        let cluster = calls::start("auth-two-apis", &[Program::Ours], options);
+        let cluster = Cluster::with_options("auth-two-apis", &[Program::Ours], options);
         let server = cluster.member(0).client();
-        let root = Caller::new(server).enable_auth();
+        let root = Client::new(server).enable_auth();
         root.add_user("ann");
         let token = root.token.as_deref().expect("a token");
         let check = |has_v2_auth: bool| {
@@ -76,6 +76,6 @@ fn a_root_password_warns_of_an_open_v2() {
     let file = directory.join("password");
     std::fs::write(&file, "secret").expect("write");
     let options = [("enable-v2", "true"), ("root-password-file", &*file.to_string_lossy())];
-    let cluster = calls::start("auth-open-v2", &[Program::Ours], &options);
+    let cluster = Cluster::with_options("auth-open-v2", &[Program::Ours], &options);
     cluster.member(0).wait_log("opens the v2 keys to everybody", TIMEOUT);
 }

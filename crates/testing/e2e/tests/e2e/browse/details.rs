@@ -1,14 +1,14 @@
 //! Pages with `with_details`, and the percentiles in the samples.
 
-use e2e::{Program, eventually};
+use e2e::v3::json::{number, text};
+use e2e::{Cluster, Program, TIMEOUT, eventually};
 
 use super::{list, unix_ms, write_v2};
-use crate::calls::{self, Caller, TIMEOUT, number, text};
 
 #[test]
 fn keys_come_with_excerpt_ttl_and_author() {
-    let cluster = calls::start("browse-details", &[Program::Ours], &[]);
-    let (root, began) = (Caller::new(cluster.member(0).client()).enable_auth(), unix_ms());
+    let cluster = Cluster::with_options("browse-details", &[Program::Ours], &[]);
+    let (root, began) = (cluster.connect(0).enable_auth(), unix_ms());
     let value = format!("{}needle", "x".repeat(200));
     root.ok("lease/grant", r#"{"ID":7,"TTL":600}"#);
     root.ok("kv/put", format!(r#"{{"key":`a/k`,"value":`{value}`,"lease":7}}"#));
@@ -33,10 +33,10 @@ fn keys_come_with_excerpt_ttl_and_author() {
 
 #[test]
 fn v2_keys_have_details_too() {
-    let cluster = calls::start("browse-details-v2", &[Program::Ours], &[]);
+    let cluster = Cluster::with_options("browse-details-v2", &[Program::Ours], &[]);
     write_v2(cluster.member(0), "PUT", "/k", "value=v&ttl=600");
     let request = r#"{"v2":true,"prefix":`/`,"with_details":true}"#;
-    let page = Caller::new(cluster.member(0).client()).ok("etch/children", request);
+    let page = cluster.connect(0).ok("etch/children", request);
     let key = &page["entries"][0];
     assert_eq!((text(&key["excerpt"]), key["cause"].as_str()), ("v".to_owned(), Some("client")));
     assert!((500..=600).contains(&number(&key["ttl"])) && number(&key["unix_ms"]) > 0, "{key}");
@@ -44,8 +44,8 @@ fn v2_keys_have_details_too() {
 
 #[test]
 fn samples_have_percentiles_of_what_has_happened() {
-    let cluster = calls::start("browse-samples", &[Program::Ours], &[]);
-    let caller = Caller::new(cluster.member(0).client());
+    let cluster = Cluster::with_options("browse-samples", &[Program::Ours], &[]);
+    let caller = cluster.connect(0);
     for kind in ["read", "write", "log_sync", "commit"] {
         let [mean, median, tail] = ["ms", "p50_ms", "p99_ms"].map(|it| format!("{kind}_{it}"));
         let sample = eventually(kind, TIMEOUT, || {

@@ -1,12 +1,12 @@
 //! Following a store with the method `Events`.
 
-use e2e::{Program, eventually};
+use e2e::v3::json::{number, text};
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use super::{list, unix_ms, write_v2};
-use crate::calls::{self, Caller, TIMEOUT, number, text};
 
-fn ask(caller: &Caller, is_v2: bool, prefix: &str, after: impl std::fmt::Display) -> Value {
+fn ask(caller: &Client, is_v2: bool, prefix: &str, after: impl std::fmt::Display) -> Value {
     caller.ok("etch/events", format!(r#"{{"v2":{is_v2},"prefix":`{prefix}`,"after":{after}}}"#))
 }
 
@@ -24,12 +24,12 @@ fn end(response: &Value) -> (u64, bool, bool) {
     (number(&response["revision"]), response["has_more"] == true, response["has_gap"] == true)
 }
 
-fn put(caller: &Caller, key: &str, value: &str) -> u64 {
+fn put(caller: &Client, key: &str, value: &str) -> u64 {
     let done = caller.ok("kv/put", format!(r#"{{"key":`{key}`,"value":`{value}`}}"#));
     number(&done["header"]["revision"])
 }
 
-fn put_many(caller: &Caller, keys: std::ops::Range<usize>) {
+fn put_many(caller: &Client, keys: std::ops::Range<usize>) {
     let puts: Vec<_> =
         keys.map(|it| format!(r#"{{"request_put":{{"key":`n/{it:05}`}}}}"#)).collect();
     caller.ok("kv/txn", format!(r#"{{"success":[{}]}}"#, puts.join(",")));
@@ -37,9 +37,8 @@ fn put_many(caller: &Caller, keys: std::ops::Range<usize>) {
 
 #[test]
 fn changes_below_a_prefix_come_oldest_first_until_they_are_compacted() {
-    let mut cluster = calls::start("browse-events", &[Program::Ours], &[]);
-    let (caller, began) =
-        (Caller::new(cluster.member(0).client()).through_gateway(true), unix_ms());
+    let mut cluster = Cluster::with_options("browse-events", &[Program::Ours], &[]);
+    let (caller, began) = (cluster.connect(0).through_gateway(true), unix_ms());
     assert_eq!(ask(&caller, false, "", -1), json!({"revision": "1"}));
     put(&caller, "a/1", "x");
     put(&caller, "b", "y");
@@ -78,8 +77,8 @@ fn changes_below_a_prefix_come_oldest_first_until_they_are_compacted() {
 #[test]
 fn many_changes_come_in_parts_and_a_large_delete_is_a_gap() {
     const KEYS: usize = 20_000;
-    let cluster = calls::start("browse-many", &[Program::Ours], &[("max-txn-ops", "400")]);
-    let caller = Caller::new(cluster.member(0).client());
+    let cluster = Cluster::with_options("browse-many", &[Program::Ours], &[("max-txn-ops", "400")]);
+    let caller = cluster.connect(0);
     (0..KEYS).step_by(400).for_each(|first| put_many(&caller, first..first + 400));
     let (mut after, mut has_more, mut seen) = (1, true, Vec::new());
     while has_more {
@@ -103,8 +102,8 @@ fn many_changes_come_in_parts_and_a_large_delete_is_a_gap() {
 
 #[test]
 fn a_user_gets_only_the_changes_of_its_keys() {
-    let cluster = calls::start("browse-users", &[Program::Ours], &[]);
-    let guest = Caller::new(cluster.member(0).client());
+    let cluster = Cluster::with_options("browse-users", &[Program::Ours], &[]);
+    let guest = cluster.connect(0);
     let root = guest.enable_auth();
     root.add_user("ann");
     let ann = guest.login("ann");
@@ -120,8 +119,9 @@ fn a_user_gets_only_the_changes_of_its_keys() {
 
 #[test]
 fn v2_tells_directories_and_forgets_old_events() {
-    let cluster = calls::start("browse-v2", &[Program::Ours], &[("v2-history-events", "1000")]);
-    let (member, caller) = (cluster.member(0), Caller::new(cluster.member(0).client()));
+    let cluster =
+        Cluster::with_options("browse-v2", &[Program::Ours], &[("v2-history-events", "1000")]);
+    let (member, caller) = (cluster.member(0), cluster.connect(0));
     let first = end(&ask(&caller, true, "/", -1)).0;
     write_v2(member, "PUT", "/a/b/k", "value=1&ttl=600");
     write_v2(member, "PUT", "/a/b/k", "refresh=true&ttl=600");
@@ -144,8 +144,8 @@ fn v2_tells_directories_and_forgets_old_events() {
 
 #[test]
 fn a_v2_guest_gets_neither_forbidden_nor_hidden_keys() {
-    let cluster = calls::start("browse-guest", &[Program::Ours], &[]);
-    let (member, guest) = (cluster.member(0), Caller::new(cluster.member(0).client()));
+    let cluster = Cluster::with_options("browse-guest", &[Program::Ours], &[]);
+    let (member, guest) = (cluster.member(0), cluster.connect(0));
     for key in ["/a/open/k", "/a/open/_hidden", "/a/closed", "/b/k"] {
         write_v2(member, "PUT", key, "value=v");
     }

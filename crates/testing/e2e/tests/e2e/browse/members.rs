@@ -1,14 +1,14 @@
 //! The state of members that are down, certificates, and moving the leadership.
 
-use e2e::{Authority, Cluster, Identity, Program, TempDir, eventually};
+use e2e::v3::json::number;
+use e2e::{Authority, Client, Cluster, Identity, Program, TIMEOUT, TempDir, eventually};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use super::{list, unix_ms};
-use crate::calls::{self, Caller, TIMEOUT, number};
 
 /// Returns what a member tells about the member with this number.
-fn state_of(caller: &Caller, member: usize) -> Value {
+fn state_of(caller: &Client, member: usize) -> Value {
     let response = caller.ok("etch/members", "{}");
     let named = list(&response["members"]).iter().find(|it| it["name"] == format!("m{member}"));
     named.unwrap_or_else(|| panic!("no member {member}: {response}")).clone()
@@ -17,10 +17,10 @@ fn state_of(caller: &Caller, member: usize) -> Value {
 #[test]
 fn without_quorum_a_member_tells_who_is_silent_since_when_and_why() {
     let began = unix_ms();
-    let mut cluster = calls::start("browse-outage", &[Program::Ours; 3], &[]);
+    let mut cluster = Cluster::with_options("browse-outage", &[Program::Ours; 3], &[]);
     let survivor = cluster.wait_leader(TIMEOUT);
     let [killed, paused] = [1, 2].map(|step| (survivor + step) % 3);
-    let guest = Caller::new(cluster.member(survivor).client()).through_gateway(true);
+    let guest = cluster.connect(survivor).through_gateway(true);
     let root = guest.enable_auth();
     root.ok("kv/put", r#"{"key":`k`}"#);
     for member in [killed, paused] {
@@ -57,8 +57,8 @@ fn without_quorum_a_member_tells_who_is_silent_since_when_and_why() {
 
 #[test]
 fn any_member_makes_any_voter_the_leader() {
-    let mut cluster = calls::start("browse-leader", &[Program::Ours; 3], &[]);
-    let callers = Caller::for_all(&cluster);
+    let mut cluster = Cluster::with_options("browse-leader", &[Program::Ours; 3], &[]);
+    let callers = cluster.connect_all();
     let ids = [0, 1, 2].map(|member| state_of(&callers[0], member)["id"].clone());
     // The member that gets the request and the next leader, as offsets from the current leader.
     for (asked, target) in [(0, 0), (1, 0), (0, 1), (1, 1), (1, 2)] {
@@ -111,7 +111,7 @@ fn members_tell_their_certificates_as_they_are_loaded() {
             .set("peer-key-file", path(&key))
             .set("peer-trusted-ca-file", path(&authority.ca))
     });
-    let caller = Caller::new(cluster.member(0).client());
+    let caller = cluster.connect(0);
     let own = caller.ok("etch/members", "{}")["certificates"].take();
     let expected =
         json!({"purpose": "peer", "name": "peer0", "ends_unix_ms": YEAR_2090_MS.to_string()});

@@ -5,13 +5,13 @@
 
 use std::process::Command;
 
-use e2e::{Identity, Process, eventually};
+use e2e::v3::json::credentials;
+use e2e::{Identity, Process, TIMEOUT, eventually};
 use serde_json::json;
 
 use super::applications::installed;
 use super::source;
 use crate::auth::grid::site::{Credential, Site};
-use crate::calls::{TIMEOUT, credentials};
 
 #[test]
 fn with_simple_tokens() {

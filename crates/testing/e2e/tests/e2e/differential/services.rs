@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use e2e::Etcd;
+use e2e::{Client, Etcd};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
@@ -17,7 +17,6 @@ use serde_json::Value;
 
 use super::reply::Reply;
 use super::run::{Generator, Side};
-use crate::calls::Caller;
 
 /// Requests that any user sends. Words in capitals are replaced by random values. Each lock has
 /// its own lease, so nobody waits.
@@ -139,11 +138,11 @@ impl Generator for Requests {
 }
 
 /// The clients of all users of one server.
-pub(super) struct Server(BTreeMap<&'static str, Caller>);
+pub(super) struct Server(BTreeMap<&'static str, Client>);
 
 impl Server {
     pub(super) fn new(server: &Etcd) -> Self {
-        let root = Caller::new(server.client()).enable_auth();
+        let root = server.connect().enable_auth();
         USERS[1..].iter().for_each(|name| root.add_user(name));
         Self(USERS.map(|name| (name, root.login(name))).into())
     }

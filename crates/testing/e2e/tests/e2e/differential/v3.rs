@@ -11,11 +11,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use e2e::v3::{Client, Failure, Received, Stream};
+use e2e::Client;
+use e2e::v3::{Failure, Received, Stream};
 use prost::Message as _;
+use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest, WatchCreateRequest, WatchRequest,
-    watch_request::RequestUnion,
 };
 
 use super::reply::{Reply, readable};

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use e2e::v3::{Client, Received, Stream};
+use e2e::Client;
+use e2e::v3::{Received, Stream};
 use prost::Message as _;
 use proto::StoredKeyValue;
 use proto::etcdserverpb::watch_create_request::FilterType;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use e2e::namespace::{isolated, run};
 use e2e::{Cluster, Process, eventually};
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
@@ -14,7 +15,6 @@ use rand::rngs::StdRng;
 use super::resolver::{Resolver, summary};
 use super::world::World;
 use super::{TIMEOUT, Writer, instances, resolver, start};
-use crate::faults::namespace::{isolated, run};
 
 /// Each command, and its configuration.
 const RESOLVERS: [(&str, &str); 3] = [

@@ -7,8 +7,7 @@
 use std::fmt::Write as _;
 
 use e2e::mask::{after, without_hints};
-
-use crate::transcripts::normal::NUMBERS;
+use e2e::transcripts::normal::NUMBERS;
 
 /// A duration follows each of these texts. It differs from run to run.
 const TIMES: &[&str] = &["took = ", "\"took\":\"", "\"Took\" : "];

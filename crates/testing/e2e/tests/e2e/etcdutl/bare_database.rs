@@ -3,11 +3,10 @@
 use std::fs;
 use std::process::Command;
 
-use e2e::Program::{OurEtcdctl, OurEtcdutl, Ours};
-use e2e::{Exit, Program, Spec, eventually};
+use e2e::Program::{self, OurEtcdctl, OurEtcdutl, Ours};
+use e2e::{Cluster, Exit, Spec, eventually};
 
 use super::{Site, TIMEOUT, etcdctl, has_v2, keys, put_v2};
-use crate::calls::{self, Caller};
 
 const DB: &str = "m.etcd/member/snap/db";
 const RESTORE: &[&str] = &["snapshot", "restore", "--skip-hash-check"];
@@ -97,9 +96,9 @@ fn only_a_database_that_is_known_to_be_complete_gets_no_warning() {
 fn a_delete_without_a_quorum_is_named_before_the_advice() {
     let site = Site::new("etcdutl-uncommitted");
     let options = [("election-timeout", "5000")];
-    let mut cluster = calls::start("etcdutl-uncommitted-pair", &[Ours; 2], &options);
+    let mut cluster = Cluster::with_options("etcdutl-uncommitted-pair", &[Ours; 2], &options);
     let leader = cluster.wait_leader(TIMEOUT);
-    let clients = Caller::for_all(&cluster);
+    let clients = cluster.connect_all();
     cluster.member_mut(1 - leader).kill9();
     let _delete = clients[leader].open("kv/deleterange", r#"{"key":`k`}"#);
     let db = cluster.member(leader).spec().data_dir().join("member/snap/db");

@@ -3,7 +3,6 @@
 use e2e::{Etcd, Exit, Program};
 
 use super::{RAISED_BY, Site, etcdctl, has_v2, keys, put_v2};
-use crate::calls::Caller;
 
 /// Starts a member, writes keys with both APIs, and saves a snapshot of the member to the file
 /// `saved.db`. Returns the member.
@@ -22,7 +21,7 @@ fn saved(site: &Site) -> Etcd {
 /// The row that raises the revision has no key, and the console's reads begin before the first key.
 #[track_caller]
 fn assert_only_saved_keys(etcd: &Etcd) {
-    let member = Caller::new(etcd.client());
+    let member = etcd.connect();
     assert_eq!(member.ok("etch/summary", "{}")["keys"], "5");
     for read in ["etch/children", "etch/find"] {
         let page = member.ok(read, "{}");

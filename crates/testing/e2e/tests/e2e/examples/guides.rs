@@ -1,12 +1,12 @@
-//! Follows the guides to service discovery, which are [transcripts](crate::transcripts), with
+//! Follows the guides to service discovery, which are [transcripts](e2e::transcripts), with
 //! their ports and paths. Needs root, dig, curl, Python, and Debian's HAProxy and nginx.
 
 use std::time::Instant;
 
+use e2e::transcripts::{Action, Output, Side, Step, Terminal, Transcript, is_equal};
 use e2e::{Program, Shell, TempDir, eventually};
 
 use super::TIMEOUT;
-use crate::transcripts::{Action, Output, Side, Step, Terminal, Transcript, is_equal};
 
 #[test]
 fn services() {

@@ -5,10 +5,7 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::process::Command;
 
-use e2e::{Process, TempDir, eventually};
-
-use super::TIMEOUT;
-use super::namespace::run;
+use e2e::namespace::run;
 
 /// Room for a log segment of 64 MB, the copy that its repair leaves, and a small database.
 const SIZE: &str = "size=200m";
@@ -41,30 +38,5 @@ impl Drop for SmallDisk {
     fn drop(&mut self) {
         // The mount would end with its namespace, but its directory is removed before that.
         let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
-    }
-}
-
-/// Delays every sync of a process until this value is dropped.
-pub(crate) struct SlowSyncs {
-    strace: Process,
-    _directory: TempDir,
-}
-
-impl SlowSyncs {
-    /// Starts strace, and waits until it has attached to all threads of the process.
-    pub(crate) fn begin(process: u32, delay_ms: u32) -> Self {
-        let directory = TempDir::new("slow-syncs");
-        let mut command = Command::new("strace");
-        command.args(["-f", "-p", &process.to_string(), "-e", "trace=fsync,fdatasync", "-e"]);
-        command.arg(format!("inject=fsync,fdatasync:delay_enter={delay_ms}ms"));
-        let strace = Process::spawn("strace", command, &directory.join("strace.log"));
-        let attached = format!("Process {process} attached");
-        eventually("strace to attach", TIMEOUT, || strace.log().contains(&attached).then_some(()));
-        Self { strace, _directory: directory }
-    }
-
-    /// Returns the number of syncs that have ended late.
-    pub(crate) fn delayed(&self) -> usize {
-        self.strace.log().matches("(DELAYED)").count()
     }
 }

@@ -3,19 +3,18 @@
 use std::time::Duration;
 
 use e2e::etcd::peer_url;
-use e2e::{Exit, eventually};
+use e2e::slow_syncs::SlowSyncs;
+use e2e::{Client, Exit, eventually};
 use nix::sys::signal::Signal;
 use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::json;
 use sim::recorded::Action;
 
-use super::disk::SlowSyncs;
 use super::load::{CLIENTS, Load};
 use super::member::Member;
 use super::network::{self, Direction, Partition};
 use super::{CALL_TIMEOUT, MEMBERS, TIMEOUT};
-use crate::calls::Caller;
 
 /// Writes that a member must acknowledge to prove that it works: more than can have been in flight.
 const PROOF_WRITES: usize = CLIENTS.len() + 1;
@@ -145,7 +144,7 @@ impl Target<'_> {
     fn replace(&mut self, victim: usize) {
         self.members[victim].kill();
         self.members[victim].erase();
-        let other = Caller::new(network::server(others(victim)[0]));
+        let other = Client::new(network::server(others(victim)[0]));
         let urls = json!([peer_url(network::host(victim))]);
         // A change that returned an error may still have been applied, so check the member list.
         self.wait("a new ID", |_| {

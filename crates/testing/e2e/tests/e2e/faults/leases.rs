@@ -5,7 +5,8 @@
 
 use std::time::{Duration, Instant};
 
-use e2e::v3::{Client, Received};
+use e2e::Client;
+use e2e::v3::Received;
 use prost::Message as _;
 use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,

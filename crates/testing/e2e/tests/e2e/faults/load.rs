@@ -231,8 +231,8 @@ impl Load {
 
     /// Records the hash of each member at `revision`. Returns the revision of the last compaction.
     fn record_hashes(&self, revision: i64) -> i64 {
-        let (clients, request) = (self.servers.map(v3::Client::new), HashKvRequest { revision });
-        let ask = |it: &v3::Client| it.unary("/etcdserverpb.Maintenance/HashKV", &request).ok();
+        let (clients, request) = (self.servers.map(e2e::Client::new), HashKvRequest { revision });
+        let ask = |it: &e2e::Client| it.unary("/etcdserverpb.Maintenance/HashKV", &request).ok();
         // A compaction that got no answer may still be on its way.
         let replies = eventually("hashes after the same compaction", TIMEOUT, || {
             let replies: Vec<HashKvResponse> = clients.iter().map(ask).collect::<Option<_>>()?;

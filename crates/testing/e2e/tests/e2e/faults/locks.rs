@@ -9,14 +9,13 @@ mod schedule;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use e2e::{Program, SetAtEnd, eventually};
+use e2e::slow_syncs::SlowSyncs;
+use e2e::{Client, Program, SetAtEnd, eventually, namespace};
 use nix::sys::signal::Signal;
 
-use super::disk::SlowSyncs;
 use super::member::{Member, Storage};
 use super::network::{self, Direction, Partition};
-use super::{MEMBERS, TIMEOUT, first_seed, namespace, setting};
-use crate::calls::Caller;
+use super::{MEMBERS, TIMEOUT, first_seed, setting};
 use bystanders::Bystanders;
 use contender::{Contender, Kind};
 use schedule::{HolderFault, MemberFault, Schedule, Step};
@@ -66,7 +65,7 @@ fn round(program: Program, schedule: &Schedule, test: &str) -> Outcome {
     members.iter_mut().for_each(|member| member.etcd.wait_ready(TIMEOUT));
     let mut locks: [_; LOCKS] =
         std::array::from_fn(|lock| Kind::ALL.map(|kind| Contender::spawn(kind, lock, test)));
-    let caller = Caller::new(network::server(0));
+    let caller = Client::new(network::server(0));
     let bystanders = &Bystanders::default();
     let is_over = &AtomicBool::new(false);
     let began = Instant::now();
@@ -175,7 +174,7 @@ fn strike_members(members: &mut [Member], step: &Step) {
         }
     }
     // Both locks may stand still, so a slow disk needs another write to take effect.
-    let _write = Caller::new(network::server(leader)).open("kv/put", r#"{"key":`k`}"#);
+    let _write = Client::new(network::server(leader)).open("kv/put", r#"{"key":`k`}"#);
     std::thread::sleep(step.duration);
     eventually("the fault's effect", TIMEOUT, || {
         let has_dropped = partitions.iter().all(|it| it.dropped_packets() > 0);

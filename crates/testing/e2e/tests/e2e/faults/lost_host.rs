@@ -2,14 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use e2e::{eventually, until};
+use e2e::membership::move_leader;
+use e2e::{Cluster, eventually, namespace, until};
 use nix::sys::signal::Signal;
 
 use super::member::{Member, Storage};
 use super::network::{Direction, Partition};
-use super::{MEMBERS, TIMEOUT, namespace};
-use crate::calls::Caller;
-use crate::maintenance::move_leader;
+use super::{MEMBERS, TIMEOUT};
 
 /// An election that takes clearly less than this timeout was held early.
 const SETTINGS: [(&str, &str); 1] = [("election-timeout", "7000")];
@@ -27,11 +26,11 @@ fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
         let has_streams = |it: &Member| it.etcd.log().matches("opened stream").count() >= 4;
         eventually("all streams", TIMEOUT, || followers.iter().all(has_streams).then_some(()));
         // A read on the leader sends heartbeats, and they arrive before a follower's read ends.
-        let on_leader = Caller::new(leader.etcd.client());
+        let on_leader = leader.etcd.connect();
         let hear_heartbeats = || {
             on_leader.ok("kv/range", r#"{"key":`k`}"#);
             for follower in &followers {
-                Caller::new(follower.etcd.client()).ok("kv/range", r#"{"key":`k`}"#);
+                follower.etcd.connect().ok("kv/range", r#"{"key":`k`}"#);
             }
         };
         let have_logged = |text| followers.iter().all(|it| it.etcd.log().contains(text));
@@ -64,7 +63,7 @@ fn short_outages_cause_no_election_with_a_long_timeout() {
         let is_suspected = || members.iter().any(|it| it.etcd.log().contains("does not answer"));
         for _ in 0..3 {
             for member in &members {
-                Caller::new(member.etcd.client()).ok("kv/put", r#"{"key":`k`}"#);
+                member.etcd.connect().ok("kv/put", r#"{"key":`k`}"#);
             }
             let partition = Partition::begin(at, Direction::Both);
             assert_eq!(until(Duration::from_secs(1), || is_suspected().then_some(())), None);
@@ -76,8 +75,8 @@ fn short_outages_cause_no_election_with_a_long_timeout() {
 
 #[test]
 fn a_leader_that_has_handed_over_is_not_reported_as_silent() {
-    let mut cluster = crate::calls::start("silent-handover", &[e2e::Program::Ours; 3], &SETTINGS);
-    let members = Caller::for_all(&cluster);
+    let mut cluster = Cluster::with_options("silent-handover", &[e2e::Program::Ours; 3], &SETTINGS);
+    let members = cluster.connect_all();
     // Each member leads in turn, so that the streams have opened before the last handover.
     (0..3).for_each(|leader| move_leader(&members, leader));
     cluster.member_mut(2).terminate();
@@ -94,7 +93,7 @@ fn without_the_detection_followers_wait_for_their_timeout() {
         let at = eventually("a leader", TIMEOUT, || members.iter().position(Member::is_leader));
         let (_leader, followers) = (members.remove(at), members);
         for follower in &followers {
-            Caller::new(follower.etcd.client()).ok("kv/range", r#"{"key":`k`}"#);
+            follower.etcd.connect().ok("kv/range", r#"{"key":`k`}"#);
         }
         let partition = Partition::begin(at, Direction::Both);
         eventually("a new leader", TIMEOUT, || followers.iter().position(Member::is_leader));

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use e2e::etcd::peer_url;
-use e2e::{Etcd, Exit, Program, Spec, TempDir, v3};
+use e2e::namespace::Namespace;
+use e2e::{Etcd, Exit, Program, Spec, TempDir};
 use proto::etcdserverpb::{StatusRequest, StatusResponse};
 
 use super::disk::SmallDisk;
-use super::namespace::Namespace;
 use super::{MEMBERS, network};
 
 /// Elections are quick, so that many faults fit into a run. Members keep few entries, so that they
@@ -37,7 +37,7 @@ pub(crate) struct Member {
     pub(super) is_down: bool,
     /// The settings of the next start.
     spec: Spec,
-    client: v3::Client,
+    client: e2e::Client,
     namespace: Namespace,
     directory: TempDir,
 }
@@ -72,7 +72,7 @@ impl Member {
         let spec = settings.iter().fold(spec, |spec, (name, value)| spec.set(name, *value));
         let small_disk = (storage == Storage::SmallDisk).then(|| SmallDisk::mount(disk));
         let etcd = namespace.enter(|| spec.spawn());
-        let client = v3::Client::new(etcd.client()).with_timeout(STATUS_TIMEOUT);
+        let client = etcd.connect().with_timeout(STATUS_TIMEOUT);
         Self { etcd, small_disk, is_down: false, spec, client, namespace, directory }
     }
 

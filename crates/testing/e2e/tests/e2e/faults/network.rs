@@ -4,8 +4,9 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use e2e::namespace::{Namespace, run};
+
 use super::MEMBERS;
-use super::namespace::{Namespace, run};
 
 /// Returns the address of a member. It exists only inside of the namespaces of a round.
 pub(super) fn host(member: usize) -> Ipv4Addr {
@@ -20,7 +21,7 @@ pub(super) fn server(member: usize) -> SocketAddr {
 /// Makes the namespace of a member, with this thread's namespace as its router.
 pub(super) fn connect(member: usize) -> Namespace {
     let ip = |arguments: &str| run("ip", arguments.split(' '));
-    let (namespace, router) = (Namespace::new(), format!("10.0.{member}.1"));
+    let (namespace, router) = (Namespace::create(), format!("10.0.{member}.1"));
     std::fs::write("/proc/sys/net/ipv4/ip_forward", "1").expect("switch routing on");
     ip(&format!("link add m{member} type veth peer name uplink netns {}", namespace.path()));
     ip(&format!("address add {router}/24 dev m{member}"));

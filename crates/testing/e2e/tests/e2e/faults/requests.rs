@@ -37,14 +37,14 @@ impl From<v3::Failure> for NoReply {
 
 /// A client of one member. It reconnects, but repeats no request.
 pub(super) struct Connection {
-    pub(super) grpc: v3::Client,
+    pub(super) grpc: e2e::Client,
     server: SocketAddr,
     timeout: Duration,
 }
 
 impl Connection {
     pub(super) fn new(server: SocketAddr, timeout: Duration) -> Self {
-        Self { grpc: v3::Client::new(server).with_timeout(timeout), server, timeout }
+        Self { grpc: e2e::Client::new(server).with_timeout(timeout), server, timeout }
     }
 
     pub(super) fn send(&self, call: &Call) -> Result<Reply, NoReply> {

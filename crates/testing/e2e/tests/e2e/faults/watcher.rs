@@ -4,7 +4,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use e2e::v3::{Client, Received, Stream};
+use e2e::Client;
+use e2e::v3::{Received, Stream};
 use prost::Message as _;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{

@@ -4,12 +4,11 @@ use e2e::{Cluster, Exit, Program, eventually};
 use serde_json::json;
 
 use super::TIMEOUT;
-use crate::calls::Caller;
 
 #[test]
 fn a_cluster_is_rebuilt_member_by_member() {
     let mut cluster = Cluster::start("rebuilt", Program::Ours, 3);
-    let old = Caller::new(cluster.member(0).client()).ok("kv/put", r#"{"key":`k`}"#);
+    let old = cluster.connect(0).ok("kv/put", r#"{"key":`k`}"#);
     for number in 0..3 {
         let spec = cluster.specs()[number].clone().set("initial-cluster-token", "second");
         cluster.member_mut(number).terminate();
@@ -21,7 +20,7 @@ fn a_cluster_is_rebuilt_member_by_member() {
         }
     }
     cluster.member_mut(0).wait_ready(TIMEOUT);
-    for member in Caller::for_all(&cluster) {
+    for member in cluster.connect_all() {
         let found = member.ok("kv/range", r#"{"key":`k`}"#);
         assert!(found["kvs"].is_null(), "{found}");
         assert_ne!(found["header"]["cluster_id"], old["header"]["cluster_id"]);
@@ -31,7 +30,7 @@ fn a_cluster_is_rebuilt_member_by_member() {
 #[test]
 fn an_added_member_refuses_to_found_a_cluster() {
     let mut cluster = Cluster::start("added-as-new", Program::Ours, 1);
-    let first = Caller::new(cluster.member(0).client());
+    let first = cluster.connect(0);
     let (peer, spec) = cluster.describe_joiner(Program::Ours);
     let request = json!({"peerURLs": [peer], "isLearner": true});
     eventually("the new member", TIMEOUT, || {

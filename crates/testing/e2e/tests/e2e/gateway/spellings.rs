@@ -8,14 +8,13 @@ use std::net::SocketAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use e2e::{Program, http};
+use e2e::v3::json::parse;
+use e2e::{Cluster, Program, http};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::Value;
-
-use crate::calls;
 
 const REQUESTS: u64 = 1500;
 const METHODS: [(&str, &str); 7] = [
@@ -241,7 +240,7 @@ fn post(server: SocketAddr, path: &str, body: &str) -> (u16, Value) {
         }
     }
     let reply = http::request(server, "POST", &format!("/v3/{path}"), &[], body).expect("a reply");
-    let mut body = calls::parse(&reply.body);
+    let mut body = parse(&reply.body);
     strip(&mut body);
     if reply.status != 200 {
         // Only the texts of the JSON libraries differ.
@@ -255,8 +254,9 @@ fn generated_json_is_read_as_by_go() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse().expect("a number"));
     let seed = number("ETCH_DIFFERENTIAL_SEED").unwrap_or(1);
     let count = number("ETCH_DIFFERENTIAL_OPERATIONS").unwrap_or(REQUESTS);
-    let clusters = [Program::GoEtcd351, Program::Ours]
-        .map(|it| calls::start("gateway-spellings", &[it], &[("unsafe-no-fsync", "true")]));
+    let clusters = [Program::GoEtcd351, Program::Ours].map(|it| {
+        Cluster::with_options("gateway-spellings", &[it], &[("unsafe-no-fsync", "true")])
+    });
     let [go, ours] = clusters.each_ref().map(|cluster| cluster.member(0).client());
     let is_3_5 = http::get(go, "/version").expect("a version").body.contains(r#"server":"3.5"#);
     for server in [go, ours] {

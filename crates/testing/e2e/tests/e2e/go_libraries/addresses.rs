@@ -13,7 +13,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 
-use self::network::{Network, Reply, with_network};
+use network::{Network, Reply, with_network};
 
 const SEED: u64 = 2;
 const TEXTS: usize = 2000;
@@ -48,7 +48,8 @@ fn ask_go(network: &Network, question: &str, texts: &[String]) -> Vec<Value> {
     std::fs::write(&input, json!(texts).to_string()).expect("write");
     let mut oracle = Command::new(super::oracle("addresses"));
     let judged = oracle.env("GODEBUG", "netdns=go").arg(question).arg(input).output();
-    let answers: Vec<Value> = serde_json::from_slice(&judged.expect("oracle").stdout).expect("JSON");
+    let answers: Vec<Value> =
+        serde_json::from_slice(&judged.expect("oracle").stdout).expect("JSON");
     assert_eq!(answers.len(), texts.len());
     answers
 }

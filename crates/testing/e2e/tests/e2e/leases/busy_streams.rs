@@ -3,13 +3,11 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Program};
+use e2e::membership::move_leader;
+use e2e::slow_syncs::SlowSyncs;
+use e2e::{Client, Cluster, Program, TIMEOUT};
 
-use super::client::Holder;
 use super::idle_until;
-use crate::calls::{Caller, TIMEOUT};
-use crate::faults::disk::SlowSyncs;
-use crate::maintenance::move_leader;
 
 /// The role of each stream's member, the leader first, and the stream's lease IDs.
 const STREAMS: [(&str, Range<i64>); 2] = [("leader", 1..2_001), ("follower", 2_001..4_001)];
@@ -47,7 +45,7 @@ fn no_lease_is_lost_on_go() {
 fn check(program: Program, schedule: &Schedule) {
     let cluster = Cluster::start("leases-busy-streams", program, 3);
     let leader = cluster.wait_leader(TIMEOUT);
-    let holder = |offset: usize| Holder::new(cluster.member((leader + offset) % 3).client());
+    let holder = |offset: usize| Client::new(cluster.member((leader + offset) % 3).client());
     grant_all(&holder(0));
     let disks = cluster.members().iter().map(|it| SlowSyncs::begin(it.id(), SYNC_DELAY_MS));
     let _disks: Vec<_> = disks.collect();
@@ -61,7 +59,7 @@ fn check(program: Program, schedule: &Schedule) {
                     idle_until(at(second));
                     ids.clone().for_each(|id| stream.send(id));
                     for id in ids.clone() {
-                        let renewed = stream.answer();
+                        let renewed = stream.response();
                         assert_eq!(
                             (renewed.id, renewed.ttl),
                             (id, TTL_SECONDS),
@@ -74,18 +72,18 @@ fn check(program: Program, schedule: &Schedule) {
         }
         for (second, target) in schedule.leader_moves.iter().zip([(leader + 2) % 3, leader]) {
             idle_until(at(second));
-            move_leader(&Caller::for_all(&cluster), target);
+            move_leader(&cluster.connect_all(), target);
         }
     });
     assert_eq!(holder(0).leases().expect("list the leases").len(), all_ids().count());
 }
 
-fn grant_all(holder: &Holder) {
+fn grant_all(holder: &Client) {
     std::thread::scope(|scope| {
         for first in 0..GRANTERS {
             scope.spawn(move || {
                 for id in all_ids().skip(first).step_by(GRANTERS) {
-                    holder.grant(id, TTL_SECONDS).expect("grant");
+                    holder.grant_with_id(id, TTL_SECONDS).expect("grant");
                 }
             });
         }

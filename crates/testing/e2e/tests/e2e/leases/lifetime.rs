@@ -2,9 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Program, eventually};
-
-use super::client::Holder;
+use e2e::{Client, Cluster, Program, eventually};
 
 const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The TTL of the leases in most of these tests. It is longer than an election, but short enough to
@@ -27,24 +25,24 @@ fn ttl_seconds() -> i64 {
 }
 
 /// Grants a lease through `holder` and puts `key` with it. Returns the ID of the lease.
-fn leased(holder: &Holder, key: &str) -> i64 {
-    let id = holder.grant(0, ttl_seconds()).expect("grant").id;
-    holder.put(key, id).expect("put");
+fn leased(holder: &Client, key: &str) -> i64 {
+    let id = holder.grant_with_id(0, ttl_seconds()).expect("grant").id;
+    holder.put_with_lease(key, id).expect("put");
     id
 }
 
 /// Waits until a member has no keys under `prefix`. Returns the time at which they were gone.
 #[track_caller]
-fn gone(holder: &Holder, prefix: &str, timeout: Duration) -> Instant {
+fn gone(holder: &Client, prefix: &str, timeout: Duration) -> Instant {
     eventually("the lease to be revoked", timeout, || {
-        (holder.count(prefix) == Ok(0)).then(Instant::now)
+        (holder.count_local(prefix) == Ok(0)).then(Instant::now)
     })
 }
 
 #[test]
 fn a_lease_expires_on_time_but_not_while_it_is_renewed() {
     let cluster = Cluster::start("leases-expire", Program::Ours, 1);
-    let holder = Holder::new(cluster.member(0).client());
+    let holder = Client::new(cluster.member(0).client());
     let id = leased(&holder, "a/1");
     let mut keep_alive = holder.keep_alive(&[]);
     let begin = Instant::now();
@@ -52,15 +50,15 @@ fn a_lease_expires_on_time_but_not_while_it_is_renewed() {
     while begin.elapsed() < 2 * TTL {
         renewed = Instant::now();
         keep_alive.send(id);
-        assert_eq!(keep_alive.answer().ttl, ttl_seconds());
+        assert_eq!(keep_alive.response().ttl, ttl_seconds());
         let pause = || (renewed.elapsed() >= TTL / 3).then_some(());
         eventually("the next renewal", TTL, pause);
-        assert_eq!(holder.count("a"), Ok(1));
+        assert_eq!(holder.count_local("a"), Ok(1));
     }
     let gone = gone(&holder, "a", TTL + LATE);
     assert!(gone >= renewed + TTL, "revoked {:?} after its renewal", gone - renewed);
     keep_alive.send(id);
-    assert_eq!(keep_alive.answer().ttl, 0);
+    assert_eq!(keep_alive.response().ttl, 0);
     assert_eq!(holder.leases(), Ok(vec![]));
 }
 
@@ -68,7 +66,7 @@ fn a_lease_expires_on_time_but_not_while_it_is_renewed() {
 fn a_new_leader_restarts_the_ttl() {
     let mut cluster = Cluster::start("leases-leader", Program::Ours, 3);
     let leader = cluster.wait_leader(AGREEMENT_TIMEOUT);
-    let survivor = Holder::new(cluster.member((leader + 1) % 3).client());
+    let survivor = Client::new(cluster.member((leader + 1) % 3).client());
     let id = leased(&survivor, "a/1");
     assert_eq!(survivor.renew(id), ttl_seconds());
     let killed = Instant::now();
@@ -83,7 +81,7 @@ fn a_new_leader_restarts_the_ttl() {
 #[test]
 fn a_restart_of_all_members_restarts_the_ttl() {
     let mut cluster = Cluster::start("leases-restart", Program::Ours, 3);
-    let holder = |cluster: &Cluster| Holder::new(cluster.member(0).client());
+    let holder = |cluster: &Cluster| Client::new(cluster.member(0).client());
     let id = leased(&holder(&cluster), "a/1");
     for member in cluster.members_mut() {
         member.kill9();
@@ -98,7 +96,7 @@ fn a_restart_of_all_members_restarts_the_ttl() {
         }
     });
     let holder = holder(&cluster);
-    assert_eq!(holder.count("a"), Ok(1));
+    assert_eq!(holder.count_local("a"), Ok(1));
     let told = eventually("an answer of the new leader", AGREEMENT_TIMEOUT, || {
         holder.time_to_live(id).ok()
     });
@@ -116,9 +114,9 @@ fn a_suspended_leader_revokes_nothing_when_it_wakes_up() {
     use nix::sys::signal::Signal;
     let mut cluster = Cluster::start("leases-suspend", Program::Ours, 3);
     let leader = cluster.wait_leader(AGREEMENT_TIMEOUT);
-    let survivor = Holder::new(cluster.member((leader + 1) % 3).client());
+    let survivor = Client::new(cluster.member((leader + 1) % 3).client());
     let id = leased(&survivor, "a/1");
-    let long = survivor.grant(0, LONG_SECONDS).expect("grant").id;
+    let long = survivor.grant_with_id(0, LONG_SECONDS).expect("grant").id;
     let granted = Instant::now();
     cluster.member_mut(leader).signal(Signal::SIGSTOP);
     // The other members elect a leader, and the lease is renewed there until its first TTL has long
@@ -134,7 +132,7 @@ fn a_suspended_leader_revokes_nothing_when_it_wakes_up() {
     cluster.member_mut(leader).signal(Signal::SIGCONT);
     // The former leader does not know yet that it was replaced. If it is asked for the TTL of a
     // lease, it must not answer from its own data, but must return the value of the new leader.
-    let woken = Holder::new(cluster.member(leader).client());
+    let woken = Client::new(cluster.member(leader).client());
     assert_eq!(woken.renew(long), LONG_SECONDS);
     let left = survivor.time_to_live(long).expect("time to live").ttl;
     assert!(left >= LONG_SECONDS - LEFT_SLACK_SECONDS, "renewed, but {left} s are left");

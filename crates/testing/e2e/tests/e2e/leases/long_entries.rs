@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use e2e::v3::Received;
-use e2e::{Program, SetAtEnd, eventually, http};
+use e2e::v3::json::{Responses, number};
+use e2e::{Client, Cluster, Program, SetAtEnd, TIMEOUT, eventually, http};
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use serde_json::json;
 
 use super::idle_until;
-use crate::calls::{self, Caller, Responses, TIMEOUT, number};
 
 const TTL: Duration = Duration::from_secs(3);
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(200);
@@ -96,9 +96,9 @@ fn check(program: Program, auth: Auth, roles: &[Role]) {
     // Each cluster keeps three threads busy, so several at once would starve other tests.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
-    let cluster = calls::start("leases-long-entries", &[program; 3], &SETTINGS);
+    let cluster = Cluster::with_options("leases-long-entries", &[program; 3], &SETTINGS);
     let leader = cluster.wait_leader(TIMEOUT);
-    let mut writer = Caller::new(cluster.member(leader).client());
+    let mut writer = cluster.connect(leader);
     // The values are not in key order, so that sorting takes time.
     let put = |n| format!(r#"{{"request_put":{{"key":`ann/{n}`,"value":`{}`}}}}"#, n * 7919 % KEYS);
     for puts in Vec::from_iter((0..KEYS).map(put)).chunks(500) {
@@ -110,7 +110,7 @@ fn check(program: Program, auth: Auth, roles: &[Role]) {
     }
     let target = |role: &Role| {
         let server = cluster.member((leader + *role as usize) % 3).client();
-        let connect = |_| Caller::new(server).with_token(writer.token.as_deref());
+        let connect = |_| Client::new(server).with_token(writer.token.as_deref());
         Target { role: *role, server, callers: (0..CONNECTIONS).map(connect).collect() }
     };
     let targets: Vec<_> = roles.iter().map(target).collect();
@@ -132,7 +132,7 @@ fn check(program: Program, auth: Auth, roles: &[Role]) {
 }
 
 /// Returns the time until a transaction with a put and this many sorted ranges was applied.
-fn apply_entry(writer: &Caller, ranges: u128) -> Duration {
+fn apply_entry(writer: &Client, ranges: u128) -> Duration {
     let range = r#"{"request_range":{"key":`ann/`,"range_end":`ann0`,"limit":1,
         "sort_order":"DESCEND","sort_target":"VALUE"}},"#;
     let ranges = range.repeat(ranges.try_into().expect("a small number"));
@@ -147,7 +147,7 @@ fn apply_entry(writer: &Caller, ranges: u128) -> Duration {
     sent.elapsed()
 }
 
-fn wait_applied(caller: &Caller) {
+fn wait_applied(caller: &Client) {
     eventually("a linearizable get", TIMEOUT, || caller.call(GET.0, GET.1).get("header").map(drop));
 }
 
@@ -188,7 +188,7 @@ fn renew_during(targets: &[Target], entry: impl FnOnce() -> Duration) -> Duratio
 struct Target {
     role: Role,
     server: SocketAddr,
-    callers: Vec<Caller>,
+    callers: Vec<Client>,
 }
 
 impl Target {
@@ -205,9 +205,9 @@ impl Target {
         let open = || {
             let caller = match connection {
                 Connection::SharedWithRequests => shared.clone(),
-                _ => Caller::new(self.server).with_token(shared.token.as_deref()),
+                _ => Client::new(self.server).with_token(shared.token.as_deref()),
             };
-            caller.stream("/etcdserverpb.Lease/LeaseKeepAlive")
+            caller.stream("/etcdserverpb.Lease/LeaseKeepAlive", &[])
         };
         let mut stream = open();
         loop {

@@ -5,10 +5,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use e2e::v3::TIMEOUT;
-use e2e::{Cluster, Program, eventually, http};
+use e2e::{Client, Cluster, Program, eventually, http};
 use tonic::Code;
-
-use super::client::Holder;
 
 /// Maximum time until all members return the same leases.
 const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -22,8 +20,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of renewals that one client requests without reading any response.
 const GREEDY_REQUESTS: u32 = 100_000;
 
-fn holders(cluster: &Cluster) -> Vec<Holder> {
-    cluster.members().iter().map(|member| Holder::new(member.client())).collect()
+fn holders(cluster: &Cluster) -> Vec<Client> {
+    cluster.members().iter().map(|member| Client::new(member.client())).collect()
 }
 
 #[test]
@@ -32,11 +30,11 @@ fn every_member_grants_renews_lists_and_revokes() {
     let leader = cluster.wait_leader(AGREEMENT_TIMEOUT);
     let holders = holders(&cluster);
     for (number, holder) in holders.iter().enumerate() {
-        let granted = holder.grant(0, 60).expect("grant");
+        let granted = holder.grant_with_id(0, 60).expect("grant");
         assert!(granted.id > 0 && granted.ttl == 60 && granted.error.is_empty(), "{granted:?}");
         let id = granted.id;
         let key = format!("k{number}");
-        let header = holder.put(&key, id).expect("put").header.expect("header");
+        let header = holder.put_with_lease(&key, id).expect("put").header.expect("header");
         let mut keep_alive = holder.keep_alive(&[("hasleader", "true")]);
         // Keep-alive responses arrive in the order of the requests. A request for an unknown lease
         // does not end the stream.
@@ -44,7 +42,7 @@ fn every_member_grants_renews_lists_and_revokes() {
             keep_alive.send(id);
         }
         for (id, ttl) in [(id, 60), (4711, 0), (id, 60)] {
-            let answer = keep_alive.answer();
+            let answer = keep_alive.response();
             assert_eq!((answer.id, answer.ttl), (id, ttl), "through m{number}");
             assert_eq!(answer.header.expect("header").revision, header.revision);
         }
@@ -69,14 +67,14 @@ fn every_member_grants_renews_lists_and_revokes() {
         for (asked, other) in holders.iter().enumerate() {
             let mut keep_alive = other.keep_alive(&[]);
             keep_alive.send(id);
-            let answer = keep_alive.answer();
+            let answer = keep_alive.response();
             let lags = answer.header.expect("header").revision < revoked.revision;
             assert!(answer.ttl == 0 || (asked == leader && lags), "m{asked}: {answer:?}");
         }
     }
     // The leader lists leases in the order in which they expire.
     for (id, ttl) in [(1, 600), (2, 200), (-3, 400)] {
-        holders[leader].grant(id, ttl).expect("grant");
+        holders[leader].grant_with_id(id, ttl).expect("grant");
     }
     assert_eq!(holders[leader].leases(), Ok(vec![2, -3, 1]));
     for holder in &holders {
@@ -87,7 +85,7 @@ fn every_member_grants_renews_lists_and_revokes() {
         (1, 10, Code::FailedPrecondition, "etcdserver: lease already exists"),
         (9, 9_000_000_001, Code::OutOfRange, "etcdserver: too large lease TTL"),
     ] {
-        let refused = holders[0].grant(id, ttl).expect_err("refused");
+        let refused = holders[0].grant_with_id(id, ttl).expect_err("refused");
         assert_eq!((refused.code, refused.message.as_str()), (code, message));
     }
 }
@@ -104,22 +102,22 @@ fn renewed(server: SocketAddr) -> u64 {
 fn a_client_that_does_not_read_delays_only_itself() {
     let mut cluster = Cluster::start("leases-unread", Program::Ours, 1);
     let server = cluster.member(0).client();
-    let id = Holder::new(server).grant(0, 600).expect("grant").id;
+    let id = Client::new(server).grant_with_id(0, 600).expect("grant").id;
     // This client requests a large number of renewals and reads none of the responses. Only a part
     // of these responses fits into the flow-control window of the stream.
-    let greedy = Holder::new(server);
+    let greedy = Client::new(server);
     let unread = greedy.keep_alive(&[]);
     for _ in 0..GREEDY_REQUESTS {
         unread.send(id);
     }
     // While the server cannot send responses on a stream, it reads no more requests from that
     // stream. So the remaining requests wait in the client.
-    let mut other = Holder::new(server).keep_alive(&[]);
+    let mut other = Client::new(server).keep_alive(&[]);
     let mut before = renewed(server);
     eventually("the stream that is not read to stand still", AGREEMENT_TIMEOUT, || {
         for _ in 0..100 {
             other.send(id);
-            assert_eq!(other.answer().ttl, 600, "others are served");
+            assert_eq!(other.response().ttl, 600, "others are served");
         }
         let now = renewed(server);
         let stands_still = now == before + 100;
@@ -138,14 +136,14 @@ fn streams_that_require_a_leader_end_without_one() {
     let mut cluster = Cluster::start("leases-leaderless", Program::Ours, 3);
     let leader = cluster.wait_leader(AGREEMENT_TIMEOUT);
     let left = (leader + 1) % 3;
-    let holder = Holder::new(cluster.member(left).client());
-    let id = holder.grant(0, 60).expect("grant").id;
+    let holder = Client::new(cluster.member(left).client());
+    let id = holder.grant_with_id(0, 60).expect("grant").id;
     let mut wanting = holder.keep_alive(&[("hasleader", "true")]);
     wanting.send(id);
-    assert_eq!(wanting.answer().ttl, 60);
+    assert_eq!(wanting.response().ttl, 60);
     let mut patient = holder.keep_alive(&[]);
     patient.send(id);
-    assert_eq!(patient.answer().ttl, 60);
+    assert_eq!(patient.response().ttl, 60);
     for number in (0..3).filter(|number| *number != left) {
         cluster.member_mut(number).kill9();
     }
@@ -157,5 +155,5 @@ fn streams_that_require_a_leader_end_without_one() {
     // of the killed members is back.
     cluster.member_mut(leader).restart();
     patient.send(id);
-    assert_eq!(patient.answer().ttl, 60);
+    assert_eq!(patient.response().ttl, 60);
 }

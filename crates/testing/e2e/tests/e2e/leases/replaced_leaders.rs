@@ -4,16 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use e2e::{SetAtEnd, eventually};
+use e2e::membership::move_leader;
+use e2e::v3::json::{Responses, UNAVAILABLE};
+use e2e::{Client, SetAtEnd, TIMEOUT, eventually, namespace};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use super::idle_until;
-use crate::calls::{Caller, Responses, TIMEOUT, UNAVAILABLE};
 use crate::faults::member::{Member, Storage};
-use crate::faults::namespace;
 use crate::faults::network::{Direction, Partition};
-use crate::maintenance::move_leader;
 
 /// The first member still believes that it leads long after the others have replaced it.
 const ELECTION_TIMEOUTS_MS: [&str; 3] = ["6000", "1000", "1000"];
@@ -59,7 +58,7 @@ fn check(faults: &[Fault]) {
         |(at, ms)| Member::spawn_with(at, Storage::MachineDisk, &[("election-timeout", ms)]);
     let mut members = Vec::from_iter(ELECTION_TIMEOUTS_MS.into_iter().enumerate().map(spawn));
     members.iter_mut().for_each(|member| member.etcd.wait_ready(TIMEOUT));
-    let callers = Vec::from_iter(members.iter().map(|member| Caller::new(member.etcd.client())));
+    let callers = Vec::from_iter(members.iter().map(|member| member.etcd.connect()));
     move_leader(&callers, 0);
     let old = &callers[0];
     let other = &callers[1];
@@ -107,7 +106,7 @@ fn check(faults: &[Fault]) {
 }
 
 /// Queries all leases and renews some, at least once and until `end`. Waits for no response.
-fn probe(member: &Caller, renewed: &[i64], end: Instant) -> Vec<(&'static str, i64, Responses)> {
+fn probe(member: &Client, renewed: &[i64], end: Instant) -> Vec<(&'static str, i64, Responses)> {
     let open = |method, id| (method, id, member.open(method, json!({ "ID": id })));
     let mut calls = Vec::new();
     while calls.is_empty() || Instant::now() < end {

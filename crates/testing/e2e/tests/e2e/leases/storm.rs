@@ -5,9 +5,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Program, SetAtEnd, Spec, eventually, time_for};
-
-use super::client::Holder;
+use e2e::{Client, Cluster, Program, SetAtEnd, Spec, eventually, time_for};
 
 const LEASES: usize = 5_000;
 /// Number of connections through which the leases are granted.
@@ -23,13 +21,13 @@ const PUT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Grants the leases of one connection. Their TTLs are chosen so that all leases expire in the same
 /// second.
 fn grant(server: SocketAddr, part: usize, expiry: Instant) {
-    let holder = Holder::new(server);
+    let holder = Client::new(server);
     for number in (part..LEASES).step_by(GRANTERS) {
         let left = expiry.saturating_duration_since(Instant::now());
         let ttl = i64::try_from(left.as_secs()).expect("a short time");
         let id = i64::try_from(number).expect("a small number") + 1;
-        holder.grant(id, ttl).expect("grant");
-        holder.put(&format!("storm/{number}"), id).expect("put");
+        holder.grant_with_id(id, ttl).expect("grant");
+        holder.put_with_lease(&format!("storm/{number}"), id).expect("put");
     }
 }
 
@@ -40,8 +38,8 @@ fn all_leases_are_revoked_while_other_requests_succeed() {
     let quick = |_: usize, spec: Spec| spec.set("unsafe-no-fsync", "true");
     let cluster = Cluster::start_with("leases-storm", &[Program::Ours; 3], quick);
     let servers: Vec<SocketAddr> = cluster.members().iter().map(|member| member.client()).collect();
-    let trial = Holder::new(servers[0]);
-    let granting = time_for(2 * LEASES, || trial.put("trial", 0).expect("put"));
+    let trial = Client::new(servers[0]);
+    let granting = time_for(2 * LEASES, || trial.put_with_lease("trial", 0).expect("put"));
     let until_expiry = UNTIL_EXPIRY.max(granting);
     let expiry = Instant::now() + until_expiry;
     std::thread::scope(|scope| {
@@ -50,22 +48,22 @@ fn all_leases_are_revoked_while_other_requests_succeed() {
             scope.spawn(move || grant(server, part, expiry));
         }
     });
-    let holder = Holder::new(servers[0]);
+    let holder = Client::new(servers[0]);
     // The keys were put through other members. The member that is asked here may not have applied
     // all of these writes yet.
     eventually("the leases' keys", PUT_TIMEOUT, || {
-        (holder.count("storm") == Ok(i64::try_from(LEASES).expect("small"))).then_some(())
+        (holder.count_local("storm") == Ok(i64::try_from(LEASES).expect("small"))).then_some(())
     });
     assert!(Instant::now() < expiry - Duration::from_secs(5), "granting took too long");
 
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let traffic = scope.spawn(|| {
-            let writer = Holder::new(servers[1]);
+            let writer = Client::new(servers[1]);
             let mut slowest = Duration::ZERO;
             while !is_over.load(Ordering::Relaxed) {
                 let begin = Instant::now();
-                writer.put("traffic/1", 0).expect("put");
+                writer.put_with_lease("traffic/1", 0).expect("put");
                 slowest = slowest.max(begin.elapsed());
             }
             slowest
@@ -75,21 +73,21 @@ fn all_leases_are_revoked_while_other_requests_succeed() {
         // early.
         let early = expiry - Duration::from_secs(3);
         eventually("the time to come", until_expiry, || {
-            let count = holder.count("storm").expect("count");
+            let count = holder.count_local("storm").expect("count");
             let is_early = Instant::now() < early;
             let is_whole = usize::try_from(count) == Ok(LEASES);
             assert!(is_whole || !is_early, "{count} left before their time");
             (!is_early).then_some(())
         });
         eventually("all leases to be revoked", REVOKE_TIMEOUT, || {
-            (holder.count("storm") == Ok(0)).then_some(())
+            (holder.count_local("storm") == Ok(0)).then_some(())
         });
         drop(end);
         let slowest = traffic.join().expect("traffic");
         assert!(slowest < PUT_TIMEOUT, "a put took {slowest:?}");
     });
     for server in &servers {
-        let holder = Holder::new(*server);
+        let holder = Client::new(*server);
         eventually("no lease on any member", REVOKE_TIMEOUT, || {
             let left: BTreeSet<i64> = holder.leases().ok()?.into_iter().collect();
             left.is_empty().then_some(())

@@ -31,7 +31,7 @@ pub(crate) struct Link {
 
 pub(crate) fn with_site(test: impl AsyncFnOnce(&Site) -> Result<(), Error>) {
     let options = [("enable-v2", "true"), ("unsafe-no-fsync", "true")];
-    let cluster = crate::calls::start("locks-client", &[Program::Ours], &options);
+    let cluster = Cluster::with_options("locks-client", &[Program::Ours], &options);
     tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
         let etcd = Client::connect(cluster.endpoints()).await.expect("connect");
         let site = Site { cluster, etcd };

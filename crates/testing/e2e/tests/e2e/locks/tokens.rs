@@ -2,12 +2,12 @@
 
 use client::futures_util::future::try_join_all;
 use client::v3::{Election, Error, Lock, Session, Txn};
-use e2e::{Api, Etcdctl, Program};
+use e2e::v3::json::number;
+use e2e::{Api, Client, Etcdctl, Program};
 use serde_json::json;
 use tokio::task::spawn_blocking;
 
 use super::link::{Site, with_site};
-use crate::calls::{Caller, number};
 
 #[derive(Clone, Copy, Debug)]
 enum Holder {
@@ -72,7 +72,7 @@ async fn hold(site: &Site, holder: Holder) -> Result<i64, Error> {
         Holder::Service => {
             let member = site.cluster.member(0).client();
             let request = json!({"name": "bA==", "lease": session.lease().to_string()});
-            let lock = spawn_blocking(move || Caller::new(member).ok("lock/lock", request));
+            let lock = spawn_blocking(move || Client::new(member).ok("lock/lock", request));
             number(&lock.await.expect("the lock")["header"]["revision"]).cast_signed()
         }
         Holder::Guard => {

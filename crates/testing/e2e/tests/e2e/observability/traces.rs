@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use e2e::{Cluster, Program, eventually, http, v3};
+use e2e::{Cluster, Program, eventually, http};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::header::HeaderValue;
@@ -117,7 +117,7 @@ fn a_sampled_parent_gets_the_call_and_its_stages() {
     let cluster = traced_member(address, "0");
     let etcd = cluster.member(0);
     assert_eq!(call(etcd, "range", &[("traceparent", "malformed")]), 200);
-    let (client, put) = (v3::Client::new(etcd.client()), Bytes::from_static(b"\x0a\x01k"));
+    let (client, put) = (etcd.connect(), Bytes::from_static(b"\x0a\x01k"));
     client
         .unary_bytes("/etcdserverpb.KV/Put", &[("traceparent", &traceparent("01"))], put)
         .expect("a put");

@@ -1,9 +1,6 @@
 //! What members write to an archive in a directory, and what `etcdutl archive` makes of it.
 
-use e2e::{Program, eventually};
-
-use super::Site;
-use crate::calls::TIMEOUT;
+use e2e::{Operator, Program, TIMEOUT, eventually};
 
 /// Prints all of the state that a restore must bring back. `$root` names the user.
 const STATE: &str = "etcdctl $root get --prefix / -w fields | grep -v -e ID -e Term; etcdctl $root lease timetolive $lease | cut -d, -f1; \
@@ -11,7 +8,7 @@ const STATE: &str = "etcdctl $root get --prefix / -w fields | grep -v -e ID -e T
 
 #[test]
 fn a_restore_has_all_that_the_cluster_had_at_that_time_although_its_writer_was_killed() {
-    let mut site = Site::archiving("archive", &[Program::Ours; 3], |spec| {
+    let mut site = Operator::archiving("archive", &[Program::Ours; 3], |spec| {
         spec.set("auto-compaction-retention", "1s")
     });
     site.wait_archived();
@@ -48,7 +45,7 @@ fn a_restore_has_all_that_the_cluster_had_at_that_time_although_its_writer_was_k
 #[test]
 fn a_history_is_continued_although_nothing_was_written_since_its_start() {
     let mut site =
-        Site::archiving("archive-idle", &[Program::Ours], |spec| spec.unset("archive-url"));
+        Operator::archiving("archive-idle", &[Program::Ours], |spec| spec.unset("archive-url"));
     let url = format!("file://{}", site.cluster.directory().join("archive").display());
     site.ok("etcdctl put /k 1");
     let spec = site.cluster.specs()[0].clone().set("archive-url", &url);
@@ -62,7 +59,7 @@ fn a_history_is_continued_although_nothing_was_written_since_its_start() {
 
 #[test]
 fn a_restored_cluster_with_the_same_flags_begins_a_new_history_and_both_restore() {
-    let mut site = Site::archiving("archive-histories", &[Program::Ours], |spec| spec);
+    let mut site = Operator::archiving("archive-histories", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("etcdctl put /k first && etcdctl snapshot save first.db && etcdctl put /k lost && old=$(now)");
     site.wait_archived();
@@ -95,7 +92,7 @@ fn a_restored_cluster_with_the_same_flags_begins_a_new_history_and_both_restore(
 
 #[test]
 fn an_archive_that_is_deleted_under_its_writer_gets_a_new_base() {
-    let mut site = Site::archiving("archive-deleted", &[Program::Ours], |spec| spec);
+    let mut site = Operator::archiving("archive-deleted", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("etcdctl put /k kept && mv ${ARCHIVE#file://} away");
     eventually("a new base", TIMEOUT, || {
@@ -107,7 +104,7 @@ fn an_archive_that_is_deleted_under_its_writer_gets_a_new_base() {
 
 #[test]
 fn verify_names_what_is_wrong_and_a_directory_that_cannot_be_written_shows_in_the_status() {
-    let mut site = Site::archiving("archive-damage", &[Program::Ours], |spec| spec);
+    let mut site = Operator::archiving("archive-damage", &[Program::Ours], |spec| spec);
     site.wait_archived();
     for value in 0..4 {
         site.ok(&format!("etcdctl put /k {value}"));
@@ -145,7 +142,7 @@ fn verify_names_what_is_wrong_and_a_directory_that_cannot_be_written_shows_in_th
 
 #[test]
 fn a_base_is_written_on_request_and_a_drill_checks_the_replay() {
-    let mut site = Site::archiving("archive-drill", &[Program::Ours; 3], |spec| {
+    let mut site = Operator::archiving("archive-drill", &[Program::Ours; 3], |spec| {
         spec.set("archive-interval", "1h")
     });
     site.wait_for("etcdctl archive status", "revision 1 of 1");
@@ -173,13 +170,13 @@ fn a_base_is_written_on_request_and_a_drill_checks_the_replay() {
 
 #[test]
 fn a_v2_key_with_a_ttl_causes_no_more_uploads_than_an_idle_cluster() {
-    let mut site = Site::archiving("archive-ttl", &[Program::Ours], |spec| spec);
+    let mut site = Operator::archiving("archive-ttl", &[Program::Ours], |spec| spec);
     site.ok("v2 set /k 1 --ttl 1000");
     site.wait_archived();
-    let index = |site: &mut Site| {
+    let index = |site: &mut Operator| {
         site.json("etcdctl endpoint status")[0]["Status"]["raftIndex"].as_u64().expect("an index")
     };
-    let segments = |site: &mut Site| site.ok("ls $dir/*/entries/*").lines().count();
+    let segments = |site: &mut Operator| site.ok("ls $dir/*/entries/*").lines().count();
     let (first, before) = (index(&mut site), segments(&mut site));
     eventually("ten SYNC entries", TIMEOUT, || (index(&mut site) >= first + 10).then_some(()));
     assert!(segments(&mut site) <= before + 3);
@@ -187,7 +184,7 @@ fn a_v2_key_with_a_ttl_causes_no_more_uploads_than_an_idle_cluster() {
 
 #[test]
 fn a_retention_in_minutes_gives_a_warning() {
-    let site = Site::archiving("archive-minutes", &[Program::Ours], |spec| {
+    let site = Operator::archiving("archive-minutes", &[Program::Ours], |spec| {
         spec.set("archive-retention", "6m")
     });
     site.cluster.member(0).wait_log("for months, write 180d", TIMEOUT);

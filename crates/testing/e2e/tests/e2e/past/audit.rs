@@ -1,16 +1,14 @@
 //! `--audit-log`.
 
-use e2e::{TempDir, eventually, http};
+use e2e::v3::json::parse;
+use e2e::{Operator, TIMEOUT, TempDir, eventually, http};
 use serde_json::{Value, json};
-
-use super::Site;
-use crate::calls::{TIMEOUT, parse};
 
 #[test]
 fn it_has_reads_and_refusals_but_no_values_passwords_or_tokens_and_a_key_forges_no_record() {
     let directory = TempDir::new("audit-log");
     let path = directory.join("audit.log");
-    let mut site = Site::start("audit", 1, &[("audit-log", &path.to_string_lossy())]);
+    let mut site = Operator::start("audit", 1, &[("audit-log", &path.to_string_lossy())]);
     site.ok("v2 set /old secret-value && etcdctl user add root:secret-word && etcdctl user add ann:secret-word");
     http::form(site.cluster.member(0).client(), "PUT", "/v2/keys/query?value=secret-value", "")
         .expect("a reply");
@@ -58,7 +56,7 @@ fn it_has_reads_and_refusals_but_no_values_passwords_or_tokens_and_a_key_forges_
 fn it_names_members_leases_roles_and_routes_even_in_rejected_calls() {
     let directory = TempDir::new("audit-subjects");
     let path = directory.join("audit.log");
-    let mut site = Site::start("subjects", 1, &[("audit-log", &path.to_string_lossy())]);
+    let mut site = Operator::start("subjects", 1, &[("audit-log", &path.to_string_lossy())]);
     let lease = site.ok("etcdctl lease grant 60 | cut -d' ' -f2").trim().to_owned();
     site.ok(&format!("etcdctl lease keep-alive --once {lease} && etcdctl user add root:word"));
     site.ok(
@@ -88,7 +86,7 @@ fn it_names_members_leases_roles_and_routes_even_in_rejected_calls() {
 
 #[test]
 fn a_full_disk_stops_no_request_and_is_counted() {
-    let mut site = Site::start("audit-full", 1, &[("audit-log", "/dev/full")]);
+    let mut site = Operator::start("audit-full", 1, &[("audit-log", "/dev/full")]);
     site.ok("etcdctl put /k 1 && etcdctl get /k");
     eventually("the count", TIMEOUT, || {
         let metrics = http::get(site.cluster.member(0).client(), "/metrics").ok()?.body;

@@ -1,15 +1,13 @@
 //! `history` and `get --at`.
 
-use e2e::{eventually, http};
-
-use super::Site;
-use crate::calls::{Caller, TIMEOUT};
+use e2e::v3::json::credentials;
+use e2e::{Operator, TIMEOUT, eventually, http};
 
 const WHO: &[&str] = &["action", "key", "user", "cause"];
 
 #[test]
 fn all_members_tell_the_same_authors_also_after_a_restart_a_compaction_and_a_restore() {
-    let mut site = Site::start("authors", 3, &[]);
+    let mut site = Operator::start("authors", 3, &[]);
     site.ok("via $M0 put /app/a 1 && via $M1 put /app/b 2 && first=$(now) && via $M2 put /app/a 3");
     site.ok(
         "via $M0 del /app/b && etcdctl put /other 4 && v2 set /app/old 5 && v2 rm --recursive /app",
@@ -44,7 +42,7 @@ fn all_members_tell_the_same_authors_also_after_a_restart_a_compaction_and_a_res
         assert_eq!(site.json(&format!("via {member} history --v2 --prefix /")), in_v2);
     }
     // More revisions than fit into one row of stamps, so that the compaction rewrites a row.
-    let caller = Caller::new(site.cluster.member(0).client());
+    let caller = site.cluster.connect(0);
     (0..200).for_each(|_| drop(caller.ok("kv/put", r#"{"key":`/other`}"#)));
     site.ok("via $M0 compaction 200 --physical && via $M0 snapshot save saved.db");
     site.fails("via $M0 get /app/a --at $first", &["is not known", "the oldest known time"]);
@@ -55,12 +53,11 @@ fn all_members_tell_the_same_authors_also_after_a_restart_a_compaction_and_a_res
 
 #[test]
 fn users_see_the_authors_of_their_keys_only_and_expiry_has_no_user() {
-    let mut site = Site::start("authors-auth", 1, &[]);
-    let root = Caller::new(site.cluster.member(0).client()).enable_auth();
+    let mut site = Operator::start("authors-auth", 1, &[]);
+    let root = site.cluster.connect(0).enable_auth();
     root.add_user("ann");
-    let password = |name: &str| {
-        crate::calls::credentials(name)["password"].as_str().map(str::to_owned).expect("a text")
-    };
+    let password =
+        |name: &str| credentials(name)["password"].as_str().map(str::to_owned).expect("a text");
     site.ok(&format!(
         "ann='--user ann:{}' root='--user root:{}'",
         password("ann"),
@@ -86,7 +83,7 @@ fn users_see_the_authors_of_their_keys_only_and_expiry_has_no_user() {
 
 #[test]
 fn v2_users_are_recorded_and_see_their_keys_only() {
-    let mut site = Site::start("authors-v2", 1, &[]);
+    let mut site = Operator::start("authors-v2", 1, &[]);
     site.ok("v2 user add root:r && v2 user add bob:b && v2 role add own && v2 role grant own --path '/bob/*' --readwrite");
     site.ok("v2 user grant bob --roles own && v2 auth enable && v2 -u root:r role remove guest");
     site.ok("v2 -u bob:b set /bob/k 1 --ttl 1 && v2 -u root:r set /secret 2");
@@ -105,7 +102,7 @@ fn v2_users_are_recorded_and_see_their_keys_only() {
 fn recording_can_be_turned_off_and_does_not_lower_the_largest_value() {
     // The same member for both settings: the request ID counts towards the limit, and its encoded
     // size depends on the member ID.
-    let mut site = Site::start("authors-off", 1, &[("max-request-bytes", "2000")]);
+    let mut site = Operator::start("authors-off", 1, &[("max-request-bytes", "2000")]);
     let mut largest = |records: &str| {
         site.restart(|spec| spec.set("record-authors", records));
         let put = |bytes: &usize| format!("etcdctl put k {}", "x".repeat(*bytes));

@@ -1,9 +1,6 @@
 //! A state is "safe" only if an unbroken chain of segments leads to it from a usable base.
 
-use e2e::Program;
-
-use super::Site;
-use crate::calls::TIMEOUT;
+use e2e::{Operator, Program, TIMEOUT};
 
 /// Public and secret keys that `age-keygen` has made for tests.
 const KEYS: [(&str, &str); 2] = [
@@ -18,8 +15,8 @@ const KEYS: [(&str, &str); 2] = [
 ];
 
 /// Starts a member that has archived revisions 2 to 4, each in a segment of its own.
-fn three_segments(label: &str) -> Site {
-    let mut site = Site::archiving(label, &[Program::Ours], |spec| spec);
+fn three_segments(label: &str) -> Operator {
+    let mut site = Operator::archiving(label, &[Program::Ours], |spec| spec);
     site.wait_archived();
     for value in 2..=4 {
         site.ok(&format!("etcdctl put /k {value}"));
@@ -75,7 +72,7 @@ fn a_restarted_writer_checks_the_chain_before_it_calls_anything_safe() {
 
 #[test]
 fn a_new_key_restores_at_once_and_plaintext_never_follows() {
-    let mut site = Site::archiving("chain-keys", &[Program::Ours], |spec| {
+    let mut site = Operator::archiving("chain-keys", &[Program::Ours], |spec| {
         spec.set("archive-recipient", KEYS[0].0)
     });
     site.wait_archived();
@@ -92,7 +89,7 @@ fn a_new_key_restores_at_once_and_plaintext_never_follows() {
 
 #[test]
 fn another_member_takes_over_if_the_store_rejects_the_leader() {
-    let mut site = Site::archiving("chain-deputy", &[Program::Ours; 3], |spec| {
+    let mut site = Operator::archiving("chain-deputy", &[Program::Ours; 3], |spec| {
         // Each member reaches the archive through a link of its own.
         let link = spec.data_dir().with_extension("link");
         std::os::unix::fs::symlink(".", &link).expect("link");

@@ -1,13 +1,11 @@
 //! One wrong clock does no damage. libfaketime sets the members' wall clocks.
 
-use e2e::Program;
-
-use super::Site;
-use crate::calls::TIMEOUT;
+use e2e::v3::json::parse;
+use e2e::{Operator, Program, TIMEOUT};
 
 /// Starts members whose clocks are off by what the files `m0.clock` and so on say.
-fn site(label: &str, count: usize) -> Site {
-    let mut site = Site::archiving(label, &vec![Program::Ours; count], |spec| {
+fn site(label: &str, count: usize) -> Operator {
+    let mut site = Operator::archiving(label, &vec![Program::Ours; count], |spec| {
         let file = spec.data_dir().with_extension("clock");
         std::fs::write(&file, "+0").expect("write");
         spec.env("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1")
@@ -56,13 +54,10 @@ fn a_former_leader_that_is_ahead_hides_no_outage() {
     let leader = site.cluster.wait_leader(TIMEOUT);
     site.ok(&format!("clock {leader} +3600 && etcdctl put /k 1"));
     site.wait_for("etcdctl archive status", "revision 2 of 2");
-    crate::maintenance::move_leader(
-        &crate::calls::Caller::for_all(&site.cluster),
-        (leader + 1) % 3,
-    );
+    e2e::membership::move_leader(&site.cluster.connect_all(), (leader + 1) % 3);
     site.ok(&format!("clock {leader} +0; until ln -sT /dev/null $dir; do rm -rf $dir; done"));
     e2e::eventually("a lag", TIMEOUT, || {
-        let status = crate::calls::parse(&site.run("etcdctl archive status -w json").stdout);
+        let status = parse(&site.run("etcdctl archive status -w json").stdout);
         status["behind_ms"].as_u64().is_none_or(|it| it > 2_000).then_some(())
     });
 }
@@ -78,10 +73,7 @@ fn a_member_that_is_behind_adds_no_later_delete_to_a_restore() {
         site.ok(&format!(
             "etcdctl put /k 1; clock {leader} +40; clock {fast} +40; clock {slow} +20"
         ));
-        crate::maintenance::move_leader(
-            &crate::calls::Caller::for_all(&site.cluster),
-            (slow + writer) % 3,
-        );
+        e2e::membership::move_leader(&site.cluster.connect_all(), (slow + writer) % 3);
         site.ok(&format!(
             "then=$(date -d '32 seconds' +%FT%T.%3NZ); via $M{} del /k",
             (slow + offset) % 3

@@ -1,8 +1,7 @@
 //! A copy that archives to the original's URL neither damages, outvotes nor expires its history.
 
-use e2e::{Addresses, Program};
+use e2e::{Addresses, Operator, Program};
 
-use super::Site;
 use super::stores::metric;
 
 #[test]
@@ -22,7 +21,7 @@ fn a_recovered_copy_leaves_the_history_of_its_idle_original_alone() {
 
 #[test]
 fn a_moved_member_is_restored_without_a_choice() {
-    let mut site = Site::archiving("moved", &[Program::Ours], |spec| spec);
+    let mut site = Operator::archiving("moved", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.restart(|spec| {
         let url = spec.setting("advertise-client-urls").expect("a URL").to_owned();
@@ -34,7 +33,7 @@ fn a_moved_member_is_restored_without_a_choice() {
 }
 
 fn check(make_copy: &str) {
-    let mut site = Site::archiving("copies", &[Program::Ours], |spec| spec);
+    let mut site = Operator::archiving("copies", &[Program::Ours], |spec| spec);
     site.ok("etcdctl put /k real");
     site.wait_for("etcdctl archive status", "revision 2 of 2");
     site.while_paused(make_copy);

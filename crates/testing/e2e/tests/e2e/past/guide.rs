@@ -1,11 +1,9 @@
-//! Types the guide to backup and recovery, which is a [transcript](crate::transcripts).
+//! Types the guide to backup and recovery, which is a [transcript](e2e::transcripts).
 
 use std::time::Duration;
 
-use e2e::{Addresses, Program, Shell, TempDir, until};
-
-use crate::calls::TIMEOUT;
-use crate::transcripts::{Output, Side, Step, Terminal, Transcript, is_blessing};
+use e2e::transcripts::{Output, Side, Step, Terminal, Transcript, is_blessing};
+use e2e::{Addresses, Program, Shell, TIMEOUT, TempDir, until};
 
 /// The addresses on which the guide listens. The test replaces them by its own.
 const HOSTS: [&str; 3] = ["127.0.0.11", "127.0.0.12", "127.0.0.13"];

@@ -1,11 +1,11 @@
 //! Histories are never confused.
 
-use e2e::{Addresses, Program};
+#[cfg(feature = "slow")]
+use e2e::v3::json::parse;
+use e2e::{Addresses, Operator, Program};
 
-use super::Site;
-
-fn site(label: &str) -> Site {
-    let mut site = Site::archiving(label, &[Program::Ours], |spec| spec);
+fn site(label: &str) -> Operator {
+    let mut site = Operator::archiving(label, &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("etcdctl put /k real && first=$(ls $dir)");
     site.wait_archived();
@@ -68,8 +68,7 @@ fn a_copy_that_advertises_the_same_address_gets_a_history_of_its_own() {
     );
     site.wait_archived();
     site.fails("restore", &["several histories"]);
-    let history =
-        &crate::calls::parse(&site.run("etcdctl archive status -w json").stdout)["history"];
+    let history = &parse(&site.run("etcdctl archive status -w json").stdout)["history"];
     assert_eq!(
         site.ok(&format!("etcdctl get /k --from $ARCHIVE --history {history}")),
         "/k\nreal\n"

@@ -1,12 +1,10 @@
 //! A restore finishes if the data exists, and its result can serve.
 
-use e2e::Program;
-
-use super::Site;
+use e2e::{Operator, Program};
 
 #[test]
 fn neither_a_corrupt_base_nor_an_interrupted_run_stops_a_restore() {
-    let mut site = Site::archiving("restored-fallback", &[Program::Ours], |spec| spec);
+    let mut site = Operator::archiving("restored-fallback", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("touch last.db.part last.db.replayed.part last.db.packed.part && restore");
     assert_eq!(site.ok("ls"), "last.db\n");
@@ -30,7 +28,7 @@ fn neither_a_corrupt_base_nor_an_interrupted_run_stops_a_restore() {
 
 #[test]
 fn compacted_revisions_take_no_room() {
-    let mut site = Site::archiving("restored-size", &[Program::Ours], |spec| spec);
+    let mut site = Operator::archiving("restored-size", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("for i in $(seq 20); do seq 30000 | etcdctl put /k; done && etcdctl compaction 21");
     site.wait_archived();
@@ -41,7 +39,7 @@ fn compacted_revisions_take_no_room() {
 
 #[test]
 fn the_printed_commands_start_a_cluster_that_archives_and_can_undo_its_first_write() {
-    let mut site = Site::archiving("restored-commands", &[Program::Ours], |spec| spec);
+    let mut site = Operator::archiving("restored-commands", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("etcdctl put /k old && then=$(now) && etcdctl put /k undone");
     site.wait_archived();
@@ -56,7 +54,7 @@ fn the_printed_commands_start_a_cluster_that_archives_and_can_undo_its_first_wri
 #[test]
 fn v2_keys_keep_their_times_and_authors() {
     const HISTORY: &str = "etcdctl history --v2 --prefix /";
-    let mut site = Site::archiving("restored-v2", &[Program::Ours], |spec| {
+    let mut site = Operator::archiving("restored-v2", &[Program::Ours], |spec| {
         spec.set("backend-batch-interval", "1h")
     });
     site.ok("v2 set /a 1");

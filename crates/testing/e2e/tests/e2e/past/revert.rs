@@ -3,11 +3,9 @@
 use std::fs::File;
 use std::io::Write as _;
 
-use e2e::{Api, Etcdctl, Program};
+use e2e::v3::json::expand;
+use e2e::{Api, Etcdctl, Operator, Program};
 use serde_json::{Value, json};
-
-use super::Site;
-use crate::calls::Caller;
 
 /// Returns the command in a hint.
 #[track_caller]
@@ -17,10 +15,10 @@ fn hinted(stderr: &str, purpose: &str) -> String {
 }
 
 /// Writes keys `/many/000` and so on.
-fn fill(site: &Site, count: usize) {
-    let caller = Caller::new(site.cluster.member(0).client());
+fn fill(site: &Operator, count: usize) {
+    let caller = site.cluster.connect(0);
     for first in (0..count).step_by(10) {
-        let put = |number| json!({"request_put": {"key": crate::calls::expand(&format!("`/many/{number:03}`")).trim_matches('"')}});
+        let put = |number| json!({"request_put": {"key": expand(&format!("`/many/{number:03}`")).trim_matches('"')}});
         caller
             .ok("kv/txn", json!({"success": (first..first + 10).map(put).collect::<Vec<Value>>()}));
     }
@@ -28,7 +26,7 @@ fn fill(site: &Site, count: usize) {
 
 #[test]
 fn it_shows_first_names_lost_leases_and_can_be_undone() {
-    let mut site = Site::start("revert", 1, &[]);
+    let mut site = Operator::start("revert", 1, &[]);
     site.ok("kept=$(etcdctl lease grant 600 | cut -d' ' -f2) lost=$(etcdctl lease grant 600 | cut -d' ' -f2)");
     site.ok(
         "etcdctl put /a/changed old && etcdctl put /a/same 1 && etcdctl put \"/a/it's gone\" 2",
@@ -77,7 +75,7 @@ fn it_shows_first_names_lost_leases_and_can_be_undone() {
 
 #[test]
 fn on_a_terminal_it_asks_and_only_yes_writes() {
-    let mut site = Site::start("revert-asks", 1, &[]);
+    let mut site = Operator::start("revert-asks", 1, &[]);
     site.ok("etcdctl put /k old && etcdctl put /k new");
     for (answer, expected) in
         [("\n", "/k new"), ("no\n", "/k new"), ("\x04", "/k new"), ("Y\n", "/k old")]
@@ -95,7 +93,7 @@ fn on_a_terminal_it_asks_and_only_yes_writes() {
 
 #[test]
 fn it_stops_at_keys_that_have_changed_since_it_looked_and_resumes() {
-    let mut site = Site::start("revert-resume", 1, &[("max-txn-ops", "50")]);
+    let mut site = Operator::start("revert-resume", 1, &[("max-txn-ops", "50")]);
     fill(&site, 300);
     site.ok("before=$(now) && etcdctl del --prefix /many/ && etcdctl put /many/250 wrong");
     let again = hinted(
@@ -125,7 +123,7 @@ fn it_stops_at_keys_that_have_changed_since_it_looked_and_resumes() {
 
 #[test]
 fn an_archive_or_a_snapshot_reaches_behind_a_compaction() {
-    let mut site = Site::archiving("revert-from", &[Program::Ours], |spec| spec);
+    let mut site = Operator::archiving("revert-from", &[Program::Ours], |spec| spec);
     site.wait_archived();
     fill(&site, 100);
     site.ok("etcdctl put /many/000 mine && before=$(now) && etcdctl snapshot save saved.db");
@@ -160,7 +158,7 @@ fn an_archive_or_a_snapshot_reaches_behind_a_compaction() {
 
 #[test]
 fn a_key_that_has_or_had_a_lease_is_named_and_left_alone() {
-    let mut site = Site::start("revert-leased", 1, &[]);
+    let mut site = Operator::start("revert-leased", 1, &[]);
     site.ok("held=\"--lease $(etcdctl lease grant 600 | cut -d' ' -f2)\"");
     site.ok("plain() { etcdctl put $1 $2; }; leased() { etcdctl put $1 $2 $held; }; absent() { etcdctl del $1; }");
     let grid = "for old in plain leased absent; do for new in plain leased absent; do";
@@ -177,7 +175,7 @@ fn a_key_that_has_or_had_a_lease_is_named_and_left_alone() {
 
 #[test]
 fn several_prefixes_are_reverted_together() {
-    let mut site = Site::start("revert-prefixes", 1, &[]);
+    let mut site = Operator::start("revert-prefixes", 1, &[]);
     site.ok("for k in a/1 a/b/2 b/3 c/4; do etcdctl put /$k 1; done; etcdctl del --prefix /");
     let preview = site.run("etcdctl revert --prefix /c/ /a/b/ /a/ /c/ --to-revision 5");
     site.ok(&hinted(&preview.stderr, "to write exactly this"));
@@ -186,7 +184,7 @@ fn several_prefixes_are_reverted_together() {
 
 #[test]
 fn a_value_at_the_size_limit_is_reverted_and_a_larger_one_stops_nothing() {
-    let mut site = Site::start("revert-large", 1, &[("max-request-bytes", "2000")]);
+    let mut site = Operator::start("revert-large", 1, &[("max-request-bytes", "2000")]);
     site.ok("size=1980; until printf %${size}s | etcdctl put /big; do size=$((size - 1)); done; etcdctl put /small 1");
     let line = "etcdctl del --prefix / && etcdctl revert --prefix / --to-revision 3 --yes";
     site.ok(line);

@@ -2,9 +2,7 @@
 
 use std::process::Command;
 
-use e2e::{Addresses, Process, Program, TempDir, eventually};
-
-use crate::calls::TIMEOUT;
+use e2e::{Addresses, Process, Program, TIMEOUT, TempDir, eventually};
 
 const USERS: &str = r#"{"identities":[{"name":"test","actions":["Admin","Read","Write","List"],
     "credentials":[{"accessKey":"test","secretKey":"test-secret"}]}]}"#;

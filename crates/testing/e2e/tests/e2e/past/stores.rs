@@ -3,22 +3,20 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use archive::{ArchivedEntry, History, Mark, Sealer, Seen, Segment, SegmentId};
-use e2e::{Cluster, Program, eventually, http};
+use e2e::{Cluster, Operator, Program, TIMEOUT, eventually, http};
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
 
-use super::Site;
 use super::mock_s3::{MockS3, Mood};
-use crate::calls::TIMEOUT;
 
 /// Starts a member that archives to this endpoint. Static credentials prevent any role lookup.
-pub(super) fn site(label: &str, endpoint: &str, options: &[(&str, &str)]) -> Site {
+pub(super) fn site(label: &str, endpoint: &str, options: &[(&str, &str)]) -> Operator {
     let variables = [
         ("AWS_ENDPOINT_URL", endpoint),
         ("AWS_ACCESS_KEY_ID", "test"),
         ("AWS_SECRET_ACCESS_KEY", "test-secret"),
     ];
-    let mut site = Site::of(Cluster::start_with(label, &[Program::Ours], |_, spec| {
+    let mut site = Operator::of(Cluster::start_with(label, &[Program::Ours], |_, spec| {
         let spec = variables.iter().fold(spec, |spec, (name, value)| spec.env(name, *value));
         options.iter().fold(spec.set("archive-url", "s3://backups/prod"), |spec, (name, value)| {
             spec.set(name, *value)
@@ -28,7 +26,7 @@ pub(super) fn site(label: &str, endpoint: &str, options: &[(&str, &str)]) -> Sit
     site
 }
 
-pub(super) fn metric(site: &Site, name: &str) -> f64 {
+pub(super) fn metric(site: &Operator, name: &str) -> f64 {
     let text = http::get(site.cluster.member(0).client(), "/metrics").expect("metrics").body;
     text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).expect(name)
 }

@@ -2,17 +2,14 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use e2e::http;
 use e2e::wait::SetAtEnd;
-
-use super::Site;
-use crate::calls::Caller;
+use e2e::{Operator, http};
 
 #[test]
 fn it_sums_the_requests_of_all_members_and_names_those_that_do_not_answer() {
-    let mut site = Site::start("top", 3, &[]);
+    let mut site = Operator::start("top", 3, &[]);
     let (callers, v2, is_done) =
-        (Caller::for_all(&site.cluster), site.cluster.member(2).client(), AtomicBool::new(false));
+        (site.cluster.connect_all(), site.cluster.member(2).client(), AtomicBool::new(false));
     let load = std::thread::scope(|scope| {
         let _end = SetAtEnd(&is_done);
         scope.spawn(|| {

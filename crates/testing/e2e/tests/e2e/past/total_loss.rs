@@ -1,12 +1,9 @@
 //! Members with `--initial-cluster-state=auto` lose their volumes, and are restored by flags alone.
 
-use e2e::{Etcd, Program};
+use e2e::{Etcd, Operator, Program, TIMEOUT};
 
-use super::Site;
-use crate::calls::TIMEOUT;
-
-fn site(label: &str) -> Site {
-    let mut site = Site::archiving(label, &[Program::Ours; 3], |spec| {
+fn site(label: &str) -> Operator {
+    let mut site = Operator::archiving(label, &[Program::Ours; 3], |spec| {
         let secret = spec.data_dir().with_extension("secret");
         std::fs::write(&secret, "0123456789abcdef").expect("write");
         std::fs::create_dir_all(spec.data_dir().with_file_name("archive")).expect("create");
@@ -17,32 +14,30 @@ fn site(label: &str) -> Site {
     site
 }
 
-impl Site {
-    /// Starts all members empty. `NAME` in a value stands for the member's data directory.
-    fn lose_all(&mut self, flags: &[(&str, &str)]) {
-        self.cluster.members_mut().iter_mut().for_each(Etcd::kill9);
-        for (number, spec) in self.cluster.specs().to_vec().into_iter().enumerate() {
-            let directory = spec.data_dir().to_string_lossy().into_owned();
-            std::fs::remove_dir_all(&directory).expect("remove");
-            let spec = flags.iter().fold(spec, |spec, (name, value)| {
-                spec.set(name, value.trim().replace("NAME", &directory))
-            });
-            *self.cluster.member_mut(number) = spec.spawn();
-        }
+/// Starts all members empty. `NAME` in a value stands for the member's data directory.
+fn lose_all(site: &mut Operator, flags: &[(&str, &str)]) {
+    site.cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+    for (number, spec) in site.cluster.specs().to_vec().into_iter().enumerate() {
+        let directory = spec.data_dir().to_string_lossy().into_owned();
+        std::fs::remove_dir_all(&directory).expect("remove");
+        let spec = flags.iter().fold(spec, |spec, (name, value)| {
+            spec.set(name, value.trim().replace("NAME", &directory))
+        });
+        *site.cluster.member_mut(number) = spec.spawn();
     }
+}
 
-    /// Checks the value on all members, and that the archive restores a later write.
-    #[track_caller]
-    fn assert_restored(&mut self, value: &str) {
-        for number in 0..3 {
-            self.cluster.member_mut(number).wait_ready(TIMEOUT);
-            assert_eq!(self.ok(&format!("retry via $M{number} get /k")), format!("/k\n{value}\n"));
-        }
-        self.ok("etcdctl put /k newest");
-        self.wait_archived();
-        self.ok("etcdctl archive status && etcdutl archive verify $ARCHIVE --restore");
-        assert_eq!(self.ok("etcdctl get /k --from $ARCHIVE"), "/k\nnewest\n");
+/// Checks the value on all members, and that the archive restores a later write.
+#[track_caller]
+fn assert_restored(site: &mut Operator, value: &str) {
+    for number in 0..3 {
+        site.cluster.member_mut(number).wait_ready(TIMEOUT);
+        assert_eq!(site.ok(&format!("retry via $M{number} get /k")), format!("/k\n{value}\n"));
     }
+    site.ok("etcdctl put /k newest");
+    site.wait_archived();
+    site.ok("etcdctl archive status && etcdutl archive verify $ARCHIVE --restore");
+    assert_eq!(site.ok("etcdctl get /k --from $ARCHIVE"), "/k\nnewest\n");
 }
 
 #[test]
@@ -52,16 +47,16 @@ fn a_time_is_restored_once_and_a_flag_that_is_left_set_loses_nothing() {
     site.ok("etcdctl put /k wrong");
     site.wait_archived();
     let flags = [("archive-restore", "auto"), ("archive-restore-time", &time)];
-    site.lose_all(&flags);
-    site.assert_restored("old");
+    lose_all(&mut site, &flags);
+    assert_restored(&mut site, "old");
     site.restart(|spec| spec);
     site.cluster.member(0).wait_log("--archive-restore-time is ignored", TIMEOUT);
-    site.lose_all(&flags);
+    lose_all(&mut site, &flags);
     site.cluster.member(1).wait_log("was restored before", TIMEOUT);
-    site.lose_all(&flags[..1]);
-    site.assert_restored("newest");
-    site.lose_all(&[("archive-restore-history", history.as_str().expect("a history"))]);
-    site.assert_restored("wrong");
+    lose_all(&mut site, &flags[..1]);
+    assert_restored(&mut site, "newest");
+    lose_all(&mut site, &[("archive-restore-history", history.as_str().expect("a history"))]);
+    assert_restored(&mut site, "wrong");
 }
 
 #[test]
@@ -72,8 +67,8 @@ fn all_members_start_from_the_same_snapshot_although_one_has_another_file() {
     );
     site.ok("via $M0 put /k wrong && via $M0 snapshot save ../m2.etcd.db");
     site.wait_archived();
-    site.lose_all(&[("restore-snapshot", "NAME.db")]);
-    site.assert_restored("old");
+    lose_all(&mut site, &[("restore-snapshot", "NAME.db")]);
+    assert_restored(&mut site, "old");
 }
 
 #[cfg(feature = "real")]
@@ -84,12 +79,12 @@ fn a_snapshot_of_go_is_restored_again_only_on_request_and_above_all_revisions() 
     site.ok(&format!("go={}; via $go put /k go && via $go snapshot save go.db", go.endpoints()[0]));
     let file = site.ok("echo $PWD/go.db");
     let flags = [("restore-snapshot", &*file), ("archive-restore", "never")];
-    site.lose_all(&flags[..1]);
-    site.assert_restored("go");
-    site.lose_all(&flags[..1]);
+    lose_all(&mut site, &flags[..1]);
+    assert_restored(&mut site, "go");
+    lose_all(&mut site, &flags[..1]);
     site.cluster.member(0).wait_log("was restored before", TIMEOUT);
-    site.lose_all(&flags);
-    site.assert_restored("go");
+    lose_all(&mut site, &flags);
+    assert_restored(&mut site, "go");
     assert!(site.ok("etcdctl get /k -w fields").contains("2000000003"));
 }
 
@@ -105,7 +100,7 @@ fn a_recovery_from_a_lagging_survivor_replaces_the_old_history() {
     for member in site.cluster.members_mut() {
         *member = member.spec().clone().set("recover-from", id.trim()).spawn();
     }
-    site.assert_restored("old");
+    assert_restored(&mut site, "old");
 }
 
 #[test]
@@ -123,7 +118,7 @@ fn a_drill_of_the_same_state_does_not_block_its_restore() {
     drill.kill9();
     site.wait_archived();
     let file = site.ok("echo $PWD/s.db");
-    site.lose_all(&[("restore-snapshot", &file)]);
+    lose_all(&mut site, &[("restore-snapshot", &file)]);
     site.cluster.member_mut(0).wait_ready(TIMEOUT);
     assert_eq!(site.ok("retry via $M0 get /k"), "/k\nold\n");
 }

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use client::v3::WatchResponse;
-use e2e::v3::{Client, TIMEOUT};
-use e2e::{Api, Cluster, Etcdctl, Program, eventually};
+use e2e::v3::TIMEOUT;
+use e2e::{Api, Client, Cluster, Etcdctl, Program, Proxy, eventually};
 use prost::Message as _;
 use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, RangeRequest};
 use proto::v3electionpb::{CampaignRequest, CampaignResponse};
@@ -12,8 +12,7 @@ use proto::v3lockpb::{LockRequest, LockResponse};
 use tonic::Code;
 
 use super::watches::watch;
-use super::{Proxy, etcdctl, put};
-use crate::leases::client::Holder;
+use super::{etcdctl, put};
 use crate::locks::link::{NEVER, with_site};
 
 #[test]
@@ -74,7 +73,7 @@ fn the_cache_follows_writes() {
                 (proxy.metric("cache_hits") > hits).then_some(())
             });
         }
-        put(&Client::new(cluster.member(0).client()), "k", "3");
+        put(&cluster.connect(0), "k", "3");
         assert_eq!(etcdctl(proxy.address, "get k"), "k\n3\n");
         assert!(flags.is_empty() || read() == "k\n3\n");
     }
@@ -125,15 +124,15 @@ fn renewals_do_not_wait_for_each_other_at_a_distant_member() {
         let link = site.link().await;
         let proxy = Proxy::start("grpc-proxy", &site.cluster, &["--endpoints", &link.url]);
         tokio::task::block_in_place(|| {
-            let holder = Holder::new(proxy.address);
-            holder.grant(1, 600).unwrap();
+            let holder = Client::new(proxy.address);
+            holder.grant_with_id(1, 600).unwrap();
             link.delay_responses(Duration::from_millis(100));
             let mut stream = holder.keep_alive(&[]);
             let began = Instant::now();
             (0..3_000).for_each(|number| stream.send(number % 2));
             let mut renewed = 0;
             for _ in 0..3_000 {
-                let response = stream.answer();
+                let response = stream.response();
                 assert_eq!(response.ttl, response.id * 600);
                 renewed += response.id;
                 assert!(began.elapsed() < TIME_LIMIT, "only {renewed} leases were renewed in time");
@@ -148,19 +147,19 @@ fn renewals_do_not_wait_for_each_other_at_a_distant_member() {
 fn a_renewal_that_waits_for_a_revocation_blocks_no_other() {
     let cluster = Cluster::start("proxies", Program::Ours, 1);
     let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
-    let [direct, proxied] = [cluster.member(0).client(), proxy.address].map(Holder::new);
-    direct.grant(1, 600).unwrap();
-    direct.grant(2, 4).unwrap();
+    let [direct, proxied] = [cluster.member(0).client(), proxy.address].map(Client::new);
+    direct.grant_with_id(1, 600).unwrap();
+    direct.grant_with_id(2, 4).unwrap();
     // This alarm makes revocations fail.
     let alarm = r#"{"action":"ACTIVATE","memberID":1,"alarm":"CORRUPT"}"#;
-    crate::calls::Caller::new(cluster.member(0).client()).ok("maintenance/alarm", alarm);
+    cluster.connect(0).ok("maintenance/alarm", alarm);
     eventually("the expiry", TIMEOUT, || (direct.time_to_live(2).ok()?.ttl < 0).then_some(()));
     for holder in [direct, proxied] {
         let mut stream = holder.keep_alive(&[]);
         for repetitions in [1, 5_000] {
             (0..repetitions).for_each(|_| stream.send(2));
             stream.send(1);
-            let response = stream.answer();
+            let response = stream.response();
             assert_eq!((response.id, response.ttl), (1, 600));
         }
     }
@@ -174,14 +173,14 @@ fn renewals_keep_their_order_when_a_member_stops_responding() {
         links[1].delay_requests(NEVER);
         let proxy = Proxy::start("grpc-proxy", &site.cluster, &["--endpoints", &endpoints]);
         tokio::task::block_in_place(|| {
-            let holder = Holder::new(proxy.address);
+            let holder = Client::new(proxy.address);
             let mut stream = holder.keep_alive(&[]);
             stream.send(1);
-            stream.answer();
+            stream.response();
             links[0].delay_requests(NEVER);
             links[1].delay_requests(Duration::ZERO);
             (1..=3).for_each(|id| stream.send(id));
-            assert_eq!([(); 3].map(|()| stream.answer().id), [1, 2, 3]);
+            assert_eq!([(); 3].map(|()| stream.response().id), [1, 2, 3]);
         });
         Ok(())
     });

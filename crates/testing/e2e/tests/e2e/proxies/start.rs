@@ -5,10 +5,10 @@ use std::net::Shutdown;
 use std::process::Command;
 
 use e2e::v3::TIMEOUT;
-use e2e::{Addresses, Authority, Cluster, Exit, Program, TempDir, http};
+use e2e::{Addresses, Authority, Cluster, Exit, Program, Proxy, TempDir, http};
 use nix::sys::signal::Signal;
 
-use super::{Proxy, etcdctl};
+use super::etcdctl;
 
 #[test]
 fn both_skip_a_dead_endpoint_and_follow_a_restart() {

@@ -1,15 +1,15 @@
 //! Shared watches, with members that die and clients that do not read.
 
 use client::v3::WatchResponse;
-use e2e::v3::{Client, Stream, TIMEOUT};
-use e2e::{Cluster, Program, eventually};
+use e2e::v3::{Stream, TIMEOUT};
+use e2e::{Client, Cluster, Program, Proxy, eventually};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchCancelRequest, WatchCreateRequest,
     WatchRequest,
 };
 
-use super::{Proxy, etcdctl, put};
+use super::{etcdctl, put};
 
 /// Watches the key `k`, and returns the first response.
 pub(super) fn watch(
@@ -65,8 +65,7 @@ fn watches_and_leases_outlive_their_member() {
     let endpoints = format!("{url},{}", cluster.member(leader).client_url());
     let [proxy, of_leases] =
         [(); 2].map(|()| Proxy::start("grpc-proxy", &cluster, &["--endpoints", &endpoints]));
-    let (client, direct) =
-        (Client::new(proxy.address), Client::new(cluster.member(leader).client()));
+    let (client, direct) = (Client::new(proxy.address), cluster.connect(leader));
     let mut streams = [(); 3].map(|()| watch(&client, &[], 0).0);
     wait_shared(&proxy, 2);
     let granted = etcdctl(synced.address, "lease grant 600");

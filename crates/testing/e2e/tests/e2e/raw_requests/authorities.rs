@@ -6,15 +6,13 @@ use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 
 use e2e::etcd::START_TIMEOUT;
+use e2e::h2::{self, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, RST_STREAM, SETTINGS};
 use e2e::v3::TIMEOUT;
-use e2e::{Cluster, Etcd, Program, eventually, http};
+use e2e::{Cluster, Etcd, Program, Proxy, eventually, http};
 use tls::{Alpn, ClientSettings};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
-
-use crate::h2::{self, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, RST_STREAM, SETTINGS};
-use crate::proxies::Proxy;
 
 const TLS_PORT: u16 = 2378;
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";

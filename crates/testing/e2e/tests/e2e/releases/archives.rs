@@ -1,20 +1,19 @@
 //! Authors and the archive beside members of Go, and Go's tools on a restored file.
 
-use e2e::Program;
+use e2e::v3::json::number;
+use e2e::{Operator, Program, TIMEOUT};
 
 use super::snapshots::{restore, tool_of};
 use super::{STEADY_LEADER, assert_equal_hashes, id_of, with_program};
-use crate::calls::{Caller, TIMEOUT, number};
-use crate::past::Site;
 
 for_releases!(whoever_leads);
 
 fn whoever_leads(go: Program) {
     let mut site =
-        Site::archiving("release-archive", &[go, Program::Ours, Program::Ours], |spec| {
+        Operator::archiving("release-archive", &[go, Program::Ours, Program::Ours], |spec| {
             spec.set(STEADY_LEADER.0, STEADY_LEADER.1)
         });
-    let callers = Caller::for_all(&site.cluster);
+    let callers = site.cluster.connect_all();
     site.wait_archived();
     for leader in [0, 1] {
         let (old, id) = (site.cluster.wait_leader(TIMEOUT), number(&id_of(&callers[leader])));

@@ -1,24 +1,23 @@
 //! Checklist line 9: users, tokens, locks and promotions with a member of each program.
 
-use e2e::{Program, eventually};
+use e2e::membership::{add_and_promote, move_leader};
+use e2e::{Client, Program, TIMEOUT, eventually};
 
 use super::{assert_equal_hashes, start, start_settled, start_with, swap};
-use crate::calls::{Caller, TIMEOUT};
-use crate::maintenance::{add_and_promote, move_leader};
 
 for_releases!(tokens_and_promotions_work_through_either_member);
 for_releases!(signed_tokens_are_accepted_by_either_member: go_35 = GoEtcd351, go_37 = GoEtcd37);
 for_releases!(users_move_with_the_directory);
 
 #[track_caller]
-fn assert_permissions(user: &Caller, name: &str) {
+fn assert_permissions(user: &Client, name: &str) {
     user.ok("kv/put", format!(r#"{{"key":`{name}/k`}}"#));
     assert_eq!(user.call("kv/put", r#"{"key":`other`}"#)["code"], 7);
 }
 
 /// Asserts that each member accepts the tokens that the other gives to a user.
 #[track_caller]
-fn assert_tokens_travel(members: &[Caller], name: &str) {
+fn assert_tokens_travel(members: &[Client], name: &str) {
     for (issuer, other) in [(0, 1), (1, 0)] {
         let token = members[issuer].login(name).token;
         // Go's member refuses a token whose login it has not applied. It refuses this read too, but
@@ -30,7 +29,7 @@ fn assert_tokens_travel(members: &[Caller], name: &str) {
 
 /// Enables auth through one member, and returns a client of `root` for each.
 #[track_caller]
-fn enable_auth(members: &[Caller], through: usize) -> Vec<Caller> {
+fn enable_auth(members: &[Client], through: usize) -> Vec<Client> {
     members[through].enable_auth();
     for member in members {
         eventually("auth to be enabled on this member", TIMEOUT, || {
@@ -43,7 +42,7 @@ fn enable_auth(members: &[Caller], through: usize) -> Vec<Caller> {
 fn tokens_and_promotions_work_through_either_member(go: Program) {
     let leader = usize::from(matches!(go, Program::GoEtcd34 | Program::GoEtcd36));
     let mut cluster = start("release-auth", &[Program::Ours, go]);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     move_leader(&members, leader);
     members[0].add_user("ann");
     members[1].add_user("bob");
@@ -68,7 +67,7 @@ fn signed_tokens_are_accepted_by_either_member(go: Program) {
     let (private, public) = (keys.key.display(), keys.cert.display());
     let jwt = format!("jwt,sign-method=ES256,priv-key={private},pub-key={public}");
     let cluster = start_with("release-jwt", &[Program::Ours, go], &[("auth-token", &jwt)]);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     members[1].add_user("ann");
     enable_auth(&members, 1);
     assert_tokens_travel(&members, "ann");
@@ -77,10 +76,10 @@ fn signed_tokens_are_accepted_by_either_member(go: Program) {
 fn users_move_with_the_directory(go: Program) {
     let mut cluster = start_settled("release-users", go, 1);
     let member = cluster.member_mut(0);
-    Caller::new(member.client()).enable_auth().add_user("ann");
+    member.connect().enable_auth().add_user("ann");
     for (program, known, new) in [(Program::Ours, "ann", "bob"), (go, "bob", "eve")] {
         swap(member, program);
-        let guest = Caller::new(member.client());
+        let guest = member.connect();
         assert_permissions(&guest.login(known), known);
         guest.login("root").add_user(new);
     }

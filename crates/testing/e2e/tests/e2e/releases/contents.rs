@@ -1,10 +1,10 @@
 //! Writes data of every kind, and reads it in a form that can be compared between programs.
 
-use e2e::{Etcd, http};
+use e2e::v3::json::{expand, number, parse};
+use e2e::{Client, Etcd, http};
 use serde_json::{Value, json};
 
 use super::{put, v2};
-use crate::calls::{Caller, expand, number, parse};
 
 /// Enough writes to make a member with `SHORT_LOG` save a snapshot.
 const WRITES: usize = 130;
@@ -24,7 +24,7 @@ pub(super) struct Contents {
 impl Contents {
     #[track_caller]
     pub(super) fn of(member: &Etcd) -> Self {
-        let caller = Caller::new(member.client());
+        let caller = member.connect();
         let revision = revision(&caller);
         let hash = |at: u64| caller.ok("maintenance/hashkv", json!({ "revision": at }));
         let at = |at: u64| {
@@ -58,7 +58,7 @@ impl Contents {
 /// Writes keys that begin with `tag`, and returns all that the member has then.
 #[track_caller]
 pub(super) fn write(member: &Etcd, tag: &str, with_v2: bool) -> Contents {
-    let caller = Caller::new(member.client());
+    let caller = member.connect();
     if with_v2 {
         write_v2(member, tag);
     } else {
@@ -75,7 +75,7 @@ pub(super) fn write(member: &Etcd, tag: &str, with_v2: bool) -> Contents {
 
 /// Writes a history with overwrites, deletes, keys that are created again, a transaction, a lease,
 /// and a compaction in the middle.
-fn write_v3(caller: &Caller, tag: &str) {
+fn write_v3(caller: &Client, tag: &str) {
     let call = |name, request: &str| caller.ok(name, request.replace('@', tag));
     (0..8).for_each(|it| put(caller, &format!("{tag}/k{it}"), &format!("value {it}")));
     call("kv/deleterange", r#"{"key":`@/k1`}"#);
@@ -116,7 +116,7 @@ fn write_v2(member: &Etcd, tag: &str) {
     write("DELETE", "@/gone?recursive=true", "");
 }
 
-fn revision(caller: &Caller) -> u64 {
+fn revision(caller: &Client) -> u64 {
     number(&caller.ok("kv/range", r#"{"key":`none`}"#)["header"]["revision"])
 }
 

@@ -2,7 +2,7 @@
 //! they cannot.
 
 use e2e::etcd::STOP_TIMEOUT;
-use e2e::{Etcd, Exit, Program};
+use e2e::{Etcd, Exit, Program, TIMEOUT};
 use serde_json::{Value, json};
 
 use super::contents::{self, Contents};
@@ -10,13 +10,12 @@ use super::{
     SHORT_LOG, add_learner, assert_equal_hashes, etcdutl, get, has_v2, join, name_of, on_copy, put,
     start, start_settled, start_with, swap, v2, wait_cluster_version, with_program,
 };
-use crate::calls::{Caller, TIMEOUT};
 
 for_releases!(to_ours_and_on);
 
 fn to_ours_and_on(go: Program) {
     let mut cluster = start_settled("release-directory", go, 1);
-    let guest = Caller::new(cluster.member(0).client());
+    let guest = cluster.connect(0);
     guest.ok("lease/grant", r#"{"ID":7,"TTL":600}"#);
     guest.ok("kv/put", r#"{"key":`k`,"value":`v`,"lease":7}"#);
     let (learner, _) = add_learner(&mut cluster, 0, go);
@@ -56,7 +55,7 @@ fn to_ours_and_on(go: Program) {
 
 /// Returns what a client sees of keys, leases, members, alarms and users.
 fn seen_by_root(member: &Etcd) -> Value {
-    let root = Caller::new(member.client()).login("root");
+    let root = member.connect().login("root");
     json!([
         root.ok("kv/range", r#"{"key":`k`}"#)["kvs"],
         root.ok("lease/timetolive", r#"{"ID":7,"keys":true}"#)["keys"],
@@ -93,7 +92,7 @@ fn migrate(member: &mut Etcd, program: Program) {
 fn a_directory_of_ours_goes_to_37_once_its_v2_keys_are_gone() {
     let mut cluster = start("release-founded", &[Program::Ours]);
     let member = cluster.member_mut(0);
-    put(&Caller::new(member.client()), "k", "v");
+    put(&member.connect(), "k", "v");
     assert_eq!(v2(member, "PUT", "old", "value=1").status, 201);
     let checked = etcdutl(&["check", "upgrade", &member.client_url(), "--to", "3.7"]);
     assert!(checked.exit == Exit::Code(1) && checked.stdout.contains("v2-to-v3"), "{checked:?}");
@@ -106,7 +105,7 @@ fn a_directory_of_ours_goes_to_37_once_its_v2_keys_are_gone() {
     migrate(member, Program::GoEtcd37);
     for program in [Program::GoEtcd37, Program::Ours] {
         swap(member, program);
-        assert_eq!(get(&Caller::new(member.client()), "k"), "v");
+        assert_eq!(get(&member.connect(), "k"), "v");
     }
 }
 
@@ -142,7 +141,7 @@ fn without_snap_files_index_and_members_come_from_the_database() {
     let first = cluster.member_mut(0);
     let _ = first.terminate();
     *first = first.spec().clone().set("snapshot-count", "20").start();
-    let caller = Caller::new(first.client());
+    let caller = first.connect();
     while !first.log().contains("saved snapshot to disk") {
         put(&caller, "k", "v");
     }
@@ -159,8 +158,8 @@ fn without_snap_files_index_and_members_come_from_the_database() {
     assert_eq!(obstacles(first, Program::Ours), "");
     swap(first, Program::Ours);
     first.wait_log("took the members from the database", TIMEOUT);
-    let members = Caller::for_all(&cluster);
-    crate::maintenance::move_leader(&members, 0);
+    let members = cluster.connect_all();
+    e2e::membership::move_leader(&members, 0);
     put(&members[0], "k", "new");
     assert_eq!(get(&members[1], "k"), "new");
     assert_equal_hashes(&members);

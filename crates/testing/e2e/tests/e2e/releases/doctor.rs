@@ -2,16 +2,15 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use e2e::slow_syncs::SlowSyncs;
 use e2e::wait::SetAtEnd;
-use e2e::{Authority, Cluster, Program, TempDir, eventually};
+use e2e::{Authority, Client, Cluster, Program, TIMEOUT, TempDir, eventually};
 use serde_json::json;
 
 use super::{STEADY_LEADER, start_with, versions};
-use crate::calls::{Caller, TIMEOUT};
 use crate::doctor::{etcdctl, expect};
-use crate::faults::disk::SlowSyncs;
 
-fn under_load<T>(caller: &Caller, work: impl FnOnce() -> T) -> T {
+fn under_load<T>(caller: &Client, work: impl FnOnce() -> T) -> T {
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let _stop = SetAtEnd(&is_done);
@@ -29,7 +28,7 @@ fn faults_are_named(program: Program) {
     let mut cluster = start_with("doctor-go", &[program; 3], &[STEADY_LEADER]);
     let (endpoints, leader) = (cluster.endpoints(), cluster.wait_leader(TIMEOUT));
     let [victim, other] = [1, 2].map(|step| (leader + step) % 3);
-    let (caller, name) = (Caller::new(cluster.member(leader).client()), format!("m{victim}"));
+    let (caller, name) = (cluster.connect(leader), format!("m{victim}"));
     under_load(&caller, || {
         let text = etcdctl(&endpoints[..1]).run(&["doctor"]).success();
         assert!(text.starts_with("healthy: 3 of 3") && text.contains("1 may fail"), "{text}");
@@ -110,7 +109,7 @@ fn doctor_checks_the_go_members_that_an_etch_member_cannot() {
     let programs = [Program::Ours, Program::GoEtcd351, Program::GoEtcd351];
     let cluster = start_with("doctor-mixed", &programs, &[STEADY_LEADER]);
     assert_eq!(expect(&cluster.endpoints()[..1], &[], 0, &[])["quorum"]["may_fail"], 1);
-    let inside = Caller::new(cluster.member(0).client()).ok("etch/members", "{}");
+    let inside = cluster.connect(0).ok("etch/members", "{}");
     assert_eq!(inside["findings"][0]["kind"], "unchecked", "{inside}");
     assert!(inside["quorum"]["may_fail"].is_null(), "{inside}");
 }

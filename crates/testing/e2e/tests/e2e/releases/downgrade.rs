@@ -1,11 +1,10 @@
 //! Checklist line 7: downgrades, with our member as the leader and as a follower.
 
-use e2e::{Cluster, Program, eventually, http};
+use e2e::membership::move_leader;
+use e2e::{Cluster, Program, TIMEOUT, eventually, http};
 use serde_json::json;
 
 use super::{assert_equal_hashes, name_of, put, start_settled, swap, v2, wait_cluster_version};
-use crate::calls::{Caller, TIMEOUT};
-use crate::maintenance::move_leader;
 
 const OURS: usize = 0;
 const GO: usize = 1;
@@ -14,7 +13,7 @@ const GO: usize = 1;
 fn begin(from: Program, to: Program, leader: usize) -> Cluster {
     let mut cluster = start_settled("release-downgrade", from, 2);
     swap(cluster.member_mut(OURS), Program::Ours);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     move_leader(&members, leader);
     let request = |action, version| json!({"action": action, "version": version});
     for member in &members {
@@ -37,7 +36,7 @@ fn finish(from: Program, to: Program, leader: usize) -> Cluster {
     cluster.member(GO).wait_log("The server is ready to downgrade", TIMEOUT);
     swap(cluster.member_mut(GO), to);
     // Go's 3.5.1 cannot end a downgrade, so ours leads.
-    move_leader(&Caller::for_all(&cluster), OURS);
+    move_leader(&cluster.connect_all(), OURS);
     eventually("the downgrade to end", TIMEOUT, || (!is_downgrading(&cluster)).then_some(()));
     cluster
 }
@@ -46,7 +45,7 @@ fn finish(from: Program, to: Program, leader: usize) -> Cluster {
 fn ours_leads_from_37_to_36_and_hands_its_directory_over() {
     let mut cluster = finish(Program::GoEtcd37, Program::GoEtcd36, OURS);
     swap(cluster.member_mut(OURS), Program::GoEtcd36);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     put(&members[OURS], "k", "v");
     assert_equal_hashes(&members);
 }
@@ -61,7 +60,7 @@ fn go_leads_from_36_to_35_and_v2_is_back() {
 fn either_member_cancels() {
     for (leader, through) in [(OURS, GO), (GO, OURS)] {
         let cluster = begin(Program::GoEtcd37, Program::GoEtcd36, leader);
-        Caller::for_all(&cluster)[through].ok("maintenance/downgrade", r#"{"action":"CANCEL"}"#);
+        cluster.connect_all()[through].ok("maintenance/downgrade", r#"{"action":"CANCEL"}"#);
         assert!(!is_downgrading(&cluster));
     }
 }

@@ -3,30 +3,27 @@
 use e2e::Program;
 
 use super::{join, start, wait_cluster_version};
-use crate::calls::Caller;
 
 #[test]
 fn a_cancellation_through_go_restores_the_version() {
     let mut cluster = start("release-cancel", &[Program::Ours]);
-    let etch = Caller::new(cluster.member(0).client());
+    let etch = cluster.connect(0);
     etch.ok("etch/raise-version", r#"{"version":"3.7"}"#);
     join(&mut cluster, 0, Program::GoEtcd37);
     etch.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.6"}"#);
     wait_cluster_version(cluster.member(1), "3.6");
-    Caller::new(cluster.member(1).client()).ok("maintenance/downgrade", r#"{"action":"CANCEL"}"#);
+    cluster.connect(1).ok("maintenance/downgrade", r#"{"action":"CANCEL"}"#);
     wait_cluster_version(cluster.member(1), "3.7");
 }
 
 #[test]
 fn etcd_3_5_joins_after_a_lowering_and_prevents_the_next() {
     let mut cluster = start("release-lowered", &[Program::Ours]);
-    let etch = Caller::new(cluster.member(0).client());
+    let etch = cluster.connect(0);
     etch.ok("etch/raise-version", r#"{"version":"3.6"}"#);
     etch.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.5"}"#);
     let validate = || etch.call("maintenance/downgrade", r#"{"version":"3.4"}"#);
-    e2e::eventually("the downgrade to end", crate::calls::TIMEOUT, || {
-        validate().get("version").map(drop)
-    });
+    e2e::eventually("the downgrade to end", e2e::TIMEOUT, || validate().get("version").map(drop));
     join(&mut cluster, 0, Program::GoEtcd351);
     assert!(validate()["message"].to_string().contains("would exit"));
 }

@@ -8,7 +8,6 @@ use e2e::{Cluster, Program, Shell};
 
 use super::load::under_load;
 use super::{assert_equal_hashes, name_of, start_settled, swap, wait_cluster_version};
-use crate::calls::Caller;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/exchange/exchange.sh");
 
@@ -21,7 +20,7 @@ fn to_ours_and_back(go: Program) {
             run_script(cluster, program);
             assert!(cluster.members().iter().all(|member| member.spec().runs(program)));
             cluster.members().iter().for_each(|member| wait_cluster_version(member, name_of(go)));
-            assert_equal_hashes(&Caller::for_all(cluster));
+            assert_equal_hashes(&cluster.connect_all());
         }
     });
     println!("etcd {} to etch and back: longest gap between writes {longest_gap:?}", name_of(go));

@@ -1,10 +1,9 @@
 //! Checklist line 5: a second server on the directory of a running one stays out, and does not
 //! disturb it.
 
-use e2e::{Cluster, Etcd, Exit, Program};
+use e2e::{Cluster, Etcd, Exit, Program, TIMEOUT};
 
 use super::{get, put, start};
-use crate::calls::{Caller, TIMEOUT};
 
 /// All servers wait ten seconds for the lock before they report it, so one test has all cases.
 #[test]
@@ -16,7 +15,7 @@ fn neither_program_opens_a_directory_that_the_other_uses() {
         (Program::GoEtcd37, "db file is flocked by another process"),
     ];
     let mut ours = start("release-locked", &[Program::Ours]);
-    put(&Caller::new(ours.member(0).client()), "k", "before");
+    put(&ours.member(0).connect(), "k", "before");
     let running = cases.map(|(program, notice)| {
         let (waiting_go, go) = (beside(&ours, program), start("release-locked", &[program]));
         (waiting_go, notice, beside(&go, Program::Ours), go)
@@ -26,15 +25,15 @@ fn neither_program_opens_a_directory_that_the_other_uses() {
         let database = go.specs()[0].data_dir().join("member/snap/db").display().to_string();
         let cause = format!("cannot open database {database}: another process has locked it");
         assert!(refused.log().contains(&cause));
-        put(&Caller::new(go.member(0).client()), "k", "after");
+        put(&go.member(0).connect(), "k", "after");
         // Go's server waits without a time limit.
         waiting_go.wait_log(notice, TIMEOUT);
         assert!(waiting_go.exit().is_none() && !waiting_go.log().contains("ready to serve"));
-        put(&Caller::new(ours.member(0).client()), "k", "after");
+        put(&ours.member(0).connect(), "k", "after");
     }
     ours.member_mut(0).kill9();
     ours.member_mut(0).restart();
-    assert_eq!(get(&Caller::new(ours.member(0).client()), "k"), "after");
+    assert_eq!(get(&ours.member(0).connect(), "k"), "after");
 }
 
 /// Starts a second server on the directory of the only member, with an address of its own.

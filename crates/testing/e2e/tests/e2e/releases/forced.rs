@@ -1,11 +1,10 @@
 //! Checklist line 5: `--force-new-cluster` on the directories of three members of ours.
 
-use e2e::{Cluster, Etcd, Program, eventually};
+use e2e::membership::move_leader;
+use e2e::{Cluster, Etcd, Program, TIMEOUT, eventually};
 
 use super::contents::{self, Contents};
 use super::{SHORT_LOG, STEADY_LEADER, etcdutl, on_copy, put, start_with, v2};
-use crate::calls::{Caller, TIMEOUT};
-use crate::maintenance::move_leader;
 
 #[test]
 fn one_of_three_members_goes_on_alone() {
@@ -18,7 +17,7 @@ fn one_of_three_members_goes_on_alone() {
     // Go's `--force-new-cluster` drops the entries after the commit index in the log, which a
     // member writes when it stops or with its next entry. The entry below must reach both remaining
     // members, and changes no contents. The stop may have caused an election.
-    let caller = Caller::new(cluster.member(0).client());
+    let caller = cluster.connect(0);
     eventually("a further entry", TIMEOUT, || {
         caller.call("lease/grant", r#"{"TTL":9000}"#).get("ID").cloned()
     });
@@ -29,7 +28,7 @@ fn one_of_three_members_goes_on_alone() {
             let spec = on_copy(cluster.member(number), program);
             let mut member = spec.clone().set("force-new-cluster", "true").start();
             assert_eq!(Contents::of(&member), expected, "{program:?}");
-            put(&Caller::new(member.client()), "alone", "yes");
+            put(&member.connect(), "alone", "yes");
             assert_eq!(v2(&member, "PUT", "alone", "value=yes").status, 201);
             if program == Program::Ours {
                 let after = Contents::of(&member);
@@ -79,7 +78,7 @@ fn after_a_crash_a_delete_without_quorum_is_kept_and_logged() {
 /// Returns a cluster in which only m0 runs, and a delete of the key `k` has timed out there.
 fn with_uncommitted_delete() -> Cluster {
     let mut cluster = start_with("release-tail", &[Program::Ours; 2], &[STEADY_LEADER]);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     move_leader(&members, 0);
     put(&members[0], "k", "v");
     cluster.member_mut(1).kill9();
@@ -98,5 +97,5 @@ fn force(member: &Etcd, program: Program) -> Etcd {
 }
 
 fn has_key(member: &Etcd) -> bool {
-    Caller::new(member.client()).ok("kv/range", r#"{"key":`k`}"#)["kvs"].is_array()
+    member.connect().ok("kv/range", r#"{"key":`k`}"#)["kvs"].is_array()
 }

@@ -1,11 +1,10 @@
 //! Checklist line 5: ours starts on what Go's etcd has left: before its first snapshot, killed, or
 //! stopped.
 
-use e2e::{Etcd, Program, eventually};
+use e2e::{Etcd, Program, TIMEOUT, eventually};
 
 use super::contents::{self, Contents};
 use super::{SHORT_LOG, has_v2, on_copy, start_settled, v2, with_options};
-use crate::calls::TIMEOUT;
 
 for_releases!(ours_answers_the_same);
 

@@ -1,19 +1,18 @@
 //! Checklist line 10: corruption checks raise no false alarm where Go hashes differently (decision
 //! 0007).
 
-use e2e::{Cluster, Program, eventually};
+use e2e::membership::move_leader;
+use e2e::{Cluster, Program, TIMEOUT, eventually};
 
 use super::{STEADY_LEADER, put};
-use crate::calls::{Caller, TIMEOUT};
-use crate::maintenance::move_leader;
 
 for_releases!(an_empty_compacted_store_passes_all_checks);
 
 fn an_empty_compacted_store_passes_all_checks(go: Program) {
     let mut cluster = start_with_checks(go);
     // If Go 3.4 checks during the delete, it finds that two of its own hashes differ.
-    move_leader(&Caller::for_all(&cluster), 0);
-    let ours = Caller::new(cluster.member(0).client());
+    move_leader(&cluster.connect_all(), 0);
+    let ours = cluster.connect(0);
     put(&ours, "a", "1");
     put(&ours, "a", "2");
     ours.ok("kv/compaction", r#"{"revision":3,"physical":true}"#);
@@ -24,15 +23,14 @@ fn an_empty_compacted_store_passes_all_checks(go: Program) {
         member.restart();
         member.wait_log("initial corruption checking passed", TIMEOUT);
     }
-    Caller::new(cluster.member(0).client())
-        .ok("kv/compaction", r#"{"revision":4,"physical":true}"#);
+    cluster.connect(0).ok("kv/compaction", r#"{"revision":4,"physical":true}"#);
     assert_no_alarm(&cluster);
 }
 
 #[test]
 fn a_transaction_that_deletes_and_puts_the_only_key_raises_no_alarm() {
     let cluster = start_with_checks(Program::GoEtcd37);
-    let ours = Caller::new(cluster.member(0).client());
+    let ours = cluster.connect(0);
     put(&ours, "a", "1");
     ours.ok("kv/compaction", r#"{"revision":2,"physical":true}"#);
     let delete = r#"{"request_delete_range":{"key":`a`,"range_end":"AA=="}}"#;
@@ -43,7 +41,7 @@ fn a_transaction_that_deletes_and_puts_the_only_key_raises_no_alarm() {
 #[test]
 fn a_compaction_at_revision_0_raises_no_alarm() {
     let cluster = start_with_checks(Program::GoEtcd37);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     // A check that Go runs during this compaction could blame even a Go member.
     move_leader(&members, 0);
     put(&members[1], "a", "1");
@@ -69,7 +67,7 @@ fn start_with_checks(go: Program) -> Cluster {
 /// Lets each member lead for three checks. The first may have begun earlier, and an alarm is raised
 /// only after its check.
 fn assert_no_alarm(cluster: &Cluster) {
-    let members = Caller::for_all(cluster);
+    let members = cluster.connect_all();
     // Go must apply the last write before it leads, or two of its own hashes can differ.
     members[1].ok("kv/range", r#"{"key":`a`}"#);
     for leader in [1, 0] {

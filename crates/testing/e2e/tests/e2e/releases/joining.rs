@@ -1,6 +1,8 @@
 //! Checklist lines 2, 3 and 4: members that join a cluster of the other program.
 
-use e2e::{Program, eventually};
+use e2e::membership::move_leader;
+use e2e::v3::json::{number, parse};
+use e2e::{Program, TIMEOUT, eventually};
 use serde_json::json;
 
 use super::load::under_load;
@@ -8,15 +10,13 @@ use super::{
     add_learner, assert_equal_hashes, join, name_of, put, start, start_settled, v2,
     wait_cluster_version,
 };
-use crate::calls::{Caller, TIMEOUT, number};
-use crate::maintenance::move_leader;
 
 for_releases!(go_joins_after_v2_was_used: go_36 = GoEtcd36, go_37 = GoEtcd37);
 for_releases!(ours_joins_and_gives_back: go_36 = GoEtcd36, go_37 = GoEtcd37);
 
 fn go_joins_after_v2_was_used(go: Program) {
     let mut cluster = start("release-late", &[Program::Ours]);
-    let ours = Caller::new(cluster.member(0).client());
+    let ours = cluster.connect(0);
     put(&ours, "k", "v");
     let (id, spec) = add_learner(&mut cluster, 0, go);
     // A member that has not started has no known release yet, so it does not block v2 writes.
@@ -35,7 +35,7 @@ fn go_joins_after_v2_was_used(go: Program) {
     // The log still has the v2 requests, so the member must get a snapshot.
     let (_, spec) = add_learner(&mut cluster, 0, go);
     cluster.join(&spec);
-    let learner = Caller::new(cluster.member(2).client());
+    let learner = cluster.connect(2);
     let has_key = |key: &str| {
         let read = learner.call("kv/range", format!(r#"{{"key":`{key}`,"serializable":true}}"#));
         read.get("kvs").cloned()
@@ -49,7 +49,7 @@ fn go_joins_after_v2_was_used(go: Program) {
     cluster.member_mut(0).restart();
     let refusal = v2(cluster.member(0), "PUT", "new", "value=1").body;
     assert!(refusal.contains(r#"member \"m2\""#), "{refusal}");
-    put(&Caller::new(cluster.member(0).client()), "later", "v");
+    put(&cluster.connect(0), "later", "v");
     *cluster.member_mut(2) = spec.spawn();
     eventually("the later key on the learner", TIMEOUT, || has_key("later"));
 }
@@ -60,11 +60,11 @@ fn ours_joins_and_gives_back(go: Program) {
         let ours = join(cluster, 0, Program::Ours);
         let to_peers =
             e2e::http::get(cluster.member(1).peer(), "/version").expect("a response").body;
-        let announced = crate::calls::parse(&to_peers)["etcdserver"].to_string();
+        let announced = parse(&to_peers)["etcdserver"].to_string();
         assert!(announced.starts_with(&format!("\"{}.", name_of(go))), "{announced}");
-        move_leader(&Caller::for_all(cluster), 1);
+        move_leader(&cluster.connect_all(), 1);
         join(cluster, 1, go);
-        let members = Caller::for_all(cluster);
+        let members = cluster.connect_all();
         assert_equal_hashes(&members);
         move_leader(&members, 2);
         members[2].ok("cluster/member/remove", json!({ "ID": ours }));

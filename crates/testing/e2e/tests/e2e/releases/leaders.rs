@@ -1,15 +1,15 @@
 //! Checklist line 10: either program hands the lead over when it stops, wins an election by the
 //! vote of the other, and returns nothing stale after a pause.
 
-use e2e::{Cluster, Program, eventually};
+use e2e::membership::move_leader;
+use e2e::v3::json::{number, text};
+use e2e::{Cluster, Program, TIMEOUT, eventually};
 use nix::sys::signal::Signal;
 
 use super::{
     STEADY_LEADER, assert_equal_hashes, callers, get, id_of, put, put_after_election, start,
     start_with, status,
 };
-use crate::calls::{Caller, TIMEOUT, number, text};
-use crate::maintenance::move_leader;
 
 const GO: usize = 2;
 
@@ -20,7 +20,7 @@ for_releases!(either_wins_after_a_kill_or_a_pause: go_35 = GoEtcd351, go_37 = Go
 fn a_leader_hands_over_before_it_stops(go: Program) {
     let mut cluster = start_with("release-hand-over", &[Program::Ours, go], &[STEADY_LEADER]);
     for leader in [0, 1] {
-        let members = Caller::for_all(&cluster);
+        let members = cluster.connect_all();
         move_leader(&members, leader);
         put(&members[1 - leader], "k", "v");
         let next_term = number(&status(&members[leader])["raftTerm"]) + 1;
@@ -36,14 +36,14 @@ fn a_leader_hands_over_before_it_stops(go: Program) {
         assert!(is_handed_over, "m{leader} ended without a successor at term {next_term}");
         member.restart();
     }
-    assert_equal_hashes(&Caller::for_all(&cluster));
+    assert_equal_hashes(&cluster.connect_all());
 }
 
 fn either_wins_after_a_kill_or_a_pause(go: Program) {
     let mut cluster = start("release-elections", &[Program::Ours, Program::Ours, go]);
     win_by_vote(&mut cluster, GO, 1);
     win_by_vote(&mut cluster, 1, GO);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     for leader in [GO, 0] {
         move_leader(&members, leader);
         put(&members[leader], "seen", "before");
@@ -61,7 +61,7 @@ fn either_wins_after_a_kill_or_a_pause(go: Program) {
 
 /// Kills the leader m0 while `voter` lacks an entry, so that only `winner` can succeed it.
 fn win_by_vote(cluster: &mut Cluster, winner: usize, voter: usize) {
-    let members = Caller::for_all(cluster);
+    let members = cluster.connect_all();
     move_leader(&members, 0);
     cluster.member_mut(voter).kill9();
     put(&members[winner], "winner", &winner.to_string());
@@ -70,7 +70,7 @@ fn win_by_vote(cluster: &mut Cluster, winner: usize, voter: usize) {
     put_after_election(&members[winner], "k", "v");
     assert_eq!(status(&members[winner])["leader"], id_of(&members[winner]));
     cluster.member_mut(0).restart();
-    assert!(Caller::for_all(cluster).iter().all(|it| get(it, "winner") == winner.to_string()));
+    assert!(cluster.connect_all().iter().all(|it| get(it, "winner") == winner.to_string()));
 }
 
 fn wait_new_leader(cluster: &Cluster, old: usize) {
@@ -83,13 +83,13 @@ fn wait_new_leader(cluster: &Cluster, old: usize) {
 #[test]
 fn go_checks_our_hash_when_it_starts_and_while_it_leads() {
     let mut cluster = start("release-corruption", &[Program::Ours, Program::GoEtcd351]);
-    put(&Caller::new(cluster.member(0).client()), "k", "v");
+    put(&cluster.connect(0), "k", "v");
     let go = cluster.member_mut(1);
     let _ = go.terminate();
     let spec = go.spec().clone().set("experimental-initial-corrupt-check", "true");
     *go = spec.set("experimental-corrupt-check-time", "1s").start();
     assert!(go.log().contains("initial corruption checking passed"));
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     move_leader(&members, 1);
     cluster.member(1).wait_log(r#"corruption check","number-of-peers-checked":1"#, TIMEOUT);
     assert!(members[1].ok("maintenance/alarm", "{}")["alarms"].is_null());

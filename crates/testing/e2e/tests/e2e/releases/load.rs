@@ -4,11 +4,9 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use e2e::v3::Client;
-use e2e::{Cluster, SetAtEnd, eventually};
+use e2e::v3::json::number;
+use e2e::{Client, Cluster, SetAtEnd, TIMEOUT, eventually};
 use proto::etcdserverpb::{PutRequest, PutResponse};
-
-use crate::calls::{Caller, TIMEOUT, number};
 
 /// Time after which the client gives up on one member.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -27,7 +25,7 @@ pub(super) fn under_load(cluster: &mut Cluster, change: impl FnOnce(&mut Cluster
         writer.join().expect("no failed write")
     });
     let all = r#"{"key":`load/`,"range_end":`load0`,"count_only":true}"#;
-    assert_eq!(number(&Caller::new(servers[0]).ok("kv/range", all)["count"]), count);
+    assert_eq!(number(&Client::new(servers[0]).ok("kv/range", all)["count"]), count);
     longest_gap
 }
 

@@ -1,15 +1,14 @@
 //! Checklist line 12: under a leader of the other program, members catch up from a snapshot, join,
 //! change their URLs and leave.
 
-use e2e::{Cluster, Program};
+use e2e::membership::move_leader;
+use e2e::{Cluster, Program, TIMEOUT};
 use serde_json::{Value, json};
 
 use super::contents::{self, Contents};
 use super::{
     SHORT_LOG, STEADY_LEADER, add_learner, add_member, callers, has_v2, id_of, promote, start_with,
 };
-use crate::calls::{Caller, TIMEOUT};
-use crate::maintenance::move_leader;
 
 const GO: usize = 2;
 /// The numbers of the members that join.
@@ -53,7 +52,7 @@ fn catch_up_join_and_leave(go: Program) {
 
 /// Lets a member of each program miss so many writes that it needs a snapshot from the other.
 fn catch_up(cluster: &mut Cluster, with_v2: bool) {
-    move_leader(&Caller::for_all(cluster), 0);
+    move_leader(&cluster.connect_all(), 0);
     let _ = cluster.member_mut(1).terminate();
     contents::write(cluster.member(0), "missed-by-ours", with_v2);
     assert_same(cluster, &[0, GO]);
@@ -65,7 +64,7 @@ fn catch_up(cluster: &mut Cluster, with_v2: bool) {
     cluster.member(1).wait_log("installing snapshot", TIMEOUT);
     assert_same(cluster, &[0, 1, GO]);
 
-    move_leader(&Caller::for_all(cluster), 0);
+    move_leader(&cluster.connect_all(), 0);
     let _ = cluster.member_mut(GO).terminate();
     contents::write(cluster.member(0), "missed-by-go", with_v2);
     cluster.member_mut(GO).restart();
@@ -76,9 +75,9 @@ fn catch_up(cluster: &mut Cluster, with_v2: bool) {
 /// Removes a member through another. It must end by itself.
 #[track_caller]
 fn remove(cluster: &mut Cluster, through: usize, gone: usize) {
-    let id = id_of(&Caller::new(cluster.member(gone).client()));
+    let id = id_of(&cluster.connect(gone));
     let request = json!({ "ID": id });
-    let left = Caller::new(cluster.member(through).client()).ok("cluster/member/remove", request);
+    let left = cluster.connect(through).ok("cluster/member/remove", request);
     assert!(!left["members"].to_string().contains(&id.to_string()), "{left}");
     cluster.member_mut(gone).wait_exit(TIMEOUT);
 }

@@ -1,6 +1,8 @@
 //! Checklist lines 1, 2, 3 and 8: new clusters in which either program has the majority.
 
-use e2e::{Cluster, Program, eventually};
+use e2e::membership::move_leader;
+use e2e::v3::json::{credentials, number, parse, text};
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use super::load::under_load;
@@ -8,8 +10,6 @@ use super::{
     assert_equal_hashes, get, has_v2, name_of, put, put_after_election, start, v2,
     wait_cluster_version,
 };
-use crate::calls::{Caller, TIMEOUT, number, parse, text};
-use crate::maintenance::move_leader;
 
 const OURS: usize = 0;
 const GO: usize = 2;
@@ -30,23 +30,23 @@ fn with_a_majority_of_go(go: Program) {
 #[test]
 fn a_leader_of_37_outlives_the_restarts_of_ours() {
     let mut cluster = start("release-restarts", &[Program::Ours, Program::Ours, Program::GoEtcd37]);
-    move_leader(&Caller::for_all(&cluster), GO);
+    move_leader(&cluster.connect_all(), GO);
     for member in &mut cluster.members_mut()[..GO] {
         let _ = member.terminate();
         member.restart();
     }
-    put(&Caller::new(cluster.member(GO).client()), "k", "v");
-    assert_equal_hashes(&Caller::for_all(&cluster));
+    put(&cluster.connect(GO), "k", "v");
+    assert_equal_hashes(&cluster.connect_all());
 }
 
 #[test]
 fn a_leader_of_37_checks_our_hash_after_a_compaction() {
-    let cluster = crate::calls::start(
+    let cluster = Cluster::with_options(
         "release-hashes",
         &[Program::Ours, Program::GoEtcd37],
         &[("feature-gates", "CompactHashCheck=true"), ("compact-hash-check-time", "200ms")],
     );
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     move_leader(&members, 1);
     (0..3).for_each(|_| put(&members[0], "k", "v"));
     members[0].ok("kv/compaction", r#"{"revision":3,"physical":true}"#);
@@ -57,7 +57,7 @@ fn a_leader_of_37_checks_our_hash_after_a_compaction() {
 #[test]
 fn ours_with_34_and_35() {
     let cluster = start("release-three", &[Program::Ours, Program::GoEtcd34, Program::GoEtcd351]);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     for leader in [2, 0, 1] {
         move_leader(&members, leader);
         for (through, member) in cluster.members().iter().enumerate() {
@@ -87,7 +87,7 @@ fn exercise(programs: &[Program; 3]) {
     let mut cluster = start("release-new", programs);
     under_load(&mut cluster, |cluster| {
         for leader in [OURS, GO] {
-            let members = Caller::for_all(cluster);
+            let members = cluster.connect_all();
             move_leader(&members, leader);
             for through in 0..members.len() {
                 use_keys_and_leases(&members, through, 1 + 10 * leader + through);
@@ -99,12 +99,12 @@ fn exercise(programs: &[Program; 3]) {
             cluster.member_mut(leader).restart();
         }
     });
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     members.iter().zip(["ann", "bob", "eve"]).for_each(|(member, name)| member.add_user(name));
     members[GO].enable_auth();
     for member in &members {
         let ann = eventually("auth to be enabled on this member", TIMEOUT, || {
-            let login = member.call("auth/authenticate", crate::calls::credentials("ann"));
+            let login = member.call("auth/authenticate", credentials("ann"));
             login["token"].as_str().map(|token| member.with_token(Some(token)))
         });
         put(&ann, "ann/k", "v");
@@ -113,7 +113,7 @@ fn exercise(programs: &[Program; 3]) {
     assert_equal_hashes(&members.iter().map(|member| member.login("root")).collect::<Vec<_>>());
 }
 
-fn use_keys_and_leases(members: &[Caller], through: usize, lease: usize) {
+fn use_keys_and_leases(members: &[Client], through: usize, lease: usize) {
     let (member, key) = (&members[through], format!("key{lease}"));
     member.ok("lease/grant", json!({"ID": lease, "TTL": 600}));
     let written = member.ok("kv/put", format!(r#"{{"key":`{key}`,"value":`v`,"lease":{lease}}}"#));
@@ -133,7 +133,7 @@ fn use_keys_and_leases(members: &[Caller], through: usize, lease: usize) {
     assert_eq!(member.ok("kv/deleterange", format!(r#"{{"key":`{key}`}}"#))["deleted"], "1");
 }
 
-fn add_and_remove_a_learner(cluster: &Cluster, member: &Caller) {
+fn add_and_remove_a_learner(cluster: &Cluster, member: &Client) {
     let peer = e2e::etcd::peer_url(cluster.addresses().claim());
     let added = member.ok("cluster/member/add", json!({"peerURLs": [peer], "isLearner": true}));
     assert_eq!(added["member"]["isLearner"], true);

@@ -4,13 +4,12 @@ use e2e::{Api, Cluster, Etcdctl, Program, Spec};
 
 use super::contents::{self, Contents};
 use super::{SHORT_LOG, get, put, start_settled, start_with, swap, v2, with_program};
-use crate::calls::Caller;
 
 for_releases!(restored_and_started_by_either);
 
 fn restored_and_started_by_either(go: Program) {
     let mut cluster = start_settled("release-snapshot", go, 1);
-    put(&Caller::new(cluster.member(0).client()), "k", "v");
+    put(&cluster.connect(0), "k", "v");
     let file = save(&cluster, Program::OurEtcdctl);
     let spec = cluster.specs()[0].clone();
     cluster.member_mut(0).kill9();
@@ -18,7 +17,7 @@ fn restored_and_started_by_either(go: Program) {
         for server in [Program::Ours, go] {
             restore(tool, &file, &spec);
             let restored = with_program(&spec, server).start();
-            let caller = Caller::new(restored.client());
+            let caller = restored.connect();
             assert_eq!(get(&caller, "k"), "v", "restored by {tool:?}, started by {server:?}");
             put(&caller, "k", "new");
         }

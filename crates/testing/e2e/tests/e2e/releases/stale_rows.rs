@@ -5,19 +5,18 @@
 //! changed, the row still contains the old ones. The correct data is in the log and in `.snap`
 //! files.
 
-use e2e::Program;
+use e2e::{Program, TIMEOUT};
 use serde_json::json;
 
 use super::contents::{self, Contents};
 use super::{SHORT_LOG, id_of, join, on_copy, put_after_election, start_with, swap};
-use crate::calls::{Caller, TIMEOUT};
 
 #[test]
 fn promoted_and_updated_members_of_351_are_seen_as_they_are() {
     let mut cluster = start_with("release-stale", &[Program::GoEtcd351; 2], &SHORT_LOG);
     contents::write(cluster.member(0), "founders", true);
     join(&mut cluster, 0, Program::GoEtcd351);
-    let members = Caller::for_all(&cluster);
+    let members = cluster.connect_all();
     let host = cluster.hosts()[1];
     let urls = [2380, 2390].map(|port| format!("http://{host}:{port}"));
     members[0].ok("cluster/member/update", json!({"ID": id_of(&members[1]), "peerURLs": urls}));

@@ -3,12 +3,12 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use e2e::{Etcd, Program, eventually, http, v3};
+use e2e::v3::json::number;
+use e2e::{Etcd, Program, TIMEOUT, eventually, http};
 use proto::etcdserverpb::{PutRequest, PutResponse};
 
 use super::contents::{self, Contents};
 use super::{SHORT_LOG, on_copy, put, start, start_with, swap, v2, with_options};
-use crate::calls::{Caller, TIMEOUT, number};
 
 const GO: [Program; 2] = [Program::GoEtcd34, Program::GoEtcd351];
 
@@ -32,7 +32,7 @@ fn before_the_first_snapshot_after_a_stop_and_after_a_kill() {
 
     ours.restart();
     let before = contents::write(ours, "killed", true);
-    put(&Caller::new(ours.client()), "last", "words");
+    put(&ours.connect(), "last", "words");
     ours.kill9();
     let killed = Contents::of(&on_copy(ours, Program::Ours).start());
     assert_eq!((killed.revision, &killed.v2), (before.revision + 1, &before.v2));
@@ -44,7 +44,7 @@ fn assert_go_answers(ours: &Etcd, expected: &Contents) {
     for program in GO {
         let go = on_copy(ours, program).set("force-new-cluster", "true").start();
         assert_eq!(&Contents::of(&go), expected, "{program:?}");
-        put(&Caller::new(go.client()), "go", "on");
+        put(&go.connect(), "go", "on");
         assert_eq!(v2(&go, "PUT", "go", "value=on").status, 201);
     }
 }
@@ -55,8 +55,8 @@ fn there_and_back(go: Program) {
     contents::write(member, "ours", true);
     swap(member, go);
     contents::write(member, "go", true);
-    Caller::new(member.client()).ok("maintenance/defragment", "{}");
-    put(&Caller::new(member.client()), "after", "defrag");
+    member.connect().ok("maintenance/defragment", "{}");
+    put(&member.connect(), "after", "defrag");
     let of_go = Contents::of(member);
     swap(member, Program::Ours);
     assert_eq!(Contents::of(member), of_go);
@@ -86,7 +86,7 @@ fn after_a_kill_during_writes_all_programs_find_the_same() {
     let mut cluster = start_with("release-busy", &[Program::Ours], &SHORT_LOG);
     let ours = cluster.member_mut(0);
     contents::write(ours, "quiet", true);
-    let (server, caller) = (ours.client(), Caller::new(ours.client()));
+    let (server, caller) = (ours.client(), ours.connect());
     let counts = [AtomicUsize::new(0), AtomicUsize::new(0)];
     let write = |count: &AtomicUsize, write: &dyn Fn(usize) -> bool| {
         while write(count.load(Ordering::Relaxed)) {
@@ -111,7 +111,7 @@ fn after_a_kill_during_writes_all_programs_find_the_same() {
     let found = [Program::Ours, GO[0], GO[1]].map(|program| {
         let member = on_copy(ours, program).start();
         let range = format!(r#"{{"key":`busy/`,"range_end":`busy/{v3_count:06}`}}"#);
-        let read = Caller::new(member.client()).ok("kv/range", range);
+        let read = member.connect().ok("kv/range", range);
         assert_eq!(number(&read["count"]), v3_count as u64, "{program:?}");
         let has = |it| v2(&member, "GET", &format!("busy/{it}"), "").status == 200;
         assert!((0..v2_count).all(has), "{program:?}");
@@ -128,12 +128,12 @@ fn logs_that_were_cut() {
     let value = "0123456789abcdef".repeat(90_000).into();
     let large = PutRequest { key: "large".into(), value, ..PutRequest::default() };
     for (tag, next) in [("ours", Program::GoEtcd351), ("go", Program::Ours)] {
-        let (client, segments) = (v3::Client::new(member.client()), count_files(member, "wal"));
+        let (client, segments) = (member.connect(), count_files(member, "wal"));
         eventually("another segment", 5 * TIMEOUT, || {
             let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &large).expect("a write");
             (count_files(member, "wal") > segments).then_some(())
         });
-        put(&Caller::new(member.client()), "large", "no longer");
+        put(&member.connect(), "large", "no longer");
         let expected = contents::write(member, tag, true);
         swap(member, next);
         assert_eq!(Contents::of(member), expected, "{next:?}");

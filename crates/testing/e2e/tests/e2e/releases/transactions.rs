@@ -3,23 +3,21 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use e2e::v3::Client;
-use e2e::{Program, SetAtEnd, eventually};
+use e2e::membership::move_leader;
+use e2e::{Client, Program, SetAtEnd, TIMEOUT, eventually};
 use prost::Message as _;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest, range_request};
 
 use super::{STEADY_LEADER, assert_equal_hashes, get, start_with, status};
-use crate::calls::{Caller, TIMEOUT};
-use crate::maintenance::move_leader;
 
 #[test]
 fn a_deeply_nested_transaction_from_go_is_applied() {
     let options = [STEADY_LEADER, ("max-txn-ops", "256")];
     let cluster = start_with("release-deep", &[Program::Ours, Program::GoEtcd351], &options);
     let nested = (1..256).fold(put("deep"), |inner, _| Request::RequestTxn(txn([inner])));
-    assert!(send(&Client::new(cluster.member(1).client()), &txn([nested])));
-    let members = Caller::for_all(&cluster);
+    assert!(send(&cluster.connect(1), &txn([nested])));
+    let members = cluster.connect_all();
     assert_eq!(get(&members[0], "deep"), "v");
     assert_equal_hashes(&members);
 }
@@ -32,14 +30,14 @@ fn a_slow_transaction_does_not_depose_the_leader() {
     let programs = [Program::Ours, Program::Ours, Program::GoEtcd37];
     let cluster =
         start_with("release-slow", &programs, &[STEADY_LEADER, ("max-txn-ops", "100000")]);
-    let members = Caller::for_all(&cluster);
-    let leader = Client::new(cluster.member(0).client()).with_timeout(TIMEOUT);
+    let members = cluster.connect_all();
+    let leader = cluster.connect(0).with_timeout(TIMEOUT);
     for batch in 0..10 {
         assert!(send(&leader, &txn((0..1000).map(|key| put(&format!("k/{batch}/{key}"))))));
     }
     move_leader(&members, 0);
     let term = status(&members[0])["raftTerm"].take();
-    let go = Client::new(cluster.member(2).client()).with_timeout(Duration::from_millis(200));
+    let go = cluster.connect(2).with_timeout(Duration::from_millis(200));
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let _stop = SetAtEnd(&is_done);

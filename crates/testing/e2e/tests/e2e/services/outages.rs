@@ -5,12 +5,12 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use e2e::namespace::{isolated, run};
 use e2e::{Cluster, Process, Program, SetAtEnd};
 use nix::sys::signal::Signal;
 
 use super::haproxy::{BALANCER, Balancer, INSTANCE, RELOAD, wait_loaded};
 use super::{Site, TIMEOUT, wait_for};
-use crate::faults::namespace::{isolated, run};
 
 const PORTS: &str = r#"{{range service "web"}}{{.Port}} {{end}}"#;
 const HEALTHY: usize = 5;

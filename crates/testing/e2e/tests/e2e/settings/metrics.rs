@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use e2e::{Addresses, Etcd, Program, TempDir, eventually, http, v3};
+use e2e::{Addresses, Etcd, Program, TempDir, eventually, http};
 use proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse,
@@ -44,7 +44,7 @@ fn figures(etcd: &Etcd) -> BTreeMap<&'static str, Option<f64>> {
 
 /// Puts five keys, deletes three of them, and puts one of the deleted keys again.
 fn load(etcd: &Etcd) {
-    let client = v3::Client::new(etcd.client());
+    let client = etcd.connect();
     let put = |key: &str| {
         let put =
             PutRequest { key: key.to_owned().into(), value: "v".into(), ..Default::default() };
@@ -62,9 +62,8 @@ fn load(etcd: &Etcd) {
 
 fn compact(etcd: &Etcd) {
     let request = CompactionRequest { revision: 8, physical: true };
-    let _: CompactionResponse = v3::Client::new(etcd.client())
-        .unary("/etcdserverpb.KV/Compact", &request)
-        .expect("compact");
+    let _: CompactionResponse =
+        etcd.connect().unary("/etcdserverpb.KV/Compact", &request).expect("compact");
 }
 
 #[test]

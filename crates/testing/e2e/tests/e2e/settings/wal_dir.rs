@@ -7,7 +7,7 @@ use std::process::Command;
 
 use e2e::etcd::STOP_TIMEOUT;
 use e2e::tempdir::copy_tree;
-use e2e::{Addresses, Api, Etcd, Etcdctl, Exit, Program, Spec, TempDir, v3};
+use e2e::{Addresses, Api, Etcd, Etcdctl, Exit, Program, Spec, TempDir};
 use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
 
 /// Number of keys written before the snapshot, and number of keys written after the snapshot.
@@ -21,7 +21,7 @@ struct Site {
 }
 
 fn put(etcd: &Etcd, count: usize) {
-    let client = v3::Client::new(etcd.client());
+    let client = etcd.connect();
     for number in 0..count {
         let put = PutRequest { key: format!("{number}").into(), ..PutRequest::default() };
         let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put).expect("put");
@@ -31,7 +31,7 @@ fn put(etcd: &Etcd, count: usize) {
 fn revision(etcd: &Etcd) -> i64 {
     let range = RangeRequest { key: "0".into(), ..RangeRequest::default() };
     let reply: RangeResponse =
-        v3::Client::new(etcd.client()).unary("/etcdserverpb.KV/Range", &range).expect("range");
+        etcd.connect().unary("/etcdserverpb.KV/Range", &range).expect("range");
     reply.header.expect("a header").revision
 }
 

@@ -15,7 +15,7 @@ fn put_all(cluster: &Cluster, pairs: impl IntoIterator<Item = (String, String)>)
         let request = PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() };
         RequestOp { request: Some(Request::RequestPut(request)) }
     };
-    let client = e2e::v3::Client::new(cluster.member(0).client());
+    let client = cluster.connect(0);
     for puts in pairs.into_iter().map(put).collect::<Vec<_>>().chunks(100) {
         let request = TxnRequest { success: puts.to_vec(), ..TxnRequest::default() };
         client.unary::<()>("/etcdserverpb.KV/Txn", &request).expect("a transaction");

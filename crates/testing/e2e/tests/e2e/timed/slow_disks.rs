@@ -3,12 +3,10 @@
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Program, eventually};
+use e2e::slow_syncs::SlowSyncs;
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually};
 
 use super::ELECTION_TIMEOUT;
-use crate::calls::TIMEOUT;
-use crate::faults::disk::SlowSyncs;
-use crate::leases::client::Holder;
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(20);
 const TTL_SECONDS: i64 = 30;
@@ -29,16 +27,16 @@ fn elections(slow_members: usize, sync_ms: u32) -> u64 {
     let cluster = Cluster::start("timed-slow-disks", Program::Ours, 3);
     let leader = cluster.wait_leader(TIMEOUT);
     let follower = cluster.member((leader + 1) % 3).client();
-    let holder = Holder::new(follower);
-    let granted = holder.grant(0, TTL_SECONDS).expect("a lease");
+    let holder = Client::new(follower);
+    let granted = holder.grant_with_id(0, TTL_SECONDS).expect("a lease");
     let mut renewals = holder.keep_alive(&[]);
     std::thread::scope(|scope| {
         let (_running, ended) = mpsc::channel::<()>();
         scope.spawn(move || {
-            let writer = Holder::new(follower);
+            let writer = Client::new(follower);
             while ended.recv_timeout(WRITE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 // A write may time out.
-                drop(writer.put("k", 0));
+                drop(writer.put_with_lease("k", 0));
             }
         });
         let slow_down = |n| SlowSyncs::begin(cluster.member((leader + n) % 3).id(), sync_ms);
@@ -47,7 +45,7 @@ fn elections(slow_members: usize, sync_ms: u32) -> u64 {
         let last = eventually("slow syncs", TIMEOUT, || {
             let sent = Instant::now();
             renewals.send(granted.id);
-            let renewed = renewals.answer();
+            let renewed = renewals.response();
             assert_eq!(renewed.ttl, TTL_SECONDS);
             assert!(sent.elapsed() < ELECTION_TIMEOUT, "a renewal took {:?}", sent.elapsed());
             let is_over =

@@ -7,9 +7,8 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Program, Spec, http, time_for};
+use e2e::{Cluster, Program, Spec, TIMEOUT, http, time_for};
 
-use crate::calls::TIMEOUT;
 use crate::v2::kept_connection::write_many;
 use crate::v2::poll::{Poll, modified_index};
 use crate::v2::{index_of, put};

@@ -1,10 +1,10 @@
 //! Without auth, the name in a client's certificate is the author of its changes.
 
-use e2e::{Api, Etcdctl, Program, http};
+use e2e::v3::json::parse;
+use e2e::{Api, Client, Etcdctl, Program, http};
 use tls::Alpn;
 
 use super::Place;
-use crate::calls::{Caller, parse};
 
 #[test]
 fn certificate_and_address_are_recorded_on_each_way_in() {
@@ -15,8 +15,8 @@ fn certificate_and_address_are_recorded_on_each_way_in() {
     let (server, ann) = (spec.set("console-write", "true").start(), place.authority.client("ann"));
     let [new, old] =
         [Alpn::Http2, Alpn::Http1].map(|alpn| place.tunnel(place.secure(), Some(&ann), alpn));
-    Caller::new(new.entry).ok("kv/put", r#"{"key":`/grpc`}"#);
-    Caller::new(old.entry).through_gateway(true).ok("kv/put", r#"{"key":`/gateway`}"#);
+    Client::new(new.entry).ok("kv/put", r#"{"key":`/grpc`}"#);
+    Client::new(old.entry).through_gateway(true).ok("kv/put", r#"{"key":`/gateway`}"#);
     let from_console = [("content-type", "application/json")];
     let reply = http::request(
         old.entry,

@@ -1,8 +1,7 @@
-//! Follows the TLS guide, which is a [transcript](crate::transcripts).
+//! Follows the TLS guide, which is a [transcript](e2e::transcripts).
 
+use e2e::transcripts::{Side, Step, Terminal, Transcript};
 use e2e::{Addresses, Program, Shell, TempDir};
-
-use crate::transcripts::{Side, Step, Terminal, Transcript};
 
 /// The addresses on which the guide listens. The test replaces them by its own.
 const HOSTS: [&str; 3] = ["127.0.0.11", "127.0.0.12", "127.0.0.13"];

@@ -24,7 +24,7 @@ pub(super) fn start(place: &Place, member: &Etcd) -> Etcd {
         .set("key-file", identity.key.to_string_lossy())
         .set("trusted-ca-file", place.authority.ca.to_string_lossy())
         .spawn();
-    proxy.wait_log("proxy started listening on client requests", super::START_TIMEOUT);
+    proxy.wait_log("proxy started listening on client requests", e2e::etcd::START_TIMEOUT);
     proxy
 }
 

@@ -3,12 +3,12 @@
 use std::io::Write;
 use std::net::SocketAddr;
 
+use e2e::h2::{
+    self, ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, RST_STREAM, SETTINGS, read_frame,
+};
 use tls::Alpn;
 
 use super::{Place, proxy};
-use crate::h2::{
-    self, ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, RST_STREAM, SETTINGS, read_frame,
-};
 use crate::raw_requests::targets::REQUESTS;
 
 /// Sends all requests with unescaped targets on one connection.

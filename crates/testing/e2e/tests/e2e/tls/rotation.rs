@@ -1,12 +1,15 @@
 //! Tests that revoked certificates lose their connections, and that clients use renewed ones.
 
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::TcpStream;
 
-use e2e::{Process, eventually};
+use e2e::etcd::START_TIMEOUT;
+use e2e::{Identity, Process, Program, Spec, eventually, http};
+use tls::Alpn;
 use tokio_tungstenite::tungstenite;
 
-use super::*;
+use super::tunnel::Tunnel;
+use super::{HANDSHAKE_TIMEOUT, Place, SECURE_PORT};
 
 const LEAKED: u8 = 7;
 const VALID: u8 = 8;
@@ -119,7 +122,7 @@ fn long_running_clients_reconnect_with_their_renewed_certificate() {
     let watches =
         [("v3", format!("{v3} watch k")), ("proxied", format!("--endpoints={host}:2384 watch k"))]
             .map(|(name, arguments)| (name, place.spawn(name, Program::OurEtcdctl, &arguments)));
-    let caller = crate::calls::Caller::new(server.client());
+    let caller = server.connect();
     let assert_seen = |value: &str| {
         for (name, watch) in &watches {
             eventually(&format!("{value} in {name}"), HANDSHAKE_TIMEOUT, || {

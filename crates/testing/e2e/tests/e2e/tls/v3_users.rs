@@ -1,10 +1,9 @@
 //! Tests users of the v3 API who authenticate with certificates (item 34 of tests/etcd/checklists.md 3).
 
-use e2e::{Api, Etcdctl, Program, http};
+use e2e::{Api, Client, Etcdctl, Program, http};
 use tls::Alpn;
 
 use super::Place;
-use crate::calls::Caller;
 
 #[test]
 fn only_the_name_in_the_clients_own_certificate_is_its_user() {
@@ -13,7 +12,7 @@ fn only_the_name_in_the_clients_own_certificate_is_its_user() {
         .server(&place.identity())
         .set("trusted-ca-file", place.authority.ca.to_string_lossy());
     let server = spec.set("client-cert-auth", "true").set("bcrypt-cost", "4").start();
-    let root = Caller::new(server.client()).enable_auth();
+    let root = server.connect().enable_auth();
     root.add_user("ann");
     root.add_user("ca");
     let ann = place.authority.client("ann");
@@ -24,7 +23,7 @@ fn only_the_name_in_the_clients_own_certificate_is_its_user() {
         [(&ann, "ann/k", None), (&ann, "ca/k", Some(7)), (&nameless, "ca/k", Some(7))]
     {
         let tunnel = place.tunnel(place.secure(), Some(client), Alpn::Http2);
-        let (caller, put) = (Caller::new(tunnel.entry), format!(r#"{{"key":`{key}`}}"#));
+        let (caller, put) = (Client::new(tunnel.entry), format!(r#"{{"key":`{key}`}}"#));
         assert_eq!(caller.call("kv/put", &put)["code"].as_u64(), code, "{key}");
         caller.with_token(root.token.as_deref()).ok("kv/put", put);
     }
@@ -41,7 +40,7 @@ fn a_console_that_needs_no_certificate_is_reported() {
         .set("listen-client-urls", format!("https://{}", place.secure()))
         .set("trusted-ca-file", place.authority.ca.to_string_lossy())
         .set("listen-console-urls", format!("http://{}:2379", place.host));
-    spec.spawn().wait_log("accepts passwords without one", crate::calls::TIMEOUT);
+    spec.spawn().wait_log("accepts passwords without one", e2e::TIMEOUT);
 }
 
 #[test]

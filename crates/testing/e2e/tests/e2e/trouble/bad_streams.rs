@@ -6,13 +6,12 @@
 use std::io::Write;
 
 use bytes::Bytes;
-use e2e::v3::{Client, Received, Stream};
+use e2e::logs::assert_no_panic;
+use e2e::v3::typed::{self, KEEP_ALIVE, PUT, TXN_OPS, WATCH};
+use e2e::v3::{Received, Stream};
+use e2e::{Client, Sandbox, h2};
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tonic::Code;
-
-use super::api::{KEEP_ALIVE, PUT, TXN_OPS, WATCH};
-use super::{Place, api, assert_no_panic};
-use crate::h2;
 
 /// gRPC methods of all kinds: unary methods, and methods with a stream in one or both directions.
 const METHODS: [&str; 6] = [
@@ -42,8 +41,8 @@ struct OtherStreams {
 
 impl OtherStreams {
     fn new(client: Client) -> Self {
-        let watch = api::watch(&client, "bystander", "", 0);
-        let lease = api::grant(&client, 600).expect("a lease");
+        let watch = client.watch("bystander", "", 0);
+        let lease = client.grant(600).expect("a lease");
         let renewals = client.stream(KEEP_ALIVE, &[]);
         Self { client, watch, renewals, lease, count: 0 }
     }
@@ -52,8 +51,8 @@ impl OtherStreams {
     fn go_on(&mut self) {
         self.count += 1;
         let value = self.count.to_string();
-        let revision = api::put(&self.client, "bystander", value.clone()).expect("a put");
-        let events = api::events(&mut self.watch);
+        let revision = self.client.try_put("bystander", value.clone()).expect("a put");
+        let events = typed::events(&mut self.watch);
         assert_eq!((events.len(), events[0].mod_revision), (1, revision));
         assert_eq!(events[0].value, value);
         self.renewals.send(&LeaseKeepAliveRequest { id: self.lease });
@@ -70,9 +69,9 @@ fn code(reply: &e2e::v3::RawReply) -> Code {
 
 #[test]
 fn malformed_messages_end_only_their_own_call() {
-    let place = Place::new("bad-calls-v3");
+    let place = Sandbox::new("bad-calls-v3");
     let etcd = place.single("b").start();
-    let mut others = OtherStreams::new(Client::new(etcd.client()));
+    let mut others = OtherStreams::new(etcd.connect());
     let good = h2::message(&h2::put_request(b"bad", b"x"));
     let large = [&[0, 0, 0x2d, 0xc6, 0xc0][..], &[7; 1000]].concat();
     let huge = [&[0, 0xff, 0xff, 0xff, 0xff][..], &[7; 1000]].concat();
@@ -104,22 +103,22 @@ fn malformed_messages_end_only_their_own_call() {
             others.go_on();
         }
     }
-    assert_eq!(api::range(&others.client, &key("bad")).expect("range").count, 0);
+    assert_eq!(others.client.range(&key("bad")).expect("range").count, 0);
     assert_no_panic(&etcd.log());
 }
 
 #[test]
 fn broken_messages_in_the_middle_of_a_stream_end_that_stream_only() {
-    let place = Place::new("bad-streams");
+    let place = Sandbox::new("bad-streams");
     let etcd = place.single("b").start();
-    let client = Client::new(etcd.client());
+    let client = etcd.connect();
     let mut others = OtherStreams::new(client.clone());
     let broken: [&[u8]; 5] =
         [&[0xff; 6], b"\x0a\xff\xff\xff\x0f", b"\x0a\x05ab", b"\x08", b"\x0b\x0b\x0b"];
     for bytes in broken {
-        let mut watch = api::watch(&client, "watched", "", 0);
-        let revision = api::put(&client, "watched", "v").expect("a put");
-        assert_eq!(api::events(&mut watch)[0].mod_revision, revision);
+        let mut watch = client.watch("watched", "", 0);
+        let revision = client.try_put("watched", "v").expect("a put");
+        assert_eq!(typed::events(&mut watch)[0].mod_revision, revision);
         watch.send_bytes(Bytes::copy_from_slice(bytes));
         assert_ended(&mut watch, bytes);
         let mut renewals = client.stream(KEEP_ALIVE, &[]);
@@ -142,9 +141,9 @@ fn assert_ended(stream: &mut Stream, bytes: &[u8]) {
 
 #[test]
 fn services_and_methods_that_do_not_exist() {
-    let place = Place::new("no-method");
+    let place = Sandbox::new("no-method");
     let etcd = place.single("b").start();
-    let mut others = OtherStreams::new(Client::new(etcd.client()));
+    let mut others = OtherStreams::new(etcd.connect());
     let cases = [
         ("/etcdserverpb.KV/Nothing", "unknown method Nothing for service etcdserverpb.KV"),
         ("/etcdserverpb.Watch/watch", "unknown method watch for service etcdserverpb.Watch"),
@@ -157,7 +156,7 @@ fn services_and_methods_that_do_not_exist() {
         let failure = reply.expect_err("nobody serves this");
         assert_eq!((failure.code, failure.message.as_str()), (Code::Unimplemented, text));
         let mut stream = others.client.stream(method, &[]);
-        stream.send(&api::create("k", "", 0));
+        stream.send(&typed::create("k", "", 0));
         match stream.receive(e2e::v3::TIMEOUT) {
             Received::End(Err(failure)) => assert_eq!(failure.code, Code::Unimplemented),
             other => panic!("{method}: {other:?}"),
@@ -169,9 +168,9 @@ fn services_and_methods_that_do_not_exist() {
 
 #[test]
 fn metadata_may_contain_any_bytes() {
-    let place = Place::new("metadata");
+    let place = Sandbox::new("metadata");
     let etcd = place.single("b").start();
-    let mut others = OtherStreams::new(Client::new(etcd.client()));
+    let mut others = OtherStreams::new(etcd.connect());
     let request = h2::message(&h2::put_request(b"metadata", b"x"));
     let values: [&[u8]; 6] =
         [b"\xff\xfe\xfd", b"\xc3\x28", b"\xed\xa0\x80", b"a\x00b", b"a\r\nb: c", &[0x80; 100]];
@@ -199,30 +198,30 @@ fn metadata_may_contain_any_bytes() {
 
 #[test]
 fn requests_beyond_the_limits_have_specific_errors() {
-    let place = Place::new("beyond");
+    let place = Sandbox::new("beyond");
     let etcd = place.single("b").start();
-    let mut others = OtherStreams::new(Client::new(etcd.client()));
+    let mut others = OtherStreams::new(etcd.connect());
     let client = others.client.clone();
     let put = |number: usize| proto::etcdserverpb::PutRequest {
         key: format!("beyond/{number}").into(),
         ..Default::default()
     };
-    let too_many = api::put_all(&client, (0..=TXN_OPS).map(put).collect());
+    let too_many = client.put_all((0..=TXN_OPS).map(put).collect());
     let failure = too_many.expect_err("one operation too many");
     let text = "etcdserver: too many operations in txn request";
     assert_eq!((failure.code, failure.message.as_str()), (Code::InvalidArgument, text));
-    let failure = api::put(&client, "", "x").expect_err("no key");
+    let failure = client.try_put("", "x").expect_err("no key");
     let text = "etcdserver: key is not provided";
     assert_eq!((failure.code, failure.message.as_str()), (Code::InvalidArgument, text));
-    let failure = api::put(&client, "beyond/1", vec![7; 1_572_864]).expect_err("too large");
+    let failure = client.try_put("beyond/1", vec![7; 1_572_864]).expect_err("too large");
     let text = "etcdserver: request is too large";
     assert_eq!((failure.code, failure.message.as_str()), (Code::InvalidArgument, text));
     // The size limit for a request is lower than the limit for a gRPC message. The limit for a
     // request does not apply to messages on a stream.
     let mut watch = client.stream(WATCH, &[]);
-    watch.send(&api::create(vec![b'k'; 2_000_000], "", 0));
+    watch.send(&typed::create(vec![b'k'; 2_000_000], "", 0));
     assert!(watch.next::<proto::etcdserverpb::WatchResponse>().created);
-    watch.send(&api::create(vec![b'k'; 3_000_000], "", 0));
+    watch.send(&typed::create(vec![b'k'; 3_000_000], "", 0));
     match watch.receive(e2e::v3::TIMEOUT) {
         Received::End(Err(failure)) => {
             assert_eq!(failure.code, Code::ResourceExhausted);
@@ -231,7 +230,7 @@ fn requests_beyond_the_limits_have_specific_errors() {
         other => panic!("{other:?}"),
     }
     others.go_on();
-    assert_eq!(api::range(&client, &key("beyond/1")).expect("range").count, 0);
+    assert_eq!(client.range(&key("beyond/1")).expect("range").count, 0);
     assert_no_panic(&etcd.log());
 }
 

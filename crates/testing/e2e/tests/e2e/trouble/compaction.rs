@@ -10,13 +10,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use e2e::SetAtEnd;
-use e2e::v3::{Client, Failure, Stream};
+use e2e::logs::assert_no_panic;
+use e2e::v3::typed::{self, TXN_OPS};
+use e2e::v3::{Failure, Stream};
+use e2e::{Client, Sandbox, SetAtEnd};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use tonic::Code;
-
-use super::api::{self, TXN_OPS};
-use super::{Place, assert_no_panic};
 
 /// Number of revisions that a slow watcher must read, and the size of the value in each revision.
 const HISTORY: i64 = 2_000;
@@ -42,25 +41,25 @@ const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted"
 
 #[test]
 fn a_slow_watcher_reports_every_compacted_gap() {
-    let place = Place::new("slow-watch");
+    let place = Sandbox::new("slow-watch");
     let etcd = place.single("c").set("unsafe-no-fsync", "true").start();
-    let client = Client::new(etcd.client());
+    let client = etcd.connect();
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
-    let first = api::put(&client, "w", value.clone()).expect("a put");
+    let first = client.try_put("w", value.clone()).expect("a put");
     let newest = AtomicI64::new(first);
     let last = first + HISTORY;
     std::thread::scope(|scope| {
         let reading: Vec<_> = (0..WATCHERS)
             .map(|pace| {
-                let watch = api::watch(&Client::new(etcd.client()), "w", "", first);
+                let watch = etcd.connect().watch("w", "", first);
                 scope.spawn(move || read_slowly(watch, pace, first, last))
             })
             .collect();
         for _ in 0..HISTORY {
-            let revision = api::put(&client, "w", value.clone()).expect("a put");
+            let revision = client.try_put("w", value.clone()).expect("a put");
             newest.store(revision, Ordering::Relaxed);
             if revision % 500 == 0 {
-                api::compact(&client, revision).expect("compact");
+                client.compact(revision).expect("compact");
             }
         }
         let ends: Vec<i64> =
@@ -79,18 +78,18 @@ fn read_slowly(mut watch: Stream, pace: usize, first: i64, last: i64) -> i64 {
     let mut timeout = e2e::v3::TIMEOUT;
     while next <= last {
         std::thread::sleep(PAUSE * u32::try_from(pace).expect("small"));
-        let Some(response) = api::response_within(&mut watch, timeout) else {
+        let Some(response) = typed::response_within(&mut watch, timeout) else {
             panic!("silence after revision {next} of {last}");
         };
         if response.canceled {
             assert!(response.compact_revision > next, "{next}: {response:?}");
             next = response.compact_revision;
             compacted += 1;
-            watch.send(&api::create("w", "", next));
+            watch.send(&typed::create("w", "", next));
             continue;
         }
         for event in &response.events {
-            let kv = api::pair(event.kv.as_ref().expect("a pair"));
+            let kv = typed::pair(event.kv.as_ref().expect("a pair"));
             assert_eq!(kv.mod_revision, next, "watcher of pace {pace}");
             next += 1;
         }
@@ -117,7 +116,7 @@ struct ReadResult {
 
 #[test]
 fn reads_of_many_keys_are_complete_or_refused() {
-    let place = Place::new("long-range");
+    let place = Sandbox::new("long-range");
     let etcd = place.single("c").set("unsafe-no-fsync", "true").start();
     let server = etcd.client();
     let client = Client::new(server);
@@ -175,17 +174,17 @@ fn write_block(client: &Client, block: usize) -> i64 {
         value: key(block, number).into(),
         ..PutRequest::default()
     };
-    api::put_all(client, (0..TXN_OPS).map(put).collect()).expect("a block")
+    client.put_all((0..TXN_OPS).map(put).collect()).expect("a block")
 }
 
 fn compact_often(client: &Client, stop: &AtomicBool) -> usize {
     let (mut compactions, mut round) = (0, 0);
     while !stop.load(Ordering::Relaxed) {
         let newest = RangeRequest { key: "none".into(), ..RangeRequest::default() };
-        let newest = api::range(client, &newest).expect("a read").header;
+        let newest = client.range(&newest).expect("a read").header;
         round += 1;
         let kept = if round % 4 == 0 { 0 } else { KEPT_REVISIONS };
-        let compacted = api::compact(client, api::revision(&newest) - kept);
+        let compacted = client.compact(typed::revision(&newest) - kept);
         compactions += usize::from(compacted.is_ok());
         std::thread::sleep(COMPACT_EVERY);
     }
@@ -214,9 +213,9 @@ fn read_all(server: SocketAddr, mode: ReadMode, refused: &AtomicUsize) -> Vec<Re
 fn read_once(client: &Client, mode: ReadMode) -> Result<ReadResult, Failure> {
     let all = RangeRequest { key: "long/".into(), range_end: "long0".into(), ..Default::default() };
     let newest = |client: &Client| {
-        let reply = api::range(client, &RangeRequest { count_only: true, ..all.clone() })?;
+        let reply = client.range(&RangeRequest { count_only: true, ..all.clone() })?;
         assert_eq!(usize::try_from(reply.count), Ok(KEYS), "a count");
-        Ok::<i64, Failure>(api::revision(&reply.header))
+        Ok::<i64, Failure>(typed::revision(&reply.header))
     };
     let (request, asked) = match mode {
         ReadMode::Linearizable => (all, None),
@@ -232,9 +231,9 @@ fn read_once(client: &Client, mode: ReadMode) -> Result<ReadResult, Failure> {
     };
     let (mut blocks, mut expected, mut request) = (vec![0; BLOCKS], 0, request);
     loop {
-        let reply = api::range(client, &request)?;
+        let reply = client.range(&request)?;
         for stored in &reply.kvs {
-            let kv = api::pair(stored);
+            let kv = typed::pair(stored);
             let (block, number) = (expected / TXN_OPS, expected % TXN_OPS);
             assert_eq!(kv.key, key(block, number), "{mode:?}");
             assert_eq!(kv.value, kv.key, "{mode:?}");
@@ -248,10 +247,10 @@ fn read_once(client: &Client, mode: ReadMode) -> Result<ReadResult, Failure> {
         assert_eq!(usize::try_from(reply.count), Ok(left), "{mode:?}: a count");
         assert_eq!(reply.more, expected < KEYS, "{mode:?}: {expected} keys");
         if !reply.more {
-            let revision = asked.unwrap_or_else(|| api::revision(&reply.header));
+            let revision = asked.unwrap_or_else(|| typed::revision(&reply.header));
             return Ok(ReadResult { mode, revision, blocks });
         }
-        let last = api::pair(reply.kvs.last().expect("a page has keys")).key;
+        let last = typed::pair(reply.kvs.last().expect("a page has keys")).key;
         request.key = [&last[..], &[0]].concat().into();
     }
 }

@@ -4,10 +4,8 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use e2e::{http, until};
-
-use super::{Acknowledged, Place, assert_no_panic};
-use crate::h2;
+use e2e::logs::assert_no_panic;
+use e2e::{Acknowledged, Sandbox, h2, http, until};
 
 /// Number of connections for each kind of incomplete request.
 const OF_EACH: usize = 40;
@@ -17,7 +15,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn incomplete_requests_delay_nobody_and_are_closed() {
-    let place = Place::new("half-open");
+    let place = Sandbox::new("half-open");
     let etcd = place.single("h").start();
     let silent = hold(etcd.client(), &[b""]);
     let chunks: [&[u8]; 4] = [
@@ -42,7 +40,7 @@ fn incomplete_requests_delay_nobody_and_are_closed() {
 
 #[test]
 fn stalled_request_bodies_delay_nobody() {
-    let place = Place::new("half-sent");
+    let place = Sandbox::new("half-sent");
     let mut etcd = place.single("h").start();
     let headers =
         h2::frame(h2::HEADERS, h2::END_HEADERS, 1, &h2::call_headers("/etcdserverpb.KV/Put"));
@@ -70,7 +68,7 @@ fn stalled_request_bodies_delay_nobody() {
 
 #[test]
 fn incomplete_peer_requests_delay_nobody() {
-    let place = Place::new("half-open-peer");
+    let place = Sandbox::new("half-open-peer");
     let mut etcd = place.single("h").start();
     let chunks: [&[u8]; 3] = [
         b"",

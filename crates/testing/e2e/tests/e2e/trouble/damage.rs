@@ -9,10 +9,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use e2e::logs::{assert_no_panic, assert_refused};
 use e2e::tempdir::copy_tree;
-use e2e::{Exit, Spec, until};
-
-use super::{Acknowledged, Place, assert_no_panic, assert_refused};
+use e2e::{Acknowledged, Exit, Sandbox, Spec, until};
 
 /// Maximum time until a server has started or has refused to start. Both take well under a second.
 const TIMEOUT: Duration = Duration::from_secs(40);
@@ -24,14 +23,14 @@ const FLIPS: u64 = 15;
 /// The data directory of a killed server. It contains raft snapshots, and log entries after the
 /// last snapshot.
 struct StoppedMember {
-    place: Place,
+    place: Sandbox,
     spec: Spec,
     acknowledged: Acknowledged,
 }
 
 impl StoppedMember {
     fn new(label: &str) -> Self {
-        let place = Place::new(label);
+        let place = Sandbox::new(label);
         let spec =
             place.single("d").set("snapshot-count", "20").set("snapshot-catchup-entries", "5");
         let mut acknowledged = Acknowledged::default();
@@ -181,7 +180,7 @@ const LARGE_COUNT: usize = 94;
 
 #[test]
 fn segments_of_the_log_that_are_missing() {
-    let place = Place::new("segments");
+    let place = Sandbox::new("segments");
     let spec = place.single("d").set("unsafe-no-fsync", "true");
     let mut etcd = spec.start();
     let mut acknowledged = Acknowledged::default();

@@ -5,20 +5,19 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 
 use e2e::etcd::START_TIMEOUT as TIMEOUT;
-use e2e::{Exit, Process, Spec, eventually, http};
-
-use super::{Acknowledged, Place, assert_no_panic, assert_refused};
+use e2e::logs::{assert_no_panic, assert_refused};
+use e2e::{Acknowledged, Exit, Process, Sandbox, Spec, eventually, http};
 
 const DESCRIPTORS: usize = 200;
 
 /// Returns a member that needs a descriptor for a `.snap` file every five entries.
-fn busy_with_files(place: &Place) -> Spec {
+fn busy_with_files(place: &Sandbox) -> Spec {
     place.single("m").set("snapshot-count", "5")
 }
 
 #[test]
 fn too_many_connections_leave_descriptors_for_files() {
-    let place = Place::new("many-clients");
+    let place = Sandbox::new("many-clients");
     let spec = busy_with_files(&place);
     let (wanted, mut command) = (spec.command(), Command::new("sh"));
     command.args(["-c", &format!("ulimit -n {DESCRIPTORS} && exec \"$@\""), "sh"]);
@@ -44,7 +43,7 @@ fn too_many_connections_leave_descriptors_for_files() {
 
 #[test]
 fn a_member_that_cannot_open_a_file_stops_and_loses_nothing() {
-    let place = Place::new("no-descriptors");
+    let place = Sandbox::new("no-descriptors");
     let mut member = busy_with_files(&place).start();
     let mut connection = http::connect(member.client()).expect("connect");
     let mut lines = BufReader::new(connection.try_clone().expect("a second handle")).lines();

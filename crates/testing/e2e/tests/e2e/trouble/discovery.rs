@@ -1,13 +1,12 @@
 //! Tests a discovery service that cannot be reached when a server needs it.
 
 use e2e::etcd::START_TIMEOUT;
-use e2e::{Etcd, Program, http};
-
-use super::{Place, assert_no_panic};
+use e2e::logs::assert_no_panic;
+use e2e::{Etcd, Program, Sandbox, http};
 
 #[test]
 fn a_member_waits_for_its_discovery_service() {
-    let place = Place::new("discovery");
+    let place = Sandbox::new("discovery");
     let mut service = place.single("service").start();
     let path = "/v2/keys/clusters/one/_config/size";
     let size = http::form(service.client(), "PUT", path, "value=1").expect("an answer");
@@ -29,7 +28,7 @@ fn a_member_waits_for_its_discovery_service() {
 
 #[test]
 fn a_service_behind_an_http_proxy_that_redirects() {
-    let place = Place::new("discovery-proxy");
+    let place = Sandbox::new("discovery-proxy");
     let service = place.single("service").start();
     let path = "/v2/keys/clusters/two/_config/size";
     let size = http::form(service.client(), "PUT", path, "value=1").expect("an answer");

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use e2e::{Cluster, Exit, Program, until};
-
-use super::mount::Mount;
-use super::{Acknowledged, Place, assert_no_panic};
+use e2e::logs::assert_no_panic;
+use e2e::mount::Mount;
+use e2e::{Acknowledged, Cluster, Exit, Program, Sandbox, until};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Mount option with the size of the file system. There is room for one preallocated log segment of
@@ -17,7 +16,7 @@ const VALUE_BYTES: usize = 100_000;
 
 #[test]
 fn a_full_disk_stops_the_member_and_loses_nothing() {
-    let place = Place::new("disk-full");
+    let place = Sandbox::new("disk-full");
     let mount = Mount::new(&place.directory.join("small"), SMALL);
     let spec = place.single("f").set("data-dir", mount.0.join("f.etcd").to_string_lossy());
     let mut etcd = spec.start();

@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use e2e::v3::Client;
-use e2e::{Etcd, eventually};
+use e2e::{Etcd, Sandbox, eventually};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, TxnResponse};
-
-use super::{Place, api};
 
 const VALUE_KIB: usize = 512;
 /// The number of times that one reply contains the value.
@@ -26,15 +23,15 @@ fn status(etcd: &Etcd, name: &str) -> usize {
 
 #[test]
 fn an_idle_member_returns_the_memory_of_a_large_reply() {
-    let place = Place::new("freed");
+    let place = Sandbox::new("freed");
     let etcd = place.single("f").start();
     let pages = std::fs::read_to_string(format!("/proc/{}/smaps_rollup", etcd.id())).expect("sums");
     let huge = pages.lines().find_map(|line| line.strip_prefix("AnonHugePages:"));
     assert_eq!(huge.map(str::trim), Some("0 kB"), "a small member has no huge pages");
-    let client = Client::new(etcd.client());
-    let revision = api::put(&client, "k", vec![b'v'; VALUE_KIB * 1024]).expect("a put");
+    let client = etcd.connect();
+    let revision = client.try_put("k", vec![b'v'; VALUE_KIB * 1024]).expect("a put");
     // Only old values are copied for a reply.
-    api::put(&client, "k", "new").expect("a put");
+    client.try_put("k", "new").expect("a put");
     let (before_kib, reply_kib) = (status(&etcd, "VmRSS:"), COPIES * VALUE_KIB);
     let get = Request::RequestRange(RangeRequest {
         key: "k".into(),
@@ -55,7 +52,7 @@ fn an_idle_member_returns_the_memory_of_a_large_reply() {
 #[test]
 fn only_a_large_database_asks_for_huge_pages_and_they_are_off_after_the_start() {
     let has_huge_pages = std::fs::exists("/sys/kernel/mm/transparent_hugepage").expect("sysfs");
-    let place = Place::new("huge");
+    let place = Sandbox::new("huge");
     let mut etcd = place.single("h").start();
     for (database_mib, is_large) in [(127, false), (128, true)] {
         etcd.terminate();

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use e2e::v3::{Client, Stream};
+use e2e::logs::assert_no_panic;
+use e2e::v3::Stream;
+use e2e::v3::typed::{self, TXN_OPS, WATCH};
+use e2e::{Client, Sandbox};
 use proto::etcdserverpb::{PutRequest, WatchResponse};
-
-use super::api::{self, TXN_OPS, WATCH};
-use super::{Place, assert_no_panic};
 
 /// Number of watchers on all streams together, and number of streams per connection.
 const WATCHERS: usize = 10_000;
@@ -18,15 +18,15 @@ const WATCHER_BYTES: u64 = 4096;
 
 #[test]
 fn ten_thousand_idle_watches_get_their_event() {
-    let place = Place::new("idle");
+    let place = Sandbox::new("idle");
     let etcd = place.single("i").start();
-    let clients: Vec<Client> = (0..CONNECTIONS).map(|_| Client::new(etcd.client())).collect();
+    let clients: Vec<Client> = (0..CONNECTIONS).map(|_| etcd.connect()).collect();
     let before = etcd.resident_bytes();
     let mut streams: Vec<Stream> = (0..STREAMS)
         .map(|number| {
             let stream = clients[number % CONNECTIONS].stream(WATCH, &[]);
             for key in keys_of(number) {
-                stream.send(&api::create(key, "", 0));
+                stream.send(&typed::create(key, "", 0));
             }
             stream
         })
@@ -45,7 +45,7 @@ fn ten_thousand_idle_watches_get_their_event() {
     let keys: Vec<String> = (0..WATCHERS).map(|number| format!("idle/{number:05}")).collect();
     for part in keys.chunks(TXN_OPS) {
         let put = |key: &String| PutRequest { key: key.clone().into(), ..PutRequest::default() };
-        api::put_all(&clients[0], part.iter().map(put).collect()).expect("a txn");
+        clients[0].put_all(part.iter().map(put).collect()).expect("a txn");
     }
     for (number, stream) in streams.iter_mut().enumerate() {
         let expected: Vec<String> = keys_of(number).collect();
@@ -53,7 +53,7 @@ fn ten_thousand_idle_watches_get_their_event() {
         while told.len() < expected.len() {
             let response: WatchResponse = stream.next();
             assert_eq!(response.events.len(), 1, "{response:?}");
-            let kv = api::pair(response.events[0].kv.as_ref().expect("a pair"));
+            let kv = typed::pair(response.events[0].kv.as_ref().expect("a pair"));
             let id = usize::try_from(response.watch_id).expect("one of ours");
             assert_eq!(kv.key, expected[id], "watcher {id}");
             assert!(told.insert(id), "watcher {id} was told twice");

@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use e2e::v3::Client;
-use e2e::{Etcd, http};
+use e2e::v3::json::text;
+use e2e::v3::typed::{self, TXN_OPS};
+use e2e::{Client, Etcd, Sandbox, http};
 use prost::Message as _;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
@@ -13,10 +14,6 @@ use proto::etcdserverpb::{
     PutRequest, RangeRequest, RequestOp, SnapshotResponse, TxnRequest, TxnResponse,
 };
 use serde_json::json;
-
-use super::Place;
-use super::api::{self, TXN_OPS};
-use crate::calls::{Caller, text};
 
 const LIMIT_BYTES: u64 = 100_000;
 const VALUES: usize = 100;
@@ -28,7 +25,7 @@ fn value(number: usize) -> Bytes {
 }
 
 fn all(prefix: &'static str) -> RangeRequest {
-    let range_end = api::prefix_end(prefix.as_bytes()).into();
+    let range_end = typed::prefix_end(prefix.as_bytes()).into();
     RangeRequest { key: prefix.into(), range_end, ..RangeRequest::default() }
 }
 
@@ -40,15 +37,14 @@ fn held_bytes(etcd: &Etcd) -> u64 {
 
 #[test]
 fn values_beyond_the_limit_come_from_the_database() {
-    let place = Place::new("value-memory");
+    let place = Sandbox::new("value-memory");
     let mut etcd = place.single("m").set("value-memory-bytes", LIMIT_BYTES.to_string()).start();
     for number in 0..VALUES {
-        api::put(&Client::new(etcd.client()), format!("k/{number:03}"), value(number))
-            .expect("put");
+        etcd.connect().try_put(format!("k/{number:03}"), value(number)).expect("put");
     }
 
     // The values before key 50 exceed the limit, so this one is on disk.
-    let caller = Caller::new(etcd.client());
+    let caller = etcd.connect();
     let page = caller.ok("etch/find", json!({"pattern": "50xx", "searches_values": true}));
     assert_eq!(page["entries"][0]["bytes"], "5000", "{page}");
     let mut watch = caller.open("watch", r#"{"create_request":{"key":`k/050`,"prev_kv":true}}"#);
@@ -59,17 +55,17 @@ fn values_beyond_the_limit_come_from_the_database() {
     assert_eq!((&put["prev_kv"], &event["prev_kv"]), (&before, &before));
     assert_eq!(event["kv"]["value"], before["value"]);
 
-    let lease = api::grant(&Client::new(etcd.client()), 600).expect("a lease");
+    let lease = etcd.connect().grant(600).expect("a lease");
     let key = format!("lock/{lease:x}").into();
     let contender = PutRequest { key, value: value(7), lease, ..PutRequest::default() };
-    api::put_all(&Client::new(etcd.client()), vec![contender]).expect("a put");
+    etcd.connect().put_all(vec![contender]).expect("a put");
     let locks = caller.ok("etch/locks", "{}");
     let excerpt = &locks["locks"][0]["contenders"][0]["excerpt"];
     assert!(excerpt.is_string() && text(excerpt).starts_with("7xxx"), "{locks}");
 
     for is_restarted in [false, true] {
-        let found = api::range(&Client::new(etcd.client()), &all("k/")).expect("a list").kvs;
-        assert!(found.iter().map(|pair| api::pair(pair).value).eq((0..VALUES).map(value)));
+        let found = etcd.connect().range(&all("k/")).expect("a list").kvs;
+        assert!(found.iter().map(|pair| typed::pair(pair).value).eq((0..VALUES).map(value)));
         assert!((LIMIT_BYTES / 2..LIMIT_BYTES).contains(&held_bytes(&etcd)), "{is_restarted}");
         if !is_restarted {
             etcd.kill9();
@@ -94,11 +90,11 @@ fn key(number: usize) -> Bytes {
 
 /// Writes keys under `d/`, and returns their lease.
 fn fill(client: &Client, keys: usize) -> i64 {
-    let lease = api::grant(client, 3600).expect("a lease");
+    let lease = client.grant(3600).expect("a lease");
     let put = |at| PutRequest { key: key(at), value: "v".into(), lease, ..PutRequest::default() };
     for first in (0..keys).step_by(TXN_OPS) {
         let puts = (first..keys.min(first + TXN_OPS)).map(put);
-        api::put_all(client, puts.collect()).expect("a transaction");
+        client.put_all(puts.collect()).expect("a transaction");
     }
     lease
 }
@@ -136,9 +132,9 @@ fn check_response(way: Way, response: Bytes, keys: usize) -> i64 {
         DeleteRangeResponse::decode(response).expect("a response")
     };
     assert_eq!(usize::try_from(reply.deleted), Ok(if way == Way::Lease { 0 } else { keys }));
-    let previous = reply.prev_kvs.iter().map(|pair| api::pair(pair).key);
+    let previous = reply.prev_kvs.iter().map(|pair| typed::pair(pair).key);
     assert!(previous.eq((0..keys).filter(|_| way == Way::PrevKv).map(key)), "{way:?}");
-    api::revision(&reply.header)
+    typed::revision(&reply.header)
 }
 
 fn hash(client: &Client, revision: i64) -> u32 {
@@ -148,19 +144,19 @@ fn hash(client: &Client, revision: i64) -> u32 {
 
 #[test]
 fn a_large_delete_is_one_revision_in_front_of_later_writes() {
-    let place = Place::new("large-delete");
+    let place = Sandbox::new("large-delete");
     let mut etcd = place.single("m").start();
     for way in WAYS {
-        let client = Client::new(etcd.client());
+        let client = etcd.connect();
         let lease = fill(&client, DELETE_KEYS);
-        let mut live = api::watch(&client, "c", "g", 0);
+        let mut live = client.watch("c", "g", 0);
         let at = check_response(way, delete(&client, way, lease), DELETE_KEYS);
-        assert_eq!(api::put(&client, "f", "v").expect("a put"), at + 1);
-        assert_eq!(api::range(&client, &all("d/")).expect("a list").count, 0);
+        assert_eq!(client.try_put("f", "v").expect("a put"), at + 1);
+        assert_eq!(client.range(&all("d/")).expect("a list").count, 0);
         let hash_before = hash(&client, at + 1);
         let mut found = Vec::new();
         while found.last().is_none_or(|(revision, _)| *revision == at) {
-            let events = api::events(&mut live).into_iter();
+            let events = typed::events(&mut live).into_iter();
             found.extend(events.map(|pair| (pair.mod_revision, pair.key)));
         }
         let put = |key| (way == Way::Txn).then(|| Bytes::from(key));
@@ -173,12 +169,12 @@ fn a_large_delete_is_one_revision_in_front_of_later_writes() {
         let again = check_response(way, delete(&client, way, lease), DELETE_KEYS);
         etcd.kill9();
         etcd.restart();
-        let client = Client::new(etcd.client());
-        assert_eq!(api::range(&client, &all("d/")).expect("a list").count, 0);
-        assert_eq!(api::put(&client, "h", "v").expect("a put"), again + 1);
+        let client = etcd.connect();
+        assert_eq!(client.range(&all("d/")).expect("a list").count, 0);
+        assert_eq!(client.try_put("h", "v").expect("a put"), again + 1);
         assert_eq!(hash(&client, at + 1), hash_before);
-        let mut past = api::watch(&client, "d/", "d0", again);
-        assert_eq!(api::events(&mut past).len(), DELETE_KEYS);
+        let mut past = client.watch("d/", "d0", again);
+        assert_eq!(typed::events(&mut past).len(), DELETE_KEYS);
     }
 }
 
@@ -188,12 +184,12 @@ fn puts_go_on_beside_a_large_delete() {
     let keys = std::env::var("ETCH_DELETE_KEYS").map_or(Ok(DELETE_KEYS), |keys| keys.parse());
     let keys = keys.expect("ETCH_DELETE_KEYS is a number");
     for way in WAYS {
-        let place = Place::new("beside-delete");
+        let place = Sandbox::new("beside-delete");
         let etcd = place.single("m").start();
-        let (client, other) = (Client::new(etcd.client()), Client::new(etcd.client()));
+        let (client, other) = (etcd.connect(), etcd.connect());
         let lease = fill(&client, keys);
         // The member keeps the events only if somebody watches something.
-        let _watch = api::watch(&client, "unchanged", "", 0);
+        let _watch = client.watch("unchanged", "", 0);
         // A snapshot begins after a commit of all rows.
         let await_commit = || {
             let mut snapshot = client.stream("/etcdserverpb.Maintenance/Snapshot", &[]);
@@ -202,7 +198,7 @@ fn puts_go_on_beside_a_large_delete() {
             snapshot.next_within::<()>(Duration::from_secs(60));
         };
         await_commit();
-        let mut last = api::put(&other, "other", "v").expect("a put");
+        let mut last = other.try_put("other", "v").expect("a put");
         let (first, began, mut times) = (last, Instant::now(), Vec::new());
         let response = std::thread::scope(|scope| {
             let deleting = scope.spawn(|| {
@@ -212,7 +208,7 @@ fn puts_go_on_beside_a_large_delete() {
             });
             while !deleting.is_finished() || times.is_empty() {
                 let sent = Instant::now();
-                last = api::put(&other, "other", "v").expect("a put");
+                last = other.try_put("other", "v").expect("a put");
                 times.push(sent.elapsed());
             }
             deleting.join().expect("the delete")
@@ -222,19 +218,19 @@ fn puts_go_on_beside_a_large_delete() {
         println!("{way:?}: {keys} keys in {took:.1?}, longest of {puts} puts {longest:.1?}");
         let at = check_response(way, response, keys);
         assert_eq!(usize::try_from(last.max(at) - first), Ok(puts + 1), "one revision each");
-        assert_eq!(api::range(&client, &all("d/")).expect("a list").count, 0);
+        assert_eq!(client.range(&all("d/")).expect("a list").count, 0);
     }
 }
 
 #[test]
 fn paused_snapshot_downloads_all_finish() {
-    let place = Place::new("paused-snapshots");
+    let place = Sandbox::new("paused-snapshots");
     let etcd = place.single("m").start();
     for number in 0..6 {
-        api::put(&Client::new(etcd.client()), format!("{number}"), vec![1; 1 << 20]).expect("put");
+        etcd.connect().try_put(format!("{number}"), vec![1; 1 << 20]).expect("put");
     }
     let downloads = [(); 12].map(|()| {
-        let client = Client::new(etcd.client());
+        let client = etcd.connect();
         let mut download = client.stream("/etcdserverpb.Maintenance/Snapshot", &[]);
         download.send(&());
         download.half_close();

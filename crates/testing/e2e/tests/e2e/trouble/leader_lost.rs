@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use e2e::v3::{Client, Failure, Received};
-use e2e::{Cluster, Program, SetAtEnd, eventually, http};
+use e2e::v3::{Failure, Received, typed};
+use e2e::{Client, Cluster, Program, SetAtEnd, eventually, http};
 use prost::Message as _;
 use proto::etcdserverpb::{
     Compare, DeleteRangeRequest, DeleteRangeResponse, LeaseGrantRequest, LeaseGrantResponse,
@@ -16,8 +16,6 @@ use proto::etcdserverpb::{
     LeaseRevokeRequest, LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse, request_op,
 };
-
-use super::api;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time for a response. The server's own timeout for a request is 7 s; the rest is for a
@@ -68,7 +66,7 @@ fn requests_of_every_kind_survive_a_leader_killed_in_their_middle() {
     let mut cluster = Cluster::start("leader-lost", Program::Ours, 3);
     let leader = cluster.wait_leader(TIMEOUT);
     let server = cluster.member((leader + 1) % 3).client();
-    let lease = api::grant(&Client::new(server), 600).expect("a lease");
+    let lease = Client::new(server).grant(600).expect("a lease");
     let stop = AtomicBool::new(false);
     let counts: Vec<AtomicU64> = KINDS.iter().map(|_| AtomicU64::new(0)).collect();
     let all_past = |goal: &dyn Fn(usize) -> u64| {
@@ -96,7 +94,7 @@ fn requests_of_every_kind_survive_a_leader_killed_in_their_middle() {
     });
     cluster.member_mut(leader).restart();
     for member in cluster.members() {
-        check(&Client::new(member.client()), &acknowledged);
+        check(&member.connect(), &acknowledged);
     }
 }
 
@@ -131,13 +129,13 @@ fn check(client: &Client, acknowledged: &[BTreeSet<u64>]) {
     };
     for name in ["put", "txn"] {
         for number in of(name) {
-            let reply = api::range(client, &one(&format!("{name}/{number}"))).expect("a range");
-            let pair = api::pair(reply.kvs.first().expect("an acknowledged key"));
+            let reply = client.range(&one(&format!("{name}/{number}"))).expect("a range");
+            let pair = typed::pair(reply.kvs.first().expect("an acknowledged key"));
             assert_eq!(pair.version, 1, "{name} {number}");
         }
     }
     for number in of("delete") {
-        let reply = api::range(client, &one(&format!("delete/{number}"))).expect("a range");
+        let reply = client.range(&one(&format!("delete/{number}"))).expect("a range");
         assert_eq!(reply.count, 0, "delete {number}");
     }
     let known = list(client).expect("leases");
@@ -154,7 +152,7 @@ fn text(failure: Failure) -> String {
 }
 
 fn put(site: &Site<'_>, number: u64) -> Result<bool, String> {
-    api::put(&site.client, format!("put/{number}"), "x").map(|_| true).map_err(text)
+    site.client.try_put(format!("put/{number}"), "x").map(|_| true).map_err(text)
 }
 
 /// Puts a key in a transaction that succeeds only if the key does not exist. If the server executed
@@ -174,7 +172,7 @@ fn txn(site: &Site<'_>, number: u64) -> Result<bool, String> {
 
 fn delete(site: &Site<'_>, number: u64) -> Result<bool, String> {
     let key = Bytes::from(format!("delete/{number}"));
-    api::put(&site.client, key.clone(), "x").map_err(text)?;
+    site.client.try_put(key.clone(), "x").map_err(text)?;
     let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
     let path = "/etcdserverpb.KV/DeleteRange";
     let reply: DeleteRangeResponse = site.client.unary(path, &request).map_err(text)?;
@@ -183,12 +181,12 @@ fn delete(site: &Site<'_>, number: u64) -> Result<bool, String> {
 }
 
 fn range(site: &Site<'_>, _: u64) -> Result<bool, String> {
-    api::range(&site.client, &one("put/1")).map(|reply| reply.count == 1).map_err(text)
+    site.client.range(&one("put/1")).map(|reply| reply.count == 1).map_err(text)
 }
 
 fn compact(site: &Site<'_>, _: u64) -> Result<bool, String> {
-    let reply = api::range(&site.client, &one("put/1")).map_err(text)?;
-    match api::compact(&site.client, api::revision(&reply.header)) {
+    let reply = site.client.range(&one("put/1")).map_err(text)?;
+    match site.client.compact(typed::revision(&reply.header)) {
         Ok(()) => Ok(true),
         Err(failure) if failure.message.ends_with("has been compacted") => Ok(false),
         Err(failure) => Err(text(failure)),
@@ -225,7 +223,7 @@ fn revoke(site: &Site<'_>, number: u64) -> Result<bool, String> {
 }
 
 fn keep_alive(site: &Site<'_>, _: u64) -> Result<bool, String> {
-    let mut stream = site.client.stream(api::KEEP_ALIVE, &[]);
+    let mut stream = site.client.stream(typed::KEEP_ALIVE, &[]);
     stream.send(&LeaseKeepAliveRequest { id: site.lease });
     match stream.receive(ANSWER) {
         Received::Message(bytes) => {

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use e2e::v3::{Client, Stream};
-use e2e::{Cluster, Program, Spec, eventually, time_for};
+use e2e::logs::assert_no_panic;
+use e2e::v3::Stream;
+use e2e::v3::typed::{self, TXN_OPS};
+use e2e::{Client, Cluster, Program, Spec, eventually, time_for};
 use proto::etcdserverpb::{
     LeaseLeasesRequest, LeaseLeasesResponse, PutRequest, RangeRequest, WatchResponse,
 };
 use proto::mvccpb::event::EventType;
-
-use super::api::{self, TXN_OPS};
-use super::assert_no_panic;
 
 /// Number of leases, and number of clients that request these leases.
 const LEASES: usize = 5_000;
@@ -37,8 +36,8 @@ fn five_thousand_leases_end_in_the_same_second() {
     let cluster = Cluster::start_with("lease-storm", &[Program::Ours], quick);
     let server = cluster.member(0).client();
     let client = Client::new(server);
-    let watch = api::watch(&client, "storm/", "storm0", 0);
-    let granting = time_for(2 * LEASES, || api::put(&client, "trial", "v").expect("a put"));
+    let watch = client.watch("storm/", "storm0", 0);
+    let granting = time_for(2 * LEASES, || client.try_put("trial", "v").expect("a put"));
     let deadline = Instant::now() + GRANTING.max(granting);
     let leases: Vec<i64> = std::thread::scope(|scope| {
         let grant = |number: usize| {
@@ -56,7 +55,7 @@ fn five_thousand_leases_end_in_the_same_second() {
             lease: *lease,
             ..PutRequest::default()
         };
-        api::put_all(&client, ids.iter().enumerate().map(put).collect()).expect("keys");
+        client.put_all(ids.iter().enumerate().map(put).collect()).expect("keys");
     }
     assert!(Instant::now() < deadline, "granting took too long for this test");
     println!("granted with {:?} to go", deadline.saturating_duration_since(Instant::now()));
@@ -64,7 +63,7 @@ fn five_thousand_leases_end_in_the_same_second() {
     let (mut writes, mut slowest) = (0, Duration::ZERO);
     while !reading.is_finished() {
         let begun = Instant::now();
-        api::put(&client, "other", "v").expect("a put beside the storm");
+        client.try_put("other", "v").expect("a put beside the storm");
         slowest = slowest.max(begun.elapsed());
         writes += usize::from(begun > deadline);
     }
@@ -82,7 +81,7 @@ fn five_thousand_leases_end_in_the_same_second() {
     assert!(slowest < SLOWEST, "a put took {slowest:?}");
     let left =
         RangeRequest { key: "storm/".into(), range_end: "storm0".into(), ..Default::default() };
-    assert_eq!(api::range(&client, &left).expect("range").count, 0);
+    assert_eq!(client.range(&left).expect("range").count, 0);
     eventually("the list of leases to be empty", TIMEOUT, || {
         let path = "/etcdserverpb.Lease/LeaseLeases";
         let reply: LeaseLeasesResponse = client.unary(path, &LeaseLeasesRequest {}).expect("list");
@@ -95,7 +94,7 @@ fn grant_many(client: &Client, count: usize, deadline: Instant) -> Vec<i64> {
     let grant = |_| {
         let left = deadline.saturating_duration_since(Instant::now()).as_secs();
         assert!(left > 2, "granting took too long for this test");
-        api::grant(client, i64::try_from(left).expect("seconds")).expect("a lease")
+        client.grant(i64::try_from(left).expect("seconds")).expect("a lease")
     };
     (0..count).map(grant).collect()
 }
@@ -107,7 +106,7 @@ fn deletions(mut watch: Stream, deadline: Instant) -> BTreeMap<bytes::Bytes, Ins
         let timeout = deadline.saturating_duration_since(Instant::now()) + TIMEOUT;
         let response: WatchResponse = watch.next_within(timeout);
         for event in response.events {
-            let key = api::pair(event.kv.as_ref().expect("a pair")).key;
+            let key = typed::pair(event.kv.as_ref().expect("a pair")).key;
             if event.r#type == i32::from(EventType::Delete) {
                 assert_eq!(told.insert(key.clone(), Instant::now()), None, "{key:?} twice");
             }

@@ -4,10 +4,9 @@ use std::io::{Read, Write};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use e2e::http;
-
-use super::{Acknowledged, Place, assert_no_panic};
-use crate::h2::{self, END_HEADERS, END_STREAM, frame};
+use e2e::h2::{self, END_HEADERS, END_STREAM, frame};
+use e2e::logs::assert_no_panic;
+use e2e::{Acknowledged, Sandbox, http};
 
 /// Maximum time for the server to respond to malformed data or to close the connection.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -33,7 +32,7 @@ fn exchange(server: SocketAddr, bytes: &[u8]) -> Vec<u8> {
 
 #[test]
 fn bytes_that_are_no_http() {
-    let place = Place::new("no-http");
+    let place = Sandbox::new("no-http");
     let etcd = place.single("b").start();
     let long_header = format!("GET / HTTP/1.1\r\nHost: a\r\nX: {}\r\n\r\n", "y".repeat(2_000_000));
     let many_headers = format!("GET / HTTP/1.1\r\n{}\r\n", "A: b\r\n".repeat(50_000));
@@ -64,7 +63,7 @@ fn bytes_that_are_no_http() {
 
 #[test]
 fn frames_that_break_the_rules() {
-    let place = Place::new("bad-frames");
+    let place = Sandbox::new("bad-frames");
     let etcd = place.single("b").start();
     let put = h2::call_headers("/etcdserverpb.KV/Put");
     let oversized = [&[0xff, 0xff, 0xff, h2::DATA, 0, 0, 0, 0, 1][..], &[0; 20_000]].concat();
@@ -117,7 +116,7 @@ fn reset_flood(headers: &[u8]) -> Vec<u8> {
 
 #[test]
 fn calls_that_break_the_rules() {
-    let place = Place::new("bad-calls");
+    let place = Sandbox::new("bad-calls");
     let etcd = place.single("b").start();
     let good = h2::message(&h2::put_request(b"bad", b"x"));
     let put = "/etcdserverpb.KV/Put";
@@ -148,7 +147,7 @@ fn calls_that_break_the_rules() {
 
 #[test]
 fn requests_that_are_too_large() {
-    let place = Place::new("too-large");
+    let place = Sandbox::new("too-large");
     let etcd = place.single("b").start();
     let largest_that_fits = vec![b'v'; 1_572_864 - 64];
     let above_the_limit = vec![b'v'; 1_572_864 + 64];
@@ -170,7 +169,7 @@ fn requests_that_are_too_large() {
 
 #[test]
 fn peers_that_break_the_rules() {
-    let place = Place::new("bad-peers");
+    let place = Sandbox::new("bad-peers");
     let etcd = place.single("b").start();
     etcd.wait_log("ready to serve client requests", TIMEOUT);
     let log = etcd.log();

@@ -5,13 +5,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use bytes::Bytes;
-use e2e::v3::Client;
-use e2e::{Api, Cluster, Etcd, Etcdctl, Program, TempDir, eventually, http};
+use e2e::mount::{run, with_own_mounts};
+use e2e::v3::json::parse;
+use e2e::v3::typed;
+use e2e::{Api, Client, Cluster, Etcd, Etcdctl, Program, TempDir, eventually, http};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse};
-
-use super::api;
-use super::mount::{run, with_own_mounts};
 
 const MEMORY_KIB: u64 = 256 * 1024;
 const VALUE_BYTES: usize = 512 * 1024;
@@ -45,20 +44,20 @@ fn a_small_store_with_many_writes_fits_into_256_mib_while_a_follower_catches_up(
         let leader = cluster.wait_leader(TIMEOUT);
         let away = (leader + 1) % 3;
         cluster.member_mut(away).kill9();
-        let client = Client::new(cluster.member(leader).client());
+        let client = cluster.connect(leader);
         let (value, mut revision) = (Bytes::from(vec![b'x'; VALUE_BYTES]), 0);
         for number in 0..560 {
-            let put = || api::put(&client, format!("k{}", number % 56), value.clone()).ok();
+            let put = || client.try_put(format!("k{}", number % 56), value.clone()).ok();
             revision = eventually("a put", TIMEOUT, put);
             if number % 56 == 0 {
-                api::compact(&client, revision).expect("a compaction");
+                client.compact(revision).expect("a compaction");
             }
         }
         cluster.member_mut(away).restart();
-        let late = Client::new(cluster.member(away).client());
+        let late = cluster.connect(away);
         let request = RangeRequest { key: "k".into(), ..RangeRequest::default() };
         eventually("the follower to catch up", TIMEOUT, || {
-            api::range(&late, &request).ok().filter(|it| api::revision(&it.header) >= revision)
+            late.range(&request).ok().filter(|it| typed::revision(&it.header) >= revision)
         });
         let peaks: Vec<u64> = cluster.members().iter().map(peak_kib).collect();
         assert!(peaks.iter().all(|peak| *peak < MEMORY_KIB), "{peaks:?} KiB");
@@ -70,7 +69,7 @@ fn leaked_watches_hurt_only_their_owner_who_is_named() {
     with_little_memory(|| {
         let cluster = Cluster::start("leak", Program::Ours, 1);
         let member = cluster.member(0);
-        let clients = [(); 2].map(|()| Client::new(member.client()));
+        let clients = [(); 2].map(|()| member.connect());
         let [mut leaking, mut other] =
             clients.each_ref().map(|it| it.stream("/etcdserverpb.Watch/Watch", &[]));
         let is_created = |stream: &mut e2e::v3::Stream| {
@@ -138,10 +137,10 @@ fn stalled_readers_give_way_only_when_memory_is_short() {
     with_little_memory(|| {
         let cluster = Cluster::start("readers", Program::Ours, 1);
         let member = cluster.member(0);
-        let writer = Client::new(member.client());
+        let writer = member.connect();
         // A list of overwritten values has its own copy of them.
         for key in (0..40).chain(0..40) {
-            api::put(&writer, format!("{key}"), vec![0; VALUE_BYTES]).expect("put");
+            writer.try_put(format!("{key}"), vec![0; VALUE_BYTES]).expect("put");
         }
         let body = r#"{"key":"AA==","range_end":"AA==","revision":41}"#;
         let mut stalled = Vec::new();
@@ -165,7 +164,7 @@ fn idle_connections_keep_no_copy_of_a_large_response() {
     with_little_memory(|| {
         let cluster = Cluster::start("copies", Program::Ours, 1);
         let server = cluster.member(0).client();
-        api::put(&Client::new(server), "k", vec![0; 2 * VALUE_BYTES]).expect("put");
+        Client::new(server).try_put("k", vec![0; 2 * VALUE_BYTES]).expect("put");
         let get = |_| {
             let mut stream = http::connect(server).expect("connect");
             let head = "POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: 14";
@@ -183,14 +182,14 @@ fn idle_connections_keep_no_copy_of_a_large_response() {
 fn thread_pools_are_sized_for_the_memory_unless_the_flag_is_set() {
     with_little_memory(|| {
         for (variable, flag, cores) in [("3", "0", 3), ("64", "0", 4), ("3", "9", 9)] {
-            let place = super::Place::new("cores");
+            let place = e2e::Sandbox::new("cores");
             let etcd =
                 place.single("m").env("GOMAXPROCS", variable).env("ETCD_CORES", flag).start();
             etcd.wait_log("ready to serve client requests", TIMEOUT);
             let log = etcd.log();
             let line =
                 log.lines().find(|it| it.contains("sized the thread pools")).expect("a line");
-            assert_eq!(crate::calls::parse(line)["cores"], cores);
+            assert_eq!(parse(line)["cores"], cores);
         }
     });
 }

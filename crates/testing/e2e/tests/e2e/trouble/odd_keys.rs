@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use e2e::v3::{Client, Stream};
+use e2e::logs::assert_no_panic;
+use e2e::v3::Stream;
+use e2e::v3::typed::{self, WATCH, prefix_end};
+use e2e::{Client, Sandbox};
 use proto::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, RangeRequest, WatchResponse};
-
-use super::api::{self, WATCH, prefix_end};
-use super::{Place, assert_no_panic};
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -61,22 +61,22 @@ fn is_in((key, end): &(Vec<u8>, Vec<u8>), found: &[u8]) -> bool {
 
 #[test]
 fn every_byte_is_a_key_a_value_and_an_end() {
-    let place = Place::new("odd-keys");
+    let place = Sandbox::new("odd-keys");
     let etcd = place.single("o").start();
-    let client = Client::new(etcd.client());
+    let client = etcd.connect();
     let ranges = ranges();
     let mut watches = watch_all(&client, &ranges);
     let mut model = Model::new();
     for key in odd_keys() {
-        api::put(&client, key.clone(), value_of(&key)).unwrap_or_else(|e| panic!("{key:?}: {e:?}"));
+        client.try_put(key.clone(), value_of(&key)).unwrap_or_else(|e| panic!("{key:?}: {e:?}"));
         model.insert(key.clone(), value_of(&key));
     }
     for range in &ranges {
         let (key, range_end) = (range.0.clone().into(), range.1.clone().into());
         let request = RangeRequest { key, range_end, ..RangeRequest::default() };
-        let reply = api::range(&client, &request).unwrap_or_else(|e| panic!("{range:?}: {e:?}"));
+        let reply = client.range(&request).unwrap_or_else(|e| panic!("{range:?}: {e:?}"));
         let found: Model =
-            reply.kvs.iter().map(api::pair).map(|kv| (kv.key.into(), kv.value.into())).collect();
+            reply.kvs.iter().map(typed::pair).map(|kv| (kv.key.into(), kv.value.into())).collect();
         let expected: Model = model
             .iter()
             .filter(|(key, _)| is_in(range, key))
@@ -115,7 +115,7 @@ fn every_byte_is_a_key_a_value_and_an_end() {
 fn watch_all(client: &Client, ranges: &[(Vec<u8>, Vec<u8>)]) -> Stream {
     let mut stream = client.stream(WATCH, &[]);
     for (number, (key, end)) in ranges.iter().enumerate() {
-        stream.send(&api::create(key.clone(), end.clone(), 0));
+        stream.send(&typed::create(key.clone(), end.clone(), 0));
         let created: WatchResponse = stream.next();
         assert!(created.created && !created.canceled, "{key:?} {end:?}: {created:?}");
         assert_eq!(created.watch_id, i64::try_from(number).expect("few"));
@@ -135,7 +135,7 @@ fn check_events(stream: &mut Stream, ranges: &[(Vec<u8>, Vec<u8>)], keys: &[Vec<
         let response: WatchResponse = stream.next();
         let watcher = usize::try_from(response.watch_id).expect("one of ours");
         for event in &response.events {
-            let kv = api::pair(event.kv.as_ref().expect("a pair"));
+            let kv = typed::pair(event.kv.as_ref().expect("a pair"));
             let next = expected[watcher].pop();
             assert_eq!(next.map(Vec::as_slice), Some(kv.key.as_ref()), "{:?}", ranges[watcher]);
         }

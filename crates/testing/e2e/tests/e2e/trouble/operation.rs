@@ -21,8 +21,6 @@ mod volumes;
 use e2e::etcd::START_TIMEOUT as TIMEOUT;
 use e2e::{Api, Cluster, Etcd, Etcdctl, Exit, Program, Spec, eventually, http};
 
-use super::{Acknowledged, Place, assert_refused};
-
 /// Repeats a command until it succeeds: a cluster refuses changes while a member is new.
 #[track_caller]
 fn etcdctl(member: &Etcd, line: &str) -> String {

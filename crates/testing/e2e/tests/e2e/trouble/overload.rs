@@ -3,11 +3,9 @@
 
 use std::time::Duration;
 
-use e2e::{Cluster, Program, until};
+use e2e::logs::assert_no_panic;
+use e2e::{Acknowledged, Cluster, Program, h2, until};
 use nix::sys::signal::Signal;
-
-use super::{Acknowledged, assert_no_panic};
-use crate::h2;
 
 /// Number of concurrent calls per connection. The calls of all connections together are more than
 /// fit into the queue of raft.

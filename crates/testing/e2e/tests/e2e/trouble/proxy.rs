@@ -4,10 +4,9 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use e2e::{Cluster, Etcd, Program, http, until};
+use e2e::logs::assert_no_panic;
+use e2e::{Acknowledged, Cluster, Etcd, Program, http, until};
 use nix::sys::signal::Signal;
-
-use super::{Acknowledged, assert_no_panic};
 
 /// Number of clients that wait for the same event.
 const WATCHES: usize = 1000;

@@ -1,10 +1,8 @@
 //! Tests that a server logs no warnings and errors while there are no failures, except for some
 //! that are listed in the test.
 
-use e2e::{Cluster, Exit, Program, Spec};
+use e2e::{Acknowledged, Cluster, Exit, Program, Spec};
 use serde_json::Value;
-
-use super::Acknowledged;
 
 /// Warnings that are expected before a member is ready, because the members do not all start to
 /// listen at the same time. Each warning is identified by two texts that its log line contains.

@@ -4,9 +4,10 @@ use std::io::Read as _;
 use std::path::PathBuf;
 
 use e2e::etcd::START_TIMEOUT as TIMEOUT;
-use e2e::{Cluster, Etcd, Program, eventually, http};
+use e2e::logs::assert_refused;
+use e2e::{Acknowledged, Cluster, Etcd, Program, eventually, http};
 
-use super::{Acknowledged, assert_refused, damage};
+use super::damage;
 
 const LOG: &str = "wal/0000000000000000-0000000000000000.wal";
 const DATABASE: &str = "snap/db";

@@ -3,9 +3,8 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use e2e::{Cluster, Exit, Program, http, until};
-
-use super::{Acknowledged, Place, assert_no_panic, assert_refused};
+use e2e::logs::{assert_no_panic, assert_refused};
+use e2e::{Acknowledged, Cluster, Exit, Program, Sandbox, http, until};
 
 /// Maximum time until the server refuses to start. If a file is locked, the server waits for it for
 /// 10 s.
@@ -14,7 +13,7 @@ const REFUSAL: Duration = Duration::from_secs(30);
 #[test]
 fn the_error_names_a_port_in_use() {
     for port in [2379, 2380] {
-        let place = Place::new("port-in-use");
+        let place = Sandbox::new("port-in-use");
         let spec = place.single("p");
         let url = spec.setting("listen-client-urls").expect("set").replace("http://", "");
         let host = url.split(':').next().expect("a host");
@@ -28,7 +27,7 @@ fn the_error_names_a_port_in_use() {
 
 #[test]
 fn a_second_server_on_the_same_directory_is_refused() {
-    let place = Place::new("two-servers");
+    let place = Sandbox::new("two-servers");
     let spec = place.single("first");
     let etcd = spec.start();
     let mut acknowledged = Acknowledged::default();
@@ -43,7 +42,7 @@ fn a_second_server_on_the_same_directory_is_refused() {
 #[test]
 fn the_data_directory_is_named_after_the_member() {
     for (name, directory) in [(Some("named"), "named.etcd"), (None, "default.etcd")] {
-        let place = Place::new("default-dir");
+        let place = Sandbox::new("default-dir");
         let mut spec = place.single(name.unwrap_or("default")).unset("data-dir");
         if name.is_none() {
             spec = spec.unset("name");
@@ -58,7 +57,7 @@ fn the_data_directory_is_named_after_the_member() {
 
 #[test]
 fn a_data_directory_that_is_a_file_is_refused() {
-    let place = Place::new("dir-is-file");
+    let place = Sandbox::new("dir-is-file");
     let spec = place.single("f");
     std::fs::write(spec.data_dir(), b"a file").expect("write");
     let (exit, log) = spec.run_to_end(REFUSAL);
@@ -96,7 +95,7 @@ fn members_with_different_tokens_do_not_mix() {
 
 #[test]
 fn joining_needs_a_cluster_that_fits() {
-    let place = Place::new("join");
+    let place = Sandbox::new("join");
     let nobody = place.single("alone").set("initial-cluster-state", "existing");
     let (exit, log) = nobody.run_to_end(REFUSAL);
     assert_refused(exit, &log, "cannot fetch cluster info from peer urls");

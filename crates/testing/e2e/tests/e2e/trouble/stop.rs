@@ -2,16 +2,15 @@
 
 use std::time::Duration;
 
-use e2e::{Cluster, Exit, Program, until};
+use e2e::logs::assert_no_panic;
+use e2e::{Acknowledged, Cluster, Exit, Program, Sandbox, until};
 use nix::sys::signal::Signal;
-
-use super::{Acknowledged, Place, assert_no_panic};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_stopped_server_ends_by_the_signal_and_keeps_its_data() {
-    let place = Place::new("signals");
+    let place = Sandbox::new("signals");
     let mut etcd = place.single("s").start();
     let mut acknowledged = Acknowledged::default();
     for (round, signal) in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGKILL].iter().enumerate() {
@@ -97,9 +96,8 @@ fn a_frozen_leader_returns_no_old_values_when_it_resumes() {
     let thawed = cluster.member(frozen).client();
     let newest: Vec<String> = (0..5).map(|number| format!("new-{number}")).collect();
     for (number, value) in newest.iter().enumerate() {
-        let is_new = until(TIMEOUT, || {
-            crate::h2::range(thawed, &format!("3-before-{number}")).ok().flatten()
-        });
+        let is_new =
+            until(TIMEOUT, || e2e::h2::range(thawed, &format!("3-before-{number}")).ok().flatten());
         let reply = is_new.expect("an answer");
         let is_new = reply.windows(value.len()).any(|part| part == value.as_bytes());
         assert!(is_new, "an old value of 3-before-{number} was served");

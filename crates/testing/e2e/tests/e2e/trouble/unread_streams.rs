@@ -9,14 +9,12 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use e2e::v3::{Client, Stream};
-use e2e::{eventually, http};
+use e2e::logs::assert_no_panic;
+use e2e::v3::Stream;
+use e2e::v3::typed::{self, KEEP_ALIVE, WATCH};
+use e2e::{Client, Sandbox, eventually, h2, http};
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
-
-use super::api::{self, KEEP_ALIVE, WATCH};
-use super::{Place, assert_no_panic};
-use crate::h2;
 
 /// Number of watch streams that are not read. Half of them have the largest HTTP/2 flow-control
 /// windows.
@@ -64,7 +62,7 @@ fn write(client: &Client) -> Duration {
     let (begun, value) = (Instant::now(), bytes::Bytes::from(vec![b'v'; VALUE_BYTES]));
     for number in 0..WRITES {
         let key = format!("busy/{}", number % KEYS);
-        api::put(client, key, value.clone()).expect("a put");
+        client.try_put(key, value.clone()).expect("a put");
     }
     begun.elapsed()
 }
@@ -80,7 +78,7 @@ fn watch_unread(server: SocketAddr, window_is_large: bool) -> TcpStream {
         stream
     };
     let headers = h2::frame(h2::HEADERS, h2::END_HEADERS, 1, &h2::call_headers(WATCH));
-    let create = h2::message(&api::create("busy/", "busy0", 0).encode_to_vec());
+    let create = h2::message(&typed::create("busy/", "busy0", 0).encode_to_vec());
     let create = h2::frame(h2::DATA, 0, 1, &create);
     stream.write_all(&[headers, create].concat()).expect("send");
     // The test reads the response to the request that creates the watcher, and nothing after that
@@ -91,9 +89,9 @@ fn watch_unread(server: SocketAddr, window_is_large: bool) -> TcpStream {
 
 #[test]
 fn a_hundred_watch_streams_that_nobody_reads() {
-    let place = Place::new("unread");
+    let place = Sandbox::new("unread");
     let etcd = place.single("u").set("unsafe-no-fsync", "true").start();
-    let (client, reader) = (Client::new(etcd.client()), Client::new(etcd.client()));
+    let (client, reader) = (etcd.connect(), etcd.connect());
     // These writes fill everything that grows only at first: recent log entries in memory, rows
     // that wait to be committed to the database, and the allocator's reserve. After that, the
     // memory growth is measured.
@@ -104,7 +102,7 @@ fn a_hundred_watch_streams_that_nobody_reads() {
     let before = etcd.resident_bytes();
     let held: Vec<TcpStream> =
         (0..STREAMS).map(|number| watch_unread(etcd.client(), number % 2 == 0)).collect();
-    let mut good = api::watch(&reader, "busy/", "busy0", 0);
+    let mut good = reader.watch("busy/", "busy0", 0);
     let reading = std::thread::spawn(move || read(&mut good));
     let beside = write(&client);
     let told = reading.join().expect("the reader was told everything");
@@ -127,22 +125,22 @@ fn a_hundred_watch_streams_that_nobody_reads() {
 fn read(stream: &mut Stream) -> Vec<i64> {
     let mut told = Vec::new();
     while told.len() < WRITES {
-        told.extend(api::events(stream).iter().map(|kv| kv.mod_revision));
+        told.extend(typed::events(stream).iter().map(|kv| kv.mod_revision));
     }
     told
 }
 
 #[test]
 fn renewals_whose_answers_nobody_reads() {
-    let place = Place::new("unread-renewals");
+    let place = Sandbox::new("unread-renewals");
     let etcd = place.single("u").start();
-    let client = Client::new(etcd.client());
-    let id = api::grant(&client, 600).expect("a lease");
+    let client = etcd.connect();
+    let id = client.grant(600).expect("a lease");
     let request: bytes::Bytes = LeaseKeepAliveRequest { id }.encode_to_vec().into();
     let before = etcd.resident_bytes();
     let unread: Vec<Stream> = (0..RENEWAL_STREAMS)
         .map(|_| {
-            let stream = Client::new(etcd.client()).stream(KEEP_ALIVE, &[]);
+            let stream = etcd.connect().stream(KEEP_ALIVE, &[]);
             (0..RENEWALS).for_each(|_| stream.send_bytes(request.clone()));
             stream
         })
@@ -155,7 +153,7 @@ fn renewals_whose_answers_nobody_reads() {
         assert_eq!(renewals.next::<LeaseKeepAliveResponse>().ttl, 600);
     }
     for number in 0..20 {
-        api::put(&client, "beside", number.to_string()).expect("a put");
+        client.try_put("beside", number.to_string()).expect("a put");
     }
     let grown = etcd.resident_bytes().saturating_sub(before);
     println!("{RENEWAL_STREAMS} streams of {RENEWALS} renewals: {grown} bytes more");
@@ -166,7 +164,7 @@ fn renewals_whose_answers_nobody_reads() {
 
 #[test]
 fn unread_v2_streams_are_closed() {
-    let place = Place::new("unread-v2");
+    let place = Sandbox::new("unread-v2");
     let etcd = place.single("u").set("unsafe-no-fsync", "true").start();
     let server = etcd.client();
     let target = "/v2/keys/busy?wait=true&recursive=true&stream=true";

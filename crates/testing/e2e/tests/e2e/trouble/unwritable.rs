@@ -5,10 +5,11 @@ use std::path::Path;
 use std::process::Command;
 
 use e2e::etcd::START_TIMEOUT as TIMEOUT;
-use e2e::{Api, Cluster, Etcd, Etcdctl, Exit, Finished, Program, Spec, eventually};
-
-use super::mount::{Mount, with_own_mounts};
-use super::{Acknowledged, Place, assert_refused};
+use e2e::logs::assert_refused;
+use e2e::mount::{Mount, with_own_mounts};
+use e2e::{
+    Acknowledged, Api, Cluster, Etcd, Etcdctl, Exit, Finished, Program, Sandbox, Spec, eventually,
+};
 
 const NO_SPACE: &str = "No space left on device";
 const READ_ONLY: &str = "Read-only file system";
@@ -23,7 +24,7 @@ fn text(path: &Path) -> String {
 }
 
 /// Returns a member whose log is on the test's own disk, and all else on the returned mount.
-fn beside_its_log(place: &Place) -> (Spec, Mount) {
+fn beside_its_log(place: &Sandbox) -> (Spec, Mount) {
     let spec = place.single("m").set("wal-dir", text(&place.directory.join("wal")));
     let mount = Mount::new(&place.directory.join("small"), SMALL);
     (spec.set("data-dir", text(&mount.0.join("data"))), mount)
@@ -78,7 +79,7 @@ fn a_first_start_without_room_can_be_repeated() {
         ("nr_inodes=5", NO_SPACE),
         ("nr_inodes=6", NO_SPACE),
     ] {
-        let place = Place::new("first-start");
+        let place = Sandbox::new("first-start");
         let mount = Mount::new(&place.directory.join("small"), &format!("{MEDIUM},{options}"));
         let spec = place.single("m").set("data-dir", text(&mount.0.join("data")));
         let (exit, log) = spec.run_to_end(TIMEOUT);
@@ -90,7 +91,7 @@ fn a_first_start_without_room_can_be_repeated() {
 
 #[test]
 fn a_certificate_that_found_no_room_is_made_again() {
-    let place = Place::new("full-auto-tls");
+    let place = Sandbox::new("full-auto-tls");
     let mount = Mount::new(&place.directory.join("small"), "size=4k");
     let spec = place.single("m").set("data-dir", text(&mount.0.join("data")));
     let plain = spec.setting("listen-client-urls").expect("a URL");
@@ -104,7 +105,7 @@ fn a_certificate_that_found_no_room_is_made_again() {
 
 #[test]
 fn no_room_for_a_commit_of_the_database() {
-    let place = Place::new("full-commit");
+    let place = Sandbox::new("full-commit");
     let (spec, mount) = beside_its_log(&place);
     let (mut etcd, mut acknowledged) = started(&spec);
     mount.fill();
@@ -115,7 +116,7 @@ fn no_room_for_a_commit_of_the_database() {
 
 #[test]
 fn no_room_for_a_snap_file() {
-    let place = Place::new("full-snap");
+    let place = Sandbox::new("full-snap");
     let (spec, mount) = beside_its_log(&place);
     let spec = spec.set("snapshot-count", "30");
     let (mut etcd, mut acknowledged) = started(&spec);
@@ -127,7 +128,7 @@ fn no_room_for_a_snap_file() {
 
 #[test]
 fn no_room_for_the_next_segment_of_the_log() {
-    let place = Place::new("full-log");
+    let place = Sandbox::new("full-log");
     let mount = Mount::new(&place.directory.join("wal"), "size=72m");
     let spec = place.single("m").set("wal-dir", text(&mount.0));
     let (mut etcd, mut acknowledged) = started(&spec);
@@ -139,7 +140,7 @@ fn no_room_for_the_next_segment_of_the_log() {
 /// The defragmentation moves pages within the file, so it helps when the disk is nearly full.
 #[test]
 fn a_defragmentation_needs_no_second_file() {
-    let place = Place::new("full-defrag");
+    let place = Sandbox::new("full-defrag");
     let (spec, mount) = beside_its_log(&place);
     let (mut etcd, mut acknowledged) = started(&spec);
     mount.use_up_inodes();
@@ -151,7 +152,7 @@ fn a_defragmentation_needs_no_second_file() {
 
 #[test]
 fn no_room_for_the_snapshot_of_the_leader() {
-    let place = Place::new("full-received");
+    let place = Sandbox::new("full-received");
     let mount = Mount::new(&place.directory.join("small"), SMALL);
     let mut cluster = Cluster::start_with("full-received", &[Program::Ours; 3], |number, spec| {
         let spec = spec.set("snapshot-count", "10").set("snapshot-catchup-entries", "1");
@@ -178,7 +179,7 @@ fn no_room_for_the_snapshot_of_the_leader() {
 
 #[test]
 fn a_full_disk_for_messages_stops_nothing() {
-    let place = Place::new("full-messages");
+    let place = Sandbox::new("full-messages");
     let mount = Mount::new(&place.directory.join("small"), SMALL);
     mount.fill();
     std::fs::write(mount.0.join("etcd.log"), "").expect("an empty file");
@@ -193,7 +194,7 @@ fn a_full_disk_for_messages_stops_nothing() {
 
 #[test]
 fn the_tools_leave_no_half_files() {
-    let place = Place::new("full-tools");
+    let place = Sandbox::new("full-tools");
     let (etcd, mut acknowledged) = started(&place.single("m"));
     let mount = Mount::new(&place.directory.join("small"), "size=8k");
     let (backup, restored) = (text(&place.directory.join("backup")), text(&mount.0.join("data")));
@@ -218,7 +219,7 @@ fn the_tools_leave_no_half_files() {
 
 #[test]
 fn a_defragmentation_by_the_tool_keeps_the_database_if_its_copy_finds_no_room() {
-    let place = Place::new("full-offline");
+    let place = Sandbox::new("full-offline");
     let (spec, mount) = beside_its_log(&place);
     let (mut etcd, mut acknowledged) = started(&spec);
     etcd.terminate();
@@ -235,7 +236,7 @@ fn a_defragmentation_by_the_tool_keeps_the_database_if_its_copy_finds_no_room() 
 fn a_disk_that_turns_read_only() {
     // A copy of the mount in the namespace of another test would keep it read-only.
     with_own_mounts(|| {
-        let place = Place::new("read-only");
+        let place = Sandbox::new("read-only");
         let path = place.directory.join("disk");
         let mount = Mount::ext4(&path);
         let spec = place.single("m").set("data-dir", text(&path.join("data")));

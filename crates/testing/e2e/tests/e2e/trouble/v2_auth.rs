@@ -3,9 +3,8 @@
 use std::io::Write as _;
 use std::time::Duration;
 
-use e2e::{Api, Etcd, Etcdctl, Exit, Program, eventually, http};
-
-use super::{Place, assert_no_panic};
+use e2e::logs::assert_no_panic;
+use e2e::{Api, Etcd, Etcdctl, Exit, Program, Sandbox, eventually, http};
 
 /// The `Authorization` headers for `root:pw` and `boss:pw`.
 const ROOT: (&str, &str) = ("Authorization", "Basic cm9vdDpwdw==");
@@ -21,7 +20,7 @@ fn change(etcd: &Etcd, method: &str, path: &str, body: &str) {
 
 /// Starts a server with authentication enabled. User `boss` has the role `root`, like the user
 /// `root`. Guests have no permissions.
-fn guarded(place: &Place) -> Etcd {
+fn guarded(place: &Sandbox) -> Etcd {
     let etcd = place.single("v").start();
     change(&etcd, "PUT", "/users/root", r#"{"user":"root","password":"pw"}"#);
     change(&etcd, "PUT", "/users/boss", r#"{"user":"boss","password":"pw","roles":["root"]}"#);
@@ -32,7 +31,7 @@ fn guarded(place: &Place) -> Etcd {
 
 #[test]
 fn a_request_completed_after_its_user_lost_permissions_is_refused() {
-    let place = Place::new("v2-auth-late");
+    let place = Sandbox::new("v2-auth-late");
     let etcd = guarded(&place);
     let server = etcd.client();
     let requests = [
@@ -70,7 +69,7 @@ fn a_request_completed_after_its_user_lost_permissions_is_refused() {
 /// in its list may read the responses.
 #[test]
 fn pages_of_other_sites_get_no_cors_permission() {
-    let place = Place::new("v2-origins");
+    let place = Sandbox::new("v2-origins");
     let etcd = place.single("v").set("cors", "http://a:1,http://b:1").start();
     let server = etcd.client();
     let index = http::form(server, "PUT", "/v2/keys/k", "value=v").expect("an answer");
@@ -88,7 +87,7 @@ fn pages_of_other_sites_get_no_cors_permission() {
 /// `root` may download it.
 #[test]
 fn only_root_may_save_the_database() {
-    let place = Place::new("v2-auth-save");
+    let place = Sandbox::new("v2-auth-save");
     let etcd = guarded(&place);
     let file = place.directory.join("saved.db");
     let file = file.to_str().expect("a path in UTF-8");

@@ -8,9 +8,8 @@ use std::io::{self, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use e2e::{Exit, eventually, http};
-
-use super::{Acknowledged, Place, assert_no_panic};
+use e2e::logs::assert_no_panic;
+use e2e::{Acknowledged, Exit, Sandbox, eventually, http};
 
 /// Maximum size of a form body in bytes.
 const FORM_MAX_BYTES: usize = 10 * 1024 * 1024;
@@ -44,7 +43,7 @@ fn is_absent(server: SocketAddr, key: &str) -> bool {
 
 #[test]
 fn forms_beyond_ten_mebibytes_are_refused() {
-    let place = Place::new("v2-large");
+    let place = Sandbox::new("v2-large");
     let etcd = place.single("v").start();
     let server = etcd.client();
     let before = etcd.resident_bytes();
@@ -76,7 +75,7 @@ fn forms_beyond_ten_mebibytes_are_refused() {
 
 #[test]
 fn forms_with_malformed_escapes_have_specific_errors() {
-    let place = Place::new("v2-escapes");
+    let place = Sandbox::new("v2-escapes");
     let etcd = place.single("v").start();
     let server = etcd.client();
     let cases = [
@@ -100,7 +99,7 @@ fn forms_with_malformed_escapes_have_specific_errors() {
 
 #[test]
 fn slow_bodies_are_accepted_and_delay_nobody() {
-    let place = Place::new("v2-slow");
+    let place = Sandbox::new("v2-slow");
     let etcd = place.single("v").start();
     let server = etcd.client();
     let length = "value=".len() + PIECES;
@@ -138,7 +137,7 @@ fn last_answer(stream: &mut TcpStream) -> u16 {
 
 #[test]
 fn half_closed_connections_execute_only_complete_requests_and_keep_no_watcher() {
-    let place = Place::new("v2-half");
+    let place = Sandbox::new("v2-half");
     let mut etcd = place.single("v").start();
     let server = etcd.client();
     // The server must not execute an incomplete request, and must close its connection.

@@ -2,8 +2,7 @@
 //! differ.
 
 use e2e::mask::after;
-
-use crate::transcripts::normal::{in_order, sorted_cluster};
+use e2e::transcripts::normal::{in_order, sorted_cluster};
 
 /// Texts in the output. The number that follows such a text may differ, because it depends on the
 /// number of writes.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use e2e::transcripts::{Action, Output, Step, Terminal, is_blessing};
 use e2e::{Program, Shell, until};
 
 use super::normal;
 use super::site::Site;
-use crate::transcripts::{Action, Output, Step, Terminal, is_blessing};
 
 /// Maximum time until a membership change is accepted. The cluster refuses it until all members
 /// have been connected for 5 s.

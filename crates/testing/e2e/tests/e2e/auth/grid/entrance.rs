@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use api::{Method, Shape};
 use e2e::http_stream::Next;
+use e2e::v3::json::{expand, parse};
 use e2e::v3::{Received, Stream};
-use e2e::{Api, Etcdctl, HttpStream, Identity, Process, Program, eventually, http};
+use e2e::{Api, Etcdctl, HttpStream, Identity, Process, Program, TIMEOUT, eventually, http};
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tls::Alpn;
 use tokio_tungstenite::tungstenite::{self, ClientRequestBuilder, Message, WebSocket};
 
 use super::rules::Outcome;
 use super::site::{Proxies, Site, tunnel};
-use crate::calls::{Caller, TIMEOUT, expand, parse};
 use crate::tls::tunnel::Tunnel;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl Entrance {
 pub(super) struct Client {
     pub(super) entrance: Entrance,
     pub(super) address: SocketAddr,
-    pub(super) caller: Caller,
+    pub(super) caller: e2e::Client,
     prefix: String,
     _tunnel: Option<Tunnel>,
     _console: Option<Process>,
@@ -94,7 +94,7 @@ impl Client {
             let alpn = if entrance.is_grpc() { Alpn::Http2 } else { Alpn::Http1 };
             address = secured.insert(tunnel(address, identity, alpn)).entry;
         }
-        let caller = Caller::new(address).with_token(token);
+        let caller = e2e::Client::new(address).with_token(token);
         Self { entrance, address, caller, prefix, _tunnel: secured, _console: console }
     }
 
@@ -123,7 +123,7 @@ impl Client {
         if self.entrance.is_grpc() {
             let service = api::descriptors().get_service_by_name(method.service);
             let declared = service.and_then(|it| it.methods().find(|it| it.name() == method.name));
-            let stream = caller.stream(&format!("/{}/{}", method.service, method.name));
+            let stream = caller.stream(&format!("/{}/{}", method.service, method.name), &[]);
             return Ok(Call::Grpc(stream, declared.map(|it| it.input())));
         }
         let path = format!("{prefix}/v3/{}", method.gateway_paths[0]);

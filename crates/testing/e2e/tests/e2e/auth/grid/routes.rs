@@ -2,15 +2,14 @@
 
 use std::net::SocketAddr;
 
-use e2e::{eventually, http};
+use e2e::v3::json::{credentials, expand};
+use e2e::{Proxy, TIMEOUT, eventually, http};
 use tls::Alpn;
 
 use super::Cells;
 use super::entrance::Client;
 use super::rules::{Need, Outcome};
 use super::site::{Credential, Proxies, Site, tunnel};
-use crate::calls::{Caller, TIMEOUT, credentials, expand};
-use crate::proxies::Proxy;
 
 /// A path under each route, and what it needs while only v3 auth is on.
 const ROWS: [(&str, Need); 12] = [
@@ -111,8 +110,8 @@ fn the_grpc_proxy_lends_neither_a_renewed_certificate_nor_its_cache() {
         [&site.authority.ca, &identity.cert, &identity.key].map(|it| it.to_string_lossy());
     let flags = ["--endpoints", &url, "--cacert", &ca, "--cert", &cert, "--key", &key];
     let proxy = Proxy::start("grpc-proxy", &site.cluster, &flags);
-    let guest = Caller::new(proxy.address);
-    let read = |caller: &Caller| caller.call("kv/range", r#"{"key":`k`,"serializable":true}"#);
+    let guest = e2e::Client::new(proxy.address);
+    let read = |caller: &e2e::Client| caller.call("kv/range", r#"{"key":`k`,"serializable":true}"#);
 
     // Until the entry expires, the cache may repeat what this token has already read.
     let root = guest.login("root");

@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use e2e::{Authority, Cluster, Etcd, Identity, Program, TempDir, eventually, http};
+use e2e::{
+    Authority, Client, Cluster, Etcd, Identity, Program, Proxy, TIMEOUT, TempDir, eventually, http,
+};
 use rcgen::{CertificateRevocationListParams, DnType, RevokedCertParams, date_time_ymd};
 use tls::{Alpn, ClientSettings};
 
-use crate::calls::{Caller, TIMEOUT};
-use crate::proxies::Proxy;
 use crate::tls::tunnel::Tunnel;
 
 /// The range of all keys that the tests use.
@@ -23,7 +23,7 @@ pub(crate) enum Credential {
 
 pub(crate) struct Site {
     /// Uses a certificate, so that no event affects it.
-    pub(crate) root: Caller,
+    pub(crate) root: Client,
     _tunnel: Tunnel,
     pub(crate) cluster: Cluster,
     pub(crate) authority: Authority,
@@ -59,7 +59,7 @@ impl Site {
             }
         });
         let tunnel = tunnel(cluster.member(0).client(), &authority.client("root"), Alpn::Http2);
-        let root = Caller::new(tunnel.entry);
+        let root = Client::new(tunnel.entry);
         root.add_user("root");
         Self { root, _tunnel: tunnel, cluster, authority, files }
     }

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use e2e::until;
+use e2e::v3::json::number;
+use e2e::{TIMEOUT, until};
 
 use super::entrance::{Call, Client, Entrance};
 use super::rules::{Event, Outcome};
 use super::{Cells, END_TIMEOUT, method};
-use crate::calls::{Caller, TIMEOUT, number};
 
 /// Two watches, because the gRPC proxy merges them.
 const METHODS: [&str; 6] = ["Watch", "Watch", "LeaseKeepAlive", "Observe", "Lock", "Campaign"];
@@ -17,14 +17,14 @@ const RENEWAL: &str = r#"{"ID":2}"#;
 const WATCH: &str = r#"{"create_request":{"key":`e/0`}}"#;
 
 pub(super) struct Streams<'a> {
-    root: &'a Caller,
+    root: &'a e2e::Client,
     calls: Vec<(Entrance, &'static str, Result<Call, Outcome>)>,
     /// The lease of the keys for which locks and campaigns wait.
     blocker: u64,
 }
 
 impl<'a> Streams<'a> {
-    pub(super) fn new(root: &'a Caller) -> Self {
+    pub(super) fn new(root: &'a e2e::Client) -> Self {
         // The lease may exist from an earlier event.
         root.call("lease/grant", r#"{"ID":2,"TTL":600}"#);
         root.ok("kv/put", LEADER);

@@ -5,7 +5,7 @@ use e2e::http::{self, Response};
 
 use super::basic;
 use crate::checklist_v2::case::Case;
-use crate::transcripts::{Output, Side, Step, Transcript, is_equal};
+use e2e::transcripts::{Output, Side, Step, Transcript, is_equal};
 
 crate::checklist_v2::items! {
     alone: requests_are_answered_as_recorded;

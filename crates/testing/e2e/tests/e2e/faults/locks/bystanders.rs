@@ -7,13 +7,12 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
-use e2e::eventually;
 use e2e::v3::Received;
+use e2e::v3::json::number;
+use e2e::{Client, eventually};
 use serde_json::json;
 
-use super::{Caller, MEMBERS, TIMEOUT, network};
-use crate::calls::number;
-use crate::leases::client::Holder;
+use crate::faults::{MEMBERS, TIMEOUT, network};
 
 /// Leases per group. The group with a member's number is renewed only through that member.
 const GROUP_LEASES: i64 = 20;
@@ -33,7 +32,7 @@ pub(super) struct Bystanders {
 }
 
 impl Bystanders {
-    pub(super) fn grant(&self, caller: &Caller) {
+    pub(super) fn grant(&self, caller: &Client) {
         for group in 0..=SHARED {
             let ttl = if group == SHARED { SHARED_TTL_SECONDS } else { PINNED_TTL_SECONDS };
             for id in ids(group) {
@@ -45,7 +44,7 @@ impl Bystanders {
 
     /// Sends renewals to a member on time, whether or not it responds.
     pub(super) fn renew(&self, member: usize, is_over: &AtomicBool) {
-        let holder = Holder::new(network::server(member));
+        let holder = Client::new(network::server(member));
         let mut renewals = holder.keep_alive(&[]);
         while !is_over.load(Ordering::Relaxed) {
             let due = Instant::now() + RENEWAL_INTERVAL;
@@ -83,7 +82,7 @@ impl Bystanders {
     }
 
     /// Counts the granted leases that the cluster no longer has.
-    pub(super) fn count_lost(&self, caller: &Caller) -> usize {
+    pub(super) fn count_lost(&self, caller: &Client) -> usize {
         let leases = eventually("the current leases", TIMEOUT, || {
             caller.call("kv/range", r#"{"key":`k`}"#).get("header")?;
             caller.call("lease/leases", "{}")["leases"].as_array().cloned()

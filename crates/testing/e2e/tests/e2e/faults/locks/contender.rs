@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 
 use super::history::{self, STOP_TIME_MAX, Tenure};
 use super::namespace::Namespace;
-use super::{MEMBERS, network};
+use crate::faults::{MEMBERS, network};
 
 const TTL_SECONDS: i64 = 3;
 pub(super) const CLAIM_INTERVAL: Duration = Duration::from_millis(100);

@@ -8,11 +8,12 @@
 
 use std::time::Duration;
 
-use e2e::eventually;
+use e2e::v3::json::text;
+use e2e::{Client, eventually};
 use nix::time::ClockId;
 
-use super::{Caller, Kind, TIMEOUT};
-use crate::calls::text;
+use super::contender::Kind;
+use crate::faults::TIMEOUT;
 
 /// Time for `etcdctl lock` to stop its command on a busy machine. The command cannot see the
 /// deadline, so after a pause it runs until the signal arrives.
@@ -90,7 +91,7 @@ pub(super) fn overlaps(tenures: &[Tenure]) -> Vec<String> {
 impl Tenure {
     /// Checks that the token is a revision at which the key was first in its queue. If all tokens
     /// are, each holder has a higher one than the previous holder.
-    pub(super) fn check_token(&self, caller: &Caller) -> Result<(), String> {
+    pub(super) fn check_token(&self, caller: &Client) -> Result<(), String> {
         let (lock, _) = self.key.split_once('/').expect("a lock's key");
         let request = format!(
             r#"{{"key":`{lock}/`,"range_end":`{lock}0`,"revision":{},"sort_target":"CREATE"}}"#,

@@ -7,7 +7,10 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::{Direction, Kind, LOCKS, MEMBERS};
+use super::LOCKS;
+use super::contender::Kind;
+use crate::faults::MEMBERS;
+use crate::faults::network::Direction;
 
 /// How long a member's fault lasts: from below the short TTLs to above them.
 const DURATIONS_MS: Range<u64> = 2_000..5_000;

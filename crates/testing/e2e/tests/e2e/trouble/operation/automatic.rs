@@ -1,9 +1,10 @@
 //! `--initial-cluster-state=auto`: members always start with the same settings.
 
-use e2e::{Authority, TempDir};
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::{Api, Authority, Cluster, Etcd, Etcdctl, Exit, Program, Spec, TempDir, eventually, http};
 
 use super::peer_tls::{issue, secure};
-use super::*;
+use super::{assert_works, etcdctl, restart_as};
 
 /// Writes a file beside the data directories, and names it in a setting.
 fn with_file(spec: Spec, option: &str, text: &str) -> Spec {

@@ -2,20 +2,19 @@
 
 use std::path::PathBuf;
 
-use e2e::Finished;
-
-use super::*;
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::{Etcd, Exit, Finished, Program, Sandbox, Spec, http};
 
 /// A configuration file. In its text, `HOST` stands for its address and `DIR` for its directory.
 struct File {
-    place: Place,
+    place: Sandbox,
     path: PathBuf,
     host: std::net::Ipv4Addr,
 }
 
 impl File {
     fn new(text: &str) -> Self {
-        let place = Place::new("check-config");
+        let place = Sandbox::new("check-config");
         let file =
             Self { path: place.directory.join("etcd.yml"), host: place.addresses.claim(), place };
         file.write(text);

@@ -2,9 +2,10 @@
 
 use std::net::Ipv4Addr;
 
-use e2e::Authority;
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::{Authority, Etcd, Program, Sandbox, Spec, http};
 
-use super::*;
+use super::metric;
 
 #[track_caller]
 fn assert_started(member: &Etcd, host: Ipv4Addr, progress_interval: &str) {
@@ -25,7 +26,7 @@ fn the_flags_of_kubeadm_work_under_their_old_and_new_names() {
     let new =
         [("feature-gates", "InitialCorruptCheck=true"), ("watch-progress-notify-interval", "5s")];
     for flags in [old, new] {
-        let place = Place::new("kubeadm");
+        let place = Sandbox::new("kubeadm");
         let host = place.addresses.claim();
         let spec = Spec::new(Program::Ours)
             .member("m", host, place.directory.path())
@@ -39,7 +40,7 @@ fn the_flags_of_kubeadm_work_under_their_old_and_new_names() {
 
 #[test]
 fn the_file_of_rke2_is_accepted() {
-    let place = Place::new("rke2");
+    let place = Sandbox::new("rke2");
     let (host, file) = (place.addresses.claim(), place.directory.join("config"));
     let authority = Authority::new(place.directory.path(), "ca");
     let identity = authority.server("m", &[&host.to_string()]);

@@ -5,8 +5,11 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use super::*;
-use crate::trouble::mount::{run, with_own_mounts};
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::mount::{run, with_own_mounts};
+use e2e::{Cluster, Exit, Program};
+
+use super::{assert_works, etcdctl};
 
 const RETRY: &str = "SRV discovery; retrying";
 

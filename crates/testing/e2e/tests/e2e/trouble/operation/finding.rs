@@ -1,10 +1,14 @@
 //! Members that find each other, move, or are replaced.
 
-use super::*;
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::logs::assert_refused;
+use e2e::{Cluster, Program, Sandbox, eventually};
+
+use super::{assert_works, etcdctl, listed, restart_as};
 
 #[test]
 fn members_meet_in_a_v3_cluster() {
-    let place = Place::new("discovery-v3");
+    let place = Sandbox::new("discovery-v3");
     let service = place.single("service").start();
     let member = |name| {
         let spec = place.single(name).unset("initial-cluster");

@@ -1,6 +1,9 @@
 //! Members that are started with a directory which does not belong to their cluster any more.
 
-use super::*;
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::{Cluster, Etcd, Exit, Program, Spec};
+
+use super::{assert_works, etcdctl, listed, restart_as};
 
 #[test]
 fn the_directory_of_another_cluster_disturbs_nobody() {

@@ -2,7 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use super::*;
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::logs::assert_refused;
+use e2e::v3::json::parse;
+use e2e::{Acknowledged, Cluster, Program, Spec, eventually};
+
+use super::{assert_works, etcdctl, listed};
 
 /// Starts three members, stops the last one, and changes a value in its database.
 fn diverged(label: &str, settings: &[(&str, &str)]) -> Cluster {
@@ -72,7 +77,7 @@ fn the_check_of_compactions_raises_the_alarm() {
 fn a_member_that_has_lost_all_keys_after_a_compaction_is_found() {
     let adjust = |_, spec: Spec| spec.set("corrupt-check-time", "200ms");
     let mut cluster = Cluster::start_with("hash-empty", &[Program::Ours; 3], adjust);
-    let put = crate::calls::parse(&etcdctl(cluster.member(2), "put k v -w json"));
+    let put = parse(&etcdctl(cluster.member(2), "put k v -w json"));
     etcdctl(cluster.member(2), &format!("compaction --physical {}", put["header"]["revision"]));
     cluster.member_mut(2).terminate();
     change_rows(&cluster, |_| None);

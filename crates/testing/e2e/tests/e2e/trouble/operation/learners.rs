@@ -1,11 +1,12 @@
 //! Standbys and other learners in a cluster that has lost voters.
 
-use e2e::v3::Client;
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::{Api, Cluster, Etcdctl, Exit, Program, http};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 
 use super::automatic::automatic;
-use super::*;
+use super::{assert_works, etcdctl, listed, metric};
 
 /// The standby is member number `voters`.
 fn with_standby(label: &str, voters: usize) -> Cluster {
@@ -36,7 +37,7 @@ fn a_wiped_voter_returns_past_a_live_or_dead_standby() {
 #[test]
 fn a_standby_that_hears_no_voter_reports_no_leader() {
     let mut cluster = with_standby("learners-alone", 1);
-    let client = Client::new(cluster.member(1).client());
+    let client = cluster.connect(1);
     let [mut watch, mut renewals] = ["Watch/Watch", "Lease/LeaseKeepAlive"]
         .map(|path| client.stream(&format!("/etcdserverpb.{path}"), &[("hasleader", "true")]));
     let create = WatchCreateRequest { key: "k".into(), ..Default::default() };

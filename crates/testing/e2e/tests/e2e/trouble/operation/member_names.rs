@@ -1,6 +1,8 @@
 //! Commands that select a member by its name.
 
-use super::*;
+use e2e::{Api, Cluster, Etcdctl, Program};
+
+use super::{etcdctl, listed, restart_as};
 
 #[test]
 fn an_empty_or_ambiguous_name_selects_nobody() {

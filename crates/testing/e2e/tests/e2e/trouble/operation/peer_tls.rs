@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use e2e::{Authority, Identity, TempDir};
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::{Authority, Cluster, Etcd, Identity, Program, Spec, TempDir, eventually};
 
-use super::*;
+use super::{assert_works, etcdctl, metric, restart_as};
 
 /// Connections on the loopback interface come from this address.
 const SOURCE: &str = "127.0.0.1";

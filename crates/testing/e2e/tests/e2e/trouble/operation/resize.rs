@@ -2,11 +2,12 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
 use e2e::wait::SetAtEnd;
-use e2e::{Authority, TempDir};
+use e2e::{Acknowledged, Authority, Cluster, Exit, Program, Spec, TempDir, eventually};
 
 use super::peer_tls::{issue, secure};
-use super::*;
+use super::{assert_works, etcdctl, listed};
 
 /// Default number of restarts; `ETCH_ROLLING_RESTARTS` overrides it.
 const RESTARTS: usize = 5;

@@ -1,6 +1,9 @@
 //! `--root-password-file`, `--root-password-reset`, and etcdctl's `--password-file`.
 
-use super::*;
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::{Api, Cluster, Etcdctl, Program};
+
+use super::{etcdctl, restart_as};
 
 const MISMATCH: &str = "restart a member with --root-password-reset";
 

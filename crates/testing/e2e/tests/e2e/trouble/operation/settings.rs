@@ -1,10 +1,11 @@
 //! A configuration file, and listeners that serve only a part of the APIs.
 
-use super::*;
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::{Api, Cluster, Etcdctl, Exit, Program, Sandbox, Spec, eventually, http};
 
 #[test]
 fn a_file_replaces_all_other_settings() {
-    let place = Place::new("config-file");
+    let place = Sandbox::new("config-file");
     let (host, file) = (place.addresses.claim(), place.directory.join("etcd.yml"));
     let text = format!(
         "name: filed\ndata-dir: {}\nlisten-client-urls: https://{host}:2379\n\
@@ -52,7 +53,7 @@ fn probes_are_answered_without_a_quorum() {
 
 #[test]
 fn bad_files_are_refused_with_their_cause() {
-    let place = Place::new("bad-files");
+    let place = Sandbox::new("bad-files");
     let file = place.directory.join("etcd.conf");
     // If a file were accepted, the member would listen only on its own address.
     let host = place.addresses.claim();

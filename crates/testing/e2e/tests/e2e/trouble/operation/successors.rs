@@ -1,8 +1,10 @@
 //! The member to which a stopping leader hands over.
 
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::{Cluster, Program, eventually};
 use nix::sys::signal::Signal;
 
-use super::*;
+use super::listed;
 
 #[test]
 fn a_stopping_leader_passes_over_a_frozen_follower() {

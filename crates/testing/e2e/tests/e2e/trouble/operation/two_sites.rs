@@ -1,10 +1,11 @@
 //! `--leader-priority` and `--learner-serves-clients`.
 
-use e2e::v3::Client;
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
+use e2e::v3::typed;
+use e2e::{Cluster, Etcd, Program, eventually};
 
 use super::automatic::automatic;
-use super::*;
-use crate::trouble::api;
+use super::{assert_works, etcdctl, listed, metric};
 
 #[test]
 fn the_running_member_with_the_highest_priority_leads() {
@@ -29,11 +30,11 @@ fn a_standby_serves_clients_stays_a_learner_and_can_be_recovered() {
         let spec = automatic(spec).set("auto-promote", "true").set("max-learners", "2");
         spec.set("learner-serves-clients", (number == 1).to_string())
     });
-    let client = Client::new(cluster.member(1).client());
-    let mut watch = api::watch(&client, "works", "", 1);
+    let client = cluster.connect(1);
+    let mut watch = client.watch("works", "", 1);
     assert_works(cluster.members());
-    assert_eq!(api::events(&mut watch)[0].value, "yes");
-    let lease = api::grant(&client, 60).expect("a lease");
+    assert_eq!(typed::events(&mut watch)[0].value, "yes");
+    let lease = client.grant(60).expect("a lease");
     etcdctl(cluster.member(1), &format!("lease keep-alive --once {lease:x}"));
     // The promotion of a later learner shows that the leader has passed over this one.
     let joiner = automatic(cluster.describe_joiner(Program::Ours).1);

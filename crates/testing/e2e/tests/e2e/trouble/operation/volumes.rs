@@ -2,10 +2,12 @@
 
 use std::fs;
 
+use e2e::etcd::START_TIMEOUT as TIMEOUT;
 use e2e::tempdir::copy_tree;
+use e2e::{Cluster, Etcd, Program, Spec, eventually, http};
 
 use super::automatic::{assert_whole, automatic, respawn, start, wait_readyz, wipe};
-use super::*;
+use super::{assert_works, etcdctl, restart_as};
 
 fn back_up(member: &mut Etcd) {
     member.terminate();

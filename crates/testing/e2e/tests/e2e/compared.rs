@@ -14,10 +14,10 @@
 mod normal;
 
 use e2e::etcd::{START_TIMEOUT, client_url, peer_url};
+use e2e::transcripts::{Output, Side, Step, Terminal, Transcript, is_equal};
 use e2e::{Cluster, Program, Shell, eventually};
-use normal::AssignedIds;
 
-use super::{Output, Side, Step, Terminal, Transcript, is_equal};
+use normal::AssignedIds;
 
 /// The server and the v2 client of the first run, and those of the second.
 type Runs = [(Program, Program); 2];
@@ -41,7 +41,7 @@ compared!(clients, CLIENTS: v2, v2_watches, v2_auth);
 
 #[track_caller]
 fn compare(name: &str, [first, second]: Runs) {
-    let mut transcript = Transcript::read(&format!("transcripts/compared/{name}.txt"));
+    let mut transcript = Transcript::read(&format!("compared/{name}.txt"));
     let enable_v2 = |_, spec: e2e::Spec| spec.set("enable-v2", "true");
     let mut cluster =
         Cluster::describe(&format!("compared-{name}"), &[Program::Ours; 3], enable_v2);

@@ -7,11 +7,11 @@ use std::process::{Child, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
-use e2e::{Program, Shell};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
-use super::Output;
+use crate::transcripts::Output;
+use crate::{Program, Shell};
 
 /// Maximum time for a command.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -20,7 +20,7 @@ const PRELUDE: &str = include_str!("prelude.sh");
 
 /// Variables, jobs and `$?` last from one command to the next. `etcd` and `etcdutl` are our
 /// programs. All that the commands have started is killed when this value is dropped.
-pub(crate) struct Terminal {
+pub struct Terminal {
     shell: Child,
     /// The exit code of each command.
     codes: Receiver<String>,
@@ -30,14 +30,15 @@ pub(crate) struct Terminal {
 }
 
 impl Terminal {
-    pub(crate) fn open(shell: &Shell) -> Self {
+    /// Starts the shell.
+    pub fn open(shell: &Shell) -> Self {
         Self::start(shell, "exec sh -s")
     }
 
     /// Opens a terminal whose ports, mounts and processes are its own, so that commands can name
     /// fixed ports and paths. Needs root.
     #[cfg(feature = "real")]
-    pub(crate) fn isolated(shell: &Shell) -> Self {
+    pub fn isolated(shell: &Shell) -> Self {
         let line = "exec unshare --net --pid --fork --kill-child --mount-proc sh -s";
         let mut terminal = Self::start(shell, line);
         assert_eq!(terminal.type_in("ip link set lo up", ""), Output::default());
@@ -69,7 +70,7 @@ impl Terminal {
 
     /// Runs a command to its end.
     #[track_caller]
-    pub(crate) fn type_in(&mut self, command: &str, input: &str) -> Output {
+    pub fn type_in(&mut self, command: &str, input: &str) -> Output {
         let Output { stdout, stderr, code } = self.type_for_bytes(command, input);
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         Output { stdout: text(stdout), stderr: text(stderr), code }
@@ -77,7 +78,7 @@ impl Terminal {
 
     /// Like [`Self::type_in`], for a command that need not print text.
     #[track_caller]
-    pub(crate) fn type_for_bytes(&mut self, command: &str, input: &str) -> Output<Vec<u8>> {
+    pub fn type_for_bytes(&mut self, command: &str, input: &str) -> Output<Vec<u8>> {
         // Each command has files of its own, because its jobs may go on writing to them.
         self.typed += 1;
         let file = |kind: &str| self.files.join(format!("{}.{kind}", self.typed));

@@ -1,7 +1,7 @@
 //! The parts of `etcdctl`'s output that differ from run to run in all kinds of transcripts.
 
 /// A number that follows one of these texts differs from run to run.
-pub(crate) const NUMBERS: &[&str] = &[
+pub const NUMBERS: &[&str] = &[
     "\"raft_term\":",
     "\"raftTerm\":",
     "\"raftIndex\":",
@@ -20,7 +20,7 @@ pub(crate) const NUMBERS: &[&str] = &[
 const IN_ORDER_DIGITS: usize = 20;
 
 /// Replaces the names of v2 in-order keys.
-pub(crate) fn in_order(text: &str) -> String {
+pub fn in_order(text: &str) -> String {
     let parts = text.split('/').map(|part| {
         let digits = part.chars().take_while(char::is_ascii_digit).count();
         if digits == IN_ORDER_DIGITS { format!("#{}", &part[digits..]) } else { part.to_owned() }
@@ -30,7 +30,7 @@ pub(crate) fn in_order(text: &str) -> String {
 
 /// Sorts the members in a line of output. The server lists them by ID, and the ID of an added
 /// member differs between clusters.
-pub(crate) fn sorted_cluster(line: &str) -> String {
+pub fn sorted_cluster(line: &str) -> String {
     match line.split_once("ETCD_INITIAL_CLUSTER=") {
         Some((before, cluster)) => {
             let mut members: Vec<&str> = cluster.trim_matches('"').split(',').collect();

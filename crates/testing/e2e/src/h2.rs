@@ -1,32 +1,35 @@
 //! A minimal HTTP/2 and gRPC client for tests that send single frames, which may be malformed.
 
+#![expect(missing_docs, reason = "frame types and flags have the names of RFC 9113")]
+#![expect(clippy::missing_errors_doc, reason = "all errors are those of the connection")]
+
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use e2e::http;
+use crate::http;
 
-pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-pub(crate) const DATA: u8 = 0;
-pub(crate) const HEADERS: u8 = 1;
-pub(crate) const PRIORITY: u8 = 2;
-pub(crate) const RST_STREAM: u8 = 3;
-pub(crate) const SETTINGS: u8 = 4;
-pub(crate) const PUSH_PROMISE: u8 = 5;
-pub(crate) const PING: u8 = 6;
-pub(crate) const GOAWAY: u8 = 7;
-pub(crate) const WINDOW_UPDATE: u8 = 8;
-pub(crate) const CONTINUATION: u8 = 9;
+pub const DATA: u8 = 0;
+pub const HEADERS: u8 = 1;
+pub const PRIORITY: u8 = 2;
+pub const RST_STREAM: u8 = 3;
+pub const SETTINGS: u8 = 4;
+pub const PUSH_PROMISE: u8 = 5;
+pub const PING: u8 = 6;
+pub const GOAWAY: u8 = 7;
+pub const WINDOW_UPDATE: u8 = 8;
+pub const CONTINUATION: u8 = 9;
 
-pub(crate) const END_STREAM: u8 = 1;
-pub(crate) const ACK: u8 = 1;
-pub(crate) const END_HEADERS: u8 = 4;
+pub const END_STREAM: u8 = 1;
+pub const ACK: u8 = 1;
+pub const END_HEADERS: u8 = 4;
 
 /// Maximum size of a frame's payload with the default settings of HTTP/2.
 const FRAME_MAX_BYTES: usize = 16_384;
 
 /// Encodes an HTTP/2 frame.
-pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len()).expect("small").to_be_bytes();
     let mut bytes = length[1..].to_vec();
     bytes.extend([kind, flags]);
@@ -36,7 +39,7 @@ pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8>
 }
 
 /// Encodes HTTP/2 headers without compression.
-pub(crate) fn header_block(fields: &[(&str, &str)]) -> Vec<u8> {
+pub fn header_block(fields: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     for (name, value) in fields {
         block.push(0);
@@ -49,7 +52,7 @@ pub(crate) fn header_block(fields: &[(&str, &str)]) -> Vec<u8> {
 }
 
 /// Encodes the headers of a gRPC call.
-pub(crate) fn call_headers(path: &str) -> Vec<u8> {
+pub fn call_headers(path: &str) -> Vec<u8> {
     header_block(&[
         (":method", "POST"),
         (":scheme", "http"),
@@ -61,7 +64,7 @@ pub(crate) fn call_headers(path: &str) -> Vec<u8> {
 }
 
 /// Encodes a gRPC message with its prefix of five bytes.
-pub(crate) fn message(body: &[u8]) -> Vec<u8> {
+pub fn message(body: &[u8]) -> Vec<u8> {
     let mut bytes = vec![0];
     bytes.extend(u32::try_from(body.len()).expect("small").to_be_bytes());
     bytes.extend(body);
@@ -70,7 +73,7 @@ pub(crate) fn message(body: &[u8]) -> Vec<u8> {
 
 /// Opens an HTTP/2 connection. Sends the preface of the client, and settings that permit large
 /// responses.
-pub(crate) fn open(server: SocketAddr) -> io::Result<TcpStream> {
+pub fn open(server: SocketAddr) -> io::Result<TcpStream> {
     let mut stream = http::connect(server)?;
     stream.write_all(PREFACE)?;
     stream.write_all(&frame(SETTINGS, 0, 0, &[0, 4, 0x3f, 0xff, 0xff, 0xff]))?;
@@ -79,7 +82,7 @@ pub(crate) fn open(server: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// Makes a unary gRPC call. Returns the response message, or `None` if the call failed.
-pub(crate) fn unary(server: SocketAddr, path: &str, body: &[u8]) -> io::Result<Option<Vec<u8>>> {
+pub fn unary(server: SocketAddr, path: &str, body: &[u8]) -> io::Result<Option<Vec<u8>>> {
     let mut call = Call {
         stream: open(server)?,
         connection_window: INITIAL_WINDOW_BYTES,
@@ -160,7 +163,7 @@ impl Call {
 }
 
 /// Reads the next HTTP/2 frame. Returns its type, flags, stream ID and payload.
-pub(crate) fn read_frame(stream: &mut impl Read) -> io::Result<(u8, u8, u32, Vec<u8>)> {
+pub fn read_frame(stream: &mut impl Read) -> io::Result<(u8, u8, u32, Vec<u8>)> {
     let mut head = [0; 9];
     stream.read_exact(&mut head)?;
     let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
@@ -184,23 +187,23 @@ fn bytes_field(number: u8, bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Encodes a `PutRequest`.
-pub(crate) fn put_request(key: &[u8], value: &[u8]) -> Vec<u8> {
+pub fn put_request(key: &[u8], value: &[u8]) -> Vec<u8> {
     [bytes_field(1, key), bytes_field(2, value)].concat()
 }
 
 /// Puts a key. Returns whether the server has acknowledged the put.
-pub(crate) fn put(server: SocketAddr, key: &str, value: &[u8]) -> io::Result<bool> {
+pub fn put(server: SocketAddr, key: &str, value: &[u8]) -> io::Result<bool> {
     let request = put_request(key.as_bytes(), value);
     Ok(unary(server, "/etcdserverpb.KV/Put", &request)?.is_some())
 }
 
 /// Makes a linearizable read of `key`. Returns the response message, or `None` if the read failed.
-pub(crate) fn range(server: SocketAddr, key: &str) -> io::Result<Option<Vec<u8>>> {
+pub fn range(server: SocketAddr, key: &str) -> io::Result<Option<Vec<u8>>> {
     unary(server, "/etcdserverpb.KV/Range", &bytes_field(1, key.as_bytes()))
 }
 
 /// Whether a linearizable read of `key` returns `value`.
-pub(crate) fn range_has(server: SocketAddr, key: &str, value: &[u8]) -> io::Result<bool> {
+pub fn range_has(server: SocketAddr, key: &str, value: &[u8]) -> io::Result<bool> {
     let wanted = bytes_field(5, value);
     let reply = range(server, key)?;
     Ok(reply.is_some_and(|reply| reply.windows(wanted.len()).any(|part| part == wanted)))
@@ -209,7 +212,7 @@ pub(crate) fn range_has(server: SocketAddr, key: &str, value: &[u8]) -> io::Resu
 /// Sends `count` puts on one connection without waiting for responses, then reads the responses.
 /// Returns how many puts the server has responded to. Fails if a response takes longer than the
 /// read timeout of the connection.
-pub(crate) fn flood(server: SocketAddr, label: &str, count: u32) -> io::Result<u32> {
+pub fn flood(server: SocketAddr, label: &str, count: u32) -> io::Result<u32> {
     let mut stream = open(server)?;
     let mut ended = 0;
     let headers = call_headers("/etcdserverpb.KV/Put");

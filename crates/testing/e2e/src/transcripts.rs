@@ -6,9 +6,7 @@
 //!
 //! With `ETCH_BLESS=1`, outputs that differ are written to the transcript. Read the diff afterwards.
 
-#[cfg(feature = "real")]
-mod compared;
-pub(crate) mod normal;
+pub mod normal;
 mod notation;
 mod terminal;
 
@@ -17,26 +15,30 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use notation::Notation;
-pub(crate) use terminal::Terminal;
+
+pub use terminal::Terminal;
 
 /// What a command has printed, and its exit code.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Output<T = String> {
-    pub(crate) stdout: T,
-    pub(crate) stderr: T,
-    pub(crate) code: i32,
+pub struct Output<T = String> {
+    /// Standard output.
+    pub stdout: T,
+    /// Standard error.
+    pub stderr: T,
+    /// The exit code.
+    pub code: i32,
 }
 
 impl Output {
     /// The output of a successful command.
-    pub(crate) fn of(stdout: String) -> Self {
+    pub fn of(stdout: String) -> Self {
         Self { stdout, ..Self::default() }
     }
 }
 
 /// What a step does with its command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Action {
+pub enum Action {
     /// Runs it to its end.
     #[default]
     Run,
@@ -48,29 +50,35 @@ pub(crate) enum Action {
 
 /// A command and its expected output.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Step {
-    pub(crate) action: Action,
-    pub(crate) command: String,
+pub struct Step {
+    /// How the command runs.
+    pub action: Action,
+    /// The command line.
+    pub command: String,
     /// The standard input of the command.
-    pub(crate) input: String,
-    pub(crate) output: Output,
+    pub input: String,
+    /// The expected output: Go's, if ours differs.
+    pub output: Output,
     /// If our output differs from Go's: the reason, and our output.
     ours: Option<(String, Output)>,
     /// The line of the command in the file, from 1.
-    pub(crate) line: usize,
+    pub line: usize,
     /// The lines of the outputs in the file, from 0.
     output_lines: Range<usize>,
 }
 
 /// Whose program is tested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Side {
+pub enum Side {
+    /// Go's etcd.
     Go,
+    /// etch.
     Ours,
 }
 
 impl Step {
-    pub(crate) fn expected(&self, side: Side) -> &Output {
+    /// Returns the output that this side must print.
+    pub fn expected(&self, side: Side) -> &Output {
         match &self.ours {
             Some((_, ours)) if side == Side::Ours => ours,
             _ => &self.output,
@@ -80,23 +88,25 @@ impl Step {
 
 /// The content of a file with commands.
 #[derive(Debug)]
-pub(crate) struct Transcript {
-    pub(crate) path: PathBuf,
+pub struct Transcript {
+    /// The file.
+    pub path: PathBuf,
     text: String,
     notation: Notation,
     /// Whether the expected outputs are those in the file.
-    is_recorded: bool,
+    pub is_recorded: bool,
     /// Names and values, which say how to start the servers.
-    pub(crate) settings: Vec<(String, String)>,
-    pub(crate) steps: Vec<Step>,
+    pub settings: Vec<(String, String)>,
+    /// The commands, in order.
+    pub steps: Vec<Step>,
 }
 
 impl Transcript {
-    /// Reads a file. `path` starts at the directory of these tests, or with `docs/` at the root of
+    /// Reads a file. `path` starts at the directory `tests/e2e`, or with `docs/` at the root of
     /// the repository.
-    pub(crate) fn read(path: &str) -> Self {
-        let folder = if path.starts_with("docs/") { "../../.." } else { "tests/e2e" };
-        let full = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join(path);
+    pub fn read(path: &str) -> Self {
+        let directory = if path.starts_with("docs/") { "../../.." } else { "tests/e2e" };
+        let full = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory).join(path);
         let text = std::fs::read_to_string(&full).unwrap_or_else(|error| panic!("{path}: {error}"));
         Self::parse(full, text)
     }
@@ -111,7 +121,7 @@ impl Transcript {
     /// Passes each step to `run`, which returns its output, or `None` if there is none to compare.
     /// Fails unless `is_same` accepts each output beside the expected one.
     #[track_caller]
-    pub(crate) fn check(
+    pub fn check(
         &self,
         side: Side,
         run: impl FnMut(&Step) -> Option<Output>,
@@ -146,12 +156,12 @@ impl Transcript {
 }
 
 /// Whether outputs are written to the transcripts instead of being compared.
-pub(crate) fn is_blessing() -> bool {
+pub fn is_blessing() -> bool {
     std::env::var_os("ETCH_BLESS").is_some()
 }
 
 /// The comparison for outputs in which nothing may differ.
-pub(crate) fn is_equal(_: &Step, expected: &Output, found: &Output) -> bool {
+pub fn is_equal(_: &Step, expected: &Output, found: &Output) -> bool {
     expected == found
 }
 

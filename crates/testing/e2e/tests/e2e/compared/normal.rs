@@ -1,9 +1,8 @@
 //! Replaces the parts of a command's output that may differ between two clusters.
 
 use e2e::mask::{after, without_hints};
-
-use crate::transcripts::Output;
-use crate::transcripts::normal::{NUMBERS, in_order, sorted_cluster};
+use e2e::transcripts::Output;
+use e2e::transcripts::normal::{NUMBERS, in_order, sorted_cluster};
 
 /// More texts in the output after which a number may differ.
 const MORE_NUMBERS: &[&str] =

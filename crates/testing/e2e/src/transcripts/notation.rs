@@ -21,7 +21,7 @@
 use std::fmt;
 use std::path::Path;
 
-use super::{Action, Output, Side, Step};
+use crate::transcripts::{Action, Output, Side, Step};
 
 type Settings = Vec<(String, String)>;
 

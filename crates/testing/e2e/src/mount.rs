@@ -8,7 +8,7 @@ use std::process::Command;
 use nix::sched::{CloneFlags, unshare};
 
 /// Runs `work` in a mount namespace, which only the processes that it starts share.
-pub(super) fn with_own_mounts(work: impl FnOnce() + Send) {
+pub fn with_own_mounts(work: impl FnOnce() + Send) {
     let in_namespace = || {
         unshare(CloneFlags::CLONE_NEWNS).expect("a mount namespace");
         run(Command::new("mount").args(["--make-rprivate", "/"]));
@@ -19,18 +19,18 @@ pub(super) fn with_own_mounts(work: impl FnOnce() + Send) {
 }
 
 /// A mounted file system. It is unmounted when this value is dropped.
-pub(super) struct Mount(pub(super) PathBuf);
+pub struct Mount(pub PathBuf);
 
 impl Mount {
     /// Mounts a file system in memory.
-    pub(super) fn new(path: &Path, options: &str) -> Self {
+    pub fn new(path: &Path, options: &str) -> Self {
         std::fs::create_dir_all(path).expect("create mount point");
         run(Command::new("mount").args(["-t", "tmpfs", "-o", options, "etch-e2e"]).arg(path));
         Self(path.to_owned())
     }
 
     /// Mounts the ext4 in an image beside `path`, and creates that image if there is none.
-    pub(super) fn ext4(path: &Path) -> Self {
+    pub fn ext4(path: &Path) -> Self {
         let image = path.with_extension("img");
         if !image.exists() {
             std::fs::create_dir_all(path).expect("create mount point");
@@ -40,19 +40,20 @@ impl Mount {
         Self(path.to_owned())
     }
 
-    pub(super) fn remount(&self, options: &str) {
+    /// Changes the mount options.
+    pub fn remount(&self, options: &str) {
         run(Command::new("mount").args(["-o", &format!("remount,{options}")]).arg(&self.0));
     }
 
     /// Takes all free bytes.
-    pub(super) fn fill(&self) {
+    pub fn fill(&self) {
         let mut filler = File::create(self.0.join("filler")).expect("create the filler");
         let copied = io::copy(&mut io::repeat(0), &mut filler);
         assert_eq!(copied.map_err(|error| error.kind()), Err(ErrorKind::StorageFull));
     }
 
     /// Takes all free inodes: files can grow, but no new one can be made.
-    pub(super) fn use_up_inodes(&self) {
+    pub fn use_up_inodes(&self) {
         let create = |number| File::create(self.0.join(format!("filler-{number}"))).err();
         let error = (0..1_000).find_map(create).expect("a mount with few inodes");
         assert_eq!(error.kind(), ErrorKind::StorageFull);
@@ -67,7 +68,8 @@ impl Drop for Mount {
     }
 }
 
-pub(super) fn run(command: &mut Command) {
+/// Runs a command that must succeed.
+pub fn run(command: &mut Command) {
     let output = command.output().expect("start a program for mounts");
     assert!(output.status.success(), "{command:?}: {output:?}");
 }

@@ -8,7 +8,7 @@ use std::process::Command;
 use nix::sched::{CloneFlags, setns, unshare};
 
 /// Runs `work` with an empty network and with mounts of its own.
-pub(crate) fn isolated<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+pub fn isolated<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     on_new_thread(|| {
         unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)
             .expect("make namespaces, which needs root");
@@ -18,10 +18,11 @@ pub(crate) fn isolated<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 }
 
 /// A network namespace.
-pub(super) struct Namespace(File);
+pub struct Namespace(File);
 
 impl Namespace {
-    pub(super) fn new() -> Self {
+    /// Creates a namespace without any interface that is up.
+    pub fn create() -> Self {
         on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET).expect("make a network namespace");
             Self(File::open("/proc/thread-self/ns/net").expect("open the namespace"))
@@ -29,12 +30,12 @@ impl Namespace {
     }
 
     /// Returns the path by which other programs can name the namespace.
-    pub(super) fn path(&self) -> String {
+    pub fn path(&self) -> String {
         format!("/proc/{}/fd/{}", std::process::id(), self.0.as_raw_fd())
     }
 
     /// Runs `work` in the namespace. Processes that it starts stay there.
-    pub(super) fn enter<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
+    pub fn enter<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         on_new_thread(|| {
             setns(&self.0, CloneFlags::CLONE_NEWNET).expect("enter the namespace");
             work()
@@ -43,7 +44,7 @@ impl Namespace {
 }
 
 /// Runs a program in the namespaces of this thread, and returns its output. It must succeed.
-pub(crate) fn run<'a>(program: &str, arguments: impl IntoIterator<Item = &'a str>) -> String {
+pub fn run<'a>(program: &str, arguments: impl IntoIterator<Item = &'a str>) -> String {
     let mut command = Command::new(program);
     let output = command.args(arguments).output();
     let output = output.unwrap_or_else(|error| panic!("start {program}: {error}"));

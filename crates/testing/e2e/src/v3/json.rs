@@ -5,69 +5,42 @@
 //! is an object with `code` and `message`.
 
 use std::io::Write as _;
-use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
+use std::net::TcpStream;
 
 use api::{METHODS, Method, Shape};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use e2e::http_stream::Next;
-use e2e::v3::{Client, Received, Stream};
-use e2e::{Cluster, HttpStream, Program, http};
 use prost_reflect::{DynamicMessage, MethodDescriptor, SerializeOptions};
 use serde_json::{Value, json};
 
-/// Maximum time for a response or a change of state, even on a busy machine.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::http_stream::Next;
+use crate::v3::{Received, Stream};
+use crate::{Client, HttpStream, TIMEOUT, http};
+
 /// The gRPC code after which a client tries again.
-pub(crate) const UNAVAILABLE: u8 = 14;
+pub const UNAVAILABLE: u8 = 14;
 
-/// Starts a cluster with cheap password hashes and these further options.
-pub(crate) fn start(label: &str, programs: &[Program], options: &[(&str, &str)]) -> Cluster {
-    Cluster::start_with(label, programs, |_, spec| {
-        let spec = spec.set("bcrypt-cost", "4");
-        options.iter().fold(spec, |spec, (option, value)| spec.set(option, *value))
-    })
-}
-
-/// A client of one member.
-#[derive(Clone)]
-pub(crate) struct Caller {
-    server: SocketAddr,
-    grpc: Client,
-    pub(crate) uses_gateway: bool,
-    pub(crate) token: Option<String>,
-}
-
-impl Caller {
-    /// Returns an anonymous gRPC client.
-    pub(crate) fn new(server: SocketAddr) -> Self {
-        Self { server, grpc: Client::new(server), uses_gateway: false, token: None }
-    }
-
-    /// Returns a client for each member of a cluster.
-    pub(crate) fn for_all(cluster: &Cluster) -> Vec<Self> {
-        cluster.members().iter().map(|member| Self::new(member.client())).collect()
-    }
-
-    pub(crate) fn through_gateway(&self, uses_gateway: bool) -> Self {
+impl Client {
+    /// Returns a client whose JSON calls use the gateway, or gRPC.
+    pub fn through_gateway(&self, uses_gateway: bool) -> Self {
         Self { uses_gateway, ..self.clone() }
     }
 
-    pub(crate) fn with_token(&self, token: Option<&str>) -> Self {
+    /// Returns a client that sends this token with each call, on the same connection.
+    pub fn with_token(&self, token: Option<&str>) -> Self {
         Self { token: token.map(str::to_owned), ..self.clone() }
     }
 
     /// Logs in as a user whose password is `NAME-password`.
     #[track_caller]
-    pub(crate) fn login(&self, name: &str) -> Self {
+    pub fn login(&self, name: &str) -> Self {
         let login = self.with_token(None).ok("auth/authenticate", credentials(name));
         self.with_token(login["token"].as_str())
     }
 
     /// Adds a user with a role of the same name, which may read and write the keys under `NAME/`.
     #[track_caller]
-    pub(crate) fn add_user(&self, name: &str) {
+    pub fn add_user(&self, name: &str) {
         self.ok("auth/user/add", credentials(name));
         self.ok("auth/role/add", json!({ "name": name }));
         self.ok("auth/user/grant", json!({"user": name, "role": name}));
@@ -77,15 +50,21 @@ impl Caller {
 
     /// Adds the user `root`, enables auth, and logs in.
     #[track_caller]
-    pub(crate) fn enable_auth(&self) -> Self {
+    pub fn enable_auth(&self) -> Self {
         self.add_user("root");
         self.ok("auth/enable", "{}");
         self.login("root")
     }
 
+    /// Returns the member's status.
+    #[track_caller]
+    pub fn status(&self) -> Value {
+        self.ok("maintenance/status", "{}")
+    }
+
     /// Returns the first response of a call that must succeed.
     #[track_caller]
-    pub(crate) fn ok(&self, name: &str, request: impl ToString) -> Value {
+    pub fn ok(&self, name: &str, request: impl ToString) -> Value {
         let response = self.call(name, request.to_string());
         assert!(response["code"].is_null(), "{name} {:.300}: {response}", request.to_string());
         response
@@ -93,13 +72,13 @@ impl Caller {
 
     /// Returns the first response of a call.
     #[track_caller]
-    pub(crate) fn call(&self, name: &str, request: impl ToString) -> Value {
+    pub fn call(&self, name: &str, request: impl ToString) -> Value {
         self.open(name, request).next()
     }
 
     /// Starts a call without waiting for a response.
     #[track_caller]
-    pub(crate) fn open(&self, name: &str, request: impl ToString) -> Responses {
+    pub fn open(&self, name: &str, request: impl ToString) -> Responses {
         let named = |method: &&Method| method.gateway_paths.contains(&name) || method.name == name;
         let method = METHODS.iter().find(named).unwrap_or_else(|| panic!("no method {name}"));
         let body = expand(&request.to_string());
@@ -116,7 +95,7 @@ impl Caller {
         }
         let service = api::descriptors().get_service_by_name(method.service).expect("a service");
         let declared = service.methods().find(|it| it.name() == method.name).expect("a method");
-        let mut stream = self.stream(&format!("/{}/{}", method.service, method.name));
+        let mut stream = self.stream(&format!("/{}/{}", method.service, method.name), &[]);
         for request in serde_json::Deserializer::from_str(&body).into_iter::<Value>() {
             let request = DynamicMessage::deserialize(declared.input(), request.expect("JSON"));
             stream.send(&request.expect("a request of this method"));
@@ -124,25 +103,23 @@ impl Caller {
         stream.half_close();
         Responses::Grpc(stream, declared)
     }
-
-    /// Opens a gRPC stream with this client's connection and token.
-    pub(crate) fn stream(&self, path: &str) -> Stream {
-        let metadata: Vec<_> = self.token.iter().map(|token| ("token", token.as_str())).collect();
-        self.grpc.stream(path, &metadata)
-    }
 }
 
 /// The responses of a call. Dropping them cancels it.
-pub(crate) enum Responses {
+pub enum Responses {
+    /// A gRPC call.
     Grpc(Stream, MethodDescriptor),
+    /// A gateway call whose response headers have not been read.
     Sent(TcpStream, Shape),
+    /// A gateway stream, with one response per line.
     Lines(HttpStream),
 }
 
 impl Responses {
     /// Returns the next response, or null at the end of the stream.
     #[track_caller]
-    pub(crate) fn next(&mut self) -> Value {
+    #[expect(clippy::should_implement_trait, reason = "an iterator would not return null")]
+    pub fn next(&mut self) -> Value {
         let error = |code: &Value, message: &Value| json!({"code": code, "message": message});
         match self {
             Self::Grpc(stream, method) => match stream.receive(TIMEOUT) {
@@ -177,12 +154,13 @@ impl Responses {
     }
 }
 
-pub(crate) fn credentials(name: &str) -> Value {
+/// Returns the name and password of a test user.
+pub fn credentials(name: &str) -> Value {
     json!({"name": name, "password": format!("{name}-password")})
 }
 
 /// Replaces the texts in backquotes by JSON strings with their bytes.
-pub(crate) fn expand(text: &str) -> String {
+pub fn expand(text: &str) -> String {
     let part = |(number, part): (usize, &str)| match number % 2 {
         0 => part.to_owned(),
         _ => format!("\"{}\"", STANDARD.encode(part.replace("\\0", "\0"))),
@@ -190,18 +168,19 @@ pub(crate) fn expand(text: &str) -> String {
     text.split('`').enumerate().map(part).collect()
 }
 
+/// Parses JSON that must be valid.
 #[track_caller]
-pub(crate) fn parse(text: &str) -> Value {
+pub fn parse(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {text}"))
 }
 
 /// Returns a 64-bit field, which JSON encodes as a string.
-pub(crate) fn number(field: &Value) -> u64 {
+pub fn number(field: &Value) -> u64 {
     field.as_str().map_or(0, |text| text.parse().expect("a number"))
 }
 
 /// Returns the text in a field of bytes.
-pub(crate) fn text(field: &Value) -> String {
+pub fn text(field: &Value) -> String {
     let bytes = STANDARD.decode(field.as_str().unwrap_or_default()).expect("Base64");
     String::from_utf8(bytes).expect("UTF-8")
 }
