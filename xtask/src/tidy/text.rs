@@ -66,7 +66,7 @@ const RULES: &[Rule] = &[
 /// Tests that may use pauses to wait. They put a steady load on a cluster and measure times, or
 /// they need a slow reader.
 const PACED: &[&str] =
-    &["crates/testing/e2e/tests/e2e/faults", "crates/testing/e2e/tests/e2e/trouble/compaction.rs"];
+    &["crates/testing/e2e/tests/e2e/faults", "crates/testing/e2e/tests/e2e/watch/compaction.rs"];
 
 /// Checks all files against all rules.
 pub(super) fn check(files: &[SourceFile]) -> Vec<Finding> {

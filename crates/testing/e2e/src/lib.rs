@@ -35,6 +35,7 @@ pub mod shell;
 pub mod slow_syncs;
 pub mod tempdir;
 pub mod transcripts;
+pub mod v2;
 pub mod v3;
 pub mod wait;
 

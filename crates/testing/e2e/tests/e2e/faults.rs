@@ -8,14 +8,13 @@
 //! Source:     docs/internals/fault-tests.md.
 
 mod checker;
+mod checker_tests;
 mod disk;
-mod falsified;
 mod fault;
 mod first_start;
 mod leases;
 pub(crate) mod load;
 mod locks;
-mod lost_host;
 pub(crate) mod member;
 pub(crate) mod network;
 mod poller;
@@ -34,9 +33,7 @@ use rand::{Rng, SeedableRng};
 use fault::{Fault, Target};
 use member::{Member, Storage};
 
-const MEMBERS: usize = 3;
-/// Maximum time for anything that must happen, even on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const MEMBERS: usize = 3;
 /// Clients give up early, so that a member that is paused or cut off gets new requests after the
 /// others have moved on.
 const CALL_TIMEOUT: Duration = Duration::from_millis(400);

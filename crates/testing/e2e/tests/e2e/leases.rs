@@ -6,16 +6,23 @@
 //!             from the time at which the request was sent.
 //! Source:     etcd's v3 API.
 
+mod auth_tokens;
 #[cfg(feature = "real")]
 mod busy_streams;
+mod checkpoints;
 mod lifetime;
 #[cfg(feature = "real")]
 mod long_entries;
+#[cfg(feature = "slow")]
+mod mass_expiry;
+#[cfg(feature = "slow")]
+mod mass_expiry_events;
 mod members;
 #[cfg(feature = "real")]
 mod replaced_leaders;
-#[cfg(feature = "slow")]
-mod storm;
+#[cfg(feature = "real")]
+mod timed;
+mod upstream_bugs;
 
 /// Paces a client whose timing is the input of a test. It is not a way to wait for a result.
 #[cfg(feature = "real")]

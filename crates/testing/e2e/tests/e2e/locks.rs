@@ -3,9 +3,9 @@
 
 mod cancellation;
 mod deadlines;
+mod fencing_tokens;
 pub(crate) mod link;
 mod stopping;
-mod tokens;
 
 use e2e::transcripts::{Side, Step, Terminal, Transcript, is_equal};
 use e2e::v3::json::{UNAVAILABLE, credentials, number};

@@ -1,7 +1,7 @@
 //! `etcd gateway` and `etcd grpc-proxy` in front of real members.
 
-mod calls;
-mod start;
+mod grpc_proxy;
+mod settings;
 mod watches;
 
 use e2e::{Api, Client, Etcdctl, Program};

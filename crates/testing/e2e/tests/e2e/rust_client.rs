@@ -4,6 +4,9 @@
 mod use_cases;
 
 mod applications;
+mod failover;
+mod restored_cluster;
+mod unread_streams;
 
 use std::time::Duration;
 

@@ -3,6 +3,8 @@
 #[cfg(feature = "real")]
 mod address;
 mod checks;
+mod containers;
+mod dns;
 #[cfg(feature = "real")]
 mod frameworks;
 #[cfg(feature = "real")]

@@ -1,13 +1,13 @@
 //! `etcdctl template` and the link `confd`: files from keys. Numbers in the names of rows and tests
 //! are those of the checklist of service discovery.
 
-mod child;
+#[cfg(feature = "real")]
+mod environments;
+mod exec;
 #[cfg(feature = "real")]
 mod lookups;
 mod once;
 mod outages;
-#[cfg(feature = "real")]
-mod real;
 mod watching;
 
 use std::sync::Arc;

@@ -4,11 +4,10 @@
 //!             also Debian's `etcdctl`.
 //! Source:     Go's etcd.
 
-mod authors;
-#[cfg(feature = "real")]
-mod guide;
+mod handshake_warnings;
+#[cfg(feature = "slow")]
+pub(crate) mod peers;
 mod proxy;
-mod quiet;
 mod requests;
 mod rotation;
 pub(crate) mod tunnel;
@@ -32,15 +31,15 @@ const SECURE_PORT: u16 = 2378;
 /// The time that the server gives a client for the TLS handshake, with a margin.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 
-struct Place {
-    addresses: Addresses,
-    directory: TempDir,
-    host: Ipv4Addr,
-    authority: Authority,
+pub(crate) struct Place {
+    pub(crate) addresses: Addresses,
+    pub(crate) directory: TempDir,
+    pub(crate) host: Ipv4Addr,
+    pub(crate) authority: Authority,
 }
 
 impl Place {
-    fn new(label: &str) -> Self {
+    pub(crate) fn new(label: &str) -> Self {
         let (addresses, directory) = (Addresses::new(), TempDir::new(label));
         let host = addresses.claim();
         let authority = Authority::new(directory.path(), "ca");
@@ -49,7 +48,7 @@ impl Place {
 
     /// Returns a server that accepts HTTP and HTTPS on its usual port, and only HTTPS on another
     /// port.
-    fn server(&self, identity: &Identity) -> Spec {
+    pub(crate) fn server(&self, identity: &Identity) -> Spec {
         let host = self.host;
         let listen = format!("http://{host}:2379,https://{host}:2379,https://{host}:{SECURE_PORT}");
         Etcd::builder(Program::Ours)
@@ -60,17 +59,17 @@ impl Place {
             .set("key-file", identity.key.to_string_lossy())
     }
 
-    fn identity(&self) -> Identity {
+    pub(crate) fn identity(&self) -> Identity {
         self.authority.server("server", &[&self.host.to_string()])
     }
 
-    fn secure(&self) -> SocketAddr {
+    pub(crate) fn secure(&self) -> SocketAddr {
         SocketAddr::from((self.host, SECURE_PORT))
     }
 
     /// Starts a server that requires client certificates. Also returns command-line arguments that
     /// pass a client certificate; `flags` are the names of the three options for its files.
-    fn guarded(&self, flags: [&str; 3]) -> (Etcd, [String; 3]) {
+    pub(crate) fn guarded(&self, flags: [&str; 3]) -> (Etcd, [String; 3]) {
         let ca = self.authority.ca.to_string_lossy().into_owned();
         let server = self.server(&self.identity()).set("trusted-ca-file", ca).start();
         let alice = self.authority.client("alice");
@@ -80,7 +79,7 @@ impl Place {
         (server, files)
     }
 
-    fn tunnel(&self, to: SocketAddr, client: Option<&Identity>, alpn: Alpn) -> Tunnel {
+    pub(crate) fn tunnel(&self, to: SocketAddr, client: Option<&Identity>, alpn: Alpn) -> Tunnel {
         let settings = ClientSettings {
             ca: Some(self.authority.ca.clone()),
             cert: client.map(|client| client.cert.clone()),

@@ -1,39 +1,25 @@
-//! Tests the v2 API during failures: watches that continue after restarts, elections and snapshots;
-//! many idle long-polls; keys that expire.
+//! The v2 API, its proxy, and the migration of its keys to v3.
 //!
-//! Uses:       only our server. Single requests are tested in `checklist_v2`, and random ones in
-//!             `differential`.
 //! Source:     etcd 3.4's v2 API; docs/decisions/0014, 0015, 0032.
 
-mod directory;
+#[cfg(feature = "slow")]
+mod binary_keys;
+#[cfg(feature = "slow")]
 mod expiry;
+#[cfg(feature = "slow")]
+mod form_bodies;
+#[cfg(feature = "slow")]
 mod history;
-pub(crate) mod kept_connection;
-mod odd_keys;
-pub(crate) mod poll;
+#[cfg(feature = "slow")]
+mod kept_connection;
+#[cfg(feature = "slow")]
+mod large_directory;
+mod migration_to_v3;
+#[cfg(feature = "slow")]
+mod poll;
+#[cfg(feature = "slow")]
+mod proxy_failover;
+#[cfg(feature = "real")]
+mod timed;
+#[cfg(feature = "slow")]
 mod watches;
-
-use std::net::SocketAddr;
-
-use e2e::http;
-
-/// Writes a key. Returns the store index of the write.
-#[track_caller]
-pub(crate) fn put(server: SocketAddr, key: &str, form: &str) -> u64 {
-    try_put(server, key, form).expect("the write gets a response")
-}
-
-/// Writes a key. Returns the store index, or `None` if it is unknown whether the write succeeded.
-fn try_put(server: SocketAddr, key: &str, form: &str) -> Option<u64> {
-    let reply = http::form(server, "PUT", &format!("/v2/keys/{key}"), form).ok()?;
-    let index = reply.header("X-Etcd-Index")?.parse().ok()?;
-    matches!(reply.status, 200 | 201).then_some(index)
-}
-
-/// Returns the current index of a member's v2 store.
-#[track_caller]
-pub(crate) fn index_of(server: SocketAddr) -> u64 {
-    let reply = http::get(server, "/v2/keys/").expect("the root is answered");
-    let index = reply.header("X-Etcd-Index").expect("an index");
-    index.parse().expect("a number")
-}

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use e2e::etcd::peer_url;
 use e2e::slow_syncs::SlowSyncs;
-use e2e::{Client, Exit, eventually};
+use e2e::{Client, Exit, TIMEOUT, eventually};
 use nix::sys::signal::Signal;
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -14,7 +14,7 @@ use sim::recorded::Action;
 use super::load::{CLIENTS, Load};
 use super::member::Member;
 use super::network::{self, Direction, Partition};
-use super::{CALL_TIMEOUT, MEMBERS, TIMEOUT};
+use super::{CALL_TIMEOUT, MEMBERS};
 
 /// Writes that a member must acknowledge to prove that it works: more than can have been in flight.
 const PROOF_WRITES: usize = CLIENTS.len() + 1;

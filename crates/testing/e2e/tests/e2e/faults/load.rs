@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use e2e::{SetAtEnd, eventually, until, v3};
+use e2e::{SetAtEnd, TIMEOUT, eventually, until, v3};
 use proto::etcdserverpb::{CompactionRequest, CompactionResponse, HashKvRequest, HashKvResponse};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -20,7 +20,7 @@ use super::poller::Poller;
 use super::recorder::Recorder;
 use super::requests::Connection;
 use super::watcher::Watcher;
-use super::{CALL_TIMEOUT, MEMBERS, Stats, TIMEOUT, checker};
+use super::{CALL_TIMEOUT, MEMBERS, Stats, checker};
 
 /// Number of keys per API. It is small, so that requests conflict.
 pub(super) const KEYS: u8 = 8;

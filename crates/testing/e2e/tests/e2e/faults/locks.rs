@@ -10,12 +10,12 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use e2e::slow_syncs::SlowSyncs;
-use e2e::{Client, Program, SetAtEnd, eventually, namespace};
+use e2e::{Client, Program, SetAtEnd, TIMEOUT, eventually, namespace};
 use nix::sys::signal::Signal;
 
 use super::member::{Member, Storage};
 use super::network::{self, Direction, Partition};
-use super::{MEMBERS, TIMEOUT, first_seed, setting};
+use super::{MEMBERS, first_seed, setting};
 use bystanders::Bystanders;
 use contender::{Contender, Kind};
 use schedule::{HolderFault, MemberFault, Schedule, Step};

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use e2e::{Cluster, Program, eventually, http};
+use e2e::{Cluster, Program, TIMEOUT, eventually, http};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::header::HeaderValue;
@@ -15,7 +15,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tokio::runtime::Runtime;
 
-use super::{TIMEOUT, call};
+use super::call;
 
 #[derive(Default)]
 struct Collector {

@@ -3,7 +3,7 @@
 use e2e::{Cluster, Program};
 
 use super::{Host, check};
-use crate::go_libraries::addresses::network::{Reply, with_network};
+use crate::compatibility::go_libraries::addresses::network::{Reply, with_network};
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/load-balancing");
 const QUICK: &str = "options timeout:1 attempts:1";

@@ -9,7 +9,7 @@ use e2e::h2::{
 use tls::Alpn;
 
 use super::{Place, proxy};
-use crate::raw_requests::targets::REQUESTS;
+use crate::protocols::raw_http::targets::REQUESTS;
 
 /// Sends all requests with unescaped targets on one connection.
 #[track_caller]

@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use e2e::v2::put;
 use e2e::{Cluster, Program, eventually, http};
 
 use super::poll::Poll;
-use super::put;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -6,11 +6,11 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use e2e::v2::{index_of, try_put};
 use e2e::{Addresses, Cluster, Etcd, Program, TempDir, eventually};
 
 use super::kept_connection::{KeptConnection, write_many};
 use super::poll::{Poll, modified_index};
-use super::{index_of, try_put};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A client that makes no progress for this time fails the test.
@@ -246,7 +246,7 @@ fn a_long_history_survives_a_restart_and_needs_no_memory() {
     let mut silent =
         Poll::open(server, &format!("/none?wait=true&waitIndex={since}")).expect("a long-poll");
     let searched = began.elapsed();
-    let index = super::put(server, "none", "value=v");
+    let index = e2e::v2::put(server, "none", "value=v");
     assert_eq!(silent.index(), index);
     eprintln!(
         "{events} sets in {took:.1?}; resident {empty} MiB empty, {written} MiB written, \

@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use e2e::v2::{index_of, put};
 use e2e::{Addresses, Cluster, Etcd, Program, TempDir, eventually, http};
 
 use super::poll::{Poll, modified_index};
-use super::{index_of, put};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of concurrent long-polls in the test of idle ones, unless the limit for open files is
@@ -88,7 +88,7 @@ fn a_long_poll_on_a_follower_outlives_the_leader() {
     assert!(once.head.starts_with("HTTP/1.1 200 OK\r\n") && once.head.contains("X-Etcd-Index: "));
     let before = put(server, "other", "value=before");
     cluster.member_mut(leader).kill9();
-    let index = eventually("a new leader", TIMEOUT, || super::try_put(server, "k", "value=v"));
+    let index = eventually("a new leader", TIMEOUT, || e2e::v2::try_put(server, "k", "value=v"));
     assert_eq!(once.index(), index);
     assert!(once.next().expect("a proper end").is_none());
     // Every event must arrive exactly once and in order, even if the write that caused it got no

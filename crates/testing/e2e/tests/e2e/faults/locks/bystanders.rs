@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use e2e::v3::Received;
 use e2e::v3::json::number;
-use e2e::{Client, eventually};
+use e2e::{Client, TIMEOUT, eventually};
 use serde_json::json;
 
-use crate::faults::{MEMBERS, TIMEOUT, network};
+use crate::faults::{MEMBERS, network};
 
 /// Leases per group. The group with a member's number is renewed only through that member.
 const GROUP_LEASES: i64 = 20;

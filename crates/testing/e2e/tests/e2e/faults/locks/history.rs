@@ -9,11 +9,10 @@
 use std::time::Duration;
 
 use e2e::v3::json::text;
-use e2e::{Client, eventually};
+use e2e::{Client, TIMEOUT, eventually};
 use nix::time::ClockId;
 
 use super::contender::Kind;
-use crate::faults::TIMEOUT;
 
 /// Time for `etcdctl lock` to stop its command on a busy machine. The command cannot see the
 /// deadline, so after a pause it runs until the signal arrives.

@@ -1,0 +1,14 @@
+//! The commands, output and error messages of `etcdctl` and `etcdutl`.
+
+mod api_selection;
+#[cfg(feature = "real")]
+mod completion_and_man_pages;
+mod edge_cases;
+#[cfg(feature = "slow")]
+mod endpoint_failover;
+mod error_hints;
+pub(crate) mod etcdutl;
+mod local_cluster;
+mod readable_output;
+mod safe_output;
+mod v3_commands;

@@ -1,0 +1,92 @@
+//! A configuration file, and listeners that serve only a part of the APIs.
+
+use e2e::{Api, Cluster, Etcdctl, Exit, Program, Sandbox, Spec, TIMEOUT, eventually, http};
+
+#[test]
+fn a_file_replaces_all_other_settings() {
+    let place = Sandbox::new("config-file");
+    let (host, file) = (place.addresses.claim(), place.directory.join("etcd.yml"));
+    let text = format!(
+        "name: filed\ndata-dir: {}\nlisten-client-urls: https://{host}:2379\n\
+         listen-client-http-urls: http://{host}:2382\nlisten-metrics-urls: http://{host}:2381\n\
+         listen-peer-urls: http://{host}:2380\nclient-transport-security:\n  auto-tls: true\n",
+        place.directory.join("data").display()
+    );
+    std::fs::write(&file, text).expect("write");
+    let mut check = Spec::new(Program::Ours).command();
+    check.arg("check-config").arg(&file);
+    assert!(e2e::etcdctl::run(check, "", TIMEOUT).success().contains("--auto-tls=\"true\""));
+    assert!(!place.directory.join("data").exists());
+    let server = place.single("ignored").set("config-file", file.to_string_lossy()).spawn();
+    server.wait_log("ready to serve client requests", TIMEOUT);
+    assert!(server.log().contains(r#""starting an etcd server","name":"filed""#));
+    for (port, path, status) in
+        [(2381, "/readyz", 200), (2381, "/v2/keys", 404), (2382, "/v2/keys", 200)]
+    {
+        assert_eq!(
+            http::get((host, port).into(), path).expect(path).status,
+            status,
+            "{port}{path}"
+        );
+    }
+    for (scheme, port, is_served) in
+        [("https", 2379, true), ("http", 2381, false), ("http", 2382, false)]
+    {
+        let tool =
+            Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![format!("{scheme}://{host}:{port}")]);
+        let put = tool.run(&["--insecure-skip-tls-verify", "put", "k", "v"]);
+        assert_eq!(put.stdout == "OK\n", is_served, "{port}: {put:?}");
+    }
+}
+
+/// Otherwise a liveness probe would kill each member while it waits for the others.
+#[test]
+fn probes_are_answered_without_a_quorum() {
+    let cluster = Cluster::describe("probes", &[Program::Ours; 3], |_, spec| spec);
+    let address = std::net::SocketAddr::from((cluster.hosts()[0], 2381));
+    let _member =
+        cluster.specs()[0].clone().set("listen-metrics-urls", format!("http://{address}")).spawn();
+    assert_eq!(eventually("an answer", TIMEOUT, || http::get(address, "/livez").ok()).status, 200);
+    assert_eq!(http::get(address, "/health").expect("an answer").status, 503);
+}
+
+#[test]
+fn bad_files_are_refused_with_their_cause() {
+    let place = Sandbox::new("bad-files");
+    let file = place.directory.join("etcd.conf");
+    // If a file were accepted, the member would listen only on its own address.
+    let host = place.addresses.claim();
+    let yaml = format!(
+        "listen-client-urls: http://{host}:2379\nadvertise-client-urls: http://{host}:2379\n\
+         listen-peer-urls: http://{host}:2380\n"
+    );
+    let variables = format!(
+        "ETCD_LISTEN_CLIENT_URLS=http://{host}:2379\nETCD_ADVERTISE_CLIENT_URLS=http://{host}:2379\n\
+         ETCD_LISTEN_PEER_URLS=http://{host}:2380\n"
+    );
+    for (good, bad, cause) in [
+        (&yaml, "election-timeout: 1s", "line 4: invalid value \"1s\" for election-timeout"),
+        (&yaml, "pre-vote: maybe", "expected true or false"),
+        (&yaml, "listen-metrics-urls: http://a", "host:port"),
+        (&yaml, "initial-cluster-state: old", "expected one of new, existing"),
+        (&yaml, "wal-dir:\n  data-dir: b", "line 5: wal-dir takes a value; check the indentation"),
+        (&yaml, "data-dir: {{ etcd_data_dir }}", "line 4: {{ … }} is a placeholder"),
+        (&yaml, "heartbeat-interval: 500", "should be at least as 5 times"),
+        (&yaml, "feature-gates: Faster=true", "unrecognized feature gate: Faster"),
+        (&variables, "ETCD_NAME=\"a", "line 4: ETCD_NAME: the closing quote is missing"),
+        (&variables, "ETCD_NAME=“a”", "use straight quotes"),
+        (&variables, "ETCD_NAME=${HOST}", "variables are not expanded"),
+        (&variables, "ETCD_DATA_DIR", "line 4: expected NAME=value"),
+    ] {
+        std::fs::write(&file, format!("{good}{bad}\n")).expect("write");
+        for words in [["check-config"], ["--config-file"]] {
+            let mut command =
+                Spec::new(Program::Ours).current_dir(place.directory.path()).command();
+            command.args(words).arg(&file);
+            let done = e2e::etcdctl::run(command, "", TIMEOUT);
+            assert!(done.stderr.replace("\\\"", "\"").contains(cause), "{cause}: {done:?}");
+            assert_eq!(done.exit, Exit::Code(1), "{bad}");
+        }
+    }
+    assert!(!place.directory.join("default.etcd").exists());
+}

@@ -1,0 +1,6 @@
+//! Who changed what and when: authors, the audit log, and `etcdctl revert`.
+
+mod audit_log;
+mod authors;
+mod certificate_authors;
+mod revert;

@@ -1,0 +1,45 @@
+//! Without auth, the name in a client's certificate is the author of its changes.
+
+use e2e::v3::json::parse;
+use e2e::{Api, Client, Etcdctl, Program, http};
+use tls::Alpn;
+
+use crate::tls::Place;
+
+#[test]
+fn certificate_and_address_are_recorded_on_each_way_in() {
+    let place = Place::new("tls-authors");
+    let spec = place
+        .server(&place.identity())
+        .set("trusted-ca-file", place.authority.ca.to_string_lossy());
+    let (server, ann) = (spec.set("console-write", "true").start(), place.authority.client("ann"));
+    let [new, old] =
+        [Alpn::Http2, Alpn::Http1].map(|alpn| place.tunnel(place.secure(), Some(&ann), alpn));
+    Client::new(new.entry).ok("kv/put", r#"{"key":`/grpc`}"#);
+    Client::new(old.entry).through_gateway(true).ok("kv/put", r#"{"key":`/gateway`}"#);
+    let from_console = [("content-type", "application/json")];
+    let reply = http::request(
+        old.entry,
+        "POST",
+        "/console/api/v3/kv/put",
+        &from_console,
+        r#"{"key":"L3Vp"}"#,
+    )
+    .expect("a reply");
+    assert_eq!(reply.status, 200, "{reply:?}");
+    http::form(old.entry, "PUT", "/v2/keys/k", "value=1").expect("a reply");
+
+    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![server.client_url()]);
+    for (store, count) in [("--v2=false", 3), ("--v2", 1)] {
+        let changes =
+            parse(&etcdctl.run(&["history", "--prefix", "/", store, "-w", "json"]).success());
+        let is_hers = |it: &&serde_json::Value| {
+            it["certificate"] == "ann" && it["user"].is_null() && it["address"].is_string()
+        };
+        assert_eq!(
+            changes.as_array().expect("a list").iter().filter(is_hers).count(),
+            count,
+            "{changes}"
+        );
+    }
+}

@@ -1,0 +1,16 @@
+//! A member under overload, or short of memory, connections or file descriptors.
+
+#[cfg(feature = "real")]
+mod file_descriptors;
+#[cfg(feature = "real")]
+mod freed_memory;
+#[cfg(feature = "slow")]
+mod many_streams;
+#[cfg(feature = "real")]
+mod memory;
+#[cfg(feature = "slow")]
+mod overload;
+#[cfg(feature = "slow")]
+mod stalled_connections;
+#[cfg(feature = "slow")]
+mod unread_streams;

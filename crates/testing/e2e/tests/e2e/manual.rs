@@ -1,0 +1,10 @@
+//! Runs the commands of the manual and the examples, and generates the reference pages.
+
+mod backup_guide;
+mod compatibility_page;
+mod examples;
+mod quickstart;
+mod reference;
+#[cfg(feature = "real")]
+mod tls_guide;
+mod tutorial;

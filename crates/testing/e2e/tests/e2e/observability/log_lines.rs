@@ -1,0 +1,69 @@
+//! The log lines that start scripts and test containers wait for (docs/guides/observability.md).
+
+use e2e::v3::json::parse;
+use e2e::{Api, Cluster, Etcd, Etcdctl, Program, Spec, TIMEOUT, http};
+
+const CONNECTED: &str = "established TCP streaming connection with remote peer";
+
+#[track_caller]
+fn expect(member: &Etcd, line: &str) {
+    assert!(
+        include_str!("../../../../../../docs/guides/observability.md").contains(line),
+        "{line}"
+    );
+    member.wait_log(line, TIMEOUT);
+}
+
+#[test]
+fn a_member_logs_whether_it_belongs_to_the_cluster() {
+    let mut cluster = Cluster::start_with("log-lines", &[Program::Ours; 3], |_, spec| {
+        spec.set("strict-reconfig-check", "false")
+    });
+    for line in [
+        CONNECTED,
+        "ready to serve client requests",
+        r#""status":"SERVING""#,
+        "serving client traffic",
+        "published local member to cluster through raft",
+    ] {
+        expect(cluster.member(0), line);
+    }
+    let stats = http::get(cluster.member(2).client(), "/v2/stats/self").expect("statistics");
+    let id = parse(&stats.body)["id"].as_str().expect("an ID").to_owned();
+    let members = http::get(cluster.member(0).client(), "/v2/members").expect("members");
+    let headers = [
+        ("X-Etcd-Cluster-ID", members.header("X-Etcd-Cluster-Id").expect("an ID")),
+        ("X-Server-Version", "3.5.0"),
+        ("X-Min-Cluster-Version", "3.0.0"),
+        ("X-Raft-To", "1234"),
+    ];
+    http::request(
+        cluster.member(0).peer(),
+        "GET",
+        &format!("/raft/stream/message/{id}"),
+        &headers,
+        "",
+    )
+    .expect("a response");
+    expect(cluster.member(0), "ignored streaming request; ID mismatch");
+
+    let _ = cluster.member_mut(2).terminate();
+    let client = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
+    drop(client.run(&["member", "remove", &id]).success());
+    for member in &cluster.members()[..2] {
+        http::get(member.client(), "/v2/keys?quorum=true").expect("the removal is applied");
+    }
+    let removed = cluster.specs()[2].clone().log_file(cluster.directory().join("again")).spawn();
+    expect(&removed, "the member has been permanently removed from the cluster");
+    assert!(!removed.log().contains(CONNECTED));
+}
+
+#[test]
+fn a_member_of_another_cluster_logs_the_mismatch() {
+    let cluster = Cluster::describe("log-mismatch", &[Program::Ours; 2], |number, spec| {
+        spec.set("initial-cluster-token", number.to_string())
+    });
+    let members: Vec<Etcd> = cluster.specs().iter().map(Spec::spawn).collect();
+    expect(&members[0], r#""error":"cluster ID mismatch""#);
+    assert!(!members[0].log().contains(CONNECTED));
+}

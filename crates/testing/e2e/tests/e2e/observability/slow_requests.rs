@@ -1,0 +1,49 @@
+//! The warnings about slow requests.
+
+use e2e::{Cluster, Etcd, Program, TIMEOUT, eventually, http};
+use serde_json::Value;
+
+use super::call;
+
+fn warning(etcd: &Etcd, name: &str) -> Value {
+    eventually("the warning about a slow request", TIMEOUT, || {
+        let log = etcd.log();
+        let mut lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        lines.find(|line| line["response_type"] == name)
+    })
+}
+
+#[test]
+fn writes_are_logged_with_all_stages() {
+    let cluster = Cluster::start_with("stages", &[Program::Ours], |_, spec| {
+        spec.set("warning-unary-request-duration", "1ns")
+    });
+    let etcd = cluster.member(0);
+    assert_eq!(call(etcd, "put", &[]), 200);
+    http::form(etcd.client(), "PUT", "/v2/keys/k", "value=1").expect("a reply");
+    for name in ["/etcdserverpb.KV/Put", "PUT /v2"] {
+        let line = warning(etcd, name);
+        for stage in ["queue", "log_write", "apply", "answer"] {
+            assert!(line[stage].as_str().is_some_and(|took| took != "0ns"), "{stage}: {line}");
+        }
+    }
+}
+
+#[test]
+fn requests_that_time_out_without_a_quorum_say_so() {
+    let mut cluster = Cluster::start_with("no-quorum", &[Program::Ours; 2], |_, spec| {
+        spec.set("unsafe-no-fsync", "true")
+    });
+    let leader = cluster.wait_leader(TIMEOUT);
+    cluster.member_mut(1 - leader).kill9();
+    let etcd = cluster.member(leader);
+    std::thread::scope(|scope| {
+        for method in ["Put", "Range"] {
+            scope.spawn(move || {
+                assert_ne!(call(etcd, &method.to_lowercase(), &[("grpc-timeout", "3S")]), 200);
+                let line = warning(etcd, &format!("/etcdserverpb.KV/{method}"));
+                assert_eq!(line["slowest_stage"], "quorum", "{line}");
+            });
+        }
+    });
+}
