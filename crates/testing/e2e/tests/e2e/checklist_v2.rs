@@ -9,6 +9,7 @@
 //! Source:     the v2 API reference, section 10.
 
 mod auth;
+#[path = "backup/v2_backup.rs"]
 mod backup;
 mod case;
 mod cluster;

@@ -22,24 +22,24 @@ use e2e::{Client, Cluster, Program, TIMEOUT};
 use serde_json::Value;
 
 macro_rules! scripts {
-    ($module:ident on $program:ident: $($name:ident),*) => {
+    ($module:ident on $program:ident: $($subject:ident / $name:ident),*) => {
         mod $module {$(
             #[test]
             fn $name() {
                 for uses_gateway in [false, true] {
-                    super::run(stringify!($name), e2e::Program::$program, uses_gateway);
+                    super::run(stringify!($subject), stringify!($name), e2e::Program::$program, uses_gateway);
                 }
             }
         )*}
     };
 }
 
-scripts!(ours on Ours: users, permissions, locks, elections, cluster, kubernetes, jwt, revocation, extras);
+scripts!(ours on Ours: auth/users, auth/permissions, locks/lock_service, locks/election_service, maintenance/calls, compatibility/kubernetes_requests, auth/jwt, auth/revocation, protocols/reflection);
 #[cfg(feature = "real")]
-scripts!(on_go on GoEtcd351: users, permissions, locks, elections, cluster, kubernetes, jwt);
+scripts!(on_go on GoEtcd351: auth/users, auth/permissions, locks/lock_service, locks/election_service, maintenance/calls, compatibility/kubernetes_requests, auth/jwt);
 
-fn run(name: &str, program: Program, uses_gateway: bool) {
-    let script = Transcript::read(&format!("scripts/{name}.txt"));
+fn run(subject: &str, name: &str, program: Program, uses_gateway: bool) {
+    let script = Transcript::read(&format!("{subject}/{name}.txt"));
     let path = script.path.to_string_lossy();
     let values: Vec<_> = script.settings.iter().map(|it| it.1.replace("$SCRIPT", &path)).collect();
     let options: Vec<_> =

@@ -3,6 +3,7 @@
 //! Invariants: when an item ends, auth is disabled and there is no user `root`, even if the item
 //!             failed.
 
+#[path = "../v2/auth_replication.rs"]
 mod members;
 mod requests;
 

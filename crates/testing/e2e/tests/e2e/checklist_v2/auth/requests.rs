@@ -14,7 +14,7 @@ crate::checklist_v2::items! {
 fn requests_are_answered_as_recorded(case: &mut Case) {
     let side = if case.is_go() { Side::Go } else { Side::Ours };
     let run = |step: &Step| Some(Output::of(answer(case, &step.command) + "\n"));
-    Transcript::read("checklist_v2/auth/requests.txt").check(side, run, is_equal);
+    Transcript::read("v2/auth_requests.txt").check(side, run, is_equal);
 }
 
 fn answer(case: &Case, request: &str) -> String {
