@@ -30,6 +30,8 @@ pub mod process;
 pub mod program;
 pub mod proxy;
 pub mod sandbox;
+#[cfg(feature = "json")]
+pub mod scripts;
 pub mod shared;
 pub mod shell;
 pub mod slow_syncs;

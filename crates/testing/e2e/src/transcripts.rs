@@ -63,6 +63,8 @@ pub struct Step {
     ours: Option<(String, Output)>,
     /// The line of the command in the file, from 1.
     pub line: usize,
+    /// The title of the case to which the step belongs, or an empty string.
+    pub case: String,
     /// The lines of the outputs in the file, from 0.
     output_lines: Range<usize>,
 }
@@ -111,11 +113,17 @@ impl Transcript {
         Self::parse(full, text)
     }
 
-    fn parse(path: PathBuf, text: String) -> Self {
+    /// Parses the content of the file at `path`.
+    pub fn parse(path: PathBuf, text: String) -> Self {
         let notation = Notation::of(&path);
         let (settings, steps) = notation.parse(&text);
         assert!(!steps.is_empty(), "no commands in {}", path.display());
         Self { path, text, notation, is_recorded: true, settings, steps }
+    }
+
+    /// Returns the value of a setting.
+    pub fn setting(&self, name: &str) -> Option<&str> {
+        self.settings.iter().find(|it| it.0 == name).map(|it| it.1.as_str())
     }
 
     /// Passes each step to `run`, which returns its output, or `None` if there is none to compare.

@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! % NAME VALUE     a setting
+//! ## TITLE         starts a case, and says what it shows
 //! $ COMMAND
 //! < LINE           its standard input
 //! | LINE           its standard output
@@ -77,12 +78,14 @@ fn step_at(line: usize, command: &str) -> Step {
 
 fn parse_text(text: &str) -> (Settings, Vec<Step>) {
     let (mut settings, mut steps) = (Settings::new(), Vec::new());
+    let mut case = "";
     for (number, line) in (1..).zip(text.lines()) {
         let (mark, rest) = line.split_once(' ').unwrap_or((line, ""));
         match mark {
             "" | "#" => {}
             "%" => settings.extend(rest.split_once(' ').map(|(a, b)| (a.to_owned(), b.to_owned()))),
-            "$" => steps.push(step_at(number, rest)),
+            "##" => case = rest,
+            "$" => steps.push(Step { case: case.to_owned(), ..step_at(number, rest) }),
             _ => add(steps.last_mut().expect("a command comes first"), number, mark, rest),
         }
     }

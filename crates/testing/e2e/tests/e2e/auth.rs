@@ -11,6 +11,9 @@ mod v2_and_v3;
 #[cfg(feature = "slow")]
 mod v2_bypass;
 
+e2e::scripts!(V3: jwt, permissions, users);
+e2e::scripts!(V3, ours only: revocation);
+
 use api::Method;
 use serde_json::Value;
 

@@ -10,3 +10,4 @@ pub(crate) mod snapshot_restore;
 mod snapshot_save;
 #[cfg(feature = "real")]
 mod timed;
+mod v2_backup;

@@ -12,3 +12,5 @@ mod kubernetes;
 #[cfg(feature = "real")]
 mod releases;
 pub(crate) mod upstream_bugs;
+
+e2e::scripts!(V3: kubernetes_requests);

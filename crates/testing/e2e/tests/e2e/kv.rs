@@ -5,5 +5,10 @@ mod binary_keys;
 #[cfg(feature = "slow")]
 mod large_data;
 mod large_responses;
+mod range_stream;
 #[cfg(feature = "real")]
 mod timed;
+mod transaction_size;
+
+e2e::scripts!(V3: ranges, range_options, puts_and_deletes, request_size);
+e2e::scripts!(V3: transactions, compares, lost_quorum);

@@ -24,6 +24,8 @@ mod replaced_leaders;
 mod timed;
 mod upstream_bugs;
 
+e2e::scripts!(V3: grant_and_revoke, attached_keys, followers);
+
 /// Paces a client whose timing is the input of a test. It is not a way to wait for a result.
 #[cfg(feature = "real")]
 fn idle_until(time: std::time::Instant) {

@@ -7,6 +7,8 @@ mod fencing_tokens;
 pub(crate) mod link;
 mod stopping;
 
+e2e::scripts!(V3: lock_service, election_service);
+
 use e2e::transcripts::{Side, Step, Terminal, Transcript, is_equal};
 use e2e::v3::json::{UNAVAILABLE, credentials, number};
 use e2e::{Addresses, Client, Cluster, Etcd, Program, Shell, TIMEOUT, TempDir, eventually};

@@ -9,8 +9,6 @@
 
 mod auth;
 mod backup;
-mod checklist_v2;
-mod checklist_v3;
 mod cli;
 mod compatibility;
 mod configuration;
@@ -29,7 +27,7 @@ mod observability;
 mod protocols;
 mod proxies;
 mod rust_client;
-mod scripts;
+mod script_runner;
 mod services;
 mod storage;
 mod templates;

@@ -2,12 +2,17 @@
 
 mod cluster_version;
 mod compact_before_quota;
+mod compaction_crashes;
 #[cfg(feature = "slow")]
 mod corruption_checks;
 mod defragmentation;
+mod full_database;
 mod hashes;
 mod offline_defragmentation;
 mod quota;
+
+e2e::scripts!(V3: alarms, calls, compaction, grpc_health);
+e2e::scripts!(V3, ours only: auto_compaction);
 
 use e2e::{Client, Etcd, TIMEOUT, eventually, http};
 use serde_json::json;

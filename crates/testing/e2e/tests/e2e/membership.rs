@@ -27,3 +27,5 @@ mod two_sites;
 mod v2_api;
 #[cfg(feature = "slow")]
 mod volumes;
+
+e2e::scripts!(V3: invalid_changes, learner_requests);

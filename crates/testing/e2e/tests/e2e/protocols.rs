@@ -7,3 +7,5 @@ mod json_gateway;
 #[cfg(feature = "slow")]
 mod malformed;
 pub(crate) mod raw_http;
+
+e2e::scripts!(V3, ours only: reflection);

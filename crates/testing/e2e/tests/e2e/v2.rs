@@ -2,12 +2,15 @@
 //!
 //! Source:     etcd 3.4's v2 API; docs/decisions/0014, 0015, 0032.
 
+mod auth_replication;
 #[cfg(feature = "slow")]
 mod binary_keys;
+mod cluster_status;
 #[cfg(feature = "slow")]
 mod expiry;
 #[cfg(feature = "slow")]
 mod form_bodies;
+mod head;
 #[cfg(feature = "slow")]
 mod history;
 #[cfg(feature = "slow")]
@@ -17,9 +20,14 @@ mod large_directory;
 mod migration_to_v3;
 #[cfg(feature = "slow")]
 mod poll;
+mod proxy_and_discovery;
 #[cfg(feature = "slow")]
 mod proxy_failover;
 #[cfg(feature = "real")]
 mod timed;
 #[cfg(feature = "slow")]
 mod watches;
+
+e2e::scripts!(V2: keys, directories, conditions, invalid_fields, ttl, watch_events, watch_history);
+e2e::scripts!(V2: auth_requests, permissions, members_api, lost_quorum);
+e2e::scripts!(V2: etcdctl, etcdctl_cluster_health);
