@@ -4,7 +4,6 @@
 //! Uses:       the test harness; the servers of all four releases.
 //! Never:      reads a file itself: the other program starts on it, and must answer the same.
 //! Invariants: no member ends unless a test stops or removes it.
-//! Source:     tests/etcd/checklists.md 4; each file names its lines.
 
 /// Defines a module with one test for each release.
 macro_rules! for_releases {

@@ -1,4 +1,4 @@
-//! Tests users of the v3 API who authenticate with certificates (item 34 of tests/etcd/checklists.md 3).
+//! Tests users of the v3 API who authenticate with certificates.
 
 use e2e::{Api, Client, Etcdctl, Program, http};
 use tls::Alpn;
