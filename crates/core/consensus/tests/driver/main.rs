@@ -15,6 +15,7 @@ mod reads;
 mod recovery;
 mod single;
 mod snapshot;
+mod startup_messages;
 mod transcripts;
 mod upstream;
 mod wire;
