@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use membership::{Member, json};
 use proto::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, EntryType, HardState};
-use types::{LogIndex, NodeId};
+use types::{LogIndex, NodeId, Term};
 
 pub use membership::bootstrap::new_cluster;
 
@@ -69,8 +69,8 @@ pub fn force_new_cluster(
         // The log stays as it is, and the driver refuses to start from it.
         return ForcedCluster { kept: entries, appended: Vec::new(), hard_state };
     }
-    let mut log = Log { last: last.min(commit), term, entries: Vec::new() };
-    log.fill_to(commit);
+    let mut log = Log { last: LogIndex(last.min(commit)), term: Term(term), entries: Vec::new() };
+    log.fill_to(LogIndex(commit));
     if !effective.voters.contains(&id.0) {
         let context = json::conf_change_context(&survivor(id), effective.learners.contains(&id.0));
         log.push(ConfChangeType::AddNode, id.0, context);
@@ -78,7 +78,7 @@ pub fn force_new_cluster(
     for other in effective.voters.union(&effective.learners).filter(|&&other| other != id.0) {
         log.push(ConfChangeType::RemoveNode, *other, Bytes::new());
     }
-    let hard_state = HardState { term, vote, commit: log.last };
+    let hard_state = HardState { term, vote, commit: log.last.0 };
     ForcedCluster { kept: entries, appended: log.entries, hard_state }
 }
 
@@ -88,25 +88,25 @@ fn survivor(id: NodeId) -> Member {
 
 /// The last index and term of a log, and the entries to append to the log.
 struct Log {
-    last: u64,
-    term: u64,
+    last: LogIndex,
+    term: Term,
     entries: Vec<Entry>,
 }
 
 impl Log {
-    fn fill_to(&mut self, last: u64) {
-        let entry = |index| Entry { term: self.term, index, ..Entry::default() };
-        self.entries.extend((self.last + 1..=last).map(entry));
+    fn fill_to(&mut self, last: LogIndex) {
+        let entry = |index| Entry { term: self.term.0, index, ..Entry::default() };
+        self.entries.extend((self.last.0 + 1..=last.0).map(entry));
         self.last = last;
     }
 
     fn push(&mut self, change_type: ConfChangeType, node_id: u64, context: Bytes) {
-        self.last = self.last.saturating_add(1);
+        self.last = LogIndex(self.last.0.saturating_add(1));
         let change = ConfChange { id: 0, change_type, node_id, context };
         self.entries.push(Entry {
             entry_type: EntryType::ConfChange,
-            term: self.term,
-            index: self.last,
+            term: self.term.0,
+            index: self.last.0,
             data: change.encode(),
         });
     }

@@ -1,7 +1,7 @@
 //! The driver: feeds inputs to raft-rs and returns the results as effects.
 //!
 //! Owns:       the raft state of one member and everything between raft-rs and the caller.
-//! Uses:       raft-rs, the other modules of this crate.
+//! Uses:       raft-rs through `node`, the other modules of this crate.
 //! Never:      I/O, clock, threads, ambient randomness.
 //! Invariants: those of the crate; a configuration change is answered with `ConfChangeApplied`
 //!             before `Applied` reports its index; this member wins no election while its log is
@@ -19,11 +19,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use proto::raftpb::{self, ConfChange, ConfState, Entry, Message, Snapshot};
 use raft::eraftpb;
-use raft::{RawNode, StateRole};
 use types::{LogIndex, NodeId, RequestId, Term};
 
-use crate::jitter::Jitter;
-use crate::log::MemoryLog;
+use crate::log::{LogEnd, MemoryLog};
+use crate::node::Node;
 use crate::reads::ReadRounds;
 use crate::translate;
 use crate::{ByteLimits, Effect, Input, Options, Recovered, Role, StartError, Status};
@@ -47,10 +46,8 @@ mod view;
 /// The raft state machine of one member.
 pub struct Driver {
     id: NodeId,
-    node: RawNode<MemoryLog>,
+    node: Node,
     effects: Vec<Effect>,
-    jitter: Jitter,
-    timeout_ticks: usize,
     seen: Seen,
     role: RoleState,
     reads: ReadRounds,
@@ -68,7 +65,7 @@ pub struct Driver {
     removed: bool,
     /// The member removed by the last configuration change that removed one. It may not know about
     /// its removal yet.
-    last_removed: Option<u64>,
+    last_removed: Option<NodeId>,
     /// Proposals from other members that arrived while no leader could accept them.
     held_proposals: removed_leader::HeldProposals,
     /// The term in which the leader asked this member to take over while it could not start an
@@ -82,7 +79,7 @@ pub struct Driver {
     /// The last term in which this member stopped following its leader before the election timeout.
     gave_up_leader_in: Term,
     startup_check: startup_check::StartupCheck,
-    acknowledged: BTreeMap<u64, acknowledged::Acknowledged>,
+    acknowledged: BTreeMap<NodeId, acknowledged::Acknowledged>,
     limits: ByteLimits,
 }
 
@@ -106,16 +103,15 @@ impl Driver {
     /// ticks before it passes another input.
     #[must_use]
     pub fn quiet_ticks(&self) -> usize {
-        let raft = &self.node.raft;
-        if raft.leader_id == raft::INVALID_ID || !self.has_complete_log() {
+        if self.node.leader().is_none() || !self.has_complete_log() {
             0
-        } else if !self.leads() {
+        } else if !self.node.leads() {
             // The other work of a tick, such as retrying a read, is useful only while messages
             // arrive from the leader.
-            self.timeout_ticks.saturating_sub(raft.election_elapsed + 1)
+            self.node.ticks_before_timeout()
         } else if self.has_peers()
             || self.has_unrecorded_commit()
-            || self.apply.applied() < self.log_end().index
+            || self.apply.applied() < self.last_index()
         {
             0
         } else {
@@ -145,11 +141,11 @@ impl Driver {
             Input::SnapshotInstallFailed => self.snapshots.install_failed(),
             Input::SnapshotReady(snapshot) => self.snapshot_ready(snapshot),
             Input::SnapshotUnavailable => self.snapshot_unavailable(),
-            Input::SnapshotSent { to, ok } => self.snapshot_sent(to, ok),
+            Input::SnapshotSent { to, ok } => self.node.report_snapshot(to, ok),
             Input::Fetched(fetch, entries) => self.fetched(fetch, entries),
-            Input::Unreachable(id) => self.node.report_unreachable(id.0),
+            Input::Unreachable(id) => self.node.report_unreachable(id),
             Input::PeerExited(id) => self.peer_exited(id),
-            Input::TransferLeader(id) => self.transfer_leader(id),
+            Input::TransferLeader(id) => self.node.transfer_leader(id),
             Input::Campaign => self.campaign(),
             Input::Compact(index) => self.compact(index),
             Input::Admitted => self.become_active(),
@@ -187,84 +183,55 @@ impl Driver {
     ///
     /// When an invariant is broken.
     pub fn check_invariants(&self) {
-        assert_eq!(self.leads(), matches!(self.role, RoleState::Leader(_)));
+        assert_eq!(self.node.leads(), matches!(self.role, RoleState::Leader(_)));
         if let RoleState::Leader(leader) = &self.role {
             assert!(!self.removed, "a removed member leads");
             assert!(leader.proposals.is_empty(), "proposals were not passed to raft");
             leader.reads.check_invariants();
         }
         assert!(self.proposals.is_empty(), "proposals were not passed to raft");
-        assert!(self.committed() <= self.log_end().index, "a committed entry is missing");
-        let evicted = LogIndex(self.node.store().last_evicted());
+        assert!(self.committed() <= self.last_index(), "a committed entry is missing");
+        let evicted = self.node.log().last_evicted();
         assert!(
             evicted <= self.apply.applied() || self.snapshots.is_installing(),
             "entry {evicted} was evicted before it was applied"
         );
-        self.node.store().check_invariants();
+        self.node.log().check_invariants();
         self.writes.check_invariants();
         self.apply.check_invariants(self.committed());
         self.reads.check_invariants();
     }
 
-    fn term(&self) -> Term {
-        Term(self.node.raft.term)
-    }
-
-    fn leads(&self) -> bool {
-        self.node.raft.state == StateRole::Leader
-    }
-
-    /// Whether this member is the only voter, so that it wins an election immediately.
-    fn is_sole_voter(&self) -> bool {
-        self.node.raft.promotable() && self.node.raft.prs().is_singleton()
-    }
-
     /// Whether raft may start an election. raft-rs asserts that the log of a new leader is durable
     /// and that everything up to its applied index can be read.
     fn may_campaign(&self) -> bool {
-        let log_is_durable =
-            self.writes.is_log_durable() && self.node.raft.raft_log.unstable_entries().is_empty();
+        let log_is_durable = self.writes.is_log_durable() && !self.node.has_unstable_entries();
         !self.snapshots.is_installing()
-            && (log_is_durable || !self.is_sole_voter())
+            && (log_is_durable || !self.node.is_sole_voter())
             && self.may_become_candidate()
     }
 
     fn tick(&mut self) {
         self.tick_startup_check();
         self.remember_acknowledgements();
-        if self.leads() || self.may_campaign() {
+        if self.node.leads() || self.may_campaign() {
             self.node.tick();
-            let raft = &mut self.node.raft;
-            // A voter forgets a silent leader by becoming a candidate, which a learner never does.
-            if !raft.promotable() && raft.election_elapsed >= self.timeout_ticks {
-                raft.leader_id = raft::INVALID_ID;
-            }
         } else if !self.may_become_candidate() {
-            // The election timer keeps running while elections are not allowed, so that the
-            // election starts as soon as it is allowed.
-            let raft = &mut self.node.raft;
-            let last = self.timeout_ticks.saturating_sub(1);
-            if raft.election_elapsed >= last {
-                // A member that still recognises a leader ignores all candidates.
-                raft.leader_id = raft::INVALID_ID;
-            }
-            raft.election_elapsed = (raft.election_elapsed + 1).min(last);
+            self.node.tick_without_election();
         }
         self.observe();
         // The heartbeats of the last round may have been lost.
         self.start_round();
         self.notify_of_removal();
-        self.held_proposals.tick(self.node.raft.election_timeout());
+        self.held_proposals.tick(self.node.election_ticks());
         if let Some(context) = self.reads.tick() {
             self.send_read(context);
         }
     }
 
     fn campaign(&mut self) {
-        if self.node.raft.promotable() && self.may_campaign() {
-            // The only possible error is a dropped proposal, and starting an election is not a
-            // proposal.
-            let _ = self.node.campaign();
+        if self.node.is_voter() && self.may_campaign() {
+            self.node.campaign();
         }
     }
 
@@ -276,7 +243,7 @@ impl Driver {
             return;
         }
         self.sole_voter_change = None;
-        if self.is_sole_voter() && self.seen.leader.is_none() {
+        if self.node.is_sole_voter() && self.seen.leader.is_none() {
             self.campaign();
             self.observe();
         }
@@ -288,15 +255,14 @@ impl Driver {
     /// heartbeat makes this member follow it again. This happens at most once per term, so that
     /// wrong hints cannot cause repeated elections.
     fn peer_exited(&mut self, id: NodeId) {
-        let raft = &mut self.node.raft;
-        let follows_it = raft.state == StateRole::Follower && raft.leader_id == id.0;
+        let follows_it = self.node.follows() && self.node.leader() == Some(id);
         let may_act =
-            self.pre_vote && raft.promotable() && self.gave_up_leader_in < Term(raft.term);
-        if id.0 == raft::INVALID_ID || !follows_it || !may_act {
+            self.pre_vote && self.node.is_voter() && self.gave_up_leader_in < self.node.term();
+        if !follows_it || !may_act {
             return;
         }
-        self.gave_up_leader_in = Term(raft.term);
-        raft.leader_id = raft::INVALID_ID;
+        self.gave_up_leader_in = self.node.term();
+        self.node.forget_leader();
         self.campaign_in_turn(id);
     }
 
@@ -306,15 +272,7 @@ impl Driver {
     /// turns by ID, two ticks apart.
     fn campaign_in_turn(&mut self, other: NodeId) {
         self.observe();
-        let voters = self.node.raft.prs().conf().voters().ids();
-        let earlier = voters.iter().filter(|&id| id < self.id.0 && id != other.0).count();
-        let elapsed = self.timeout_ticks.saturating_sub(1 + 2 * earlier);
-        self.node.raft.election_elapsed = self.node.raft.election_elapsed.max(elapsed);
-    }
-
-    fn transfer_leader(&mut self, id: NodeId) {
-        if id.0 != 0 {
-            self.node.transfer_leader(id.0);
-        }
+        let earlier = self.node.voters().into_iter().filter(|&id| id < self.id && id != other);
+        self.node.time_out_within(1 + 2 * earlier.count());
     }
 }

@@ -15,6 +15,7 @@ pub mod contract;
 
 mod driver;
 
+mod node;
 mod reads;
 
 mod admit;

@@ -18,6 +18,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
+use types::{LogIndex, NodeId, Term};
 
 use evicted::Evicted;
 
@@ -26,14 +27,29 @@ const ENTRY_OVERHEAD_BYTES: u64 = 96;
 /// Capacity for this many entries is retained even if fewer are in memory.
 const CAPACITY_KEPT: usize = 4096;
 
+/// The position of a log's last entry. Positions are ordered as raft compares the logs of
+/// candidates.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LogEnd {
+    pub(crate) term: Term,
+    pub(crate) index: LogIndex,
+}
+
+impl LogEnd {
+    /// Takes the numbers from a message, an entry or a snapshot.
+    pub(crate) fn new(term: u64, index: u64) -> Self {
+        Self { term: Term(term), index: LogIndex(index) }
+    }
+}
+
 /// The log since the last compaction.
 pub(crate) struct MemoryLog {
     initial: RaftState,
-    base_index: u64,
-    base_term: u64,
+    /// The last compacted entry.
+    base: LogEnd,
     evicted: Evicted,
-    /// The index before `entries`; at least `base_index`.
-    last_evicted: u64,
+    /// The index before `entries`; at least `base.index`.
+    last_evicted: LogIndex,
     /// Evicted entries that were read from the files, while raft sends them.
     lent: Vec<Entry>,
     /// Whether raft has asked for other evicted entries.
@@ -45,26 +61,25 @@ pub(crate) struct MemoryLog {
     end_offset: u64,
     /// Followers for which raft requested a snapshot. A `RefCell`, because `Storage` has only
     /// `&self`.
-    wanted: RefCell<BTreeSet<u64>>,
-    offer: Option<(u64, Snapshot)>,
+    wanted: RefCell<BTreeSet<NodeId>>,
+    offer: Option<(NodeId, Snapshot)>,
 }
 
 impl MemoryLog {
-    /// Creates a log whose entries follow the position `base` (index and term).
+    /// Creates a log whose entries follow the position `base`.
     pub(crate) fn new(
         hard_state: HardState,
         conf_state: ConfState,
-        base: (u64, u64),
+        base: LogEnd,
         entries: VecDeque<Entry>,
     ) -> Self {
         let mut end_offset = 0;
         let offsets = entries.iter().map(|entry| advance(&mut end_offset, entry)).collect();
         Self {
             initial: RaftState { hard_state, conf_state },
-            base_index: base.0,
-            base_term: base.1,
+            base,
             evicted: Evicted::default(),
-            last_evicted: base.0,
+            last_evicted: base.index,
             lent: Vec::new(),
             has_missed: Cell::new(false),
             entries,
@@ -77,49 +92,48 @@ impl MemoryLog {
 
     /// Returns the size in bytes, including the evicted entries.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes_after(0)
+        self.bytes_after(self.base.index)
     }
 
     /// Returns the size in bytes of the entries after `index`. The result may be slightly too high
     /// if that entry was evicted.
-    pub(crate) fn bytes_after(&self, index: u64) -> u64 {
-        self.end_offset - self.offset_after(index.max(self.base_index))
+    pub(crate) fn bytes_after(&self, index: LogIndex) -> u64 {
+        self.end_offset - self.offset_after(index.max(self.base.index))
     }
 
-    fn offset_after(&self, index: u64) -> u64 {
+    fn offset_after(&self, index: LogIndex) -> u64 {
         if index < self.last_evicted {
-            return self.evicted.offset(index + 1);
+            return self.evicted.offset(index.next());
         }
-        self.offsets.get(self.position(index + 1)).copied().unwrap_or(self.end_offset)
+        self.offsets.get(self.position(index.next())).copied().unwrap_or(self.end_offset)
     }
 
     /// Returns the index before the first entry in memory.
-    pub(crate) fn last_evicted(&self) -> u64 {
+    pub(crate) fn last_evicted(&self) -> LogIndex {
         self.last_evicted
     }
 
     /// Returns the first index.
-    pub(crate) fn first(&self) -> u64 {
-        self.base_index + 1
+    pub(crate) fn first(&self) -> LogIndex {
+        self.base.index.next()
     }
 
     /// Returns the last index.
-    pub(crate) fn last(&self) -> u64 {
-        self.last_evicted + self.entries.len() as u64
+    pub(crate) fn last(&self) -> LogIndex {
+        LogIndex(self.last_evicted.0 + self.entries.len() as u64)
     }
 
     /// Appends entries. They replace all existing entries at or above the index of the first new
     /// entry.
     pub(crate) fn append(&mut self, entries: &[Entry]) {
-        let Some(first) = entries.first() else { return };
+        let Some(first) = entries.first().map(|entry| LogIndex(entry.index)) else { return };
         assert!(
-            first.index > self.last_evicted && first.index <= self.last() + 1,
-            "append at {} to a log of {}..={}",
-            first.index,
+            first > self.last_evicted && first <= self.last().next(),
+            "append at {first} to a log of {}..={}",
             self.first(),
             self.last()
         );
-        while self.last() >= first.index {
+        while self.last() >= first {
             self.pop_back();
         }
         self.offsets.extend(entries.iter().map(|entry| advance(&mut self.end_offset, entry)));
@@ -132,28 +146,28 @@ impl MemoryLog {
     }
 
     /// Drops all entries up to and including `index`.
-    pub(crate) fn compact(&mut self, index: u64) {
+    pub(crate) fn compact(&mut self, index: LogIndex) {
         let index = index.min(self.last());
-        if index <= self.base_index {
+        if index <= self.base.index {
             return;
         }
         self.evict(index, u64::MAX);
-        (self.base_index, self.base_term) = (index, self.evicted.term(index));
+        self.base = LogEnd { term: self.evicted.term(index), index };
         if index == self.last_evicted {
             self.evicted = Evicted::default();
         } else {
-            self.evicted.begin_at(index + 1);
+            self.evicted.begin_at(index.next());
         }
     }
 
     /// Drops the entries up to and including `index` from memory. Their sizes stay known to within
     /// `spacing_bytes`.
-    pub(crate) fn evict(&mut self, index: u64, spacing_bytes: u64) {
+    pub(crate) fn evict(&mut self, index: LogIndex, spacing_bytes: u64) {
         while self.last_evicted < index
             && let Some((entry, offset)) = self.entries.pop_front().zip(self.offsets.pop_front())
         {
-            self.evicted.push(entry.index, entry.term, offset, spacing_bytes);
-            self.last_evicted = entry.index;
+            self.last_evicted = LogIndex(entry.index);
+            self.evicted.push(self.last_evicted, Term(entry.term), offset, spacing_bytes);
         }
         let wanted = CAPACITY_KEPT.max(2 * self.entries.len());
         if self.entries.capacity() > 2 * wanted {
@@ -164,25 +178,25 @@ impl MemoryLog {
 
     /// Returns the index up to which the log must be compacted so that at most `bytes` bytes
     /// remain.
-    pub(crate) fn index_leaving(&self, bytes: u64) -> u64 {
+    pub(crate) fn index_leaving(&self, bytes: u64) -> LogIndex {
         let evicted = self.evicted.index_from(self.end_offset.saturating_sub(bytes));
-        evicted.map_or_else(|| self.index_leaving_before(self.last(), bytes), |first| first - 1)
+        evicted.map_or_else(|| self.index_leaving_before(self.last(), bytes), previous)
     }
 
     /// Returns the index up to which entries must be evicted so that at most `bytes` bytes remain
     /// in memory up to the index `last`.
-    pub(crate) fn index_leaving_before(&self, last: u64, bytes: u64) -> u64 {
+    pub(crate) fn index_leaving_before(&self, last: LogIndex, bytes: u64) -> LogIndex {
         let from = self.offset_after(last.max(self.last_evicted)).saturating_sub(bytes);
         // Only a few entries exceed the limit, so this is faster than a binary search.
         let excess = self.offsets.iter().take_while(|offset| **offset < from).count();
-        self.last_evicted + excess as u64
+        LogIndex(self.last_evicted.0 + excess as u64)
     }
 
     /// Returns the last index of a chunk of evicted entries that starts at `first` and holds about
     /// `bytes` bytes.
-    pub(crate) fn end_of_chunk(&self, first: u64, bytes: u64) -> u64 {
+    pub(crate) fn end_of_chunk(&self, first: LogIndex, bytes: u64) -> LogIndex {
         let next = self.evicted.index_from(self.evicted.offset(first) + bytes.max(1));
-        next.map_or(self.last_evicted, |next| next - 1)
+        next.map_or(self.last_evicted, previous)
     }
 
     /// Provides raft with these evicted entries, in place of those provided before.
@@ -196,16 +210,16 @@ impl MemoryLog {
     }
 
     /// Drops all entries, so that the log begins after a snapshot.
-    pub(crate) fn restart_after(&mut self, index: u64, term: u64) {
+    pub(crate) fn restart_after(&mut self, base: LogEnd) {
         self.entries.clear();
         self.offsets.clear();
-        (self.evicted, self.last_evicted) = (Evicted::default(), index);
-        self.base_index = index;
-        self.base_term = term;
+        self.evicted = Evicted::default();
+        self.last_evicted = base.index;
+        self.base = base;
     }
 
     /// Returns the follower with the lowest ID that needs a snapshot.
-    pub(crate) fn wanted(&self) -> Option<u64> {
+    pub(crate) fn wanted(&self) -> Option<NodeId> {
         self.wanted.borrow().first().copied()
     }
 
@@ -215,7 +229,7 @@ impl MemoryLog {
     }
 
     /// Provides raft with the snapshot for the follower `to`, until [`Self::withdraw_offer`].
-    pub(crate) fn offer(&mut self, to: u64, snapshot: Snapshot) {
+    pub(crate) fn offer(&mut self, to: NodeId, snapshot: Snapshot) {
         self.offer = Some((to, snapshot));
     }
 
@@ -226,17 +240,21 @@ impl MemoryLog {
     }
 
     pub(crate) fn check_invariants(&self) {
-        assert!(self.base_index <= self.last_evicted);
+        assert!(self.base.index <= self.last_evicted);
         assert_eq!(self.entries.len(), self.offsets.len());
         let indexes = self.entries.iter().map(|entry| entry.index);
-        assert!(indexes.eq(self.last_evicted + 1..=self.last()), "the log has a gap");
+        assert!(indexes.eq(self.last_evicted.0 + 1..=self.last().0), "the log has a gap");
         let terms = self.entries.iter().map(|entry| entry.term);
-        assert!([self.base_term].into_iter().chain(terms).is_sorted(), "terms decrease");
+        assert!([self.base.term.0].into_iter().chain(terms).is_sorted(), "terms decrease");
     }
 
-    fn position(&self, index: u64) -> usize {
-        usize::try_from(index - self.last_evicted - 1).unwrap_or(usize::MAX)
+    fn position(&self, index: LogIndex) -> usize {
+        usize::try_from(index.0 - self.last_evicted.0 - 1).unwrap_or(usize::MAX)
     }
+}
+
+fn previous(index: LogIndex) -> LogIndex {
+    LogIndex(index.0 - 1)
 }
 
 /// Moves `offset` past an entry, and returns where the entry begins.
@@ -269,10 +287,11 @@ impl Storage for MemoryLog {
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        if low <= self.base_index {
+        let (low, high) = (LogIndex(low), LogIndex(high));
+        if low <= self.base.index {
             return Err(StorageError::Compacted.into());
         }
-        if high > self.last() + 1 {
+        if high > self.last().next() {
             return Err(StorageError::Unavailable.into());
         }
         let max_bytes = max_size.into().unwrap_or(u64::MAX);
@@ -281,8 +300,8 @@ impl Storage for MemoryLog {
             return Ok(up_to_bytes(self.entries.range(range), max_bytes));
         }
         assert!(context.can_async(), "entry {low} is applied, so only a follower can need it");
-        if let Ok(start) = self.lent.binary_search_by_key(&low, |entry| entry.index) {
-            let lent = self.lent[start..].iter().take_while(|entry| entry.index < high);
+        if let Ok(start) = self.lent.binary_search_by_key(&low.0, |entry| entry.index) {
+            let lent = self.lent[start..].iter().take_while(|entry| entry.index < high.0);
             return Ok(up_to_bytes(lent, max_bytes));
         }
         self.has_missed.set(true);
@@ -290,14 +309,15 @@ impl Storage for MemoryLog {
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        if index == self.base_index {
-            return Ok(self.base_term);
+        let index = LogIndex(index);
+        if index == self.base.index {
+            return Ok(self.base.term.0);
         }
-        if index < self.base_index {
+        if index < self.base.index {
             return Err(StorageError::Compacted.into());
         }
         if index <= self.last_evicted {
-            return Ok(self.evicted.term(index));
+            return Ok(self.evicted.term(index).0);
         }
         match self.entries.get(self.position(index)) {
             Some(entry) => Ok(entry.term),
@@ -306,21 +326,21 @@ impl Storage for MemoryLog {
     }
 
     fn first_index(&self) -> raft::Result<u64> {
-        Ok(self.first())
+        Ok(self.first().0)
     }
 
     fn last_index(&self) -> raft::Result<u64> {
-        Ok(self.last())
+        Ok(self.last().0)
     }
 
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         if let Some((receiver, snapshot)) = &self.offer
-            && *receiver == to
+            && *receiver == NodeId(to)
             && snapshot.get_metadata().index >= request_index
         {
             return Ok(snapshot.clone());
         }
-        self.wanted.borrow_mut().insert(to);
+        self.wanted.borrow_mut().insert(NodeId(to));
         Err(StorageError::SnapshotTemporarilyUnavailable.into())
     }
 }

@@ -8,7 +8,7 @@
 //! Invariants: an entry reported to a member as acknowledged was acknowledged by that member.
 //! Source:     docs/decisions/0039.
 
-use super::startup_check::LogEnd;
+use super::startup_check::RunId;
 use super::*;
 
 /// What one other member has acknowledged to this member.
@@ -17,24 +17,21 @@ pub(super) struct Acknowledged {
     /// The last committed entry that the other member has acknowledged.
     committed: LogEnd,
     /// ID of the process run in which the other member last sent a query about logs.
-    run_id: Option<[u8; 8]>,
+    run_id: Option<RunId>,
 }
 
 impl Driver {
     /// While this member leads, records which committed entries each member has acknowledged.
     pub(super) fn remember_acknowledgements(&mut self) {
-        if !self.leads() {
+        if !self.node.leads() {
             return;
         }
-        let raft = &self.node.raft;
-        self.acknowledged.retain(|id, _| raft.prs().get(*id).is_some());
-        for (&id, progress) in raft.prs().iter().filter(|(id, _)| **id != self.id.0) {
-            let index = progress.matched.min(raft.raft_log.committed);
+        self.acknowledged.retain(|id, _| self.node.has_member(*id));
+        for (id, progress) in self.node.peers() {
+            let index = progress.matched.min(self.node.committed());
             let known = self.acknowledged.entry(id).or_default();
-            if LogIndex(index) > known.committed.index
-                && let Ok(term) = raft.raft_log.term(index)
-            {
-                known.committed = LogEnd::new(term, index);
+            if index > known.committed.index {
+                known.committed = LogEnd { term: self.node.term_at(index), index };
             }
         }
     }
@@ -44,28 +41,19 @@ impl Driver {
     /// acknowledged.
     pub(super) fn forget_acknowledgements(
         &mut self,
-        id: u64,
-        run_id: [u8; 8],
-        LogIndex(index): LogIndex,
+        id: NodeId,
+        run_id: RunId,
+        index: LogIndex,
     ) -> LogEnd {
-        if self.node.raft.prs().get(id).is_none() {
+        if !self.node.has_member(id) {
             return LogEnd::default();
         }
         self.remember_acknowledgements();
         let known = self.acknowledged.entry(id).or_default();
         let is_new = known.run_id.replace(run_id) != Some(run_id);
-        let committed = known.committed;
-        let last = self.node.raft.raft_log.last_index();
-        if is_new
-            && self.leads()
-            && let Some(progress) = self.node.raft.mut_prs().get_mut(id)
-        {
-            progress.matched = 0;
-            if progress.state != raft::ProgressState::Snapshot {
-                progress.become_probe();
-                progress.next_idx = last.min(index) + 1;
-            }
+        if is_new && self.node.leads() {
+            self.node.reset_progress(id, index);
         }
-        committed
+        known.committed
     }
 }

@@ -1,7 +1,7 @@
 //! Passes client requests to raft: proposals, configuration changes and reads.
 //!
 //! Owns:       the queues of proposals, configuration changes and reads.
-//! Uses:       raft-rs's `step`.
+//! Uses:       `node`.
 //! Never:      retries a proposal. The driver either reports that a proposal is certainly not in
 //!             the log, or leaves it to the caller to find out the outcome.
 //! Invariants: all proposals between two calls of `Driver::drain` become one message, and so do all
@@ -102,7 +102,7 @@ impl Driver {
     /// Proposes the next configuration change. A leader waits until the previous change is applied,
     /// because raft-rs would otherwise silently replace the next change with an empty entry.
     pub(super) fn flush_conf_changes(&mut self) {
-        while !(self.leads() && self.node.raft.has_pending_conf()) {
+        while !(self.node.leads() && self.node.has_pending_conf_change()) {
             match self.conf_changes.pop_front() {
                 None => return,
                 Some(Change::Forwarded(message)) => self.pass_on(*message),
@@ -120,7 +120,7 @@ impl Driver {
         if self.removed {
             return self.reject(requests, RejectReason::Removed);
         }
-        if self.node.raft.leader_id == raft::INVALID_ID {
+        if self.node.leader().is_none() {
             return self.reject(requests, RejectReason::NoLeader);
         }
         let mut message = eraftpb::Message::default();
@@ -154,10 +154,9 @@ impl Driver {
     /// Starts a heartbeat round for the queued reads. At the first commit of a term, sends all
     /// unanswered reads to raft again, because the last leader may have dropped them.
     pub(super) fn flush_reads(&mut self) {
-        let raft = &self.node.raft;
-        let can_respond = raft.leader_id != raft::INVALID_ID && raft.commit_to_current_term();
-        let context = if can_respond && self.reads_term != self.term() {
-            self.reads_term = self.term();
+        let can_respond = self.node.leader().is_some() && self.node.has_committed_in_term();
+        let context = if can_respond && self.reads_term != self.node.term() {
+            self.reads_term = self.node.term();
             self.reads.retry()
         } else {
             self.reads.start()

@@ -74,10 +74,9 @@ impl Driver {
         let bytes_max = self.limits.in_flight_bytes;
         let few = usize::try_from(bytes_max / RAFT_MESSAGE_SIZE_MAX_BYTES)
             .map_or(RAFT_INFLIGHT_MAX, |few| few.clamp(1, RAFT_INFLIGHT_MAX));
-        let (log, own) = (self.node.store(), self.id.0);
         let mut changed = Vec::new();
-        for (&id, progress) in self.node.raft.prs().iter().filter(|(id, _)| **id != own) {
-            let is_behind = log.bytes_after(progress.matched) > bytes_max;
+        for (id, progress) in self.node.peers() {
+            let is_behind = self.node.log().bytes_after(progress.matched) > bytes_max;
             // The limit is set again each time, because raft-rs may have recreated the follower's
             // progress.
             if is_behind || leader.far_behind.contains(&id) {
@@ -87,13 +86,7 @@ impl Driver {
         leader.far_behind.clear();
         for (id, is_behind) in changed {
             let appends_max = if is_behind { few } else { RAFT_INFLIGHT_MAX };
-            let Some(progress) = self.node.raft.mut_prs().get_mut(id) else { continue };
-            // After lost appends, raft-rs frees only one slot per heartbeat, and sends nothing
-            // while too many are in flight. So free the oldest slots here.
-            while progress.ins.count() > appends_max {
-                progress.ins.free_first_one();
-            }
-            progress.ins.set_cap(appends_max);
+            self.node.limit_appends_in_flight(id, appends_max);
             leader.far_behind.extend(is_behind.then_some(id));
         }
     }
@@ -101,15 +94,15 @@ impl Driver {
     /// Whether the backlog of uncommitted or unapplied entries is too large to accept client
     /// proposals.
     pub(super) fn is_backlog_full(&self) -> bool {
-        self.node.store().bytes_after(self.apply.applied().0) > self.limits.backlog_bytes
+        self.node.log().bytes_after(self.apply.applied()) > self.limits.backlog_bytes
     }
 
     /// Whether a follower has so many committed but unapplied entries that it must refuse appends.
     /// Uncommitted entries do not count, because committing them may require further appends.
     pub(super) fn is_apply_far_behind(&self) -> bool {
-        let log = self.node.store();
-        let uncommitted = log.bytes_after(self.node.raft.raft_log.committed);
-        log.bytes_after(self.apply.applied().0) > self.limits.backlog_bytes + uncommitted
+        let log = self.node.log();
+        let uncommitted = log.bytes_after(self.committed());
+        log.bytes_after(self.apply.applied()) > self.limits.backlog_bytes + uncommitted
     }
 }
 

@@ -12,7 +12,6 @@
 use super::*;
 use crate::admit;
 use proto::raftpb::SnapshotMetadata;
-use raft::SnapshotStatus;
 
 /// The snapshot being received and the snapshot requested for a follower.
 #[derive(Default)]
@@ -23,7 +22,7 @@ pub(super) struct Snapshots {
     floor: LogIndex,
     /// The configuration before that snapshot. The caller may still apply changes to it.
     replaced: ConfState,
-    asked_for: Option<u64>,
+    asked_for: Option<NodeId>,
 }
 
 #[derive(Default)]
@@ -103,10 +102,10 @@ fn change_replaced(conf_state: &mut ConfState, change: &eraftpb::ConfChange) {
 impl Driver {
     /// Passes a snapshot to raft, which adopts its configuration at once if it accepts it.
     pub(super) fn receive_snapshot(&mut self, message: eraftpb::Message) {
-        let before = self.node.raft.snap().is_none().then(|| self.conf_state());
+        let before = self.node.unstable_snapshot().is_none().then(|| self.conf_state());
         self.deliver(message);
-        if let Some(snapshot) = self.node.raft.snap() {
-            self.snapshots.floor = LogIndex(snapshot.get_metadata().index);
+        if let Some(index) = self.node.unstable_snapshot() {
+            self.snapshots.floor = index;
             if let Some(before) = before {
                 self.snapshots.replaced = before;
             }
@@ -116,9 +115,9 @@ impl Driver {
     /// Makes the log begin after a received snapshot.
     pub(super) fn begin_after(&mut self, number: u64, snapshot: &eraftpb::Snapshot) {
         let snapshot = translate::snapshot_out(snapshot.clone());
-        self.node.mut_store().restart_after(snapshot.metadata.index, snapshot.metadata.term);
-        self.apply.replace_by_snapshot();
         let index = LogIndex(snapshot.metadata.index);
+        self.node.log_mut().restart_after(LogEnd { term: Term(snapshot.metadata.term), index });
+        self.apply.replace_by_snapshot();
         assert!(!self.snapshots.is_installing(), "snapshot {index} overtakes another one");
         self.snapshots.incoming = Incoming::Persisting { number, index, installed: false };
         self.effects.push(Effect::InstallSnapshot(snapshot));
@@ -139,51 +138,44 @@ impl Driver {
 
     fn jump_to(&mut self, index: LogIndex) {
         self.apply.jump_to(index);
-        self.node.advance_apply_to(index.0);
+        self.node.report_applied(index);
     }
 
     /// Requests the snapshot that raft needs, for one follower at a time.
     pub(super) fn ask_for_snapshot(&mut self) {
-        if !self.leads() {
-            self.node.mut_store().forget_wanted();
+        if !self.node.leads() {
+            self.node.log_mut().forget_wanted();
         } else if self.snapshots.asked_for.is_none()
-            && let Some(to) = self.node.store().wanted()
+            && let Some(to) = self.node.log().wanted()
         {
             self.snapshots.asked_for = Some(to);
-            self.effects.push(Effect::WantSnapshot { to: NodeId(to) });
+            self.effects.push(Effect::WantSnapshot { to });
         }
     }
 
     pub(super) fn snapshot_ready(&mut self, snapshot: Snapshot) {
         let Some(to) = self.snapshots.asked_for.take() else { return };
-        self.node.mut_store().forget_wanted();
-        if self.leads() && self.is_useful(&snapshot.metadata, to) {
-            self.node.mut_store().offer(to, translate::snapshot_in(snapshot));
-            self.node.raft.send_append(to);
-            self.node.mut_store().withdraw_offer();
+        self.node.log_mut().forget_wanted();
+        if self.node.leads() && self.is_useful(&snapshot.metadata, to) {
+            self.node.send_snapshot(to, snapshot);
         }
     }
 
     /// Whether a follower that installs this snapshot can continue from the log, and would accept
     /// the snapshot.
-    fn is_useful(&self, metadata: &SnapshotMetadata, to: u64) -> bool {
+    fn is_useful(&self, metadata: &SnapshotMetadata, to: NodeId) -> bool {
         let members = &metadata.conf_state;
-        self.node.raft.prs().get(to).is_some()
+        self.node.has_member(to)
             && admit::metadata_is_sane(metadata)
-            && (members.voters.contains(&to) || members.learners.contains(&to))
-            && metadata.index + 1 >= self.node.store().first()
-            && metadata.index <= self.node.raft.raft_log.committed
+            && (members.voters.contains(&to.0) || members.learners.contains(&to.0))
+            && LogIndex(metadata.index).next() >= self.node.log().first()
+            && LogIndex(metadata.index) <= self.committed()
     }
 
     pub(super) fn snapshot_unavailable(&mut self) {
         // raft requests the snapshot again at the follower's next heartbeat response.
         self.snapshots.asked_for = None;
-        self.node.mut_store().forget_wanted();
-    }
-
-    pub(super) fn snapshot_sent(&mut self, to: NodeId, ok: bool) {
-        let status = if ok { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
-        self.node.report_snapshot(to.0, status);
+        self.node.log_mut().forget_wanted();
     }
 
     pub(super) fn conf_change_applied(&mut self, index: LogIndex, change: Option<ConfChange>) {
@@ -201,37 +193,33 @@ impl Driver {
     }
 
     fn change_configuration(&mut self, index: LogIndex, change: &eraftpb::ConfChange) {
-        let was_member = self.is_member();
+        let was_member = self.node.has_member(self.id);
         // An error means that no voter would remain. All members get the same error, so the
         // configuration stays as it is on all of them.
         if self.node.apply_conf_change(change).is_err() {
             return;
         }
-        let is_member = self.is_member();
+        let is_member = self.node.has_member(self.id);
         self.removed = !is_member && (was_member || self.removed);
         if change.get_change_type() == eraftpb::ConfChangeType::RemoveNode {
             // The removed member cannot lead any more, so this member does not wait for its
             // heartbeats.
             self.peer_exited(NodeId(change.node_id));
-            self.last_removed = Some(change.node_id);
+            self.last_removed = Some(NodeId(change.node_id));
             // After a start, `sole_voter_change` may be a higher index: that of a change which is
             // already committed and must be applied too.
             self.sole_voter_change = self.sole_voter_change.max(Some(index));
         }
-        if self.removed && self.leads() {
+        if self.removed && self.node.leads() {
             self.step_down_after_removal();
         }
-    }
-
-    fn is_member(&self) -> bool {
-        self.node.raft.prs().get(self.id.0).is_some()
     }
 
     /// Drops the log up to `index`, and more if the rest is too large, but never entries
     /// that are not applied yet.
     pub(super) fn compact(&mut self, index: LogIndex) {
-        let light = self.node.store().index_leaving(self.limits.log_bytes / 2);
-        let index = index.0.max(light).min(self.apply.applied().0);
-        self.node.mut_store().compact(index);
+        let light = self.node.log().index_leaving(self.limits.log_bytes / 2);
+        let index = index.max(light).min(self.apply.applied());
+        self.node.log_mut().compact(index);
     }
 }

@@ -6,7 +6,6 @@
 //! Invariants: a vote that could win an election is counted only when this member's log is durable.
 //! Source:     raft-rs 0.7 `become_leader`, internals/raft-library.md 4 (traps 2 and 10).
 
-use super::startup_check::LogEnd;
 use super::*;
 use crate::admit::{self, Local};
 use raft::eraftpb::MessageType;
@@ -17,7 +16,8 @@ const HELD_VOTES_MAX: usize = 64;
 impl Driver {
     pub(super) fn receive(&mut self, message: Message) {
         // While the record of a received snapshot is not durable, raft gets no messages.
-        if self.snapshots.is_persisting() || self.take_log_query(&message) || self.is_passive() {
+        if self.snapshots.is_persisting() || self.receive_log_message(&message) || self.is_passive()
+        {
             return;
         }
         if !admit::admits(&self.local(), &message) {
@@ -36,7 +36,7 @@ impl Driver {
             // being installed turns out to be too old, the leader sends another one.
             MessageType::MsgSnapshot if self.snapshots.is_installing() => return,
             MessageType::MsgTimeoutNow if !self.may_campaign() => {
-                if !self.may_become_candidate() && message.term == self.node.raft.term {
+                if !self.may_become_candidate() && Term(message.term) == self.node.term() {
                     self.asked_to_lead = Some(Term(message.term));
                 }
                 return;
@@ -44,7 +44,7 @@ impl Driver {
             // Messages from a removed leader are dropped. Otherwise this member would follow it
             // again, and wait for its heartbeats.
             MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
-                if self.last_removed == Some(message.from) =>
+                if self.last_removed == Some(NodeId(message.from)) =>
             {
                 return;
             }
@@ -58,10 +58,10 @@ impl Driver {
         }
         match message.get_msg_type() {
             MessageType::MsgTimeoutNow => {
-                let term = message.term;
+                let term = Term(message.term);
                 self.deliver(message);
-                if self.follows() && term == self.node.raft.term {
-                    self.asked_to_lead = Some(Term(term));
+                if self.node.follows() && term == self.node.term() {
+                    self.asked_to_lead = Some(term);
                 }
             }
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
@@ -80,16 +80,15 @@ impl Driver {
     /// redundant and is dropped. A leader that is still waiting for an acknowledgement resends the
     /// append; that copy advances nothing, so it gets a response.
     fn receive_append(&mut self, message: eraftpb::Message) {
-        let (is_empty, raft) = (message.entries.is_empty(), &self.node.raft);
-        let (commit, queued) = (raft.raft_log.committed, raft.msgs.len());
+        let is_empty = message.entries.is_empty();
+        let (commit, mark) = (self.node.committed(), self.node.mark_outbox());
         self.deliver(message);
         let RoleState::Follower { acknowledged } = &mut self.role else { return };
-        let raft = &mut self.node.raft;
-        let Some(response) = raft.msgs.get(queued).filter(|it| !it.reject) else { return };
-        if LogIndex(response.index) > *acknowledged {
-            *acknowledged = LogIndex(response.index);
-        } else if is_empty && raft.raft_log.committed > commit {
-            raft.msgs.truncate(queued);
+        let Some(index) = self.node.acknowledged_since(mark) else { return };
+        if index > *acknowledged {
+            *acknowledged = index;
+        } else if is_empty && self.node.committed() > commit {
+            self.node.drop_messages_since(mark);
         }
     }
 
@@ -101,7 +100,7 @@ impl Driver {
             && admit::shows_gap(&local, message)
         {
             let end = LogEnd::new(message.term, message.commit);
-            self.record_missing(message.from, end, Some(Term(message.term)));
+            self.record_missing(NodeId(message.from), end, Some(Term(message.term)));
         }
     }
 
@@ -109,45 +108,37 @@ impl Driver {
     /// that case the other members have lost these entries, and following the leader would destroy
     /// the last copy.
     fn conflicts_with_committed(&mut self, message: &Message) -> bool {
-        let (raft, log) = (&self.node.raft, &self.node.raft.raft_log);
+        let (node, last) = (&self.node, self.node.committed());
         let snapshot = message.snapshot.as_ref().map(|it| &it.metadata).filter(|it| it.index > 0);
-        let anchor = std::iter::once(
-            snapshot.map_or((message.index, message.log_term), |it| (it.index, it.term)),
-        );
-        let entries = message.entries.iter().map(|entry| (entry.index, entry.term));
-        let differs = |&(index, term): &(u64, u64)| {
-            match log.term(index) {
-                // A compacted entry has no later term than the entries after it.
-                Ok(0) | Err(_) => term > log.last_term(),
-                Ok(own) => own != term,
-            }
+        let anchor = match snapshot {
+            Some(snapshot) => LogEnd::new(snapshot.term, snapshot.index),
+            None => LogEnd::new(message.log_term, message.index),
         };
-        let committed = anchor.chain(entries).take_while(|&(index, _)| index <= log.committed);
+        let entries = message.entries.iter().map(|entry| LogEnd::new(entry.term, entry.index));
+        let differs = |theirs: &LogEnd| match node.term_at(theirs.index) {
+            // A compacted entry has no later term than the entries after it.
+            Term(0) => theirs.term > node.log_end().term,
+            own => own != theirs.term,
+        };
+        let mut committed =
+            std::iter::once(anchor).chain(entries).take_while(|it| it.index <= last);
         // A snapshot beyond the commit index shows a difference only through its term jumps.
-        let excluded = snapshot.and_then(|_| {
-            let term = Term(log.term(log.committed).ok()?);
-            let jumps = types::TermJumps::decode(&message.context);
-            jumps.excludes(LogIndex(log.committed), term).then_some(log.committed)
-        });
-        let first = committed.into_iter().find(differs).map(|it| it.0).or(excluded);
-        let Some(first) = first.filter(|_| message.term >= raft.term) else { return false };
-        self.effects.push(Effect::CommittedConflict {
-            leader: NodeId(message.from),
-            first: LogIndex(first),
-            last: LogIndex(log.committed),
-        });
+        let is_excluded = snapshot.is_some()
+            && types::TermJumps::decode(&message.context).excludes(last, node.term_at(last));
+        let first = committed.find(differs).map(|it| it.index).or(is_excluded.then_some(last));
+        let Some(first) = first.filter(|_| Term(message.term) >= node.term()) else { return false };
+        self.effects.push(Effect::CommittedConflict { leader: NodeId(message.from), first, last });
         true
     }
 
     /// Becomes a candidate soon after refusing a vote to a candidate with a shorter log. If only
     /// these two voters are left, the one with the shorter log can never win, and both would wait
     /// for an election timeout.
-    pub(super) fn campaign_instead_of(&mut self, candidate: u64, end: LogEnd) {
-        let raft = &self.node.raft;
-        let is_vacant = self.follows() && raft.leader_id == raft::INVALID_ID;
-        let is_ahead = end < self.log_end();
-        if is_vacant && is_ahead && self.pre_vote && raft.promotable() {
-            self.campaign_in_turn(NodeId(candidate));
+    pub(super) fn campaign_instead_of(&mut self, candidate: NodeId, end: LogEnd) {
+        let is_vacant = self.node.follows() && self.node.leader().is_none();
+        let is_ahead = end < self.node.log_end();
+        if is_vacant && is_ahead && self.pre_vote && self.node.is_voter() {
+            self.campaign_in_turn(candidate);
         }
     }
 
@@ -159,17 +150,14 @@ impl Driver {
         if !self.may_campaign() {
             return;
         }
-        if self.asked_to_lead.take() == Some(self.term()) && self.follows() {
+        if self.asked_to_lead.take() == Some(self.node.term()) && self.node.follows() {
             let mut message = eraftpb::Message::default();
             message.set_msg_type(MessageType::MsgTimeoutNow);
-            (message.from, message.to) = (self.node.raft.leader_id, self.id.0);
-            message.term = self.node.raft.term;
+            message.from = self.node.leader().unwrap_or_default().0;
+            message.to = self.id.0;
+            message.term = self.node.term().0;
             self.deliver(message);
         }
-    }
-
-    fn follows(&self) -> bool {
-        self.node.raft.state == StateRole::Follower
     }
 
     /// Counts the held votes, now that the log is durable.
@@ -191,9 +179,9 @@ impl Driver {
     fn local(&self) -> Local {
         Local {
             id: self.id.0,
-            term: self.term(),
-            last_index: LogIndex(self.node.raft.raft_log.last_index()),
-            leads: self.leads(),
+            term: self.node.term(),
+            last_index: self.node.last_index(),
+            leads: self.node.leads(),
         }
     }
 }

@@ -10,7 +10,6 @@
 //! Source:     raft thesis 6.4; docs/decisions/0065.
 
 use planted::Bug;
-use raft::eraftpb::MessageType;
 
 use super::*;
 
@@ -24,7 +23,7 @@ pub(super) struct ReadQuorum {
     requests: VecDeque<Request>,
     /// Number of the last round that was sent; the first has number 1.
     last_round: u64,
-    responded: BTreeMap<u64, u64>,
+    responded: BTreeMap<NodeId, u64>,
 }
 
 struct Request {
@@ -69,24 +68,24 @@ impl Driver {
     }
 
     /// Whether this member and the sender of a request are a quorum.
-    fn is_quorum_with(&self, NodeId(sender): NodeId) -> bool {
-        let members = self.node.raft.prs();
+    fn is_quorum_with(&self, sender: NodeId) -> bool {
         // A member that has restarted may have lost its term with its log. It counts again when it
         // has acknowledged an append.
-        let is_known = members.get(sender).is_some_and(|progress| progress.matched > 0);
-        is_known && members.has_quorum(&[self.id.0, sender].into_iter().collect())
+        let is_known = self.node.progress(sender).is_some_and(|it| it.matched > LogIndex(0));
+        is_known && self.node.is_quorum([self.id, sender])
     }
 
     pub(super) fn receive_heartbeat_response(&mut self, response: eraftpb::Message) {
+        let from = NodeId(response.from);
         if let RoleState::Leader(Leader { reads, .. }) = &mut self.role
-            && response.term == self.node.raft.term
+            && Term(response.term) == self.node.term()
             && let Ok(round) = response.context[..].try_into().map(u64::from_be_bytes)
             && round <= reads.last_round
-            && let Some(progress) = self.node.raft.mut_prs().get_mut(response.from)
+            && self.node.has_member(from)
         {
             // Keep the response from raft, which would send an append for each one.
-            progress.recent_active = true;
-            let responded = reads.responded.entry(response.from).or_default();
+            self.node.mark_active(from);
+            let responded = reads.responded.entry(from).or_default();
             *responded = round.max(*responded);
         } else {
             self.deliver(response);
@@ -111,13 +110,9 @@ impl Driver {
             return;
         }
         reads.last_round += 1;
-        reads.responded.retain(|id, _| self.node.raft.prs().get(*id).is_some());
-        reads.responded.insert(self.id.0, reads.last_round);
-        let queued = self.node.raft.msgs.len();
-        self.node.ping();
-        for heartbeat in &mut self.node.raft.msgs[queued..] {
-            heartbeat.context = Bytes::copy_from_slice(&reads.last_round.to_be_bytes());
-        }
+        reads.responded.retain(|id, _| self.node.has_member(*id));
+        reads.responded.insert(self.id, reads.last_round);
+        self.node.send_heartbeats(&reads.last_round.to_be_bytes());
     }
 
     fn take_confirmed(&mut self) -> Option<Request> {
@@ -125,7 +120,7 @@ impl Driver {
         let RoleState::Leader(Leader { reads, .. }) = &mut self.role else { return None };
         let oldest = reads.requests.front().filter(|oldest| oldest.index <= committed)?;
         let responded = reads.responded.iter().filter(|(_, round)| **round >= oldest.round);
-        let is_confirmed = self.node.raft.prs().has_quorum(&responded.map(|(id, _)| *id).collect());
+        let is_confirmed = self.node.is_quorum(responded.map(|(id, _)| *id));
         if is_confirmed { reads.requests.pop_front() } else { None }
     }
 
@@ -135,20 +130,11 @@ impl Driver {
         if from == self.id {
             return self.read_confirmed(&context, index);
         }
-        let raft = &mut self.node.raft;
         if Bug::FollowersReadIndex.is_on()
-            && let Some(progress) = raft.prs().get(from.0)
+            && let Some(progress) = self.node.progress(from)
         {
-            index = index.min(LogIndex(progress.matched));
+            index = index.min(progress.matched);
         }
-        raft.msgs.push(eraftpb::Message {
-            msg_type: MessageType::MsgReadIndexResp,
-            from: self.id.0,
-            to: from.0,
-            term: raft.r.term,
-            index: index.0,
-            entries: vec![translate::normal_entry(context)].into(),
-            ..Default::default()
-        });
+        self.node.send_read_index(from, index, context);
     }
 }

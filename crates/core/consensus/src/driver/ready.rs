@@ -2,8 +2,6 @@
 //!
 //! Owns:       the writes that are not durable yet.
 //! Uses:       raft-rs's asynchronous ready path.
-//! Never:      calls `advance` or `advance_append`, which count this member's own entries as
-//!             durable at once.
 //! Invariants: entries are in the in-memory log before raft-rs drops them; acknowledgements and
 //!             votes are sent only after the write they depend on.
 //! Source:     internals/raft-library.md 3 and 4 (traps 3 and 4), raft thesis 10.2.1.
@@ -172,7 +170,7 @@ impl Driver {
         if let Some(snapshot) = &snapshot {
             self.begin_after(number, snapshot);
         }
-        self.node.mut_store().append(&entries);
+        self.node.log_mut().append(&entries);
         self.limit_appends_in_flight();
         if let Some(hard_state) = ready.hs() {
             self.writes.note_ballot(number, hard_state);
@@ -189,11 +187,11 @@ impl Driver {
             self.apply.queue(entry);
         }
         self.write(&ready, entries, snapshot, then);
-        self.node.advance_append_async(ready);
+        self.node.finish_ready(ready);
         if self.writes.is_idle() {
             // Nothing has to be written and no earlier write is pending, so raft-rs can forget this
             // `Ready` at once.
-            self.node.on_persist_ready(number);
+            self.node.report_persisted(number);
         }
     }
 
@@ -204,7 +202,7 @@ impl Driver {
     /// gone by then. If this member no longer leads, the message is dropped, and the next leader
     /// sends its own.
     fn send_early(&mut self, ready: &mut Ready) -> Vec<Message> {
-        let leads = self.leads() && self.writes.is_ballot_durable();
+        let leads = self.node.leads() && self.writes.is_ballot_durable();
         let mut messages = ready.take_messages();
         messages.append(&mut ready.take_persisted_messages());
         let (mut early, mut late) = (flow::Outbox::default(), Vec::new());
@@ -248,12 +246,12 @@ impl Driver {
                 None => self.send(then),
             };
         }
-        let mut state = translate::hard_state_out(&self.node.raft.hard_state());
+        let mut state = self.node.hard_state();
         // For a sole voter, this write itself commits the entries. The hard state is written after
         // them, so it can already record the commit.
         if let Some(last) = entries.last()
             && self.sole_term().is_some()
-            && !self.node.raft.has_pending_conf()
+            && !self.node.has_pending_conf_change()
         {
             state.commit = last.index;
         }
@@ -278,7 +276,7 @@ impl Driver {
     /// Returns whether the commit index waits for the next write; see [`Input::RecordCommit`].
     #[must_use]
     pub fn has_unrecorded_commit(&self) -> bool {
-        self.node.raft.raft_log.committed > self.writes.recorded.commit
+        self.committed() > LogIndex(self.writes.recorded.commit)
     }
 
     /// Writes only the commit index, if that was requested.
@@ -293,7 +291,7 @@ impl Driver {
         // index.
         let number = self.writes.last_ready;
         self.writes.push(number, None);
-        let state = translate::hard_state_out(&self.node.raft.hard_state());
+        let state = self.node.hard_state();
         let hard_state = self.writes.record(state);
         self.effects.push(Effect::Persist {
             number,
@@ -310,7 +308,7 @@ impl Driver {
         let counts = self.writes.complete(number, &mut then);
         self.send(then);
         if counts {
-            self.node.on_persist_ready(self.writes.durable);
+            self.node.report_persisted(self.writes.durable);
         }
         self.snapshot_persisted(number);
         self.deliver_held_votes();
@@ -330,7 +328,7 @@ impl Driver {
     pub(super) fn applied(&mut self, index: LogIndex) {
         if index > self.apply.applied() {
             self.apply.advance(index);
-            self.node.advance_apply_to(index.0);
+            self.node.report_applied(index);
             self.evict();
             if self.asked_to_lead.is_some() && !self.apply.awaits_response() {
                 self.lead_if_asked();

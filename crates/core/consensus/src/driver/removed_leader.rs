@@ -59,14 +59,14 @@ pub(super) struct RemovedLeader {
     commit: LogIndex,
     ticks: usize,
     /// The other members and the last log index known to be on each of them.
-    others: Vec<(u64, LogIndex)>,
+    others: Vec<(NodeId, LogIndex)>,
     /// The voters that may take over, the most up-to-date first.
-    successors: Vec<u64>,
+    successors: Vec<NodeId>,
 }
 
 impl RemovedLeader {
-    fn message(&self, message_type: MessageType, from: NodeId, to: u64) -> Message {
-        Message { message_type, from: from.0, to, term: self.term.0, ..Message::default() }
+    fn message(&self, message_type: MessageType, from: NodeId, to: NodeId) -> Message {
+        Message { message_type, from: from.0, to: to.0, term: self.term.0, ..Message::default() }
     }
 
     /// Asks the next successor to start an election at once.
@@ -88,7 +88,7 @@ impl RemovedLeader {
 impl Driver {
     /// Whether this member leads and is transferring its leadership.
     pub(super) fn is_transferring_leadership(&self) -> bool {
-        self.leads() && self.node.raft.lead_transferee.is_some()
+        self.node.leads() && self.node.transferee().is_some()
     }
 
     /// Passes a proposal of another member to raft, which appends it or forwards it to the leader.
@@ -119,7 +119,7 @@ impl Driver {
     }
 
     fn is_between_leaders(&self) -> bool {
-        self.is_transferring_leadership() || self.node.raft.leader_id == raft::INVALID_ID
+        self.is_transferring_leadership() || self.node.leader().is_none()
     }
 
     /// Makes this leader step down because it was removed from the configuration.
@@ -127,23 +127,17 @@ impl Driver {
     /// Without this, raft-rs would let the removed leader continue, and panic at the next
     /// acknowledgement.
     pub(super) fn step_down_after_removal(&mut self) {
-        let raft = &mut self.node.raft;
-        let mut known: Vec<(u64, bool, u64)> = raft
-            .prs()
-            .iter()
-            .map(|(&id, progress)| (id, progress.recent_active, progress.matched))
-            .collect();
-        known
-            .sort_by_key(|&(id, is_active, matched)| (std::cmp::Reverse((is_active, matched)), id));
-        let is_voter = |id: &u64| raft.prs().conf().voters().contains(*id);
+        let mut known: Vec<_> = self.node.peers().collect();
+        known.sort_by_key(|&(id, it)| (std::cmp::Reverse((it.recent_active, it.matched)), id));
+        let voters = self.node.voters();
         let removed_leader = RemovedLeader {
-            term: Term(raft.term),
-            commit: LogIndex(raft.raft_log.committed),
+            term: self.node.term(),
+            commit: self.node.committed(),
             ticks: 0,
-            others: known.iter().map(|&(id, _, matched)| (id, LogIndex(matched))).collect(),
-            successors: known.iter().map(|&(id, ..)| id).filter(is_voter).collect(),
+            others: known.iter().map(|&(id, it)| (id, it.matched)).collect(),
+            successors: known.iter().map(|&(id, _)| id).filter(|id| voters.contains(id)).collect(),
         };
-        raft.become_follower(removed_leader.term.0, raft::INVALID_ID);
+        self.node.become_follower(removed_leader.term);
         // A member that does not know the commit index yet can win an election at once, and then
         // commits the removal again.
         self.effects.extend(

@@ -28,9 +28,9 @@ pub(super) struct Leader {
     pub(super) proposals: Vec<(RequestId, Bytes)>,
     pub(super) reads: ReadQuorum,
     /// The followers whose limit for appends in flight is lowered.
-    pub(super) far_behind: Vec<u64>,
+    pub(super) far_behind: Vec<NodeId>,
     /// The followers with an unanswered [`Effect::Fetch`].
-    pub(super) fetching: BTreeSet<u64>,
+    pub(super) fetching: BTreeSet<NodeId>,
 }
 
 /// The values reported by the last [`Effect::Role`].
@@ -45,25 +45,22 @@ impl Driver {
     /// Handles a change of the term, the leader or the role in raft-rs. Must be called after each
     /// call that may cause one.
     pub(super) fn observe(&mut self) {
-        let raft = &self.node.raft;
-        let (term, leader, role) =
-            (self.term(), view::leader(raft.leader_id), view::role(raft.state));
+        let (term, leader, role) = (self.node.term(), self.node.leader(), self.node.role());
         let before = std::mem::replace(&mut self.seen, Seen { term, leader, role });
         if before != self.seen {
-            self.timeout_ticks = self.jitter.draw();
+            self.node.draw_election_timeout();
             let lost_leader =
                 before.leader.is_some() && (before.leader, before.term) != (leader, term);
             self.effects.push(Effect::Role { term, leader, role, lost_leader });
             self.begin_role();
         }
-        // raft-rs may draw a timeout from the system's randomness at any time.
-        self.node.raft.set_randomized_election_timeout(self.timeout_ticks);
+        self.node.enforce_election_timeout();
     }
 
     fn begin_role(&mut self) {
-        let role = if self.leads() {
+        let role = if self.node.leads() {
             assert!(self.writes.is_log_durable(), "won an election with a log that is not durable");
-            RoleState::Leader(Leader { first_index: self.log_end().index, ..Leader::default() })
+            RoleState::Leader(Leader { first_index: self.last_index(), ..Leader::default() })
         } else {
             RoleState::Follower { acknowledged: LogIndex(0) }
         };

@@ -1,7 +1,7 @@
 //! Starts a member from its recovered state.
 //!
 //! Owns:       nothing.
-//! Uses:       raft-rs's configuration.
+//! Uses:       `node`, `log`.
 //! Never:      starts raft with the backend's applied index, which may be above the recorded commit
 //!             index.
 //! Invariants: the values passed to raft-rs satisfy its start checks, which would panic otherwise.
@@ -9,37 +9,26 @@
 
 use super::*;
 use crate::admit;
-use proto::raftpb::{HardState, SnapshotMetadata};
-use raft::{Config, ReadOnlyOption};
-use types::limits;
+use proto::raftpb::HardState;
 
 /// Builds the driver.
 pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, StartError> {
     check_log(&recovered)?;
     let hard_state = effective_hard_state(&recovered)?;
-    let config = config(options, &recovered.snapshot);
-    let last_change = last_committed_change(&recovered, hard_state.commit);
-    config.validate().map_err(|error| StartError::Options(error.to_string()))?;
+    let last_change = last_committed_change(&recovered, LogIndex(hard_state.commit));
     let log = MemoryLog::new(
         translate::hard_state_in(hard_state),
         translate::conf_state_in(&recovered.snapshot.conf_state),
-        (recovered.snapshot.index, recovered.snapshot.term),
+        LogEnd::new(recovered.snapshot.term, recovered.snapshot.index),
         recovered.entries.into_iter().map(translate::entry_in).collect(),
     );
-    let logger = slog::Logger::root(slog::Discard, slog::o!());
-    let mut node = RawNode::new(&config, log, &logger)
-        .map_err(|error| StartError::ConfState(error.to_string()))?;
-    let mut jitter = Jitter::new(options.id, options.seed, options.election_ticks);
-    let timeout_ticks = jitter.draw();
-    node.raft.set_randomized_election_timeout(timeout_ticks);
+    let node = Node::new(options, log)?;
     let startup_check = startup_check::StartupCheck::new(options, last_change);
     let seen = Seen { term: Term(hard_state.term), leader: None, role: Role::Follower };
     Ok(Driver {
         id: options.id,
         node,
         effects: Vec::new(),
-        jitter,
-        timeout_ticks,
         seen,
         role: RoleState::Follower { acknowledged: LogIndex(0) },
         reads: ReadRounds::new(options.id, options.seed),
@@ -65,30 +54,12 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
 
 /// Index of the last committed configuration change, or of the snapshot if there is none. Once this
 /// index is applied, the member has the latest committed configuration in its log.
-fn last_committed_change(recovered: &Recovered, commit: u64) -> LogIndex {
-    let changes = recovered
-        .entries
-        .iter()
-        .rev()
-        .filter(|entry| entry.index <= commit && entry.entry_type != raftpb::EntryType::Normal);
+fn last_committed_change(recovered: &Recovered, commit: LogIndex) -> LogIndex {
+    let changes =
+        recovered.entries.iter().rev().filter(|entry| {
+            entry.index <= commit.0 && entry.entry_type != raftpb::EntryType::Normal
+        });
     LogIndex(changes.map(|entry| entry.index).next().unwrap_or(recovered.snapshot.index))
-}
-
-fn config(options: &Options, snapshot: &SnapshotMetadata) -> Config {
-    Config {
-        id: options.id.0,
-        election_tick: options.election_ticks,
-        heartbeat_tick: options.heartbeat_ticks,
-        applied: snapshot.index,
-        max_size_per_msg: limits::RAFT_MESSAGE_SIZE_MAX_BYTES,
-        max_inflight_msgs: limits::RAFT_INFLIGHT_MAX,
-        check_quorum: true,
-        pre_vote: options.pre_vote,
-        read_only_option: ReadOnlyOption::Safe,
-        max_uncommitted_size: limits::RAFT_BACKLOG_MAX_BYTES,
-        max_committed_size_per_ready: limits::RAFT_COMMITTED_PER_READY_MAX_BYTES,
-        ..Config::default()
-    }
 }
 
 fn check_log(recovered: &Recovered) -> Result<(), StartError> {
@@ -96,22 +67,16 @@ fn check_log(recovered: &Recovered) -> Result<(), StartError> {
     if snapshot.index > 0 && !admit::metadata_is_sane(snapshot) {
         return Err(StartError::ConfState(format!("{:?}", snapshot.conf_state)));
     }
-    let (mut index, mut term) = (snapshot.index, snapshot.term);
+    let mut previous = LogEnd::new(snapshot.term, snapshot.index);
     for entry in &recovered.entries {
-        if entry.index != index + 1 {
-            return Err(StartError::LogGap {
-                expected: LogIndex(index + 1),
-                found: LogIndex(entry.index),
-            });
+        let (term, index) = (Term(entry.term), LogIndex(entry.index));
+        if index != previous.index.next() {
+            return Err(StartError::LogGap { expected: previous.index.next(), found: index });
         }
-        if entry.term < term {
-            return Err(StartError::TermFalls {
-                index: LogIndex(entry.index),
-                term: Term(entry.term),
-                previous: Term(term),
-            });
+        if term < previous.term {
+            return Err(StartError::TermFalls { index, term, previous: previous.term });
         }
-        (index, term) = (entry.index, entry.term);
+        previous = LogEnd { term, index };
     }
     Ok(())
 }

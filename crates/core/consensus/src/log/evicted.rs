@@ -4,19 +4,21 @@
 
 use std::collections::VecDeque;
 
+use types::{LogIndex, Term};
+
 /// The terms and the approximate sizes of evicted entries.
 #[derive(Default)]
 pub(super) struct Evicted {
     /// The first index of each term, and the term.
-    terms: VecDeque<(u64, u64)>,
+    terms: VecDeque<(LogIndex, Term)>,
     /// Some indexes, and the offsets at which their entries begin.
-    marks: VecDeque<(u64, u64)>,
+    marks: VecDeque<(LogIndex, u64)>,
 }
 
 impl Evicted {
     /// Adds the next entry. Its offset is recorded only if it is at least `spacing_bytes` past the
     /// last recorded one.
-    pub(super) fn push(&mut self, index: u64, term: u64, offset: u64, spacing_bytes: u64) {
+    pub(super) fn push(&mut self, index: LogIndex, term: Term, offset: u64, spacing_bytes: u64) {
         if self.terms.back().is_none_or(|&(_, last)| last != term) {
             self.terms.push_back((index, term));
         }
@@ -26,28 +28,27 @@ impl Evicted {
     }
 
     /// Forgets the entries before `first`.
-    pub(super) fn begin_at(&mut self, first: u64) {
-        for list in [&mut self.terms, &mut self.marks] {
-            list.drain(..place(list, first));
-        }
+    pub(super) fn begin_at(&mut self, first: LogIndex) {
+        self.terms.drain(..place(&self.terms, first));
+        self.marks.drain(..place(&self.marks, first));
     }
 
-    pub(super) fn term(&self, index: u64) -> u64 {
-        self.terms.get(place(&self.terms, index)).map_or(0, |&(_, term)| term)
+    pub(super) fn term(&self, index: LogIndex) -> Term {
+        self.terms.get(place(&self.terms, index)).map_or(Term(0), |&(_, term)| term)
     }
 
     /// Returns the offset of this entry, or of one shortly before it.
-    pub(super) fn offset(&self, index: u64) -> u64 {
+    pub(super) fn offset(&self, index: LogIndex) -> u64 {
         self.marks.get(place(&self.marks, index)).map_or(0, |&(_, offset)| offset)
     }
 
     /// Returns the first entry that is known to begin at or after `offset`.
-    pub(super) fn index_from(&self, offset: u64) -> Option<u64> {
+    pub(super) fn index_from(&self, offset: u64) -> Option<LogIndex> {
         self.marks.get(self.marks.partition_point(|&(_, at)| at < offset)).map(|&(index, _)| index)
     }
 }
 
 /// Returns the position of the last item at or before `index`.
-fn place(list: &VecDeque<(u64, u64)>, index: u64) -> usize {
+fn place<T>(list: &VecDeque<(LogIndex, T)>, index: LogIndex) -> usize {
     list.partition_point(|&(first, _)| first <= index).saturating_sub(1)
 }

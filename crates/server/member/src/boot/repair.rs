@@ -95,7 +95,7 @@ impl Damaged {
             vote: (term, vote).max((last_entry.0.max(1), 0)),
             last_entry: last_entry.max(earlier.map_or((0, 0), |it| it.last_entry)),
             is_adopted: self.is_adopted,
-            voters: peers.voters().map(|id| id.0).collect(),
+            voters: peers.voters().collect(),
         };
         promises.write(options).map_err(io("begin repair"))
     }
@@ -144,7 +144,7 @@ pub(super) struct Promises {
     /// Term and index of the last log entry.
     pub(super) last_entry: (u64, u64),
     pub(super) is_adopted: bool,
-    pub(super) voters: Vec<u64>,
+    pub(super) voters: Vec<NodeId>,
 }
 
 impl Promises {
@@ -196,8 +196,11 @@ impl Promises {
         let Self { identity, vote, last_entry: last, is_adopted, voters } = self;
         let (local, cluster) = (identity.node_id.0, identity.cluster_id.0);
         let numbers = [local, cluster, vote.0, vote.1, last.0, last.1, u64::from(*is_adopted)];
-        let mut bytes: Vec<u8> =
-            numbers.iter().chain(voters).flat_map(|it| it.to_be_bytes()).collect();
+        let mut bytes: Vec<u8> = numbers
+            .into_iter()
+            .chain(voters.iter().map(|id| id.0))
+            .flat_map(u64::to_be_bytes)
+            .collect();
         bytes.extend(crc32c::crc32c(&bytes).to_be_bytes());
         let temporary = paths.snap.join("tmp-repair");
         let file = disk.open(&temporary, OpenMode::CreateOrOpen)?;
@@ -236,7 +239,7 @@ impl Promises {
             vote: (term, vote),
             last_entry: (last_term, last),
             is_adopted: adopted != 0,
-            voters: voters.to_vec(),
+            voters: voters.iter().copied().map(NodeId).collect(),
         })
     }
 }

@@ -1,0 +1,134 @@
+//! The messages of the startup check. Each travels as a heartbeat response with term 0, which raft
+//! never sends, and which Go's etcd drops or ignores.
+//!
+//! ```text
+//!  log_term, index   the end of the sender's log
+//!  reject_hint       the sender's term
+//!  commit            in a reply: the index of `acknowledged`
+//!  context           8 zeros | "log end?" | run ID
+//!                    8 zeros | "log end:" | run ID | term of `acknowledged` | voters
+//! ```
+//!
+//! Numbers in the context have eight bytes and are big-endian. A leader of etcd 3.7 takes the first
+//! eight bytes for the number of reads that the sender confirms, so they must be zero.
+
+use proto::raftpb::{Message, MessageType};
+use types::{NodeId, Term};
+
+use super::MEMBERS_MAX;
+use crate::log::LogEnd;
+
+const QUERY: &[u8; 16] = b"\0\0\0\0\0\0\0\0log end?";
+const REPLY: &[u8; 16] = b"\0\0\0\0\0\0\0\0log end:";
+
+/// Random ID of one process run. It distinguishes replies to this run's queries from late replies
+/// to an earlier run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::driver) struct RunId(pub(super) u64);
+
+/// A query about logs, or the reply to one.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct LogMessage {
+    pub(super) from: NodeId,
+    /// The sender's term.
+    pub(super) term: Term,
+    /// The end of the sender's log.
+    pub(super) end: LogEnd,
+    /// The run of the member that asks.
+    pub(super) run_id: RunId,
+    pub(super) kind: Kind,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Query,
+    Reply {
+        /// The last committed entry that the asking member had acknowledged to the sender.
+        acknowledged: LogEnd,
+        /// The voters that the sender knows. Only the first [`MEMBERS_MAX`] are transmitted.
+        voters: Vec<NodeId>,
+    },
+}
+
+impl LogMessage {
+    pub(super) fn encode(&self, to: NodeId) -> Message {
+        let mut numbers = vec![self.run_id.0];
+        let (tag, commit) = match &self.kind {
+            Kind::Query => (QUERY, 0),
+            Kind::Reply { acknowledged, voters } => {
+                numbers.push(acknowledged.term.0);
+                numbers.extend(voters.iter().take(MEMBERS_MAX).map(|id| id.0));
+                (REPLY, acknowledged.index.0)
+            }
+        };
+        let numbers = numbers.into_iter().flat_map(u64::to_be_bytes);
+        Message {
+            message_type: MessageType::HeartbeatResp,
+            from: self.from.0,
+            to: to.0,
+            log_term: self.end.term.0,
+            index: self.end.index.0,
+            reject_hint: self.term.0,
+            commit,
+            context: tag.iter().copied().chain(numbers).collect(),
+            ..Message::default()
+        }
+    }
+
+    /// Returns `None` for any other message.
+    pub(super) fn decode(message: &Message) -> Option<Self> {
+        if message.message_type != MessageType::HeartbeatResp || message.term != 0 {
+            return None;
+        }
+        let (tag, rest) = message.context.split_first_chunk()?;
+        let mut numbers = rest.as_chunks().0.iter().copied().map(u64::from_be_bytes);
+        let run_id = RunId(numbers.next()?);
+        let kind = match tag {
+            QUERY => Kind::Query,
+            REPLY => Kind::Reply {
+                acknowledged: LogEnd::new(numbers.next().unwrap_or(0), message.commit),
+                voters: numbers.filter(|&id| id != 0).take(MEMBERS_MAX).map(NodeId).collect(),
+            },
+            _ => return None,
+        };
+        let end = LogEnd::new(message.log_term, message.index);
+        Some(Self {
+            from: NodeId(message.from),
+            term: Term(message.reject_hint),
+            end,
+            run_id,
+            kind,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reply() -> LogMessage {
+        let kind = Kind::Reply { acknowledged: LogEnd::new(3, 4), voters: vec![NodeId(5)] };
+        let end = LogEnd::new(6, 7);
+        LogMessage { from: NodeId(1), term: Term(8), end, run_id: RunId(9), kind }
+    }
+
+    #[test]
+    fn the_three_terms_of_a_reply_have_their_own_fields() {
+        let message = reply().encode(NodeId(2));
+        assert_eq!((message.context[31], message.log_term, message.reject_hint), (3, 6, 8));
+        assert_eq!(LogMessage::decode(&message), Some(reply()));
+    }
+
+    #[test]
+    fn other_and_truncated_messages_are_not_decoded() {
+        let valid = reply().encode(NodeId(2));
+        for other in [
+            Message { term: 1, ..valid.clone() },
+            Message { message_type: MessageType::AppResp, ..valid.clone() },
+            Message { context: valid.context.slice(1..), ..valid.clone() },
+            Message { context: valid.context.slice(..23), ..valid.clone() },
+        ] {
+            assert_eq!(LogMessage::decode(&other), None, "{other:?}");
+        }
+    }
+}

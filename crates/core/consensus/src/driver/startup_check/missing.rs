@@ -1,0 +1,72 @@
+//! Tracks committed entries that this member has provably lost, until it has them again.
+
+use super::*;
+
+/// Committed entries that this member had acknowledged but does not have.
+pub(super) struct Missing {
+    /// The member that reported the missing entries.
+    pub(super) from: NodeId,
+    /// The last missing entry. If a heartbeat reported it, its exact term is unknown and this is a
+    /// lower bound.
+    pub(super) end: LogEnd,
+    /// The term of the leader, if a heartbeat since the last tick has shown that the leader still
+    /// relies on acknowledgements from before this member's restart.
+    shown_in: Option<Term>,
+    /// Ticks since the entries were found missing, or since the last attempt to depose a leader
+    /// that relies on the old acknowledgements.
+    ticks: usize,
+}
+
+impl Driver {
+    /// Records that this member had acknowledged the committed entry at `end`, if its log no longer
+    /// contains that entry.
+    pub(in crate::driver) fn record_missing(
+        &mut self,
+        from: NodeId,
+        end: LogEnd,
+        shown_in: Option<Term>,
+    ) {
+        if self.node.log_end() >= end {
+            return;
+        }
+        let before = self.startup_check.missing.take();
+        let known = before.as_ref().map_or(LogIndex(0), |missing| missing.end.index);
+        let ticks = before.as_ref().map_or(0, |missing| missing.ticks);
+        self.startup_check.missing = Some(match before {
+            // A heartbeat does not contain the exact term of the missing entry, so the earlier
+            // record is kept.
+            Some(missing) if shown_in.is_some() && end.index <= known => {
+                Missing { shown_in, ..missing }
+            }
+            _ => Missing { from, end, shown_in, ticks },
+        });
+        if end.index > known {
+            let first = end.index.min(self.last_index().next());
+            self.effects.push(Effect::LostEntries { first, last: end.index });
+        }
+    }
+
+    /// Reports the missing entries as received again once the log contains them.
+    pub(super) fn report_regained(&mut self) {
+        let own = self.node.log_end();
+        let missing = self.startup_check.missing.take_if(|missing| missing.end <= own);
+        let given_up = self.startup_check.given_up.take_if(|end| *end <= own);
+        if let Some(end) = given_up.or(missing.map(|missing| missing.end)) {
+            self.effects.push(Effect::RegainedEntries { last: end.index });
+        }
+    }
+
+    /// Makes a leader that does not understand queries about logs step down, by moving to the next
+    /// term. The leader elected after that determines this member's progress anew.
+    pub(super) fn depose_leader_if_outdated(&mut self) {
+        let Some(missing) = &mut self.startup_check.missing else { return };
+        missing.ticks += 1;
+        // Such heartbeats stop once the leader discards the acknowledgements from before this
+        // member's restart, even if resending the missing entries takes a long time.
+        let Some(leads_in) = missing.shown_in.take() else { return };
+        if missing.ticks > self.startup_check.timeout && self.node.term() <= leads_in {
+            missing.ticks = 0;
+            self.node.become_follower(Term(leads_in.0 + 1));
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Decides which vote requests reach raft, given what the startup check has found.
+
+use super::*;
+
+/// What to do with a vote request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    /// Let raft decide.
+    LetRaftDecide,
+    /// Keep the request until all members have replied to the query about logs.
+    Wait,
+    /// Refuse the request, because another member has a better log.
+    Refuse,
+}
+
+impl Driver {
+    /// Passes a vote request to raft, keeps it until this member can decide about it, or changes it
+    /// so that raft refuses it.
+    pub(in crate::driver) fn receive_vote_request(&mut self, mut request: eraftpb::Message) {
+        let (candidate, end) = (NodeId(request.from), LogEnd::new(request.log_term, request.index));
+        self.ask_if_unknown(candidate);
+        match self.verdict(candidate, Term(request.term), end) {
+            Verdict::LetRaftDecide => {}
+            Verdict::Wait => {
+                if self.startup_check.early_requests.len() < MEMBERS_MAX {
+                    self.startup_check.early_requests.insert(candidate, request);
+                }
+                return;
+            }
+            // raft-rs grants its vote to any log that is not worse than its own, so the request is
+            // changed to claim an empty log. If this member's own log is empty, that does not work,
+            // and the request is dropped.
+            Verdict::Refuse if self.node.log_end() == LogEnd::default() => return,
+            Verdict::Refuse => (request.log_term, request.index) = (0, 0),
+        }
+        self.deliver(request);
+        self.campaign_instead_of(candidate, end);
+    }
+
+    /// Restarts the check with an unknown candidate if no other member has replied. This member's
+    /// data may be so old that all the members it knows have been replaced.
+    fn ask_if_unknown(&mut self, candidate: NodeId) {
+        let is_unknown =
+            |known: BTreeSet<NodeId>| known.len() < MEMBERS_MAX && !known.contains(&candidate);
+        let is_alone = self.startup_check.replies.is_empty() && self.seen.leader.is_none();
+        if is_alone && self.other_voters().is_some_and(is_unknown) {
+            let check = &mut self.startup_check;
+            check.reported_voters.insert(candidate);
+            check.ticks = 0;
+            check.query = Query::Due;
+        }
+    }
+
+    fn verdict(&self, candidate: NodeId, term: Term, end: LogEnd) -> Verdict {
+        let startup_check = &self.startup_check;
+        let is_repeated = self.node.term() == term && self.node.vote() == candidate;
+        if is_repeated || self.node.leads() {
+            return Verdict::LetRaftDecide;
+        }
+        if end < startup_check.expected.max(startup_check.given_up.unwrap_or_default()) {
+            return Verdict::Refuse;
+        }
+        if let Some(missing) = &startup_check.missing
+            && missing.from != candidate
+            && end < missing.end
+        {
+            return Verdict::Refuse;
+        }
+        match self.phase() {
+            Phase::AwaitingReplies => Verdict::Wait,
+            Phase::CatchingUp if end < startup_check.best() => Verdict::Refuse,
+            Phase::CatchingUp | Phase::Done if term <= startup_check.last_term() => Verdict::Refuse,
+            Phase::CatchingUp | Phase::Done => Verdict::LetRaftDecide,
+        }
+    }
+}

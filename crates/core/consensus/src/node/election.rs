@@ -1,0 +1,88 @@
+//! The election timer, and changes of the leader or the term that no message causes.
+//!
+//! Assumes that a voter that does not lead campaigns in the tick in which `election_elapsed`
+//! reaches the timeout, and that each message from its leader resets that counter.
+
+use types::{NodeId, Term};
+
+use super::Node;
+
+impl Node {
+    /// Counts a tick, which may start an election, with the precondition of [`Self::campaign`].
+    pub(crate) fn tick(&mut self) {
+        self.raw.tick();
+        // A voter forgets a silent leader by becoming a candidate, which a learner never does.
+        if !self.is_voter() && self.raw.raft.election_elapsed >= self.timeout_ticks {
+            self.forget_leader();
+        }
+    }
+
+    /// Counts a tick, but stops one short of the timeout, so that the election starts as soon as it
+    /// is allowed. Assumes that a tick does nothing else on a member that does not lead.
+    pub(crate) fn tick_without_election(&mut self) {
+        if self.ticks_before_timeout() == 0 {
+            // A member that still recognises a leader ignores all candidates.
+            self.forget_leader();
+        }
+        let elapsed = &mut self.raw.raft.election_elapsed;
+        *elapsed = (*elapsed + 1).min(self.timeout_ticks - 1);
+    }
+
+    /// How many ticks pass before the one that starts an election.
+    pub(crate) fn ticks_before_timeout(&self) -> usize {
+        self.timeout_ticks.saturating_sub(self.raw.raft.election_elapsed + 1)
+    }
+
+    /// Advances the timer of a follower, so that it times out within `ticks`.
+    pub(crate) fn time_out_within(&mut self, ticks: usize) {
+        let elapsed = &mut self.raw.raft.election_elapsed;
+        *elapsed = (*elapsed).max(self.timeout_ticks.saturating_sub(ticks));
+    }
+
+    /// The election timeout without jitter.
+    pub(crate) fn election_ticks(&self) -> usize {
+        self.raw.raft.election_timeout()
+    }
+
+    /// Draws the next timeout for [`Self::enforce_election_timeout`].
+    pub(crate) fn draw_election_timeout(&mut self) {
+        self.timeout_ticks = self.jitter.draw();
+    }
+
+    /// Replaces the timeout that raft-rs may have drawn from the system's randomness in any call.
+    /// Assumes that only a later tick reads it.
+    pub(crate) fn enforce_election_timeout(&mut self) {
+        self.raw.raft.set_randomized_election_timeout(self.timeout_ticks);
+    }
+
+    /// Starts an election. raft-rs panics if this member wins it with a log that is not durable.
+    pub(crate) fn campaign(&mut self) {
+        // The only possible error is a dropped proposal, and starting an election is not a proposal.
+        let _ = self.raw.campaign();
+    }
+
+    /// Stops following the leader, but keeps the term, the vote and the timer. Assumes that vote
+    /// requests are then considered, and that the leader's next message restores `leader_id`.
+    pub(crate) fn forget_leader(&mut self) {
+        self.raw.raft.leader_id = raft::INVALID_ID;
+    }
+
+    /// Becomes a follower without a leader. Assumes that the vote is kept if the term is the same,
+    /// and that the next `Ready` persists a new term.
+    pub(crate) fn become_follower(&mut self, term: Term) {
+        assert!(term >= self.term(), "the term falls from {} to {term}", self.term());
+        self.raw.raft.become_follower(term.0, raft::INVALID_ID);
+    }
+
+    /// Begins a leadership transfer, during which raft-rs drops proposals (trap 6).
+    pub(crate) fn transfer_leader(&mut self, to: NodeId) {
+        if to.0 != raft::INVALID_ID {
+            self.raw.transfer_leader(to.0);
+        }
+    }
+
+    /// The member to which the leadership is being transferred.
+    pub(crate) fn transferee(&self) -> Option<NodeId> {
+        self.raw.raft.lead_transferee.map(NodeId)
+    }
+}

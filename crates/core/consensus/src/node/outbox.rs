@@ -1,0 +1,57 @@
+//! Changes to the messages that raft-rs has queued for the next `Ready`.
+//!
+//! Assumes that until then the library only appends to that queue (`batch_append` is off, trap 11).
+
+use bytes::Bytes;
+use raft::eraftpb::{Message, MessageType};
+use types::{LogIndex, NodeId};
+
+use super::Node;
+use crate::translate;
+
+/// A position in the queue; valid until the next `Ready`.
+#[derive(Clone, Copy)]
+pub(crate) struct Mark(usize);
+
+impl Node {
+    /// The position of the next message that is queued.
+    pub(crate) fn mark_outbox(&self) -> Mark {
+        Mark(self.raw.raft.msgs.len())
+    }
+
+    /// The index that this member acknowledges for the append that it processed right after `mark`.
+    /// Assumes that an append causes at most one message, its response.
+    pub(crate) fn acknowledged_since(&self, mark: Mark) -> Option<LogIndex> {
+        self.raw.raft.msgs.get(mark.0).filter(|it| !it.reject).map(|it| LogIndex(it.index))
+    }
+
+    /// Drops the messages that were queued after `mark`, as the network might.
+    pub(crate) fn drop_messages_since(&mut self, mark: Mark) {
+        self.raw.raft.msgs.truncate(mark.0);
+    }
+
+    /// Sends heartbeats with a context, which followers return. Assumes that `ping` queues nothing
+    /// else, and that raft-rs has no read of its own that needs the context (trap 12).
+    pub(crate) fn send_heartbeats(&mut self, context: &[u8]) {
+        let Mark(first) = self.mark_outbox();
+        self.raw.ping();
+        for heartbeat in &mut self.raw.raft.msgs[first..] {
+            heartbeat.context = Bytes::copy_from_slice(context);
+        }
+    }
+
+    /// Responds to a follower's read request. Assumes that the queue keeps its order, so that the
+    /// response follows the appends made before it.
+    pub(crate) fn send_read_index(&mut self, to: NodeId, index: LogIndex, context: Bytes) {
+        let response = Message {
+            msg_type: MessageType::MsgReadIndexResp,
+            from: self.raw.raft.id,
+            to: to.0,
+            term: self.term().0,
+            index: index.0,
+            entries: vec![translate::normal_entry(context)].into(),
+            ..Message::default()
+        };
+        self.raw.raft.msgs.push(response);
+    }
+}
