@@ -64,7 +64,7 @@ impl AdmissionError {
 
 /// Decides whether to admit a newcomer. `present` holds the responses from the newcomer's URLs and
 /// from all members' URLs. `silent_for` is how long this function has been returning
-/// a [timed](Obstacle::is_timed) obstacle.
+/// a [timed](AdmissionError::is_timed) error.
 ///
 /// # Errors
 /// Why nothing may change yet.
@@ -81,6 +81,7 @@ pub fn next_change(
         let is_learner = membership.learners().count() < membership.max_learners;
         if !is_learner {
             check_direct_vote(membership, own, present, silent_for)?;
+            assert!(own.wants_vote, "standby {} would join as a voter", newcomer.id);
         }
         return Ok(Change::Add(Member { is_learner, ..newcomer.to_member() }));
     };

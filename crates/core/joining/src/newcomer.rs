@@ -123,7 +123,7 @@ impl Newcomer {
             self.own =
                 planned.find(|it| it.has_url_in(&self.own.peer_urls)).unwrap_or(&self.own).clone();
         }
-        match self.best_plan(round) {
+        let decision = match self.best_plan(round) {
             Some(_) if self.is_round_stale && self.plan.is_none() => {
                 Decision::Wait("another member has just started".to_owned())
             }
@@ -132,6 +132,30 @@ impl Newcomer {
                 Decision::Wait(self.why_not_admitted(round))
             }
             None => self.initial_members(round).map_or_else(Decision::Wait, Decision::Bootstrap),
+        };
+        self.check_decision(&decision, round);
+        decision
+    }
+
+    /// Asserts what must hold, whatever the replies say, before the caller stores a plan.
+    fn check_decision(&self, decision: &Decision, round: &Round) {
+        match decision {
+            Decision::Bootstrap(members) => {
+                assert_eq!(self.plan, None, "a volume plans a second cluster");
+                let planner = members.iter().map(|it| &it.name).min();
+                assert_eq!(planner, Some(&self.own.name), "another voter plans the cluster");
+                let has_data = round.values().flatten().any(|it| it.running().is_some());
+                assert!(!has_data, "a cluster is planned although a member has data");
+            }
+            Decision::Follow(plan) if self.plan.as_ref() != Some(plan) => {
+                let is_member = plan.members.iter().any(|it| it.id == self.own.id);
+                assert!(is_member, "the new plan lacks member {}", self.own.id);
+                match &self.plan {
+                    Some(stored) => assert_eq!(stored.cluster, plan.cluster, "an ID is used twice"),
+                    None => assert!(!self.is_round_stale, "a plan is taken from a stale round"),
+                }
+            }
+            Decision::Follow(_) | Decision::Wait(_) | Decision::ChangeId => {}
         }
     }
 

@@ -221,8 +221,13 @@ pub struct Plan {
 
 impl Plan {
     /// Plans a new cluster.
+    ///
+    /// # Panics
+    /// If there are no members, or the source is [`Source::Leader`].
     #[must_use]
     pub fn bootstrap(mut members: Vec<Identity>, source: Source) -> Self {
+        assert!(!members.is_empty(), "a new cluster needs a voter");
+        assert_ne!(source, Source::Leader, "a new cluster has no leader");
         members.sort_by_key(|member| member.id);
         let ids: Vec<NodeId> = members.iter().map(|member| member.id).collect();
         Self { cluster: membership::ids::cluster_id(&ids), members, source }

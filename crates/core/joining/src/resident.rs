@@ -145,10 +145,9 @@ impl Resident {
         }
         let (rank, has_forked) = (survey.rank(true), survey.has_forked(is_current));
         if has_forked || rank.is_lt() || (rank.is_eq() && local.leader.is_some()) {
-            return Action::End(Ending::Conflict(Conflict {
-                rivals: survey.rivals(has_forked),
-                has_diverged: false,
-            }));
+            let rivals = survey.rivals(has_forked);
+            assert!(!rivals.is_empty(), "a conflict without rivals would not fence the next start");
+            return Action::End(Ending::Conflict(Conflict { rivals, has_diverged: false }));
         }
         if rank.is_eq() {
             return Action::Wait(survey.choice(&survey.rivals(false)));

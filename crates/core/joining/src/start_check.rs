@@ -229,6 +229,8 @@ impl StartCheck {
     }
 
     fn start(&self, survey: &Survey<'_>, waited: Duration) -> Action {
+        assert_eq!(self.fence(), None, "a fenced member starts");
+        assert!(!self.conflict.has_diverged, "a member with a diverged log starts");
         let Survey { own, local, listed, round } = *survey;
         if local.has_voter(own.id) {
             // Such data may have continued alone, which raft cannot always detect.
@@ -301,10 +303,14 @@ impl StartCheck {
     }
 
     fn describe(&self, membership: &Membership) -> Running {
+        let state = Running::of(membership, self.stored.origin, self.stored.position);
+        Running { fence: self.fence(), ..state }
+    }
+
+    fn fence(&self) -> Option<Fence> {
         let kind = if self.conflict.has_diverged { Fence::Diverged } else { Fence::Conflict };
         let conflict = (!self.conflict.rivals.is_empty()).then_some(kind);
-        let fence = (self.is_moved || self.owner.is_some()).then_some(Fence::Moved).or(conflict);
-        Running { fence, ..Running::of(membership, self.stored.origin, self.stored.position) }
+        (self.is_moved || self.owner.is_some()).then_some(Fence::Moved).or(conflict)
     }
 }
 
