@@ -33,7 +33,10 @@ impl Machine {
         match entry.entry_type {
             EntryType::ConfChange => {}
             EntryType::ConfChangeV2 => {
-                return Err(FatalError::Unsupported { index: entry.index, kind: "ConfChangeV2" });
+                return Err(FatalError::Unsupported {
+                    index: LogIndex(entry.index),
+                    kind: "ConfChangeV2",
+                });
             }
             EntryType::Normal => {
                 return Err(bad_entry(entry, "a normal entry was passed as a conf change"));

@@ -323,7 +323,7 @@ pub enum FatalError {
     #[error("apply entry {index}: {reason}")]
     BadEntry {
         /// Index of the entry.
-        index: u64,
+        index: LogIndex,
         /// What is wrong with the entry.
         reason: String,
     },
@@ -331,7 +331,7 @@ pub enum FatalError {
     #[error("apply entry {index}: {kind} is not supported yet")]
     Unsupported {
         /// Index of the entry.
-        index: u64,
+        index: LogIndex,
         /// The kind of the entry.
         kind: &'static str,
     },
@@ -350,17 +350,17 @@ pub enum FatalError {
     #[error("apply entry {found}: expected entry {expected}")]
     OutOfOrder {
         /// The index that the entry should have.
-        expected: u64,
+        expected: LogIndex,
         /// The index that the entry has.
-        found: u64,
+        found: LogIndex,
     },
     /// The database is older than the raft snapshot.
     #[error("database file (index {database}) does not match with snapshot (index {snapshot})")]
     BehindSnapshot {
         /// Index of the last entry in the database.
-        database: u64,
+        database: LogIndex,
         /// Index of the snapshot.
-        snapshot: u64,
+        snapshot: LogIndex,
     },
     /// The v2 tree in the raft snapshot has no valid members.
     #[error("read members of the raft snapshot: {reason}")]

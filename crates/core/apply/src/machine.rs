@@ -314,7 +314,7 @@ impl Machine {
     pub(crate) fn begin(&self, entry: &Entry) -> Result<Stage, FatalError> {
         let expected = self.applied.index.next();
         if LogIndex(entry.index) != expected {
-            return Err(FatalError::OutOfOrder { expected: expected.0, found: entry.index });
+            return Err(FatalError::OutOfOrder { expected, found: LogIndex(entry.index) });
         }
         if LogIndex(entry.index) <= self.consistent.index {
             Ok(Stage::Replay)
@@ -419,5 +419,5 @@ fn request_id(request: &InternalRaftRequest) -> RequestId {
 }
 
 pub(crate) fn bad_entry(entry: &Entry, reason: &str) -> FatalError {
-    FatalError::BadEntry { index: entry.index, reason: reason.to_owned() }
+    FatalError::BadEntry { index: LogIndex(entry.index), reason: reason.to_owned() }
 }

@@ -59,7 +59,7 @@ impl Machine {
         let auth = restore_auth(source, &mut restored)?;
         let consistent = restore_position(source)?;
         if consistent.index < base.index {
-            let (database, snapshot) = (consistent.index.0, base.index.0);
+            let (database, snapshot) = (consistent.index, base.index);
             return Err(FatalError::BehindSnapshot { database, snapshot });
         }
         let (kv, leases) = restore_kv(source, &settings, &mut restored)?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use proto::etch::MembersResponse;
+use types::{LogIndex, Term};
 
 use crate::finding::{self, Problem};
 use crate::report::Observation;
@@ -27,9 +28,9 @@ pub struct Examination {
 #[derive(Debug, Default)]
 pub(crate) struct Baseline {
     /// The highest commit index in the first round.
-    pub(crate) commit: Option<u64>,
+    pub(crate) commit: Option<LogIndex>,
     /// By term: the leader's last index when it was first seen.
-    pub(crate) proposed: BTreeMap<u64, u64>,
+    pub(crate) proposed: BTreeMap<Term, LogIndex>,
     /// The members that have responded to the leader in any round. Raft resets its own flag at each
     /// quorum check.
     pub(crate) heard: BTreeSet<u64>,

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use types::{LogIndex, Term};
 
 /// The period in which elections are counted.
 pub const ELECTION_WINDOW: Duration = Duration::from_secs(15 * 60);
@@ -34,13 +35,13 @@ pub struct Report {
     /// The leader that it follows; 0 for none.
     pub leader: u64,
     /// Its raft term.
-    pub term: u64,
+    pub term: Term,
     /// The last index in its log; 0 if unknown.
-    pub last_index: u64,
+    pub last_index: LogIndex,
     /// Its commit index.
-    pub commit: u64,
+    pub commit: LogIndex,
     /// Its applied index.
-    pub applied: u64,
+    pub applied: LogIndex,
     /// The members to which it has a working raft connection; `None` if unknown.
     pub connected: Option<Vec<u64>>,
     /// The members that send it messages over connections of their own, for want of a stream.
@@ -79,7 +80,7 @@ pub struct Follower {
     /// The member's ID.
     pub id: u64,
     /// The last index that it has acknowledged.
-    pub matched: u64,
+    pub matched: LogIndex,
     /// Whether it is known not to have responded since the leader's last quorum check.
     pub is_silent: bool,
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use proto::etch::{MemberState, MembersResponse, Quorum};
+use types::LogIndex;
 
 use crate::examination::Baseline;
 use crate::finding::Problem;
@@ -114,7 +115,7 @@ impl<'a> Roster<'a> {
         }
         for position in 0..roster.seats.len() {
             let seat = &roster.seats[position];
-            let lag = roster.reached(seat).map_or(0, |index| commit.saturating_sub(index));
+            let lag = roster.reached(seat).map_or(0, |index| commit.0.saturating_sub(index.0));
             roster.seats[position].participation = roster.classify(seat, baseline);
             roster.seats[position].lag = lag;
         }
@@ -150,12 +151,12 @@ impl<'a> Roster<'a> {
     }
 
     /// Returns the last index that a member has both acknowledged and applied, as far as is known.
-    fn reached(&self, seat: &Seat<'_>) -> Option<u64> {
+    fn reached(&self, seat: &Seat<'_>) -> Option<LogIndex> {
         let applied = seat.observation?.report.as_ref().map(|it| it.applied);
         self.matched(seat).into_iter().chain(applied).min()
     }
 
-    fn matched(&self, seat: &Seat<'_>) -> Option<u64> {
+    fn matched(&self, seat: &Seat<'_>) -> Option<LogIndex> {
         let mut followers = self.leader_report()?.followers.iter();
         followers.find(|it| it.id == seat.member.id).map(|it| it.matched)
     }

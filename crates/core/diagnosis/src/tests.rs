@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::etch::{ArchiveProgress, Certificate, MemberState, MembersResponse};
+use types::{LogIndex, Term};
 
 use crate::{Examination, Follower, Observation, Report, timeouts_show_stall};
 
@@ -15,6 +16,7 @@ struct Scene {
 
 impl Scene {
     fn healthy(size: u64, index: u64) -> Self {
+        let index = LogIndex(index);
         let member = |id| MemberState { id, name: format!("m{id}"), ..MemberState::default() };
         let observe = |id| {
             let followers = (1..=size).map(|id| Follower { id, matched: index, is_silent: false });
@@ -64,7 +66,7 @@ impl Scene {
 
     fn secede(&mut self, id: u64) {
         let followers = vec![Follower { id, ..Follower::default() }];
-        *self.report(id) = Report { id, leader: id, term: 9, followers, ..Report::default() };
+        *self.report(id) = Report { id, leader: id, term: Term(9), followers, ..Report::default() };
         (1..id).for_each(|other| self.cut(other, id));
     }
 
@@ -103,7 +105,7 @@ fn each_state_has_its_findings() {
     check(|it| it.report(1).followers[2].is_silent = true, "isolated", 0);
     check(|it| it.report(3).leader = 0, "isolated", 0);
     check(|it| it.report(1).leader = 0, "no-leader", 0);
-    check(|it| it.report(3).applied = 99, "lag", 0);
+    check(|it| it.report(3).applied = LogIndex(99), "lag", 0);
     check(|it| it.report(3).is_damaged = true, "damaged", 0);
     check(|it| it.report(3).unready = Some(String::new()), "unready", 0);
     check(|it| it.report(3).id = 7, "unchecked", 0);
@@ -121,7 +123,7 @@ fn timeouts_show_a_stall_at_an_active_member_or_at_a_majority() {
         [&[1][..], &[3], &[2, 3]].map(|ids| timeouts_show_stall(&scene.cluster, ids))
     };
     assert_eq!(stalls(|_| {}), [true, true, true]);
-    assert_eq!(stalls(|it| it.report(3).applied = 99), [true, false, true]);
+    assert_eq!(stalls(|it| it.report(3).applied = LogIndex(99)), [true, false, true]);
     assert_eq!(stalls(|it| it.report(3).leader = 0), [true, false, true]);
     assert_eq!(stalls(|it| it.observed.retain(|id, _| *id == 1)), [true, false, true]);
     assert_eq!(stalls(|it| it.observed.clear()), [false, false, true]);
@@ -134,7 +136,7 @@ fn a_member_that_is_always_behind_but_keeps_up_does_not_lag() {
     let mut examination = Examination::default();
     let mut round = |commit| {
         let mut scene = Scene::healthy(3, commit);
-        scene.report(3).applied -= 5_000;
+        scene.report(3).applied.0 -= 5_000;
         let next = examination.assess(&mut scene.cluster, &scene.observed, Duration::ZERO);
         (next.is_some(), scene.cluster.findings.len(), scene.cluster.members[2].lag)
     };

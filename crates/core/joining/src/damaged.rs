@@ -24,8 +24,13 @@ impl Damaged {
     /// Creates the state. `resident` has a new ID, because `last_id` may be unknown.
     /// `salvageable` is the last entry that a recovery would have, or 0.
     #[must_use]
-    pub fn new(resident: Resident, last_id: Option<NodeId>, error: &str, salvageable: u64) -> Self {
-        let salvageable = (salvageable > 0).then_some(LogIndex(salvageable));
+    pub fn new(
+        resident: Resident,
+        last_id: Option<NodeId>,
+        error: &str,
+        salvageable: LogIndex,
+    ) -> Self {
+        let salvageable = (salvageable > LogIndex(0)).then_some(salvageable);
         Self {
             resident,
             last_id,

@@ -254,7 +254,7 @@ pub struct RestorePoint {
     /// The archive's history; empty for a snapshot file.
     pub history: String,
     /// The last entry.
-    pub index: u64,
+    pub index: LogIndex,
     /// The highest revision in the archive.
     pub revision_seen: u64,
     /// The timestamp for the restore's revision bump, in milliseconds since the Unix epoch.

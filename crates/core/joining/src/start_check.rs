@@ -184,9 +184,9 @@ impl StartCheck {
         let (survey, is_moved) =
             (self.resident.survey(&local, round), local.fence == Some(Fence::Moved));
         // A restore derives the IDs from the flags, so an old `--set-aside` can name it again.
-        let is_new_restore = local.origin.is_some() && local.committed_term.0 <= 1;
+        let is_new_restore = local.origin.is_some() && local.committed_term <= Term(1);
         let is_unopposed =
-            survey.others().all(|it| survey.is_own(it.1) && it.1.committed_term.0 <= 1);
+            survey.others().all(|it| survey.is_own(it.1) && it.1.committed_term <= Term(1));
         if self.resident.discarded().is_some()
             && is_new_restore
             && is_unopposed

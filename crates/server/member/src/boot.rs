@@ -29,7 +29,7 @@ use consensus::{Driver, Recovered};
 use disk::Disk;
 use membership::{ClusterVersion, Member};
 use proto::raftpb::{ConfState, HardState, Snapshot};
-use types::{Bucket, ClusterId, LogIndex, NodeId, Term};
+use types::{Bucket, ClusterId, LogIndex, NodeId};
 use wal::snap::SnapStore;
 use wal::{CleanStop, Metadata, Replay, Wal, WalSnapshot};
 
@@ -163,8 +163,8 @@ pub fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Boote
     snaps.remove_temp_files()?;
     let had_log = has_log(options).map_err(io("look for log"))?;
     if !had_log {
-        let LogIndex(end) = consistent_index(database.view().as_ref())?;
-        if end > 0 {
+        let end = consistent_index(database.view().as_ref())?;
+        if end > LogIndex(0) {
             return Err(mismatch(options, ContradictionError::NoLog { database: end }));
         }
         let founding = founding
@@ -177,14 +177,14 @@ pub fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Boote
     let (OpenLog { mut wal, mut replay, snapshot }, mut database) = opened?;
     // Opening the log synced it, so a crash cannot lose this snapshot's record.
     if let Some(snapshot) = &snapshot {
-        database = catch_up_database(options, &snaps, database, snapshot.metadata.index)?;
+        database = catch_up_database(options, &snaps, database, LogIndex(snapshot.metadata.index))?;
     }
     Pair {
         disk: options.disk.as_ref(),
         paths: &options.paths,
         snaps: &snaps,
         view: database.view().as_ref(),
-        end: consistent_index(database.view().as_ref())?.0,
+        end: consistent_index(database.view().as_ref())?,
         log: &replay,
     }
     .check()?;
@@ -206,7 +206,7 @@ pub fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Boote
     let log = OpenLog { wal, replay, snapshot };
     let mut booted = assemble(options, found, log, snaps, database, keys)?;
     if let Some(Promises { last_entry: (term, index), voters, is_adopted, .. }) = promises {
-        booted.driver.recall_log(Term(term), LogIndex(index), &voters);
+        booted.driver.recall_log(term, index, &voters);
         booted.restored.ops.extend(is_adopted.then(|| adoption_op(true)));
     } else if let Found::Existing { is_adopted } = &mut booted.found {
         // This must follow the database check, which ensures that all rows are readable.
@@ -314,17 +314,17 @@ fn catch_up_database(
     options: &Options,
     snaps: &SnapStore,
     database: UncheckedEngine,
-    snapshot: u64,
+    snapshot: LogIndex,
 ) -> Result<UncheckedEngine, BootError> {
     let consistent = consistent_index(database.view().as_ref())?;
-    if snapshot <= consistent.0 {
+    if snapshot <= consistent {
         return Ok(database);
     }
-    let received = snaps.db_snapshot_path(snapshot);
+    let received = snaps.db_snapshot_path(snapshot.0);
     let disk = options.disk.as_ref();
     if !disk.exists(&received).map_err(io("look for received database"))? {
         let why =
-            ContradictionError::OlderThanSnapshot { database: consistent.0, snapshot, received };
+            ContradictionError::OlderThanSnapshot { database: consistent, snapshot, received };
         return Err(mismatch(options, why));
     }
     drop(database);
@@ -440,7 +440,7 @@ fn snapshot_base(
     conf_state: ConfState,
 ) -> Result<SnapshotBase, BootError> {
     let Some(snapshot) = snapshot else { return Ok(SnapshotBase::default()) };
-    let index = snapshot.metadata.index;
+    let index = LogIndex(snapshot.metadata.index);
     let base = SnapshotBase::of(snapshot)
         .map_err(|error| BootError::BadTree { index, reason: error.to_string() })?;
     Ok(SnapshotBase { conf_state, ..base })

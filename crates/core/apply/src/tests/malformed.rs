@@ -5,6 +5,7 @@ use proptest::prelude::*;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::ClusterMemberAttrSetRequest;
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType};
+use types::LogIndex;
 
 use super::harness::{Peer, add, member, put, v3, with_header};
 use crate::FatalError;
@@ -27,7 +28,10 @@ fn entries_without_a_meaning_are_faults() {
         let mut peer = Peer::new();
         let entry = peer.next(data.clone());
         let fault = peer.try_apply(&entry).unwrap_err();
-        assert!(matches!(fault, FatalError::BadEntry { index: 1, .. }), "{data:?}: {fault}");
+        assert!(
+            matches!(fault, FatalError::BadEntry { index: LogIndex(1), .. }),
+            "{data:?}: {fault}"
+        );
     }
 }
 
@@ -38,7 +42,7 @@ fn entries_out_of_turn_are_faults() {
     for index in [0, 1, 3, u64::MAX] {
         let entry = Entry { index, ..peer.next(v3(&put("a", "b"))) };
         let fault = peer.try_apply(&entry).unwrap_err();
-        assert!(matches!(fault, FatalError::OutOfOrder { expected: 2, .. }), "{fault}");
+        assert!(matches!(fault, FatalError::OutOfOrder { expected: LogIndex(2), .. }), "{fault}");
         let conf = Entry { entry_type: EntryType::ConfChange, ..entry };
         assert!(matches!(peer.try_apply(&conf), Err(FatalError::OutOfOrder { .. })));
     }

@@ -181,7 +181,10 @@ fn a_snapshot_without_a_tree_leaves_the_member_rows_in_charge() {
 fn a_database_behind_its_snapshot_is_refused() {
     let base = SnapshotBase { index: LogIndex(5), term: Term(2), ..SnapshotBase::default() };
     let fault = Machine::restore(&Rows::default(), settings(), base).unwrap_err();
-    assert!(matches!(fault, FatalError::BehindSnapshot { database: 0, snapshot: 5 }));
+    assert!(matches!(
+        fault,
+        FatalError::BehindSnapshot { database: LogIndex(0), snapshot: LogIndex(5) }
+    ));
 }
 
 #[test]

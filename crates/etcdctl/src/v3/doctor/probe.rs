@@ -143,10 +143,10 @@ impl Reading {
         let report = Report {
             id: header.member_id,
             leader: status.leader,
-            term: status.raft_term,
+            term: status.raft_term.into(),
             last_index: self.followers.iter().map(|it| it.matched).max().unwrap_or_default(),
-            commit: status.raft_index,
-            applied: status.raft_applied_index,
+            commit: status.raft_index.into(),
+            applied: status.raft_applied_index.into(),
             connected: self
                 .metrics
                 .is_ok()
@@ -205,7 +205,7 @@ fn followers(vars: &str) -> Option<Vec<Follower>> {
     let vars: Value = serde_json::from_str(vars).ok()?;
     let follower = |(id, progress): (&String, &Value)| {
         let id = u64::from_str_radix(id, 16).ok()?;
-        Some(Follower { id, matched: progress["match"].as_u64()?, is_silent: false })
+        Some(Follower { id, matched: progress["match"].as_u64()?.into(), is_silent: false })
     };
     vars["raft.status"]["progress"].as_object()?.iter().map(follower).collect()
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use backend::EngineError;
+use types::LogIndex;
 use wal::WalError;
 
 /// Why a member cannot start from its files.
@@ -48,7 +49,7 @@ pub enum BootError {
     #[error("v2 tree of snapshot {index}: {reason}")]
     BadTree {
         /// Index of the snapshot.
-        index: u64,
+        index: LogIndex,
         /// Why the v2 tree cannot be read.
         reason: String,
     },
@@ -105,7 +106,7 @@ pub enum ContradictionError {
     #[error("there is no log, and the database has data up to entry {database}")]
     NoLog {
         /// Index of the last entry applied to the database.
-        database: u64,
+        database: LogIndex,
     },
     /// The beginning of the log was deleted, and the snapshot files that replace it are missing.
     #[error("no snapshot file next to the database covers the entries before the start of the log")]
@@ -118,9 +119,9 @@ pub enum ContradictionError {
     )]
     OlderThanSnapshot {
         /// Index of the last entry applied to the database.
-        database: u64,
+        database: LogIndex,
         /// Index of the snapshot at which the log begins.
-        snapshot: u64,
+        snapshot: LogIndex,
         /// Where the received database would be if a crash had interrupted the snapshot's
         /// installation.
         received: PathBuf,
@@ -132,7 +133,7 @@ pub enum ContradictionError {
     )]
     KeysFromElsewhere {
         /// Index of the last entry applied to the database.
-        database: u64,
+        database: LogIndex,
     },
     /// The log in use does not match the database, but a log inside the data directory does.
     #[error("the database was created with a different log")]

@@ -48,7 +48,7 @@ pub(super) fn supply_snapshot(
 ) -> Result<UncheckedEngine, BootError> {
     let disk = Arc::clone(&options.disk);
     let (mut wal, log) = Wal::open(disk, &options.paths.wal, record.clone(), wal_options(options))?;
-    let database = catch_up_database(options, snaps, database, record.index)?;
+    let database = catch_up_database(options, snaps, database, LogIndex(record.index))?;
     let view = database.view();
     let LogIndex(index) = consistent_index(view.as_ref())?;
     let entry = log.entries.iter().find(|entry| entry.index == index);

@@ -20,7 +20,7 @@ use backend::View;
 use disk::Disk;
 use proto::entry::{EntryPayload, decode_payload};
 use proto::raftpb::{Entry, EntryType};
-use types::Bucket;
+use types::{Bucket, LogIndex};
 use wal::snap::SnapStore;
 use wal::{Replay, Wal};
 
@@ -57,7 +57,7 @@ pub(super) struct Pair<'a> {
     pub(super) snaps: &'a SnapStore,
     pub(super) view: &'a dyn View,
     /// Index of the last entry applied to the database.
-    pub(super) end: u64,
+    pub(super) end: LogIndex,
     pub(super) log: &'a Replay,
 }
 
@@ -80,10 +80,10 @@ impl Pair<'_> {
     /// Whether the database has keys that no entry of the log has written. This can be determined
     /// only if the log still has the first entries of the cluster.
     fn has_keys_from_elsewhere(&self) -> Result<bool, BootError> {
-        let mut shared = self.log.entries.iter().take_while(|entry| entry.index <= self.end);
+        let mut shared = self.log.entries.iter().take_while(|entry| entry.index <= self.end.0);
         // The index of a restored database is never 0, because `etcdctl snapshot restore` counts
         // the entries that add the members. So a database at index 0 was not restored.
-        if self.end == 0 || self.log.snapshot.index > 0 || shared.any(may_write_keys) {
+        if self.end == LogIndex(0) || self.log.snapshot.index > 0 || shared.any(may_write_keys) {
             return Ok(false);
         }
         let mut has_keys = false;
@@ -99,7 +99,7 @@ impl Pair<'_> {
     /// snapshot.
     fn follows_a_snapshot(&self) -> Result<bool, BootError> {
         let snapshots = Wal::valid_snapshots(self.disk, &self.paths.wal)?;
-        Ok(snapshots.iter().any(|snapshot| (1..=self.end).contains(&snapshot.index)))
+        Ok(snapshots.iter().any(|snapshot| (1..=self.end.0).contains(&snapshot.index)))
     }
 
     /// Whether the log inside the data directory matches the database, while the log in use is
@@ -109,7 +109,7 @@ impl Pair<'_> {
         let inside_end = inside.entries.last().map_or(inside.snapshot.index, |last| last.index);
         // An old log may have stayed in the data directory when `--wal-dir` was first set. Such a
         // log soon ends before the last entry applied to the database.
-        if self.end > inside_end {
+        if self.end > LogIndex(inside_end) {
             return false;
         }
         match inside.snapshot.index.cmp(&self.log.snapshot.index) {
@@ -133,13 +133,13 @@ impl Pair<'_> {
     /// Whether `other` is a different log and not a copy of the log in use. The first entries
     /// cannot tell, because logs of two restores with the same members begin with the same entries.
     fn differs_from(&self, other: &Replay) -> bool {
-        if self.end == other.snapshot.index {
+        if self.end == LogIndex(other.snapshot.index) {
             self.warn_of_another_restore(other);
             return false;
         }
         // An entry that was not committed may have been replaced later, so a difference in such an
         // entry proves nothing.
-        let is_committed = self.end <= other.hard_state.commit;
+        let is_committed = self.end <= LogIndex(other.hard_state.commit);
         let (here, there) = (self.last_entry(self.log), self.last_entry(other));
         is_committed && here.is_some() && here != there
     }
@@ -161,7 +161,7 @@ impl Pair<'_> {
 
     /// Returns the entry of `log` that was applied to the database last.
     fn last_entry<'a>(&self, log: &'a Replay) -> Option<&'a Entry> {
-        log.entries.iter().find(|entry| entry.index == self.end)
+        log.entries.iter().find(|entry| entry.index == self.end.0)
     }
 }
 

@@ -20,7 +20,7 @@ use consensus::StartError;
 use disk::{Disk, OpenMode};
 use membership::Member;
 use proto::raftpb::HardState;
-use types::{Bucket, ClusterId, NodeId};
+use types::{Bucket, ClusterId, LogIndex, NodeId, Term};
 use wal::{Metadata, Replay, Salvage, Wal};
 
 use super::{Adoption, BootError, ContradictionError, io, open_database, wal_options};
@@ -88,12 +88,13 @@ impl Damaged {
     /// File system errors.
     pub fn begin_repair(&self, options: &Options, peers: &Peers) -> Result<(), BootError> {
         let Salvage { hard_state: HardState { term, vote, .. }, last_entry, .. } = self.salvage;
+        let last_entry = (Term(last_entry.0), LogIndex(last_entry.1));
         // An earlier repair may be unfinished.
         let earlier = Promises::read(options, FETCHING)?.filter(|it| it.identity == self.identity);
         let promises = Promises {
             identity: self.identity,
-            vote: (term, vote).max((last_entry.0.max(1), 0)),
-            last_entry: last_entry.max(earlier.map_or((0, 0), |it| it.last_entry)),
+            vote: (Term(term), NodeId(vote)).max((last_entry.0.max(Term(1)), NodeId(0))),
+            last_entry: earlier.map_or(last_entry, |it| it.last_entry.max(last_entry)),
             is_adopted: self.is_adopted,
             voters: peers.voters().collect(),
         };
@@ -140,9 +141,9 @@ impl Peers {
 pub(super) struct Promises {
     identity: Metadata,
     /// The term, and the candidate voted for in that term.
-    vote: (u64, u64),
+    vote: (Term, NodeId),
     /// Term and index of the last log entry.
-    pub(super) last_entry: (u64, u64),
+    pub(super) last_entry: (Term, LogIndex),
     pub(super) is_adopted: bool,
     pub(super) voters: Vec<NodeId>,
 }
@@ -159,7 +160,7 @@ impl Promises {
         }
         let mut wal =
             Wal::create(Arc::clone(disk), &paths.wal, promises.identity, wal_options(options))?;
-        let (term, vote) = promises.vote;
+        let (Term(term), NodeId(vote)) = promises.vote;
         wal.append(&[], Some(&HardState { term, vote, commit: 0 }))?;
         wal.flush(true)?;
         let renamed = disk.rename(&paths.snap.join(BEGUN), &paths.snap.join(FETCHING));
@@ -174,8 +175,8 @@ impl Promises {
         log: &Replay,
     ) -> Result<Option<Self>, BootError> {
         let start = (log.snapshot.term, log.snapshot.index);
-        let end = log.entries.last().map_or(start, |entry| (entry.term, entry.index));
-        if end >= self.last_entry || log.metadata != self.identity {
+        let (term, index) = log.entries.last().map_or(start, |entry| (entry.term, entry.index));
+        if (Term(term), LogIndex(index)) >= self.last_entry || log.metadata != self.identity {
             options
                 .disk
                 .remove_file(&options.paths.snap.join(FETCHING))
@@ -193,9 +194,15 @@ impl Promises {
             }
             disk.sync_dir(dir)?;
         }
-        let Self { identity, vote, last_entry: last, is_adopted, voters } = self;
+        let Self {
+            identity,
+            vote: (term, vote),
+            last_entry: (last_term, last),
+            is_adopted,
+            voters,
+        } = self;
         let (local, cluster) = (identity.node_id.0, identity.cluster_id.0);
-        let numbers = [local, cluster, vote.0, vote.1, last.0, last.1, u64::from(*is_adopted)];
+        let numbers = [local, cluster, term.0, vote.0, last_term.0, last.0, u64::from(*is_adopted)];
         let mut bytes: Vec<u8> = numbers
             .into_iter()
             .chain(voters.iter().map(|id| id.0))
@@ -236,8 +243,8 @@ impl Promises {
             numbers.split_first_chunk()?;
         (crc32c::crc32c(bytes).to_be_bytes() == *crc).then(|| Self {
             identity: Metadata { node_id: NodeId(local), cluster_id: ClusterId(cluster) },
-            vote: (term, vote),
-            last_entry: (last_term, last),
+            vote: (Term(term), NodeId(vote)),
+            last_entry: (Term(last_term), LogIndex(last)),
             is_adopted: adopted != 0,
             voters: voters.iter().copied().map(NodeId).collect(),
         })

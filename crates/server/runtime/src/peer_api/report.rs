@@ -25,16 +25,16 @@ pub(super) fn own(handle: &Handle, status: &Status) -> Report {
         transport.connected_peers().into_iter().filter(|id| is_recent(transport.heard_at(*id)));
     let followers = raft.iter().flat_map(|raft| &raft.progress).map(|(id, progress)| Follower {
         id: id.0,
-        matched: progress.matched.0,
+        matched: progress.matched,
         is_silent: !progress.recent_active,
     });
     Report {
         id: status.member_id.0,
         leader: status.leader.unwrap_or_default().0,
-        term: status.term.0,
-        last_index: raft.as_ref().map_or(0, |raft| raft.last_index.0),
-        commit: status.commit.0,
-        applied: status.applied.0,
+        term: status.term,
+        last_index: raft.as_ref().map(|raft| raft.last_index).unwrap_or_default(),
+        commit: status.commit,
+        applied: status.applied,
         connected: Some(connected.map(|id| id.0).collect()),
         inbound: transport.posting_peers(SILENCE_MAX).iter().map(|id| id.0).collect(),
         followers: followers.collect(),

@@ -7,7 +7,7 @@ use http::StatusCode;
 use membership::Member;
 use peers::client::{Call, ClientError, ServerVersions};
 use serde::{Deserialize, Serialize};
-use types::ClusterId;
+use types::{ClusterId, LogIndex};
 
 use crate::certificates::Certificate;
 use crate::handle::Handle;
@@ -69,7 +69,7 @@ pub struct ArchiveProgress {
 #[serde(default)]
 pub struct MemberStats {
     /// Index of the last applied entry.
-    pub applied: u64,
+    pub applied: LogIndex,
     /// Size of the database file.
     pub database_bytes: u64,
     /// Bytes in use within that file.
@@ -141,7 +141,7 @@ impl Handle {
 pub(crate) async fn own(handle: &Handle) -> PeerStatus {
     let status = handle.status().await;
     let stats = MemberStats {
-        applied: status.applied.0,
+        applied: status.applied,
         database_bytes: status.db_size,
         used_bytes: status.db_size_in_use,
         quota_bytes: handle.options().quota_bytes,

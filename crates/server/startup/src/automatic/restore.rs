@@ -107,7 +107,7 @@ fn archived_state(config: &Config, all: &[History]) -> Result<RestorePoint> {
     plan.head()?;
     let history = plan.span.history;
     let point = restore_point(config, all, Label::Restored(history.cluster, plan.last))?;
-    Ok(RestorePoint { history: history.to_string(), index: plan.last, ..point })
+    Ok(RestorePoint { history: history.to_string(), index: plan.last.into(), ..point })
 }
 
 /// Returns what all restores have in common. Fails if a flag asks for a state from which an
@@ -138,7 +138,7 @@ fn restore_point(config: &Config, histories: &[History], origin: Label) -> Resul
     Ok(RestorePoint {
         snapshot: None,
         history: String::new(),
-        index: 0,
+        index: types::LogIndex(0),
         revision_seen: histories.iter().map(|it| it.end.revision).max().unwrap_or(0),
         unix_ms: now_ms(),
     })
@@ -205,7 +205,7 @@ fn replay(config: &Config, point: &RestorePoint, file: &Path) -> Result<()> {
     let reader = reader(config)?;
     let mut histories = History::all(&*reader.store)?;
     histories.retain(|history| history.id.to_string() == point.history);
-    let mut objects = archive::Plan::new(&reader, &histories, Target::Index(point.index))?;
+    let mut objects = archive::Plan::new(&reader, &histories, Target::Index(point.index.0))?;
     // An interrupted attempt may have left it.
     drop(OsDisk.remove_file(file));
     let options =

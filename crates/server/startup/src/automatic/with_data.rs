@@ -75,7 +75,7 @@ impl Automatic {
         let (id, _) = self.volume.identify(rand::random()).map_err(volume_error)?;
         let salvageable = self.blocking(restore::salvageable).await.unwrap_or(0);
         let last_id = self.volume.state().map_err(volume_error)?.last_id;
-        let damaged = Damaged::new(self.resident(id), last_id, &error, salvageable);
+        let damaged = Damaged::new(self.resident(id), last_id, &error, salvageable.into());
         let damaged = Arc::new(Mutex::new(damaged));
         let replying = Arc::clone(&damaged);
         let _peers = self.serve_peers(

@@ -12,7 +12,7 @@ use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
 use proto::raftpb::{ConfState, HardState, Snapshot, SnapshotMetadata};
 use simdisk::SimDisk;
-use types::{ClusterId, NodeId, Op};
+use types::{ClusterId, LogIndex, NodeId, Op};
 use v2store::{HistoryLimits, Lifetime};
 use wal::{Metadata, WalSnapshot};
 
@@ -250,7 +250,10 @@ fn an_old_log_is_refused_beside_restored_data() {
         restore(&sim, "/old", "/new", ids);
         let database = ids.len() as u64;
         let wrong = options(&sim, "/new", Some("/wal"));
-        assert_eq!(contradiction(&wrong), ContradictionError::KeysFromElsewhere { database });
+        assert_eq!(
+            contradiction(&wrong),
+            ContradictionError::KeysFromElsewhere { database: LogIndex(database) }
+        );
         // The log created by a restore is accepted both where the restore has created it and in a
         // directory to which it was copied, also after a crash at any time.
         copy(&sim, "/new/member/wal", "/moved");
@@ -356,7 +359,7 @@ fn a_log_without_a_database_and_the_reverse() {
     let sim = SimDisk::new(1);
     old_member(&sim);
     let lost = contradiction(&options(&sim, "/old", Some("/empty")));
-    assert_eq!(lost, ContradictionError::NoLog { database: 14 });
+    assert_eq!(lost, ContradictionError::NoLog { database: LogIndex(14) });
     // The log has all entries, so a lost database can be rebuilt from it.
     let member = Running::open(&options(&sim, "/lost", Some("/wal")), None).unwrap();
     assert_eq!(member.revision(), 11);
@@ -408,8 +411,14 @@ fn a_log_that_begins_later_needs_its_snapshot() {
     // Only the database is replaced with an older copy; the log and the snapshot files stay.
     SnapStore::new(sim.disk(), &early.paths.snap).save(&snapshot).unwrap();
     let why = contradiction(&early);
-    let is_older =
-        matches!(why, ContradictionError::OlderThanSnapshot { database: 6, snapshot: 606, .. });
+    let is_older = matches!(
+        why,
+        ContradictionError::OlderThanSnapshot {
+            database: LogIndex(6),
+            snapshot: LogIndex(606),
+            ..
+        }
+    );
     assert!(is_older, "{why:?}");
 }
 
