@@ -36,7 +36,8 @@ impl Drop for Wanted {
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::AtomicUsize;
-    use std::sync::{Condvar, Mutex};
+
+    use parking_lot::{Condvar, Mutex};
 
     use super::*;
 
@@ -58,13 +59,12 @@ mod tests {
         fn pass(&self) {
             let inside = self.inside.fetch_add(1, Ordering::SeqCst) + 1;
             self.most.fetch_max(inside, Ordering::SeqCst);
-            let is_open = self.is_open.lock().unwrap();
-            drop(self.opened.wait_while(is_open, |open| !*open).unwrap());
+            self.opened.wait_while(&mut self.is_open.lock(), |open| !*open);
             self.inside.fetch_sub(1, Ordering::SeqCst);
         }
 
         fn open(&self) {
-            *self.is_open.lock().unwrap() = true;
+            *self.is_open.lock() = true;
             self.opened.notify_all();
         }
     }
