@@ -228,7 +228,7 @@ impl Cluster {
     }
 }
 
-/// Returns a fault if the cluster version is higher than the version of this server.
+/// Returns a fatal error if the cluster version is higher than the version of this server.
 pub(crate) fn check_version(
     cluster: ClusterVersion,
     server: ClusterVersion,

@@ -302,7 +302,7 @@ pub struct Frozen {
     pub membership: Membership,
 }
 
-/// The reason why this member cannot continue: a fault of the member itself or of a committed
+/// The reason why this member cannot continue: a failure of the member itself or of a committed
 /// entry. The process must stop.
 #[derive(Debug, thiserror::Error)]
 pub enum FatalError {

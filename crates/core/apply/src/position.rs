@@ -119,7 +119,7 @@ pub(crate) fn read_number(
     }
 }
 
-/// Creates the fault for a row that cannot be read.
+/// Creates the fatal error for a row that cannot be read.
 pub(crate) fn bad_row(bucket: Bucket, key: &[u8], reason: impl Into<String>) -> FatalError {
     FatalError::BadRow {
         bucket: std::str::from_utf8(bucket.name()).unwrap_or("?"),

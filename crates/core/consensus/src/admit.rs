@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses() {
+    fn invalid_addresses_and_positions_are_refused() {
         let vote = message(MessageType::Vote);
         assert!(admits(&LOCAL, &vote));
         assert!(!admits(&LOCAL, &Message { to: 3, ..vote.clone() }));

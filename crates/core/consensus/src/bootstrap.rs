@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn founding_log_is_sorted_and_committed() {
+    fn the_bootstrap_log_is_sorted_and_committed() {
         let (entries, hard_state) = new_cluster(&[member(7, "c"), member(2, "a"), member(5, "b")]);
         use ConfChangeType::AddNode;
         assert_eq!(changes(&entries), [(1, 1, AddNode, 2), (2, 1, AddNode, 5), (3, 1, AddNode, 7)]);

@@ -137,7 +137,7 @@ pub enum Input {
     /// Find the index at which the given reads are linearizable. All reads between two calls of
     /// `Driver::drain` share one round of heartbeats.
     ReadIndex(Vec<RequestId>),
-    /// Forget all unanswered reads, because their clients have disconnected.
+    /// Forget all pending reads, because their clients have disconnected.
     CancelReads,
     /// The write of the [`Effect::Persist`] with this number is durable, and so are all earlier
     /// writes.
@@ -145,7 +145,7 @@ pub enum Input {
     /// All entries up to and including the given index have been applied.
     Applied(LogIndex),
     /// The membership rules have accepted or refused a committed configuration change. The driver
-    /// answers with [`Effect::ConfState`]. The caller must report this before it reports an
+    /// responds with [`Effect::ConfState`]. The caller must report this before it reports an
     /// [`Input::Applied`] at or above the index of the change.
     ConfChangeApplied {
         /// Index of the log entry with the configuration change.
@@ -242,7 +242,7 @@ pub enum Effect {
     ReadReady {
         /// The reads.
         requests: Vec<RequestId>,
-        /// The index that must be applied before the reads are answered.
+        /// The index that must be applied before the reads are completed.
         index: LogIndex,
     },
     /// The reads in `requests` were refused because too many reads are waiting.
@@ -268,11 +268,11 @@ pub enum Effect {
         /// Whether a known leader was lost or replaced. Proposals forwarded to it may be lost.
         lost_leader: bool,
     },
-    /// Read entries from the log's files, and answer with [`Input::Fetched`]. Until then no other
+    /// Read entries from the log's files, and respond with [`Input::Fetched`]. Until then no other
     /// entries are requested for the same follower in this term.
     Fetch(Fetch),
     /// A follower needs entries that the log no longer has. Create a snapshot of the applied state
-    /// and answer with [`Input::SnapshotReady`] or [`Input::SnapshotUnavailable`].
+    /// and respond with [`Input::SnapshotReady`] or [`Input::SnapshotUnavailable`].
     WantSnapshot {
         /// The follower that needs the snapshot.
         to: NodeId,

@@ -3,7 +3,7 @@
 //! Owns:       the raft state of one member and everything between raft-rs and the caller.
 //! Uses:       raft-rs through `node`, the other modules of this crate.
 //! Never:      I/O, clock, threads, ambient randomness.
-//! Invariants: those of the crate; a configuration change is answered with `ConfChangeApplied`
+//! Invariants: those of the crate; a configuration change gets its `ConfChangeApplied`
 //!             before `Applied` reports its index; this member wins no election while its log is
 //!             not durable.
 //! Source:     internals/raft-library.md 3 and 4.
@@ -51,7 +51,7 @@ pub struct Driver {
     seen: Seen,
     role: RoleState,
     reads: ReadRounds,
-    /// The last term in which unanswered reads were resent. They are resent once per term, after
+    /// The last term in which pending reads were resent. They are resent once per term, after
     /// its first commit.
     reads_term: Term,
     proposals: Vec<(RequestId, Bytes)>,

@@ -1,6 +1,6 @@
 //! Reads that wait until raft confirms an index at which they are linearizable.
 //!
-//! Owns:       the unanswered reads and the contexts of their rounds.
+//! Owns:       the pending reads and the contexts of their rounds.
 //! Uses:       `types`.
 //! Never:      calls raft; the driver sends the contexts issued here.
 //! Invariants: a response completes only reads that had arrived before its context was issued; no
@@ -15,15 +15,15 @@ use types::{NodeId, RequestId};
 
 use crate::jitter;
 
-/// Ticks after which an unanswered round is repeated. raft silently drops a round when there is no
+/// Ticks after which a pending round is repeated. raft silently drops a round when there is no
 /// leader, and the network may lose one. etcd waits 500 ms.
 const READ_RETRY_TICKS: usize = 5;
-/// Limit for unanswered heartbeat rounds. Reads above it wait and share the next round.
+/// Limit for pending heartbeat rounds. Reads above it wait and share the next round.
 const ROUNDS_MAX: usize = 4;
 /// Limit for waiting reads; more are refused with `too many requests`.
 const READS_MAX: usize = 65_536;
 
-/// All unanswered reads.
+/// All pending reads.
 pub(crate) struct ReadRounds {
     queued: Vec<RequestId>,
     rounds: VecDeque<Round>,
@@ -76,7 +76,7 @@ impl ReadRounds {
         if self.ticks < READ_RETRY_TICKS { None } else { self.retry() }
     }
 
-    /// Issues a new context for all unanswered reads.
+    /// Issues a new context for all pending reads.
     pub(crate) fn retry(&mut self) -> Option<[u8; 8]> {
         self.ticks = 0;
         self.start().or_else(|| (!self.rounds.is_empty()).then(|| self.issue()))
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn answer_completes_only_reads_that_were_there() {
+    fn a_response_completes_only_earlier_reads() {
         let mut reads = ReadRounds::new(NodeId(7), 1);
         reads.push(ids(&[1, 2]));
         let first = reads.start().unwrap();
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn answer_to_a_retry_completes_all() {
+    fn the_response_to_a_retry_completes_all_reads() {
         let mut reads = ReadRounds::new(NodeId(7), 1);
         reads.push(ids(&[1]));
         let first = reads.start().unwrap();

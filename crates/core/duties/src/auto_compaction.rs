@@ -94,7 +94,7 @@ mod tests {
     /// The store gets one revision per minute. Each row has the minutes and revisions of the first
     /// three compactions.
     #[test]
-    fn schedules() {
+    fn each_retention_compacts_on_its_schedule() {
         let minutes = |count: i64| Duration::from_secs(count.unsigned_abs() * 60);
         for (retention, expected) in [
             (Retention::Period(minutes(10)), [(10, 1), (20, 11), (30, 21)]),

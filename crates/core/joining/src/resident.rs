@@ -47,7 +47,7 @@ pub enum Ending {
     SetAside(&'static str),
     /// It makes a new cluster from its data.
     Recover,
-    /// The same with damaged data, of which only the database may be readable.
+    /// The same with corrupt data, of which only the database may be readable.
     Salvage,
     /// It stores its rivals, and starts again to wait until they are gone.
     Conflict(Conflict),

@@ -87,7 +87,7 @@ impl StartCheck {
         let Resident { own, listed, .. } = &resident;
         let is_learner =
             |it: &Identity| stored.logged.learners().any(|learner| learner.id == it.id);
-        let is_in_place = |it: &Identity| {
+        let is_at_its_address = |it: &Identity| {
             it.has_url_in(&own.peer_urls)
                 || (!is_learner(it) && listed.values().any(|urls| it.has_url_in(urls)))
         };
@@ -97,7 +97,7 @@ impl StartCheck {
         let has_peers = members.iter().any(|it| it.id != own.id) || !listed.is_empty();
         let is_moved = has_peers
             && !members.is_empty()
-            && !members.iter().any(is_in_place)
+            && !members.iter().any(is_at_its_address)
             && !Bug::CopyTrusted.is_on();
         Self {
             conflict,

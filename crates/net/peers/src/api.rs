@@ -163,7 +163,7 @@ pub trait PeerApi: Send + Sync + 'static {
     fn unreachable(&self, id: NodeId);
 
     /// Reports that a connection to the peer closed and new connections are refused: its process
-    /// has most likely exited. Also reports a leader whose machine does not answer.
+    /// has most likely exited. Also reports a leader whose machine does not respond.
     fn exited(&self, id: NodeId) {
         let _unused = id;
     }
@@ -176,14 +176,14 @@ pub trait PeerApi: Send + Sync + 'static {
     /// Reports the result of [`crate::Transport::send_snapshot`], exactly once for each call.
     fn snapshot_sent(&self, id: NodeId, ok: bool);
 
-    /// Reports that a peer answered with status 410 or 403: this member was removed from the
+    /// Reports that a peer responded with status 410 or 403: this member was removed from the
     /// cluster. May be called many times.
     fn removed_from_cluster(&self);
 
     /// Returns the destination for databases that are received with snapshots.
     fn receive_snapshot(&self) -> Arc<dyn SnapshotSink>;
 
-    /// Answers requests for `/members/hashkv`, `/members/promote/...`, `/leases`,
+    /// Responds to requests for `/members/hashkv`, `/members/promote/...`, `/leases`,
     /// `/leases/internal`, `/downgrade/enabled` and `/etch/...`. The transport has already
     /// checked the HTTP method. `None` results in status 404.
     fn extra(&self, request: PeerRequest) -> BoxFuture<'_, Option<PeerReply>> {

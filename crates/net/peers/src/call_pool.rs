@@ -102,8 +102,8 @@ impl CallPool {
     fn take(&self, url: &PeerUrl) -> Option<Connection> {
         let mut kept = self.kept.lock();
         kept.retain(|one| one.used.elapsed() < limits::PIPELINE_IDLE_MAX);
-        let place = kept.iter().rposition(|one| one.url == *url)?;
-        Some(kept.remove(place).connection)
+        let position = kept.iter().rposition(|one| one.url == *url)?;
+        Some(kept.remove(position).connection)
     }
 
     fn keep(&self, one: Kept) {

@@ -257,7 +257,7 @@ impl Client {
         Err(last)
     }
 
-    /// Sends a GET request that must be answered with status 200.
+    /// Sends a GET request that must get status 200.
     async fn ok(
         &self,
         url: &str,

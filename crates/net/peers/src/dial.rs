@@ -295,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn url_forms() {
+    fn peer_urls_are_normalised_and_get_default_ports() {
         for (text, printed, socket) in [
             ("http://127.0.0.1:2380", "http://127.0.0.1:2380", "127.0.0.1:2380"),
             ("http://127.0.0.1:2380/", "http://127.0.0.1:2380", "127.0.0.1:2380"),

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions() {
+    fn a_version_needs_exactly_three_numbers() {
         for (text, parsed) in [
             ("3.5.1", Some(MajorMinor(3, 5))),
             ("3.6.0-alpha.0+git", Some(MajorMinor(3, 6))),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn compatibility_table() {
+    fn incompatible_versions_and_cluster_ids_are_refused() {
         let check = |server: &str, min: &str, cluster: &str| {
             let mut headers = HeaderMap::new();
             for (name, text) in
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn ids() {
+    fn member_ids_are_parsed_as_hexadecimal() {
         assert_eq!(parse_id("8e9e05c52164694d"), Some(NodeId(0x8e9e_05c5_2164_694d)));
         assert_eq!(parse_id("FF"), Some(NodeId(0xff)));
         for bad in ["", "+1", "xyz", "11111111111111111"] {

@@ -30,14 +30,15 @@ const ATTEMPTS_PER_ELECTION_TIMEOUT: u32 = 20;
 const ATTEMPTS: usize = 2;
 /// An attempt may take this many round trips.
 const TIMEOUT_FACTOR: u32 = 4;
-/// The assumed round trip before the first answer. It keeps the estimate low if the peer happens to
-/// be paused during the first requests.
+/// The assumed round trip before the first response. It keeps the estimate low if the peer happens
+/// to be paused during the first requests.
 const FIRST_ROUND_TRIP: Duration = Duration::from_millis(10);
 
 /// When a peer was last heard from, and how long a round trip to it takes.
 pub(crate) struct Contact {
     heard_at: Mutex<Option<Instant>>,
-    /// When the peer last answered a status request. Detecting a lost host uses only `heard_at`.
+    /// When the peer last responded to a status request. Detecting a lost host uses only
+    /// `heard_at`.
     pub(crate) responded_at: Mutex<Option<Instant>>,
     /// When the peer last sent a message with `POST /raft`.
     pub(crate) posted_at: Mutex<Option<Instant>>,
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn one_slow_answer_hardly_counts_but_a_longer_way_does() {
+    fn the_round_trip_estimate_follows_lasting_delays_but_not_one_outlier() {
         let table: [(&[u64], u64); 4] =
             [(&[2000, 2000, 2000], 80), (&[1000, 2], 2), (&[2, 1000], 4), (&[20, 70, 70], 70)];
         for (responses_ms, expected_ms) in table {

@@ -121,21 +121,21 @@ pub(crate) async fn serve(
     handshake: Option<Arc<dyn Handshake>>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let places = Arc::new(Semaphore::new(transport.shared().options.network.connections_max));
+    let permits = Arc::new(Semaphore::new(transport.shared().options.network.connections_max));
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
             _ = stopped.wait_for(|stopped| *stopped) => break,
             Some(_ended) = connections.join_next() => continue,
-            accepted = accept(&listener, &places) => accepted,
+            accepted = accept(&listener, &permits) => accepted,
         };
-        let Some((place, socket)) = accepted else { continue };
+        let Some((permit, socket)) = accepted else { continue };
         let (serving, handshake) = (transport.clone(), handshake.clone());
         let task = transport.shared().executor.spawn(Priority::Normal, async move {
             if let Some(io) = socket.open(handshake).await {
                 serve_connection(serving, io).await;
             }
-            drop(place);
+            drop(permit);
         });
         // The task never ends if the executor stops first.
         connections.spawn(task.fallible());
@@ -150,11 +150,11 @@ pub(crate) async fn serve(
 /// dropped without losing a connection.
 async fn accept(
     listener: &PeerListener,
-    places: &Arc<Semaphore>,
+    permits: &Arc<Semaphore>,
 ) -> Option<(OwnedSemaphorePermit, Accepted)> {
-    let place = Arc::clone(places).acquire_owned().await.ok()?;
+    let permit = Arc::clone(permits).acquire_owned().await.ok()?;
     match listener.accept().await {
-        Ok(io) => Some((place, io)),
+        Ok(io) => Some((permit, io)),
         Err(error) => {
             // Accept errors either concern a single connection or are temporary (such as running
             // out of file descriptors), so keep listening.

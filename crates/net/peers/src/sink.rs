@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn unfinished_leaves_nothing() {
+    fn an_unfinished_snapshot_leaves_no_file() {
         let sim = SimDisk::new(1);
         let disk = sim.disk();
         let dir = Path::new("/snap");

@@ -34,7 +34,7 @@ pub struct RoundTrips {
     /// Number of probes per bucket, not cumulative. The upper bound of bucket `n` is 0.0001 s times
     /// 2 to the power of `n`.
     pub buckets: [Counter; ROUND_TRIP_BUCKETS],
-    /// Number of answered probes.
+    /// Number of probes with a response.
     pub count: Counter,
     /// Sum of all round-trip times, in microseconds.
     pub sum_micros: Counter,

@@ -168,9 +168,9 @@ async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Respon
     let start = format!("GET /raft/stream/{}/{} HTTP/1.1\r\n", kind.path(), options.local_id);
     let request = headers::head(&start, &fields);
     let sent = Instant::now();
-    let answered = timeout(limits::IO_TIMEOUT, Response::to(&request, io)).await;
-    let answered = answered.map_err(|_elapsed| DialError::Timeout(limits::IO_TIMEOUT))?;
-    let (head, response) = answered.map_err(DialError::Io)?;
+    let received = timeout(limits::IO_TIMEOUT, Response::to(&request, io)).await;
+    let received = received.map_err(|_elapsed| DialError::Timeout(limits::IO_TIMEOUT))?;
+    let (head, response) = received.map_err(DialError::Io)?;
     core.contact.responded_in(sent.elapsed());
 
     let status = head.status;

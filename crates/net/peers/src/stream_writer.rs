@@ -100,7 +100,7 @@ pub(crate) struct Granted {
     pub(crate) accepts_read_index: bool,
 }
 
-/// Answers a request with a stream, which replaces an older one of its type. Returns when the
+/// Responds to a request with a stream, which replaces an older one of its type. Returns when the
 /// stream has ended.
 pub(crate) async fn run(granted: Granted, headers: http::HeaderMap, io: BoxedIo) {
     let Granted { core, kind, version, accepts_read_index } = granted;

@@ -250,7 +250,7 @@ impl Transport {
         self.0.peers.read().members.get(&id)?.core.activity.since()
     }
 
-    /// Returns when a member last sent something on a stream or [answered](Self::note_answer);
+    /// Returns when a member last sent something on a stream or [responded](Self::note_response);
     /// `None` if it never has. A running member does so at least every
     /// [`limits::LINK_ROUND_INTERVAL`].
     #[must_use]
@@ -260,7 +260,8 @@ impl Transport {
         contact.heard_at().max(*contact.responded_at.lock())
     }
 
-    /// Records that a member has answered a status request. This can happen before its streams open.
+    /// Records that a member has responded to a status request. This can happen before its streams
+    /// open.
     pub fn note_response(&self, id: NodeId) {
         if let Some(peer) = self.0.peers.read().members.get(&id) {
             *peer.core.contact.responded_at.lock() = Some(Instant::now());

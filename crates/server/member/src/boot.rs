@@ -109,7 +109,7 @@ pub enum Found {
     Fresh,
     /// The files of a first start that was interrupted before this member took part in its cluster.
     /// A member of a new cluster must open them with a [`BootstrapData`].
-    Unfounded,
+    Unbootstrapped,
     /// The files of a member that has taken part in its cluster.
     Existing {
         /// Whether the directory is adopted.
@@ -151,7 +151,7 @@ pub fn has_log(options: &Options) -> std::io::Result<bool> {
 /// # Errors
 /// See [`BootError`]. After an error the files are unchanged, except for repairs that etcd makes as
 /// well.
-pub fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Booted, BootError> {
+pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Booted, BootError> {
     let disk = Arc::clone(&options.disk);
     for dir in [&options.paths.snap, &options.paths.wal] {
         create_durably(disk.as_ref(), dir)?;
@@ -167,9 +167,9 @@ pub fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Boote
         if end > LogIndex(0) {
             return Err(mismatch(options, ContradictionError::NoLog { database: end }));
         }
-        let founding = founding
-            .ok_or_else(|| BootError::NothingToFound { path: options.paths.wal.clone() })?;
-        create_log(options, founding)?;
+        let bootstrap = bootstrap
+            .ok_or_else(|| BootError::NoBootstrapData { path: options.paths.wal.clone() })?;
+        create_log(options, bootstrap)?;
     }
     let (keys, opened) = KeysAhead::read_during(options, &snaps, database.view().as_ref(), || {
         log::open(options, &snaps, database)
@@ -192,7 +192,7 @@ pub fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Boote
     let found = match &promises {
         Some(promises) => Found::Repairing { is_adopted: promises.is_adopted },
         None if !had_log => Found::Fresh,
-        None if is_unfounded(&replay) => Found::Unfounded,
+        None if is_unbootstrapped(&replay) => Found::Unbootstrapped,
         None => Found::Existing { is_adopted: false },
     };
     if options.force_new_cluster && matches!(found, Found::Existing { .. }) {
@@ -200,8 +200,8 @@ pub fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Boote
         let consistent = consistent_index(database.view().as_ref())?;
         force_new_cluster(options, &mut wal, &mut replay, &conf_state, consistent)?;
     }
-    if let Some(founding) = founding.filter(|founding| lacks(founding, &replay)) {
-        append_bootstrap_entries(&mut wal, &mut replay, founding)?;
+    if let Some(bootstrap) = bootstrap.filter(|bootstrap| lacks(bootstrap, &replay)) {
+        append_bootstrap_entries(&mut wal, &mut replay, bootstrap)?;
     }
     let log = OpenLog { wal, replay, snapshot };
     let mut booted = assemble(options, found, log, snaps, database, keys)?;
@@ -243,8 +243,8 @@ fn wal_options(options: &Options) -> wal::Options {
     wal::Options { segment_bytes: options.segment_bytes, no_sync: options.no_sync }
 }
 
-fn create_log(options: &Options, founding: &BootstrapData) -> Result<(), BootError> {
-    let metadata = Metadata { node_id: founding.local, cluster_id: founding.cluster_id };
+fn create_log(options: &Options, bootstrap: &BootstrapData) -> Result<(), BootError> {
+    let metadata = Metadata { node_id: bootstrap.local, cluster_id: bootstrap.cluster_id };
     let disk = Arc::clone(&options.disk);
     drop(Wal::create(disk, &options.paths.wal, metadata, wal_options(options))?);
     Ok(())
@@ -256,12 +256,12 @@ fn create_log(options: &Options, founding: &BootstrapData) -> Result<(), BootErr
 fn append_bootstrap_entries(
     wal: &mut Wal,
     replay: &mut Replay,
-    founding: &BootstrapData,
+    bootstrap: &BootstrapData,
 ) -> Result<(), BootError> {
-    if founding.members.is_empty() {
+    if bootstrap.members.is_empty() {
         return Ok(());
     }
-    let (entries, hard_state) = consensus::bootstrap::new_cluster(&founding.members);
+    let (entries, hard_state) = consensus::bootstrap::new_cluster(&bootstrap.members);
     wal.append(&entries, Some(&hard_state))?;
     wal.flush(true)?;
     replay.entries = entries;
@@ -272,15 +272,15 @@ fn append_bootstrap_entries(
 /// Whether this member has never voted or acknowledged anything, which is the case if its log has
 /// no hard state. The log may still have entries, if a crash interrupted the write of the first
 /// ones.
-fn is_unfounded(replay: &Replay) -> bool {
+fn is_unbootstrapped(replay: &Replay) -> bool {
     replay.hard_state.is_empty() && replay.snapshot.index == 0
 }
 
-/// Whether the log was created for the member described by `founding`, and still lacks the first
+/// Whether the log was created for the member described by `bootstrap`, and still lacks the first
 /// entries.
-fn lacks(founding: &BootstrapData, replay: &Replay) -> bool {
+fn lacks(bootstrap: &BootstrapData, replay: &Replay) -> bool {
     let Metadata { node_id, cluster_id } = replay.metadata;
-    is_unfounded(replay) && (node_id, cluster_id) == (founding.local, founding.cluster_id)
+    is_unbootstrapped(replay) && (node_id, cluster_id) == (bootstrap.local, bootstrap.cluster_id)
 }
 
 /// Returns the newest snapshot that has both a record in the log and a `.snap` file. Usually it is

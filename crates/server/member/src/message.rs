@@ -11,7 +11,7 @@
 //! ```
 //!
 //! Invariants: the queues need no limits of their own. Raft limits uncommitted and unapplied
-//!             entries, watchers are counted, and each other message answers an earlier one or
+//!             entries, watchers are counted, and each other message responds to an earlier one or
 //!             belongs to a waiting client.
 
 use std::collections::BTreeMap;
@@ -101,7 +101,7 @@ pub enum ToRaft {
 pub enum ToLog {
     /// Write what raft has asked for.
     Write(LogWrite),
-    /// Write the record of a snapshot; answered with [`ToSnapshots::Recorded`].
+    /// Write the record of a snapshot; the response is [`ToSnapshots::Recorded`].
     SnapshotRecord(WalSnapshot),
     /// Segments that end before this index may be deleted.
     Release(LogIndex),
@@ -147,9 +147,9 @@ pub enum ApplyJob {
     /// Install a received snapshot. Its file and its record in the log are durable.
     Install(Box<Snapshot>, Receipt),
     /// Delete whichever of these rows the compaction at this revision removes, and make these
-    /// changes to their stamps; answered with [`ToCompact::Continue`].
+    /// changes to their stamps; the response is [`ToCompact::Continue`].
     CompactRows(HistoryRows, Vec<Op>, Revision, Generation),
-    /// Record that the compaction at this revision is finished; answered with
+    /// Record that the compaction at this revision is finished; the response is
     /// [`ToCompact::Continue`].
     CompactFinish(Revision, Generation),
     /// Register watchers of the v2 tree.
@@ -175,11 +175,11 @@ pub enum ToFlush {
 
 /// Who waits for a commit to the database.
 pub enum CaptureFor {
-    /// Answered with [`ToSnapshots::Save`].
+    /// The response is [`ToSnapshots::Save`].
     SnapFile,
-    /// Answered with [`ToSnapshots::ForFollower`].
+    /// The response is [`ToSnapshots::ForFollower`].
     Follower,
-    /// Answered with [`ToCompact::Continue`].
+    /// The response is [`ToCompact::Continue`].
     Compaction,
     /// A client that saves the database.
     Backup(oneshot::Sender<Arc<dyn View>>),
@@ -196,7 +196,7 @@ pub enum ToSnapshots {
     Save(Box<Frozen>),
     /// The record of the snapshot is durable in the log.
     Recorded,
-    /// Make a snapshot of this state and database; answered with [`ToRaft::Snapshot`].
+    /// Make a snapshot of this state and database; the response is [`ToRaft::Snapshot`].
     ForFollower(Box<Frozen>, Arc<dyn View>),
     /// A snapshot with this index was installed, so older snapshots are useless.
     Installed(LogIndex),
@@ -247,7 +247,7 @@ pub enum Query {
     OwnHash(oneshot::Sender<Result<HashReply, EtcdError>>),
     /// Whether the transport is connected to a member.
     IsConnected(NodeId, oneshot::Sender<bool>),
-    /// The presence of the member at these URLs. A query about this member is answered locally.
+    /// The presence of the member at these URLs. A query about this member is served locally.
     Presence(Peer, oneshot::Sender<joining::Presence>),
     /// A peer's archiving status.
     Archive(Peer, oneshot::Sender<PeerArchive>),
@@ -284,7 +284,7 @@ pub type ToScrub = Box<wal::Scrubber>;
 pub enum ToPeers {
     /// Send raft messages.
     Send(Vec<raftpb::Message>),
-    /// Send a snapshot with its database; answered with `Input::SnapshotSent`.
+    /// Send a snapshot with its database; the response is `Input::SnapshotSent`.
     Snapshot(Box<raftpb::Message>, Arc<dyn View>),
     /// Connect to a new peer at these URLs.
     Add(NodeId, Vec<String>),

@@ -247,18 +247,24 @@ impl V2Watchers {
         burst: impl IntoIterator<Item = (E, impl AsRef<[String]>)>,
     ) {
         let mut batch = Batch::default();
-        for (place, (event, removed)) in burst.into_iter().enumerate() {
+        for (position, (event, removed)) in burst.into_iter().enumerate() {
             if self.hub.is_empty() {
                 break;
             }
-            self.deliver(event.into(), removed.as_ref(), place, &mut batch);
+            self.deliver(event.into(), removed.as_ref(), position, &mut batch);
         }
         batch.send();
     }
 
     /// Sends one event to its watchers, and disconnects those that have too many unread events.
-    /// `place` is the position of the event among the events of the same log entry.
-    fn deliver(&mut self, event: Arc<Event>, removed: &[String], place: usize, batch: &mut Batch) {
+    /// `position` is that of the event among the events of the same log entry.
+    fn deliver(
+        &mut self,
+        event: Arc<Event>,
+        removed: &[String],
+        position: usize,
+        batch: &mut Batch,
+    ) {
         let deliveries = self.hub.notify(&event, removed);
         if deliveries.is_empty() {
             return;
@@ -267,7 +273,7 @@ impl V2Watchers {
         for delivery in deliveries {
             let id = delivery.watcher;
             let Some(line) = self.lines.get(&id) else { continue };
-            let has_room = line.has_room(place);
+            let has_room = line.has_room(position);
             if has_room {
                 batch.add(line, &notice);
             }
@@ -296,13 +302,13 @@ impl V2Watchers {
         let end = missed.end;
         if end - missed.start <= limits::V2_MISSED_EVENTS_MAX {
             let mut shape = Shape::of(earlier);
-            let mut place = 0;
+            let mut position = 0;
             let mut batch = Batch::default();
             let seen = EventRows::pin(overlay, view, missed).visit(|index, row| {
                 let event = event_rows::decode(index, row)?;
                 let removed = shape.follow(&event);
-                self.deliver(Arc::new(event), &removed, place, &mut batch);
-                place += 1;
+                self.deliver(Arc::new(event), &removed, position, &mut batch);
+                position += 1;
                 Some(())
             });
             batch.send();

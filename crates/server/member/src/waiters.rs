@@ -1,4 +1,4 @@
-//! The proposals and reads that wait for an outcome. Each of them is answered exactly once, or
+//! The proposals and reads that wait for an outcome. Each of them is completed exactly once, or
 //! removed when its client disconnects.
 //!
 //! The tables have three handles, called ends. Requests come and go through [`Waiters`]. Only the
@@ -53,7 +53,7 @@ struct Tables {
     /// IDs of reads for which raft has confirmed the commit index. They wait until the entry at the
     /// index in the key is applied, and have done so since the given time.
     parked: BTreeMap<LogIndex, (Instant, Vec<RequestId>)>,
-    /// The start and end of the wait of the most recently answered parked reads.
+    /// The start and end of the wait of the most recently completed parked reads.
     last_parked: Option<(Instant, Instant)>,
     timeline: Timeline,
     applied: LogIndex,
@@ -123,12 +123,12 @@ impl Tables {
     }
 }
 
-/// Answers that will be delivered after the tables are unlocked.
+/// Responses that will be delivered after the tables are unlocked.
 #[derive(Default)]
 struct Deliveries(Vec<Delivery>);
 
 impl Deliveries {
-    /// Unlocks the tables of waiting requests, and then delivers the answers.
+    /// Unlocks the tables of waiting requests, and then delivers the responses.
     fn give(self, tables: MutexGuard<'_, Tables>) {
         drop(tables);
         self.0.into_iter().for_each(Delivery::give);
@@ -217,7 +217,7 @@ impl Waiters {
 
     /// Registers a group of reads under one ID. Call this before asking raft to confirm the commit
     /// index for them. Returns `None` when too many reads are waiting. In that case, the given
-    /// reads have been answered with an error.
+    /// reads have been completed with an error.
     pub fn read(&self, senders: Vec<oneshot::Sender<ReadResult>>) -> Option<RequestId> {
         let mut tables = self.0.lock();
         if tables.reads_waiting + senders.len() > READS_WAITING_MAX {
@@ -243,7 +243,7 @@ impl Waiters {
         self.read(vec![sender]).inspect(|id| _ = self.0.lock().role_checks.insert(*id))
     }
 
-    /// Answers `sender` once the entry at `index` is applied.
+    /// Completes `sender` once the entry at `index` is applied.
     pub fn await_applied(&self, index: LogIndex, sender: oneshot::Sender<ReadResult>) {
         if let Some(id) = self.read(vec![sender]) {
             self.0.park_reads(vec![id], index);
@@ -276,18 +276,18 @@ impl Waiters {
         }
     }
 
-    /// Answers proposals with an error. Use this only for proposals that are certainly not in the
+    /// Completes proposals with an error. Use this only for proposals that are certainly not in the
     /// log.
     pub fn reject(&self, ids: &[RequestId], error: EtcdError) {
         self.0.reject(ids, error);
     }
 
-    /// Answers reads with an error, because raft could not be asked for them.
+    /// Completes reads with an error, because raft could not be asked for them.
     pub fn reads_failed(&self, ids: &[RequestId], error: EtcdError) {
         self.0.fail_reads(ids, error);
     }
 
-    /// Answers all waiting requests with an error, and refuses further ones.
+    /// Completes all waiting requests with an error, and refuses further ones.
     pub fn stop(&self) {
         let mut tables = self.0.lock();
         tables.stopped = true;
@@ -442,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn stopping_answers_everybody() {
+    fn stopping_fails_all_waiting_requests() {
         let (waiters, _, _) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut early = propose(&waiters, 1, 1, 2);
         let (_, mut reading) = read(&waiters);

@@ -437,7 +437,7 @@ impl Handle {
         }
     }
 
-    /// Compares this member's data with that of the peers that answer. If it differs, and no
+    /// Compares this member's data with that of the peers that respond. If it differs, and no
     /// majority agrees with it, the member stops, and the result is false.
     pub async fn passes_initial_check(&self) -> bool {
         let (sender, passed) = oneshot::channel();

@@ -4,7 +4,7 @@
 //!             requests.
 //! Uses:       `member`, `executor`, `peers`.
 //! Never:      HTTP for clients, gRPC, flags; the order in which data becomes durable.
-//! Invariants: a fault of any step stops the member, and all waiting requests get an error.
+//! Invariants: a fatal error in any step stops the member, and all waiting requests get an error.
 //! Source:     ARCHITECTURE.md.
 
 mod certificates;

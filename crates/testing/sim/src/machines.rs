@@ -155,7 +155,7 @@ impl World {
             format!("{}: on {}: {}", machine.own.id, machine.own.name, machine.reason)
         });
         let (Phase::Member, Some(founding)) =
-            (&machine.phase, volume(&disk).state().map_err(failed)?.founding())
+            (&machine.phase, volume(&disk).state().map_err(failed)?.bootstrap_data())
         else {
             return Ok(());
         };

@@ -17,7 +17,7 @@ fn raised(list: &[(u64, i32)]) -> Alarms {
 }
 
 #[test]
-fn requests_answer_and_write_as_etcd_does() {
+fn alarm_responses_and_rows_match_etcd() {
     // A test case: alarms before the request, the request, alarms in the response, rows written,
     // alarms after the request.
     let five = (5, NOSPACE);

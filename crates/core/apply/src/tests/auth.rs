@@ -65,8 +65,8 @@ fn malformed_rows_are_refused() {
     for bucket in auth::BUCKETS {
         let mut rows = Rows::default();
         rows.put(bucket, b"authRevision", &[0xff]);
-        let fault = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
-        assert!(matches!(fault, FatalError::BadRow { .. }), "{fault}");
+        let error = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
+        assert!(matches!(error, FatalError::BadRow { .. }), "{error}");
     }
 }
 

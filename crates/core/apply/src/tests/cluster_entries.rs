@@ -77,7 +77,7 @@ fn publish_works_alike_in_both_styles() {
 }
 
 #[test]
-fn publish_of_strangers_is_a_fault_and_of_the_removed_is_skipped() {
+fn publishing_is_fatal_for_unknown_members_and_skipped_for_removed_ones() {
     let mut peer = peer_with_member(1);
     let _ = peer.conf_change(&add(&member(2)));
     let _ = peer.conf_change(&remove(2));
@@ -129,13 +129,13 @@ fn the_storage_version_follows_the_cluster_version() {
 }
 
 #[test]
-fn a_version_beyond_ours_or_no_version_is_a_fault() {
+fn a_newer_or_invalid_cluster_version_is_fatal() {
     for data in [v2_put("/0/version", "3.6.0").encode(), v3(&v3_version("3.6.0"))] {
         let mut peer = Peer::new();
         let entry = peer.next(data);
-        let fault = peer.try_apply(&entry).unwrap_err();
-        let text = fault.to_string();
-        assert!(matches!(fault, FatalError::ClusterVersionTooHigh { .. }));
+        let error = peer.try_apply(&entry).unwrap_err();
+        let text = error.to_string();
+        assert!(matches!(error, FatalError::ClusterVersionTooHigh { .. }));
         assert!(text.starts_with("invalid downgrade; server version is lower"), "{text}");
     }
     for text in ["", "3", "x.y.z"] {

@@ -225,7 +225,7 @@ fn each_way_to_delete_takes_steps_and_lets_other_entries_pass() {
     let success = vec![RequestOp { request: Some(Request::RequestDeleteRange(delete(true))) }];
     let txn = Some(TxnRequest { success, ..TxnRequest::default() });
     let revoke = Some(LeaseRevokeRequest { id: 1 });
-    for (request, is_answered_at_once) in [
+    for (request, is_completed_at_once) in [
         (InternalRaftRequest { delete_range: Some(delete(false)), ..with_header(1) }, true),
         (InternalRaftRequest { delete_range: Some(delete(true)), ..with_header(1) }, false),
         (InternalRaftRequest { txn, ..with_header(1) }, false),
@@ -239,11 +239,11 @@ fn each_way_to_delete_takes_steps_and_lets_other_entries_pass() {
             drop(peer.request(&InternalRaftRequest { put, ..with_header(1) }));
         }
         let applied = peer.request(&request);
-        assert_eq!((applied.events.len(), applied.reply.is_some()), (0, is_answered_at_once));
+        assert_eq!((applied.events.len(), applied.reply.is_some()), (0, is_completed_at_once));
         let can_put = |key| peer.machine.can_apply(&peer.next(v3(&put(key, ""))));
         assert!(can_put("zz") && !can_put("h"));
         assert_eq!(std::iter::from_fn(|| member.step().then_some(())).count(), KEYS.len() / 2);
-        assert_eq!(member.replies.len(), usize::from(!is_answered_at_once));
+        assert_eq!(member.replies.len(), usize::from(!is_completed_at_once));
     }
 }
 

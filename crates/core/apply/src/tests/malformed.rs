@@ -1,4 +1,5 @@
-//! Whatever the log contains, the state machine does not panic. It returns a fault or a reply.
+//! Whatever the log contains, the state machine does not panic. It returns a fatal error or a
+//! reply.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -11,7 +12,7 @@ use super::harness::{Peer, add, member, put, v3, with_header};
 use crate::FatalError;
 
 #[test]
-fn entries_without_a_meaning_are_faults() {
+fn malformed_entries_are_fatal() {
     let unknown_kind = InternalRaftRequest::default();
     let no_attributes = InternalRaftRequest {
         cluster_member_attr_set: Some(ClusterMemberAttrSetRequest::default()),
@@ -27,29 +28,29 @@ fn entries_without_a_meaning_are_faults() {
     for data in cases {
         let mut peer = Peer::new();
         let entry = peer.next(data.clone());
-        let fault = peer.try_apply(&entry).unwrap_err();
+        let error = peer.try_apply(&entry).unwrap_err();
         assert!(
-            matches!(fault, FatalError::BadEntry { index: LogIndex(1), .. }),
-            "{data:?}: {fault}"
+            matches!(error, FatalError::BadEntry { index: LogIndex(1), .. }),
+            "{data:?}: {error}"
         );
     }
 }
 
 #[test]
-fn entries_out_of_turn_are_faults() {
+fn entries_out_of_order_are_fatal() {
     let mut peer = Peer::new();
     let _ = peer.request(&put("a", "b"));
     for index in [0, 1, 3, u64::MAX] {
         let entry = Entry { index, ..peer.next(v3(&put("a", "b"))) };
-        let fault = peer.try_apply(&entry).unwrap_err();
-        assert!(matches!(fault, FatalError::OutOfOrder { expected: LogIndex(2), .. }), "{fault}");
+        let error = peer.try_apply(&entry).unwrap_err();
+        assert!(matches!(error, FatalError::OutOfOrder { expected: LogIndex(2), .. }), "{error}");
         let conf = Entry { entry_type: EntryType::ConfChange, ..entry };
         assert!(matches!(peer.try_apply(&conf), Err(FatalError::OutOfOrder { .. })));
     }
 }
 
 #[test]
-fn conf_changes_without_a_meaning_are_faults() {
+fn malformed_conf_changes_are_fatal() {
     let change = |change_type, context: &'static [u8]| ConfChange {
         id: 1,
         change_type,
@@ -89,14 +90,14 @@ proptest! {
     }
 
     #[test]
-    fn damaged_requests_never_panic(at in 0usize..64, byte in any::<u8>(), cut in 0usize..64) {
+    fn corrupt_requests_never_panic(at in 0usize..64, byte in any::<u8>(), cut in 0usize..64) {
         let whole = v3(&put("some/key", "and a longer value"));
-        let mut damaged = whole.to_vec();
-        let at = at % damaged.len();
-        damaged[at] = byte;
-        damaged.truncate(damaged.len() - cut % damaged.len());
+        let mut corrupt = whole.to_vec();
+        let at = at % corrupt.len();
+        corrupt[at] = byte;
+        corrupt.truncate(corrupt.len() - cut % corrupt.len());
         let mut peer = Peer::new();
-        let entry = peer.next(Bytes::from(damaged));
+        let entry = peer.next(Bytes::from(corrupt));
         let _ = peer.try_apply(&entry);
     }
 }

@@ -79,8 +79,8 @@ fn replay_over_trusted_rows_moves_only_the_configuration() {
 fn untrusted_v2_rows_are_rebuilt_from_the_log() {
     let (peer, log) = peer_with_log();
     let garbage = |rows: &mut Rows| rows.put(Bucket::V2, b"/1/stale", b"\xff");
-    type Damage<'a> = (&'a str, &'a dyn Fn(&mut Rows));
-    let spoil: [Damage<'_>; 5] = [
+    type Corruption<'a> = (&'a str, &'a dyn Fn(&mut Rows));
+    let spoil: [Corruption<'_>; 5] = [
         ("no position", &|rows| {
             rows.0.remove(&(Bucket::V2Meta, Bytes::from_static(b"position")));
         }),
@@ -180,9 +180,9 @@ fn a_snapshot_without_a_tree_leaves_the_member_rows_in_charge() {
 #[test]
 fn a_database_behind_its_snapshot_is_refused() {
     let base = SnapshotBase { index: LogIndex(5), term: Term(2), ..SnapshotBase::default() };
-    let fault = Machine::restore(&Rows::default(), settings(), base).unwrap_err();
+    let error = Machine::restore(&Rows::default(), settings(), base).unwrap_err();
     assert!(matches!(
-        fault,
+        error,
         FatalError::BehindSnapshot { database: LogIndex(0), snapshot: LogIndex(5) }
     ));
 }
@@ -191,12 +191,12 @@ fn a_database_behind_its_snapshot_is_refused() {
 fn a_cluster_beyond_this_process_is_refused() {
     let mut rows = Rows::default();
     rows.put(Bucket::Cluster, b"clusterVersion", b"3.6.0");
-    let fault = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
-    assert!(matches!(fault, FatalError::ClusterVersionTooHigh { .. }));
+    let error = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
+    assert!(matches!(error, FatalError::ClusterVersionTooHigh { .. }));
 }
 
 #[test]
-fn damaged_rows_are_faults() {
+fn corrupt_rows_are_fatal() {
     let cases: [(Bucket, &[u8], &[u8]); 11] = [
         (Bucket::Meta, b"consistent_index", b"123"),
         (Bucket::Meta, b"term", b""),
@@ -213,15 +213,15 @@ fn damaged_rows_are_faults() {
     for (bucket, key, value) in cases {
         let mut rows = Rows::default();
         rows.put(bucket, key, value);
-        let fault = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
-        assert!(matches!(fault, FatalError::BadRow { .. }), "{bucket:?} {key:?}: {fault}");
+        let error = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
+        assert!(matches!(error, FatalError::BadRow { .. }), "{bucket:?} {key:?}: {error}");
     }
     // The rows of the v2 tree are trusted here, so they must form a valid tree.
     let (peer, _) = peer_with_log();
     let mut rows = peer.durable;
     rows.put(Bucket::V2, b"/1/zz", b"\xff");
-    let fault = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
-    assert!(matches!(fault, FatalError::BadRow { bucket: "etchV2", .. }), "{fault}");
+    let error = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
+    assert!(matches!(error, FatalError::BadRow { bucket: "etchV2", .. }), "{error}");
 }
 
 #[test]

@@ -44,7 +44,7 @@ impl ApplyQueue {
     }
 
     /// Records that the caller has accepted or refused the configuration change at `index`; returns
-    /// false when no such answer was expected.
+    /// false when no such response was expected.
     pub(super) fn responded(&mut self, index: LogIndex) -> bool {
         self.outstanding.remove(&index)
     }
@@ -64,7 +64,7 @@ impl ApplyQueue {
             assert!(
                 index < first,
                 "applied {index} before the configuration change at {first} \
-                was answered"
+                was decided"
             );
         }
         self.applied = index;

@@ -152,7 +152,7 @@ impl Driver {
     }
 
     /// Starts a heartbeat round for the queued reads. At the first commit of a term, sends all
-    /// unanswered reads to raft again, because the last leader may have dropped them.
+    /// pending reads to raft again, because the last leader may have dropped them.
     pub(super) fn flush_reads(&mut self) {
         let can_respond = self.node.leader().is_some() && self.node.has_committed_in_term();
         let context = if can_respond && self.reads_term != self.node.term() {

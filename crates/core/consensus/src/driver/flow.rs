@@ -9,7 +9,7 @@ use proto::raftpb::MessageType;
 use types::limits::{RAFT_INFLIGHT_MAX, RAFT_MESSAGE_SIZE_MAX_BYTES};
 
 /// Collects messages, and merges the appends to each follower. raft-rs makes an append for each
-/// forwarded proposal and each new commit index, and the follower would answer each of them.
+/// forwarded proposal and each new commit index, and the follower would respond to each of them.
 #[derive(Default)]
 pub(super) struct Outbox {
     pub(super) messages: Vec<Message>,

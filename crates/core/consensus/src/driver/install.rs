@@ -180,7 +180,7 @@ impl Driver {
 
     pub(super) fn conf_change_applied(&mut self, index: LogIndex, change: Option<ConfChange>) {
         let asked = self.apply.responded(index);
-        assert!(asked, "the change at {index} was answered, but never passed to the caller");
+        assert!(asked, "the change at {index} was decided, but never passed to the caller");
         let change = change.as_ref().and_then(translate::conf_change_in);
         let conf_state = if index > self.snapshots.floor {
             change.inspect(|change| self.change_configuration(index, change));

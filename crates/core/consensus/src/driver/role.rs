@@ -29,7 +29,7 @@ pub(super) struct Leader {
     pub(super) reads: ReadQuorum,
     /// The followers whose limit for appends in flight is lowered.
     pub(super) far_behind: Vec<NodeId>,
-    /// The followers with an unanswered [`Effect::Fetch`].
+    /// The followers with a pending [`Effect::Fetch`].
     pub(super) fetching: BTreeSet<NodeId>,
 }
 

@@ -29,17 +29,17 @@ impl Evicted {
 
     /// Forgets the entries before `first`.
     pub(super) fn begin_at(&mut self, first: LogIndex) {
-        self.terms.drain(..place(&self.terms, first));
-        self.marks.drain(..place(&self.marks, first));
+        self.terms.drain(..position(&self.terms, first));
+        self.marks.drain(..position(&self.marks, first));
     }
 
     pub(super) fn term(&self, index: LogIndex) -> Term {
-        self.terms.get(place(&self.terms, index)).map_or(Term(0), |&(_, term)| term)
+        self.terms.get(position(&self.terms, index)).map_or(Term(0), |&(_, term)| term)
     }
 
     /// Returns the offset of this entry, or of one shortly before it.
     pub(super) fn offset(&self, index: LogIndex) -> u64 {
-        self.marks.get(place(&self.marks, index)).map_or(0, |&(_, offset)| offset)
+        self.marks.get(position(&self.marks, index)).map_or(0, |&(_, offset)| offset)
     }
 
     /// Returns the first entry that is known to begin at or after `offset`.
@@ -49,6 +49,6 @@ impl Evicted {
 }
 
 /// Returns the position of the last item at or before `index`.
-fn place<T>(list: &VecDeque<(LogIndex, T)>, index: LogIndex) -> usize {
+fn position<T>(list: &VecDeque<(LogIndex, T)>, index: LogIndex) -> usize {
     list.partition_point(|&(first, _)| first <= index).saturating_sub(1)
 }

@@ -39,7 +39,7 @@ struct Run {
 
 impl Run {
     fn new(seed: u64) -> Self {
-        let net = Net::founded(&[1, 2, 3], seed);
+        let net = Net::bootstrapped(&[1, 2, 3], seed);
         Self { net, random: Random(seed), request: 0, next_member: 4 }
     }
 

@@ -7,7 +7,7 @@ use crate::harness::{Event, Net};
 
 /// Returns an idle cluster that member 1 leads.
 pub(crate) fn led_by_1(ids: &[u64]) -> Net {
-    let mut net = Net::founded(ids, 5);
+    let mut net = Net::bootstrapped(ids, 5);
     net.elect(1);
     net.tick(1);
     net

@@ -9,7 +9,7 @@ use crate::harness::Net;
 
 #[test]
 fn a_leader_is_elected_and_replicates() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     let leader = net.wait_for_leader();
     net.propose(leader, 1, "put a");
     net.propose(leader, 2, "put b");
@@ -19,7 +19,7 @@ fn a_leader_is_elected_and_replicates() {
 
 #[test]
 fn leader_sends_before_its_own_write_and_counts_itself_after_it() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     net.slow_disks.insert(1);
     net.cut.insert(3);
@@ -43,7 +43,7 @@ fn leader_sends_before_its_own_write_and_counts_itself_after_it() {
 
 #[test]
 fn followers_acknowledge_only_what_is_durable() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     net.slow_disks.extend([2, 3]);
     net.propose(1, 1, "put a");
@@ -56,7 +56,7 @@ fn followers_acknowledge_only_what_is_durable() {
 
 #[test]
 fn votes_wait_for_the_disk() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.slow_disks.extend([2, 3]);
     net.step(1, Input::Campaign);
     net.settle();
@@ -73,7 +73,7 @@ fn votes_wait_for_the_disk() {
 
 #[test]
 fn followers_forward_at_once() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     net.slow_disks.insert(2);
     net.propose(2, 1, "put a");
@@ -88,7 +88,7 @@ fn followers_forward_at_once() {
 
 #[test]
 fn leadership_is_transferred_and_proposals_refused_meanwhile() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     net.step(1, Input::TransferLeader(NodeId(2)));
     assert_eq!(net.peer(1).driver.status().transferee, Some(NodeId(2)));
@@ -108,7 +108,7 @@ fn leadership_is_transferred_and_proposals_refused_meanwhile() {
 
 #[test]
 fn a_leader_without_quorum_steps_down() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     net.tick(3);
     let lost_before = net.seen.lost_leader;
@@ -127,7 +127,7 @@ fn a_leader_without_quorum_steps_down() {
 
 #[test]
 fn pre_vote_keeps_the_term_of_a_member_that_is_cut_off() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     let term = net.peer(3).driver.status().term;
     net.cut.insert(3);
@@ -140,7 +140,7 @@ fn pre_vote_keeps_the_term_of_a_member_that_is_cut_off() {
 
 #[test]
 fn status_of_a_leader_shows_all_members_in_order() {
-    let mut net = Net::founded(&[3, 1, 2], 3);
+    let mut net = Net::bootstrapped(&[3, 1, 2], 3);
     net.elect(2);
     net.propose(2, 1, "put a");
     net.settle();
@@ -156,7 +156,7 @@ fn status_of_a_leader_shows_all_members_in_order() {
 
 #[test]
 fn idle_heartbeats_need_no_writes() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     net.tick(3);
     for id in [1, 2, 3] {
@@ -172,7 +172,7 @@ fn idle_heartbeats_need_no_writes() {
 
 #[test]
 fn too_many_proposals_are_refused() {
-    let mut net = Net::founded(&[1], 3);
+    let mut net = Net::bootstrapped(&[1], 3);
     net.elect(1);
     let driver = &mut net.peer(1).driver;
     let all = (0..65_540).map(|request| (RequestId(request), Bytes::new())).collect();
@@ -187,7 +187,7 @@ fn too_many_proposals_are_refused() {
 
 #[test]
 fn a_sole_voter_sends_nothing_before_its_term_is_durable() {
-    let mut net = Net::founded(&[1], 3);
+    let mut net = Net::bootstrapped(&[1], 3);
     net.elect(1);
     net.join(4);
     net.change(1, 10, ConfChangeType::AddLearnerNode, 4);
@@ -210,7 +210,7 @@ fn a_sole_voter_sends_nothing_before_its_term_is_durable() {
 /// driver is told that the write is durable.
 #[test]
 fn votes_are_not_counted_before_the_own_log_is_durable() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(2);
     net.slow_disks.insert(1);
     net.propose(2, 1, "put a");
@@ -246,7 +246,7 @@ fn votes_are_not_counted_before_the_own_log_is_durable() {
 
 #[test]
 fn leader_proposals_are_never_forwarded() {
-    let mut net = Net::founded(&[1, 2, 3], 3);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     net.settle();
     let term = net.peer(1).driver.status().term;
@@ -281,7 +281,7 @@ fn leader_proposals_are_never_forwarded() {
 #[test]
 fn an_exited_leader_is_replaced_before_the_election_timeout() {
     for seed in 0..20 {
-        let mut net = Net::founded(&[1, 2, 3], seed);
+        let mut net = Net::bootstrapped(&[1, 2, 3], seed);
         net.elect(1);
         let term = net.peer(1).driver.status().term;
         net.cut.insert(1);
@@ -302,7 +302,7 @@ fn an_exited_leader_is_replaced_before_the_election_timeout() {
 #[test]
 fn a_false_report_of_an_exit_keeps_leader_and_term() {
     for who_believes_it in [&[2][..], &[3], &[2, 2, 3]] {
-        let mut net = Net::founded(&[1, 2, 3], 7);
+        let mut net = Net::bootstrapped(&[1, 2, 3], 7);
         net.elect(1);
         net.settle();
         let term = net.peer(1).driver.status().term;
@@ -322,7 +322,7 @@ fn a_false_report_of_an_exit_keeps_leader_and_term() {
 
 #[test]
 fn a_report_of_an_exit_has_effect_once_per_term() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.settle();
     net.step(2, Input::PeerExited(NodeId(3)));

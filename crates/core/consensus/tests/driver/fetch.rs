@@ -19,7 +19,7 @@ fn write(net: &mut Net, leader: u64) {
 
 /// A cluster whose member 3 has missed 20 MB in two terms, and whose member 1 leads.
 fn with_absent_follower() -> Net {
-    let mut net = Net::founded(&[1, 2, 3], 9);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 9);
     net.skips_trace = true;
     net.elect(2);
     net.cut.insert(3);
@@ -54,7 +54,7 @@ fn a_follower_gets_from_the_files_what_has_left_memory() {
 }
 
 #[test]
-fn a_follower_that_stops_answering_keeps_8_mib_in_memory_at_most() {
+fn a_silent_follower_keeps_at_most_8_mib_in_memory() {
     let mut net = with_absent_follower();
     catch_up(&mut net);
     net.cut.insert(3);

@@ -10,7 +10,7 @@ use crate::harness::Net;
 const MIB: usize = 1 << 20;
 
 fn net() -> Net {
-    let mut net = Net::founded(&[1, 2, 3], 9);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 9);
     net.skips_trace = true;
     net.elect(1);
     net

@@ -9,7 +9,7 @@ use crate::harness::Net;
 /// A group in which member 1 has asked member 2 to take over; no further message has been
 /// delivered.
 fn handing_over() -> Net {
-    let mut net = Net::founded(&[1, 2, 3], 11);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 11);
     net.elect(1);
     net.step(1, Input::TransferLeader(NodeId(2)));
     net
@@ -72,7 +72,7 @@ fn proposals_go_to_the_old_leader_when_a_transfer_fails() {
 
 #[test]
 fn old_forwarded_proposals_are_dropped() {
-    let mut net = Net::founded(&[1, 2, 3], 11);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 11);
     net.elect(1);
     net.propose(3, 1, "put a");
     let late = net.wire.pop_front().unwrap();
@@ -93,7 +93,7 @@ fn old_forwarded_proposals_are_dropped() {
 #[test]
 fn a_restarted_member_takes_over_after_its_startup_check() {
     for ticks_before in [0, 1, 5] {
-        let mut net = Net::founded(&[1, 2, 3], 11);
+        let mut net = Net::bootstrapped(&[1, 2, 3], 11);
         net.elect(1);
         net.ignore_log_queries.extend([1, 3]);
         let own = net.copy(2);

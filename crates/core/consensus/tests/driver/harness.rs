@@ -6,7 +6,7 @@
 //! Never:      threads, clocks; nothing happens unless a test requests it.
 //! Invariants: all members apply the same entries in order (checked at each applied entry); each
 //!             term has one leader (checked at each role change); a read sees everything that any
-//!             member had applied when the read was requested (checked at each answered read).
+//!             member had applied when the read was requested (checked at each completed read).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -136,7 +136,7 @@ pub(crate) fn options(id: u64, seed: u64) -> Options {
 
 impl Net {
     /// Creates a cluster of these members, each of which has applied its initial log.
-    pub(crate) fn founded(ids: &[u64], seed: u64) -> Self {
+    pub(crate) fn bootstrapped(ids: &[u64], seed: u64) -> Self {
         let mut net = Self {
             peers: BTreeMap::new(),
             wire: VecDeque::new(),
@@ -291,7 +291,7 @@ impl Net {
             }
             Effect::WantSnapshot { to } => {
                 let before = self.peer(id).wanted_by.replace(to);
-                assert_eq!(before, None, "a second request before the answer to the first");
+                assert_eq!(before, None, "a second request before the response to the first");
             }
             Effect::Fetch(fetch) => self.peer(id).fetches.push_back(fetch),
             Effect::SendSnapshot(message) => self.send(id, vec![message]),
@@ -396,7 +396,7 @@ impl Net {
         self.drain(id);
     }
 
-    /// Answers a member's request for a snapshot with its applied state.
+    /// Responds to a member's request for a snapshot with its applied state.
     pub(crate) fn respond_to_snapshot(&mut self, id: u64) -> bool {
         let peer = self.peers.get_mut(&id).unwrap();
         if peer.wanted_by.take().is_none() {
@@ -407,7 +407,7 @@ impl Net {
         true
     }
 
-    /// Answers a member's oldest request for entries from its durable log.
+    /// Responds to a member's oldest request for entries from its durable log.
     fn respond_to_fetch(&mut self, id: u64) -> bool {
         let peer = self.peer(id);
         let Some(fetch) = peer.fetches.pop_front() else { return false };

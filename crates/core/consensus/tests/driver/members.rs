@@ -23,7 +23,7 @@ fn last_change(net: &Net) -> ConfChange {
 
 #[test]
 fn a_member_is_added_as_learner_promoted_updated_and_removed() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.propose(1, 1, "put a");
     net.join(4);
@@ -52,7 +52,7 @@ fn a_member_is_added_as_learner_promoted_updated_and_removed() {
 
 #[test]
 fn a_forwarded_change_is_taken_in_etcds_encoding() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.change(2, 10, AddLearnerNode, 4);
     net.settle();
@@ -73,7 +73,7 @@ fn proposal(from: u64, entries: Vec<Entry>) -> Message {
 
 #[test]
 fn proposals_that_are_no_changes_of_etcd_are_dropped() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     let last = net.peer(1).driver.status().last_index;
     let entry = |entry_type, data| Entry { entry_type, data, ..Entry::default() };
@@ -93,7 +93,7 @@ fn proposals_that_are_no_changes_of_etcd_are_dropped() {
 
 #[test]
 fn a_refused_change_changes_nothing_and_blocks_nothing() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.change(1, 10, AddNode, 2);
     net.change(1, 11, RemoveNode, 9);
@@ -106,7 +106,7 @@ fn a_refused_change_changes_nothing_and_blocks_nothing() {
 
 #[test]
 fn changes_wait_for_the_one_before() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.slow_disks.extend([2, 3]);
     for node in [4, 5, 6] {
@@ -122,9 +122,10 @@ fn changes_wait_for_the_one_before() {
 
 #[test]
 fn changes_of_followers_wait_for_the_one_before() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
-    // The follower applies the first change and answers its client before the leader applies it.
+    // The follower applies the first change and responds to its client before the leader applies
+    // it.
     net.slow_apply.insert(1);
     for node in [4, 5, 6] {
         net.change(2, node, AddLearnerNode, node);
@@ -139,7 +140,7 @@ fn changes_of_followers_wait_for_the_one_before() {
 
 #[test]
 fn a_removed_leader_steps_down_and_refuses_proposals() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.change(1, 10, RemoveNode, 1);
     net.settle();
@@ -158,7 +159,7 @@ fn a_removed_leader_steps_down_and_refuses_proposals() {
 
 #[test]
 fn a_removed_leaders_own_writes_may_still_finish() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.change(1, 10, RemoveNode, 1);
     net.propose(1, 11, "put a");
@@ -174,7 +175,7 @@ fn a_removed_leaders_own_writes_may_still_finish() {
 
 #[test]
 fn the_last_voter_cannot_be_removed() {
-    let mut net = Net::founded(&[1], 7);
+    let mut net = Net::bootstrapped(&[1], 7);
     net.elect(1);
     let driver = &mut net.peer(1).driver;
     driver.step(Input::ProposeConfChange(RequestId(1), change(1, RemoveNode, 1)));
@@ -192,7 +193,7 @@ fn the_last_voter_cannot_be_removed() {
 
 #[test]
 fn sole_term_is_set_only_for_a_leading_sole_voter() {
-    let mut net = Net::founded(&[1], 7);
+    let mut net = Net::bootstrapped(&[1], 7);
     net.elect(1);
     let term = net.peer(1).driver.status().term;
     assert_eq!(net.peer(1).driver.sole_term(), Some(term));
@@ -234,7 +235,7 @@ fn remove_leader_secretly(net: &mut Net) -> LogIndex {
 
 #[test]
 fn a_removed_leader_repeats_the_removal_notice() {
-    let mut net = Net::founded(&[1, 2], 7);
+    let mut net = Net::bootstrapped(&[1, 2], 7);
     let removal = remove_leader_secretly(&mut net);
     net.slow_apply.clear();
     net.tick(30);
@@ -248,7 +249,7 @@ fn a_removed_leader_repeats_the_removal_notice() {
 
 #[test]
 fn a_refused_vote_contains_the_commit_index() {
-    let mut net = Net::founded(&[1, 2], 7);
+    let mut net = Net::bootstrapped(&[1, 2], 7);
     let removal = remove_leader_secretly(&mut net);
     // Member 2 does not have this entry, so member 1 refuses its vote to member 2.
     net.propose(1, 11, "put a");
@@ -266,7 +267,7 @@ fn a_refused_vote_contains_the_commit_index() {
 
 #[test]
 fn a_silent_removed_leader_is_replaced() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.change(1, 10, RemoveNode, 1);
     net.slow_apply.insert(1);
@@ -278,7 +279,7 @@ fn a_silent_removed_leader_is_replaced() {
 
 #[test]
 fn a_removed_leader_that_does_not_know_it_is_replaced() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.slow_apply.insert(1);
     net.change(1, 10, RemoveNode, 1);
@@ -294,7 +295,7 @@ fn a_removed_leader_that_does_not_know_it_is_replaced() {
 
 #[test]
 fn a_sole_voter_leads_at_once_after_a_restart() {
-    let mut net = Net::founded(&[1, 2], 7);
+    let mut net = Net::bootstrapped(&[1, 2], 7);
     net.elect(1);
     net.change(1, 10, RemoveNode, 2);
     net.settle();
@@ -307,7 +308,7 @@ fn a_sole_voter_leads_at_once_after_a_restart() {
 
 #[test]
 fn a_removed_leader_is_replaced_at_once() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.change(1, 10, RemoveNode, 1);
     net.settle();
@@ -320,7 +321,7 @@ fn a_removed_leader_is_replaced_at_once() {
 
 #[test]
 fn an_outdated_successor_is_replaced_at_once() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.slow_apply.extend([1, 2, 3]);
     net.change(1, 10, RemoveNode, 1);
@@ -350,7 +351,7 @@ fn an_outdated_successor_is_replaced_at_once() {
 
 #[test]
 fn a_successor_that_lost_the_vote_leads_as_soon_as_it_is_alone() {
-    let mut net = Net::founded(&[1, 2], 7);
+    let mut net = Net::bootstrapped(&[1, 2], 7);
     let removal = remove_leader_secretly(&mut net);
     // The removed member 1 has one more entry than member 2, so it refuses its vote. The response
     // also reveals the removal.
@@ -367,7 +368,7 @@ fn a_successor_that_lost_the_vote_leads_as_soon_as_it_is_alone() {
 #[test]
 fn the_last_member_remembers_a_removal_after_a_power_loss() {
     for (stays, leaves) in [(1, 2), (2, 1)] {
-        let mut net = Net::founded(&[1, 2], 7);
+        let mut net = Net::bootstrapped(&[1, 2], 7);
         net.elect(1);
         net.change(1, 1, RemoveNode, leaves);
         // The crash comes before any later write that would sync the commit index.
@@ -387,7 +388,7 @@ fn the_last_member_remembers_a_removal_after_a_power_loss() {
 
 #[test]
 fn a_learner_forgets_a_silent_leader_as_soon_as_a_voter_would() {
-    let mut net = Net::founded(&[1, 2, 3], 7);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.join(4);
     net.change(1, 1, AddLearnerNode, 4);

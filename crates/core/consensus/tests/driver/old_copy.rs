@@ -10,7 +10,7 @@ use crate::harness::{Net, Wal};
 /// Returns members 1 to 3, led by 1, and an older copy of one member's data directory. Five more
 /// entries were committed after the copy; member 3 does not have them.
 fn net_with_an_old_copy(of: u64, seed: u64) -> (Net, (Wal, u64)) {
-    let mut net = Net::founded(&[1, 2, 3], seed);
+    let mut net = Net::bootstrapped(&[1, 2, 3], seed);
     net.elect(1);
     net.propose(1, 1, "put old");
     net.tick(2);
@@ -106,7 +106,7 @@ fn no_leader_is_elected_without_the_lost_entries() {
 /// The harness fails when two members lead in one term.
 #[test]
 fn an_old_copy_does_not_vote_twice_in_a_term() {
-    let mut net = Net::founded(&[1, 2, 3], 5);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     let copy = net.copy(2);
     net.cut.insert(3);
     net.elect(1);
@@ -165,7 +165,7 @@ fn the_last_copy_of_committed_entries_is_kept() {
 #[test]
 fn the_remaining_members_continue() {
     for seed in 0..20 {
-        let mut net = Net::founded(&[1, 2, 3], seed);
+        let mut net = Net::bootstrapped(&[1, 2, 3], seed);
         net.elect(1);
         net.propose(1, 1, "put a");
         net.tick(2);
@@ -202,7 +202,7 @@ fn a_member_with_lost_entries_gives_up_a_silent_leader() {
 /// The restarted member would wait forever for a better log whose owner cannot lead.
 #[test]
 fn a_removed_member_does_not_offer_its_log() {
-    let mut net = Net::founded(&[1, 2, 3], 1);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 1);
     net.elect(1);
     net.cut.insert(2);
     net.change(1, 1, proto::raftpb::ConfChangeType::RemoveNode, 3);
@@ -217,7 +217,7 @@ fn a_removed_member_does_not_offer_its_log() {
 #[test]
 fn a_copy_that_knows_none_of_the_members_asks_the_candidate() {
     use proto::raftpb::ConfChangeType::{AddNode, RemoveNode};
-    let mut net = Net::founded(&[1, 2, 3], 1);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 1);
     net.elect(1);
     net.checkpoint(1);
     let copy = net.copy(1);
@@ -240,7 +240,7 @@ fn a_copy_that_knows_none_of_the_members_asks_the_candidate() {
 
 #[test]
 fn a_vote_request_waits_for_the_end_of_the_check() {
-    let mut net = Net::founded(&[1, 2, 3], 1);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 1);
     net.elect(1);
     net.cut.insert(2);
     net.crash(2, 0, false);
@@ -256,7 +256,7 @@ fn a_vote_request_waits_for_the_end_of_the_check() {
 /// term. It must keep campaigning: if its log is the longest, the others wait for it to lead.
 #[test]
 fn a_candidate_campaigns_again_after_a_late_reply_with_a_higher_term() {
-    let mut net = Net::founded(&[1, 2, 3], 1);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 1);
     net.elect(1);
     net.cut.insert(1);
     net.tick(60);

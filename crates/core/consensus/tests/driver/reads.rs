@@ -9,7 +9,7 @@ use crate::harness::Net;
 
 #[test]
 fn every_member_serves_reads() {
-    let mut net = Net::founded(&[1, 2, 3], 5);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.elect(1);
     net.propose(1, 1, "put a");
     net.settle();
@@ -23,7 +23,7 @@ fn every_member_serves_reads() {
 
 #[test]
 fn reads_of_one_drain_share_a_round() {
-    let mut net = Net::founded(&[1, 2, 3], 5);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.elect(1);
     for request in 0..100 {
         net.read_floor.insert(RequestId(request), 0);
@@ -38,7 +38,7 @@ fn reads_of_one_drain_share_a_round() {
 
 #[test]
 fn reads_before_the_first_commit_wait_for_it() {
-    let mut net = Net::founded(&[1, 2, 3], 5);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.slow_disks.extend([2, 3]);
     net.step(1, Input::Campaign);
     net.settle();
@@ -50,12 +50,12 @@ fn reads_before_the_first_commit_wait_for_it() {
     assert!(net.seen.reads.is_empty(), "nothing of its term is committed yet");
     net.slow_disks.clear();
     net.settle();
-    assert_eq!(net.seen.reads.len(), 1, "answered without a tick");
+    assert_eq!(net.seen.reads.len(), 1, "completed without a tick");
 }
 
 #[test]
 fn a_follower_that_has_acknowledged_waits_for_the_first_commit_too() {
-    let mut net = Net::founded(&[1, 2, 3], 5);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.slow_disks.extend([2, 3]);
     net.step(1, Input::Campaign);
     net.settle();
@@ -73,7 +73,7 @@ fn a_follower_that_has_acknowledged_waits_for_the_first_commit_too() {
 
 #[test]
 fn lost_rounds_are_sent_again() {
-    let mut net = Net::founded(&[1, 2, 3], 5);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.elect(1);
     net.cut.insert(2);
     net.read(2, 1);
@@ -87,7 +87,7 @@ fn lost_rounds_are_sent_again() {
 
 #[test]
 fn reads_without_a_leader_wait_for_one() {
-    let mut net = Net::founded(&[1, 2, 3], 5);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.read(3, 1);
     net.settle();
     assert!(net.seen.reads.is_empty());
@@ -97,8 +97,8 @@ fn reads_without_a_leader_wait_for_one() {
 }
 
 #[test]
-fn cancelled_reads_are_never_answered() {
-    let mut net = Net::founded(&[1, 2, 3], 5);
+fn cancelled_reads_never_complete() {
+    let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.read(3, 1);
     net.step(3, Input::CancelReads);
     net.elect(1);
@@ -107,8 +107,8 @@ fn cancelled_reads_are_never_answered() {
 }
 
 #[test]
-fn reads_of_a_go_follower_are_answered() {
-    let mut net = Net::founded(&[1, 2, 3], 5);
+fn a_go_follower_gets_a_read_index() {
+    let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.elect(1);
     net.cut.insert(3);
     net.step(2, Input::Tick);
@@ -129,7 +129,7 @@ fn reads_of_a_go_follower_are_answered() {
         net.deliver(message, false);
         net.write_one(2);
     }
-    let response = response.expect("an answer");
+    let response = response.expect("a response");
     assert_eq!((response.to, response.entries[0].data.clone()), (3, context));
     assert_eq!(response.index, net.peer(1).driver.status().commit.0);
 }
@@ -137,7 +137,7 @@ fn reads_of_a_go_follower_are_answered() {
 /// Reproduces etcd issue 20418.
 #[test]
 fn a_repeated_request_is_not_confirmed_by_old_responses() {
-    let mut net = Net::founded(&[1, 2, 3, 4, 5], 5);
+    let mut net = Net::bootstrapped(&[1, 2, 3, 4, 5], 5);
     net.elect(1);
     net.read(2, 1);
     let request = net.wire[0].clone();

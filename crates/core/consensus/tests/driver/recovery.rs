@@ -93,7 +93,7 @@ fn inconsistent_logs_are_refused() {
 
 #[test]
 fn unacknowledged_entries_may_be_lost_in_a_crash() {
-    let mut net = Net::founded(&[1, 2, 3], 11);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 11);
     net.elect(1);
     net.propose(1, 1, "put a");
     net.settle();
@@ -109,7 +109,7 @@ fn unacknowledged_entries_may_be_lost_in_a_crash() {
 
 #[test]
 fn a_whole_cluster_restarts() {
-    let mut net = Net::founded(&[1, 2, 3], 11);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 11);
     net.elect(1);
     for request in 0..5 {
         net.propose(1, request, "put a");
@@ -129,7 +129,7 @@ fn a_whole_cluster_restarts() {
 
 #[test]
 fn force_new_cluster_lets_one_member_continue() {
-    let mut net = Net::founded(&[1, 2, 3], 11);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 11);
     net.elect(1);
     net.propose(1, 1, "put a");
     net.settle();

@@ -9,7 +9,7 @@ use crate::harness::{Net, options};
 
 #[test]
 fn commits_only_what_is_durable() {
-    let mut net = Net::founded(&[1], 1);
+    let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     net.slow_disks.insert(1);
     net.propose(1, 10, "put a");
@@ -28,7 +28,7 @@ fn commits_only_what_is_durable() {
 
 #[test]
 fn leads_without_waiting_for_an_election_timeout() {
-    let mut net = Net::founded(&[1], 1);
+    let mut net = Net::bootstrapped(&[1], 1);
     assert_eq!(net.peer(1).role, Role::Leader);
     net.propose(1, 10, "put a");
     net.settle();
@@ -40,12 +40,12 @@ fn leads_without_waiting_for_an_election_timeout() {
 
 #[test]
 fn waits_for_the_election_timeout_unless_it_is_the_sole_voter() {
-    let mut net = Net::founded(&[1, 2], 1);
+    let mut net = Net::bootstrapped(&[1, 2], 1);
     net.join(3);
     net.settle();
     assert!(net.peers.values().all(|peer| peer.role == Role::Follower));
     // Member 1 was once the only voter. Its log also contains the addition of a second voter.
-    let mut net = Net::founded(&[1], 1);
+    let mut net = Net::bootstrapped(&[1], 1);
     net.join(2);
     net.change(1, 10, proto::raftpb::ConfChangeType::AddNode, 2);
     net.settle();
@@ -56,7 +56,7 @@ fn waits_for_the_election_timeout_unless_it_is_the_sole_voter() {
 
 #[test]
 fn wins_no_election_while_its_log_is_not_durable() {
-    let mut net = Net::founded(&[1], 1);
+    let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     net.slow_disks.insert(1);
     net.propose(1, 10, "put a");
@@ -87,7 +87,7 @@ fn wins_no_election_while_its_log_is_not_durable() {
 
 #[test]
 fn a_drain_makes_one_batch() {
-    let mut net = Net::founded(&[1], 1);
+    let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     let driver = &mut net.peer(1).driver;
     for request in 0..50 {
@@ -107,7 +107,7 @@ fn a_drain_makes_one_batch() {
 
 #[test]
 fn reads_at_its_commit_index_at_once() {
-    let mut net = Net::founded(&[1], 1);
+    let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     net.read(1, 7);
     let commit = net.peer(1).driver.status().commit.0;
@@ -116,7 +116,7 @@ fn reads_at_its_commit_index_at_once() {
 
 #[test]
 fn rejects_without_a_leader() {
-    let mut net = Net::founded(&[1, 2], 1);
+    let mut net = Net::bootstrapped(&[1, 2], 1);
     net.propose(1, 10, "put a");
     net.change(1, 11, proto::raftpb::ConfChangeType::AddNode, 3);
     net.change(1, 12, proto::raftpb::ConfChangeType::AddNode, 0);
@@ -144,7 +144,7 @@ fn an_empty_member_never_campaigns() {
 
 #[test]
 fn entries_to_apply_stay_within_the_window() {
-    let mut net = Net::founded(&[1], 1);
+    let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     let base = net.peer(1).applied;
     let count = types::limits::APPLIED_LAG_MAX + 10;
@@ -179,7 +179,7 @@ fn applied_count(effects: &[Effect]) -> u64 {
 
 #[test]
 fn compaction_frees_memory_up_to_what_is_applied() {
-    let mut net = Net::founded(&[1], 1);
+    let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     for request in 0..10 {
         net.propose(1, request, "put x");

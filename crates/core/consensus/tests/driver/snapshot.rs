@@ -7,7 +7,7 @@ use types::NodeId;
 use crate::harness::Net;
 
 fn net_with_a_slow_member() -> Net {
-    let mut net = Net::founded(&[1, 2, 3], 9);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 9);
     net.elect(1);
     net.cut.insert(3);
     for request in 0..10 {
@@ -33,7 +33,7 @@ fn a_slow_follower_installs_a_snapshot_and_continues() {
     assert_eq!(progress.state, ProgressState::Replicate);
 }
 
-/// Processes everything except the answer to `WantSnapshot`.
+/// Processes everything except the response to `WantSnapshot`.
 fn run_until_snapshot_is_wanted(net: &mut Net) {
     for _ in 0..20 {
         net.step(1, Input::Tick);
@@ -56,7 +56,7 @@ fn a_snapshot_is_requested_only_once() {
     let mut net = net_with_a_slow_member();
     run_until_snapshot_is_wanted(&mut net);
     assert_eq!(net.peer(1).wanted_by, Some(NodeId(3)));
-    // The harness fails when the request is repeated before it is answered.
+    // The harness fails when the request is repeated before it is completed.
     for _ in 0..5 {
         net.step(1, Input::Tick);
         while let Some(message) = net.wire.pop_front() {
@@ -210,7 +210,7 @@ fn a_crash_after_the_record_installs_at_the_next_start() {
 
 #[test]
 fn a_learner_joins_by_snapshot() {
-    let mut net = Net::founded(&[1, 2, 3], 9);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 9);
     net.elect(1);
     for request in 0..10 {
         net.propose(1, request, "put x");
@@ -226,7 +226,7 @@ fn a_learner_joins_by_snapshot() {
 
 #[test]
 fn a_change_older_than_a_received_snapshot_is_not_put_on_top() {
-    let mut net = Net::founded(&[1, 2, 3], 9);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 9);
     net.elect(1);
     net.slow_apply.insert(3);
     net.change(1, 50, ConfChangeType::AddLearnerNode, 4);

@@ -29,7 +29,7 @@ const REPLY: &str = concat!(
 /// Returns members 1 and 2 in term 2. Member 2 has acknowledged entry 4, and has just restarted
 /// with a log that ends at entry 3.
 fn net_after_a_restart() -> Net {
-    let mut net = Net::founded(&[1, 2], 1);
+    let mut net = Net::bootstrapped(&[1, 2], 1);
     net.elect(1);
     let copy = net.copy(2);
     net.propose(1, 1, "put a");

@@ -234,7 +234,7 @@ fn misaddressed_messages_are_ignored() {
 }
 
 fn led_by_1(ids: &[u64]) -> Net {
-    let mut net = Net::founded(ids, 5);
+    let mut net = Net::bootstrapped(ids, 5);
     net.elect(1);
     net
 }

@@ -21,7 +21,7 @@ fn message_types_inside_a_member_are_refused() {
 
 #[test]
 fn responses_of_unknown_members_are_ignored() {
-    let mut net = Net::founded(&[1, 2, 3], 13);
+    let mut net = Net::bootstrapped(&[1, 2, 3], 13);
     net.elect(1);
     let term = net.peer(1).driver.status().term.0;
     for message_type in [MessageType::AppResp, MessageType::HeartbeatResp, MessageType::VoteResp] {
@@ -40,7 +40,7 @@ fn responses_of_unknown_members_are_ignored() {
 fn random_messages_do_not_panic() {
     let mut random = crate::chaos::Random(1);
     for role in [1, 2] {
-        let mut net = Net::founded(&[1, 2, 3], 13);
+        let mut net = Net::bootstrapped(&[1, 2, 3], 13);
         net.elect(1);
         net.propose(1, 1, "put a");
         net.settle();

@@ -129,7 +129,7 @@ fn first_append_of_a_new_member() {
 }
 
 #[test]
-fn errors() {
+fn malformed_records_are_errors() {
     let first = hex("02 000000000000000a 0803 2002 2802 3004 4003");
     let with = |tail: &str| {
         let tail = hex(tail);

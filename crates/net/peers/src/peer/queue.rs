@@ -43,8 +43,8 @@ pub(crate) fn entry_bytes(message: &Message) -> usize {
 
 impl Sender {
     pub(crate) fn try_send(&self, message: Message) -> Result<(), Refused> {
-        let place = match self.queue.try_reserve() {
-            Ok(place) => place,
+        let permit = match self.queue.try_reserve() {
+            Ok(permit) => permit,
             Err(mpsc::error::TrySendError::Full(())) => return Err(Refused::Full),
             Err(mpsc::error::TrySendError::Closed(())) => {
                 return Err(Refused::NotTaken(Box::new(message)));
@@ -57,7 +57,7 @@ impl Sender {
             }
             self.bytes.fetch_add(bytes, Ordering::Relaxed);
         }
-        place.send((message, bytes));
+        permit.send((message, bytes));
         Ok(())
     }
 }

@@ -19,7 +19,7 @@ use crate::stream_writer::Granted;
 use crate::transport::Transport;
 use crate::url_picker::parse_urls;
 
-/// Answers `POST /raft`, which contains a single message.
+/// Responds to `POST /raft`, which contains a single message.
 pub(crate) async fn pipeline(transport: &Transport, request: Request<Incoming>) -> Reply {
     if request.method() != Method::POST {
         return reply::wrong_method(Some("POST"));
@@ -120,7 +120,7 @@ pub(crate) fn refused(error: &StepError) -> Option<Reply> {
     }
 }
 
-/// Answers a peer that requests a stream: refuses it with the reason, or returns a response
+/// Responds to a peer that requests a stream: refuses it with the reason, or returns a response
 /// with the extension [`Granted`], whose body the caller must provide.
 pub(crate) fn stream(transport: &Transport, request: &Request<Incoming>) -> Reply {
     if request.method() != Method::GET {

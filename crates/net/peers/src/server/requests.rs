@@ -19,7 +19,7 @@ use crate::transport::Transport;
 
 const JSON: &str = "application/json";
 
-/// Answers one request.
+/// Responds to one request.
 pub(crate) async fn respond(transport: Transport, request: Request<Incoming>) -> Reply {
     let path = request.uri().path();
     match path {

@@ -25,7 +25,7 @@ use crate::limits;
 use crate::message_codec::{Decoder, StreamError};
 use crate::transport::Transport;
 
-/// Receives a snapshot and answers the request.
+/// Receives a snapshot and responds to the request.
 pub(crate) async fn receive(transport: Transport, request: Request<Incoming>) -> Reply {
     if request.method() != Method::POST {
         return reply::wrong_method(Some("POST"));
@@ -73,9 +73,9 @@ async fn store(transport: Transport, mut body: Incoming) -> Reply {
     let from = NodeId(message.from);
     let sink = shared.api.receive_snapshot();
     let transfer = stats.snapshots_in.begin();
-    let place = shared.snapshots_in.try_acquire();
-    let saved = match place {
-        Ok(_place) => save(sink, &message, rest, &mut body).await,
+    let permit = shared.snapshots_in.try_acquire();
+    let saved = match permit {
+        Ok(_permit) => save(sink, &message, rest, &mut body).await,
         Err(_none) => Err(io::Error::other("too many snapshots are being received")),
     };
     match saved {

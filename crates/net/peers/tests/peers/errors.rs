@@ -45,7 +45,7 @@ const NOT_FOUND: &str = "404 page not found\n";
 const WRONG_METHOD: &str = "Method Not Allowed\n";
 
 #[tokio::test]
-async fn paths_and_methods() {
+async fn unknown_paths_and_wrong_methods_are_refused() {
     let member = Member::start(0xa).await;
     for (method, path, status, text) in [
         ("GET", "/", 404, NOT_FOUND),
@@ -76,7 +76,7 @@ async fn paths_and_methods() {
 }
 
 #[tokio::test]
-async fn small_handlers() {
+async fn members_version_and_probing_are_served() {
     let member = Member::start(0xa).await;
     let members = raw(&member.address, "GET", "/members", "", b"").await;
     assert_eq!(members.status, 200);
@@ -103,7 +103,7 @@ async fn small_handlers() {
 }
 
 #[tokio::test]
-async fn pipeline_table() {
+async fn invalid_pipeline_requests_are_refused() {
     let member = Member::start(0xa).await;
     let good = raft_headers("b");
     let old = good.replace("3.5.1", "2.3.8");
@@ -132,7 +132,7 @@ async fn pipeline_table() {
 }
 
 #[tokio::test]
-async fn step_errors() {
+async fn each_step_error_has_its_http_status() {
     let member = Member::start(0xa).await;
     let good = raft_headers("b");
     let message = Message { from: 0xb, to: 0xa, term: 1, ..Message::default() }.encode();
@@ -149,7 +149,7 @@ async fn step_errors() {
 }
 
 #[tokio::test]
-async fn stream_table() {
+async fn invalid_stream_requests_are_refused() {
     let member = Member::start(0xa).await;
     member.transport.add_peer(NodeId(0xb), &["http://127.77.0.1:1".to_owned()]);
     member.node.removed.lock().insert(NodeId(0xdead));
@@ -175,7 +175,7 @@ async fn stream_table() {
 }
 
 #[tokio::test]
-async fn snapshot_table() {
+async fn invalid_snapshot_requests_are_refused() {
     let member = Member::start(0xa).await;
     let good = raft_headers("b");
     let framed = |bytes: &[u8]| {

@@ -163,7 +163,7 @@ async fn next_url_is_tried_after_a_failure() {
 }
 
 #[tokio::test]
-async fn unix_sockets() {
+async fn peers_connect_over_unix_sockets() {
     let dir = std::env::temp_dir().join(format!("transport-unix-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
     let path = dir.join("peer");
@@ -189,7 +189,7 @@ async fn unix_sockets() {
 }
 
 #[tokio::test]
-async fn client_calls() {
+async fn the_client_queries_a_peer_and_skips_dead_urls() {
     let a = Member::start(0xa).await;
     let timeout = Duration::from_secs(5);
     let (closed, closed_address) = listen().await;

@@ -230,7 +230,7 @@ async fn the_bytes_of_a_stream_in_each_version_of_http() {
 }
 
 #[tokio::test]
-async fn a_proxy_may_answer_without_chunks() {
+async fn a_proxy_may_respond_without_chunks() {
     let (a, (listener, address)) = (Member::start(0xa).await, listen().await);
     let message = Message { to: 0xa, from: B.0, ..Message::default() };
     let mut response =

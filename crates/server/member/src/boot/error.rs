@@ -71,7 +71,7 @@ pub enum BootError {
     },
     /// The data directory has no log, and no [`super::BootstrapData`] was given from which to create one.
     #[error("no log in {path} and no cluster to bootstrap")]
-    NothingToFound {
+    NoBootstrapData {
         /// The directory in which the log was expected.
         path: PathBuf,
     },
@@ -84,7 +84,7 @@ impl BootError {
     pub fn damage(&self) -> Option<String> {
         let is_damage = match self {
             Self::Mismatch { why, .. } => return Some(why.to_string()),
-            Self::NothingToFound { .. } => return Some("there is no log".to_owned()),
+            Self::NoBootstrapData { .. } => return Some("there is no log".to_owned()),
             Self::Wal(
                 WalError::SegmentNotFound { .. }
                 | WalError::SnapshotMismatch { .. }

@@ -119,7 +119,7 @@ impl Pair<'_> {
         }
     }
 
-    /// Reads the log inside the data directory. Returns `None` if that log is missing, damaged, or
+    /// Reads the log inside the data directory. Returns `None` if that log is missing, corrupt, or
     /// the one in use.
     fn read_log_inside(&self) -> Option<Replay> {
         let dir = log_inside(self.paths);

@@ -66,7 +66,7 @@ impl VolumeState {
 
     /// Returns what [`super::open`] needs to create the log, unless the plan restores one.
     #[must_use]
-    pub fn founding(&self) -> Option<BootstrapData> {
+    pub fn bootstrap_data(&self) -> Option<BootstrapData> {
         let (local, plan) = self.unused_id.zip(self.plan.as_ref())?;
         let members = match plan.source {
             Source::Nothing => plan.members.iter().map(Identity::to_member).collect(),

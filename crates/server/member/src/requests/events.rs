@@ -39,7 +39,7 @@ struct Kept {
     current: i64,
 }
 
-/// Answers a request if that needs no rows, as for a client that is up to date.
+/// Responds to a request if that needs no rows, as for a client that is up to date.
 #[must_use]
 pub fn respond_from_memory(machine: &Machine, request: &EventsRequest) -> Option<EventsResponse> {
     let kept = if request.v2 { v2::kept(machine) } else { v3::kept(machine) };

@@ -19,7 +19,7 @@ pub struct OverlayHistory<'a> {
 impl History for OverlayHistory<'_> {
     fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         let reader = Reader::new(self.overlay, self.view);
-        reader.get(Bucket::Key, &revision.to_live()).map_err(|error| fault(&error))
+        reader.get(Bucket::Key, &revision.to_live()).map_err(|error| read_error(&error))
     }
 
     fn scan(
@@ -36,7 +36,7 @@ impl History for OverlayHistory<'_> {
             };
             visit(revision, tombstone, &Bytes::copy_from_slice(value))
         });
-        scanned.map_err(|error| fault(&error))?;
+        scanned.map_err(|error| read_error(&error))?;
         malformed.map_or(Ok(()), |text| Err(HistoryError(text)))
     }
 }
@@ -52,7 +52,7 @@ pub struct ViewSource<'a> {
 
 impl apply::Source for ViewSource<'_> {
     fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
-        self.view.get(bucket, key).map_err(|error| fault(&error))
+        self.view.get(bucket, key).map_err(|error| read_error(&error))
     }
 
     fn scan(
@@ -61,14 +61,16 @@ impl apply::Source for ViewSource<'_> {
         from: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), HistoryError> {
-        self.view.scan(bucket, from, visit).map_err(|error| fault(&error))
+        self.view.scan(bucket, from, visit).map_err(|error| read_error(&error))
     }
 
     fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, apply::FatalError> {
         let count = self.threads.max(1);
         let read = |index| {
             apply::collect_run(bytes_max / count, |add| {
-                self.view.scan_part(Bucket::Key, (index, count), add).map_err(|error| fault(&error))
+                self.view
+                    .scan_part(Bucket::Key, (index, count), add)
+                    .map_err(|error| read_error(&error))
             })
         };
         std::thread::scope(|scope| {
@@ -89,7 +91,7 @@ impl apply::Source for ViewSource<'_> {
 
 /// Converts an error of the database, keeping its causes.
 #[must_use]
-pub fn fault(error: &EngineError) -> HistoryError {
+pub fn read_error(error: &EngineError) -> HistoryError {
     HistoryError(with_causes(error))
 }
 
@@ -111,11 +113,11 @@ mod tests {
         let refused = || std::io::Error::from_raw_os_error(5);
         let engine =
             EngineError::Bolt(bolt::BoltError::Io { path: "/db".into(), source: refused() });
-        let HistoryError(text) = fault(&engine);
+        let HistoryError(text) = read_error(&engine);
         assert_eq!(text, format!("access database /db: {}", refused()));
         // Apply reports a database error in this form.
-        let fault = apply::FatalError::from(HistoryError(text.clone()));
-        assert_eq!(fault.to_string(), format!("read database: read key history: {text}"));
+        let error = apply::FatalError::from(HistoryError(text.clone()));
+        assert_eq!(error.to_string(), format!("read database: read key history: {text}"));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use backend::{Overlay, Reader, View};
 use mvcc::HistoryError;
 use types::Bucket;
 
-use crate::shared::history::fault;
+use crate::shared::history::read_error;
 use crate::shared::state::State;
 
 /// Rows of the bucket `etchAuthors` that can be read without a lock.
@@ -29,6 +29,6 @@ impl State {
 impl authors::Rows for Stamps {
     fn scan(&self, from: &[u8], visit: Visit<'_>) -> Result<(), HistoryError> {
         let reader = Reader::new(&self.overlay, &self.view);
-        reader.scan(Bucket::Authors, from, visit).map_err(|error| fault(&error))
+        reader.scan(Bucket::Authors, from, visit).map_err(|error| read_error(&error))
     }
 }

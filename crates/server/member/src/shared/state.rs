@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use types::{Bucket, LogIndex, NodeId, Op, RevKey, Revision};
 
 use crate::receipt::Receipt;
-use crate::shared::history::{OverlayHistory, fault};
+use crate::shared::history::{OverlayHistory, read_error};
 
 /// The usual size of a page of the database.
 const PAGE_BYTES: u64 = 4096;
@@ -277,7 +277,7 @@ impl History for State {
         let change = self.blocking_read().overlay.get(Bucket::Key, &key).cloned();
         match change {
             Some(change) => Ok(change),
-            None => self.view().get(Bucket::Key, &key).map_err(|error| fault(&error)),
+            None => self.view().get(Bucket::Key, &key).map_err(|error| read_error(&error)),
         }
     }
 

@@ -111,8 +111,8 @@ impl Step for Apply {
 }
 
 impl From<apply::FatalError> for FatalError {
-    fn from(fault: apply::FatalError) -> Self {
-        Self(format!("apply: {fault}"))
+    fn from(error: apply::FatalError) -> Self {
+        Self(format!("apply: {error}"))
     }
 }
 

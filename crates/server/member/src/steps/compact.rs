@@ -17,7 +17,7 @@ use types::{Bucket, Op, RevKey, Revision};
 use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::message::{ApplyJob, CaptureFor, Generation, HistoryRows, Message, ToCompact};
-use crate::shared::history::{ViewSource, fault};
+use crate::shared::history::{ViewSource, read_error};
 use crate::steps::handles::CompactHandles;
 
 /// How often a compaction checks whether the reads that it waits for have ended.
@@ -99,9 +99,9 @@ impl Compact {
     ) -> Result<Stage, HistoryError> {
         let view = self.shared.state.view();
         let rows_max = self.shared.options.compaction.batch_rows;
-        let batch = Batch::read(view.as_ref(), from, at, rows_max).map_err(|it| fault(&it))?;
+        let batch = Batch::read(view.as_ref(), from, at, rows_max).map_err(|it| read_error(&it))?;
         let Batch { rows, values, bytes, next } = batch;
-        let previous = finished_compaction(view.as_ref()).map_err(|it| fault(&it))?;
+        let previous = finished_compaction(view.as_ref()).map_err(|it| read_error(&it))?;
         if from == RevKey::default() {
             self.pruner = Pruner::default();
             self.hash = (previous < at).then(|| CompactionHash::new(at, previous));

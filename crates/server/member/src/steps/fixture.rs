@@ -59,8 +59,8 @@ fn start_with(
     let mut options = Options::alone(disk, paths, ClusterVersion::new(3, 5));
     change(&mut options);
     let members = vec![Member { id: NodeId(1), ..Member::default() }];
-    let founding = BootstrapData { local: NodeId(1), cluster_id: ClusterId(1), members };
-    let booted = boot::open(&options, Some(&founding)).unwrap();
+    let bootstrap = BootstrapData { local: NodeId(1), cluster_id: ClusterId(1), members };
+    let booted = boot::open(&options, Some(&bootstrap)).unwrap();
     let host = Arc::new(Surroundings { now: Instant::now().into(), sent: Mutex::default() });
     let attributes = Attributes { name: "m".into(), client_urls: Vec::new() };
     let setup = Setup { options, tuning, duties, attributes, clock: Arc::clone(&host) as _ };

@@ -156,14 +156,14 @@ impl Step for Log {
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
-        let fault = FatalError::during("write log");
+        let fatal = FatalError::during("write log");
         if let Some(written) = self.unsynced.take() {
-            if let Some(number) = self.sync(written, host).map_err(fault)? {
+            if let Some(number) = self.sync(written, host).map_err(fatal)? {
                 host.send(Message::Raft(ToRaft::Persisted(number, self.receipt())));
             }
         } else if !self.jobs.is_empty() {
             let jobs = std::mem::take(&mut self.jobs);
-            let (group, began) = self.write(jobs).map_err(fault)?;
+            let (group, began) = self.write(jobs).map_err(fatal)?;
             if Bug::EarlyAck.is_on()
                 && let Some(number) = group.last
             {

@@ -49,7 +49,7 @@ pub struct Raft {
     /// Index, database and term jumps of the snapshot that raft was given since the last run.
     offered: Option<(LogIndex, Arc<dyn View>, types::TermJumps)>,
     /// When the leader last changed or was lost. Cleared once all proposals made before that have
-    /// been answered.
+    /// been completed.
     leader_changed_at: Option<Instant>,
     /// `None` unless this member leads.
     lease_keeper: Option<LeaseKeeper>,

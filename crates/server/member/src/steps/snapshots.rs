@@ -99,15 +99,15 @@ impl Step for Snapshots {
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
-        let fault = FatalError::during("save snapshot");
+        let fatal = FatalError::during("save snapshot");
         let job = self.jobs.pop_front();
         if matches!(job, Some(ToSnapshots::Recorded | ToSnapshots::Installed(_))) {
             self.purge.plan(self.shared.clock.now());
         }
         match job {
             None => {}
-            Some(ToSnapshots::Save(frozen)) => self.save(&frozen, host).map_err(fault)?,
-            Some(ToSnapshots::Recorded) => self.release(host).map_err(fault)?,
+            Some(ToSnapshots::Save(frozen)) => self.save(&frozen, host).map_err(fatal)?,
+            Some(ToSnapshots::Recorded) => self.release(host).map_err(fatal)?,
             Some(ToSnapshots::ForFollower(frozen, view)) => {
                 // Corruption must not spread to the follower.
                 view.check().map_err(FatalError::during("send snapshot"))?;

@@ -34,7 +34,7 @@ pub fn list(
     let first = kept.start.max(request.after.max(0).cast_unsigned() + 1);
     let before = request
         .before
-        .map_or(kept.end, |place| kept.end.min(place.revision.max(0).cast_unsigned()));
+        .map_or(kept.end, |position| kept.end.min(position.revision.max(0).cast_unsigned()));
     let (mut end, mut changes, mut stamps) = (before, Vec::new(), Reader::new(&stamps, Series::V2));
     while first < end && changes.len() < limit && before - end < SEARCHED_MAX {
         let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS).max(first);

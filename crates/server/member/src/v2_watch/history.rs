@@ -12,7 +12,7 @@ use v2store::event_rows::{self, row_key};
 use v2store::{EventHead, Searches};
 
 use crate::shared::Shared;
-use crate::shared::history::fault;
+use crate::shared::history::read_error;
 use crate::v2_watch::notice::V2Notice;
 
 /// The changes of one key among some events.
@@ -103,7 +103,7 @@ impl EventRows {
             start += 1;
             ControlFlow::Continue(())
         });
-        scanned.map_err(|error| fault(&error))?;
+        scanned.map_err(|error| read_error(&error))?;
         malformed.map_or(Ok(start), |text| Err(HistoryError(text)))
     }
 

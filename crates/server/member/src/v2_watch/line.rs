@@ -35,15 +35,15 @@ pub(super) struct EventSender {
 }
 
 impl EventSender {
-    /// Returns whether one more event may be sent to the watcher. `place` is the position of the
+    /// Returns whether one more event may be sent to the watcher. `position` is that of the
     /// event among the events of the same log entry. The earlier events of that entry do not count
     /// against the client, because it could not have read them yet.
-    pub(super) fn has_room(&self, place: usize) -> bool {
+    pub(super) fn has_room(&self, position: usize) -> bool {
         let events = self.waiting.events.load(Ordering::Relaxed);
         let bytes = self.waiting.bytes.load(Ordering::Relaxed);
-        let is_small =
-            events < limits::V2_WATCHER_EVENTS_SURE + place || bytes < limits::V2_WATCHER_BYTES_MAX;
-        is_small && events < (limits::V2_WATCHER_EVENTS_MAX + place).min(EVENTS_MAX)
+        let is_small = events < limits::V2_WATCHER_EVENTS_SURE + position
+            || bytes < limits::V2_WATCHER_BYTES_MAX;
+        is_small && events < (limits::V2_WATCHER_EVENTS_MAX + position).min(EVENTS_MAX)
     }
 }
 

@@ -121,7 +121,7 @@ async fn a_closed_connection_removes_its_watcher() {
 }
 
 #[tokio::test]
-async fn an_answered_watcher_is_removed_only_once() {
+async fn a_completed_watcher_is_removed_only_once() {
     let mut scene = Scene::new();
     let mut watch = scene.watch("/1/k", false, 0);
     scene.set("/1/k");
@@ -188,7 +188,7 @@ async fn watchers_get_the_events_skipped_by_a_snapshot_or_end() {
 }
 
 #[tokio::test]
-async fn an_event_found_in_the_history_answers_the_watcher() {
+async fn an_event_found_in_the_history_completes_the_watcher() {
     let mut scene = Scene::new();
     for _ in 0..5 {
         scene.set("/1/k");

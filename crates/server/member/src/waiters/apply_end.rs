@@ -10,7 +10,7 @@ use super::{Deliveries, Outcome, WaiterTables};
 pub(crate) struct ApplyEnd(pub(super) Arc<WaiterTables>);
 
 impl ApplyEnd {
-    /// Answers the given proposals with their outcomes.
+    /// Completes the given proposals with their outcomes.
     pub(crate) fn settle(&self, outcomes: Vec<(RequestId, Outcome)>) {
         if outcomes.is_empty() {
             return;
@@ -21,8 +21,8 @@ impl ApplyEnd {
         responses.give(tables);
     }
 
-    /// Records that all entries up to `index` are applied, and answers the proposals in `outcomes`
-    /// and the reads that waited for this index.
+    /// Records that all entries up to `index` are applied, and completes the proposals in
+    /// `outcomes` and the reads that waited for this index.
     pub(crate) fn applied(&self, index: LogIndex, outcomes: Vec<(RequestId, Outcome)>) {
         let mut tables = self.0.lock();
         let mut responses = Deliveries::default();

@@ -35,10 +35,10 @@ impl Outcome {
 }
 
 /// The outcome of a linearizable read request: success means that this member's state is recent
-/// enough to answer the read.
+/// enough to serve the read.
 pub type ReadResult = Result<(), EtcdError>;
 
-/// An answer, with the senders that deliver it to the waiting requests.
+/// A response, with the senders that deliver it to the waiting requests.
 #[derive(Debug)]
 pub(super) enum Delivery {
     /// The outcome of one proposal.
@@ -48,7 +48,7 @@ pub(super) enum Delivery {
 }
 
 impl Delivery {
-    /// Sends the answer. Requests whose clients have disconnected are skipped.
+    /// Sends the response. Requests whose clients have disconnected are skipped.
     pub(super) fn give(self) {
         match self {
             Self::Proposal(sender, outcome) => drop(sender.send(outcome)),

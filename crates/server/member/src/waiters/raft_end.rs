@@ -38,17 +38,17 @@ impl RaftEnd {
     }
 
     /// Called when raft has confirmed that `index` is recent enough for these reads. They are
-    /// answered once the entry at `index` is applied.
+    /// completed once the entry at `index` is applied.
     pub(crate) fn reads_ready(&self, ids: Vec<RequestId>, index: LogIndex) {
         self.0.park_reads(ids, index);
     }
 
-    /// Answers proposals that raft has not put into the log.
+    /// Completes proposals that raft has not put into the log.
     pub(crate) fn reject(&self, ids: &[RequestId], error: EtcdError) {
         self.0.reject(ids, error);
     }
 
-    /// Answers reads for which raft cannot confirm the commit index.
+    /// Completes reads for which raft cannot confirm the commit index.
     pub(crate) fn reads_failed(&self, ids: &[RequestId], error: EtcdError) {
         self.0.fail_reads(ids, error);
     }

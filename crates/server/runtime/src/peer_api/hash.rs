@@ -20,7 +20,8 @@ struct Body {
     etch: bool,
 }
 
-/// Answers a request for `/members/hashkv`. Returns `None` if the request is for any other path.
+/// Responds to a request for `/members/hashkv`. Returns `None` if the request is for any other
+/// path.
 pub(crate) async fn respond(handle: &Handle, request: PeerRequest) -> Option<PeerReply> {
     if request.parts.uri.path() != PATH {
         return None;

@@ -70,7 +70,7 @@ pub(crate) async fn renew_batch(handle: &Handle, body: &Bytes) -> PeerReply {
 }
 
 /// Returns the remaining time of a lease to another member. If the request lacks the nested message
-/// that names the lease, Go etcd drops the connection; this server answers that the request cannot
+/// that names the lease, Go etcd drops the connection; this server responds that the request cannot
 /// be read.
 pub(crate) async fn time_to_live(handle: &Handle, body: &Bytes) -> PeerReply {
     let request = LeaseInternalRequest::decode(body.clone()).ok();

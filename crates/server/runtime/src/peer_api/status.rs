@@ -14,7 +14,7 @@ use crate::handle::Handle;
 use crate::peer_api::report;
 
 pub(crate) const PATH: &str = "/etch/status";
-/// How long a peer may take to answer at each of its URLs.
+/// How long a peer may take to respond at each of its URLs.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state of a member.
@@ -91,7 +91,7 @@ impl Handle {
     /// Asks a member for its state.
     ///
     /// # Errors
-    /// None of its URLs answers within a second.
+    /// None of its URLs responds within a second.
     pub async fn status_of(&self, member: &Member) -> Result<PeerStatus, Silence> {
         if member.id == self.local() {
             return Ok(own(self).await);

@@ -197,7 +197,7 @@ impl Handle {
     }
 
     /// Sends a request to the leader, trying its peer URLs in turn. Returns `None` if there was no
-    /// usable answer or the member that was asked no longer leads. The caller then retries.
+    /// usable response or the member that was asked no longer leads. The caller then retries.
     async fn ask<T>(
         &self,
         leader: NodeId,
@@ -220,8 +220,8 @@ impl Handle {
         let mut headers = HeaderMap::new();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/protobuf"));
         let call = Call { method: Method::POST, path: path.to_owned(), headers, body };
-        for (place, url) in urls.into_iter().chain(former).enumerate() {
-            let is_former = place >= present;
+        for (position, url) in urls.into_iter().chain(former).enumerate() {
+            let is_former = position >= present;
             if is_former && has_responded {
                 break;
             }

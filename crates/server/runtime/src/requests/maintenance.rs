@@ -10,7 +10,7 @@ use backend::Reader;
 use consensus::Input;
 use crc32c::crc32c_append;
 use member::message::{Message, ToFlush};
-use member::shared::history::fault;
+use member::shared::history::read_error;
 use member::shared::state::AllRows;
 use mvcc::HashReply;
 use tokio::sync::oneshot;
@@ -107,7 +107,7 @@ impl Handle {
                     let is_wanted = wanted.load(Ordering::Relaxed);
                     if is_wanted { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
                 });
-                settle(inner, scanned.map(Ok).map_err(|error| fault(&error)))?;
+                settle(inner, scanned.map(Ok).map_err(|error| read_error(&error)))?;
             }
             shared.stats.hashes.observe(began.elapsed());
             Ok((hash, revision))

@@ -52,7 +52,7 @@ impl Handle {
             match promoted {
                 Err(EtcdError::NotLeader) => pause(deadline).await?,
                 // The member was a learner when this call began. If it no longer is, an attempt
-                // whose answer was lost has promoted it.
+                // whose response was lost has promoted it.
                 Ok(_) | Err(EtcdError::MemberNotLearner) => break,
                 Err(error) => return Err(error),
             }
@@ -73,7 +73,7 @@ impl Handle {
         promoted
     }
 
-    /// Asks the leader; fails with `NotLeader` if there is no final answer.
+    /// Asks the leader; fails with `NotLeader` if there is no final response.
     async fn forward_promotion(
         &self,
         leader: NodeId,

@@ -3,9 +3,9 @@
 //!
 //! Owns:       nothing.
 //! Uses:       `mvcc`'s cursors, `readers`, `read_threads`.
-//! Never:      returns an answer that is incomplete because of a compaction; reads more than one
+//! Never:      returns a response that is incomplete because of a compaction; reads more than one
 //!             chunk while holding the lock.
-//! Invariants: everything in one answer has the same revision.
+//! Invariants: everything in one response has the same revision.
 //! Source:     etcd's v3 API.
 
 use std::sync::Arc;
@@ -93,8 +93,8 @@ impl Handle {
         }
     }
 
-    /// Answers a range request from this member's state. The answer is linearizable only after
-    /// [`Handle::linearize`]. If memory had to be reserved for it, that is returned too.
+    /// Responds to a range request from this member's state. The response is linearizable only
+    /// after [`Handle::linearize`]. If memory had to be reserved for it, that is returned too.
     ///
     /// # Errors
     /// The errors of the request itself; `Compacted` when a compaction removes the revision during
@@ -132,8 +132,8 @@ impl Handle {
         .await
     }
 
-    /// Answers a transaction that only reads (`mvcc::is_read_only`) from this member's state. All
-    /// parts of the answer show the same revision. The answer is linearizable only after
+    /// Responds to a transaction that only reads (`mvcc::is_read_only`) from this member's state.
+    /// All parts of the response show the same revision. The response is linearizable only after
     /// [`Handle::linearize`].
     ///
     /// # Errors
@@ -445,14 +445,14 @@ fn metered<T>(
     history.check().and(reply)
 }
 
-/// Converts the result of a read. If the database could not be read, that is a fault of this
-/// member: the member stops, and the client gets an error in place of a wrong answer.
+/// Converts the result of a read. If the database could not be read, that is fatal for this
+/// member: the member stops, and the client gets an error in place of a wrong response.
 pub(crate) fn settle<T>(
     inner: &Inner,
     read: Result<Result<T, EtcdError>, HistoryError>,
 ) -> Result<T, EtcdError> {
-    read.unwrap_or_else(|fault| {
-        inner.router.stop.begin(StopReason::FatalError(format!("read database: {fault}")));
+    read.unwrap_or_else(|error| {
+        inner.router.stop.begin(StopReason::FatalError(format!("read database: {error}")));
         Err(EtcdError::Stopped)
     })
 }

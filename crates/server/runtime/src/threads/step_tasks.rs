@@ -90,7 +90,7 @@ fn spawn_with<F: Future<Output = Result<(), FatalError>> + Send + 'static>(
     let (running, stop) = (run(Arc::clone(router), pace), router.stop.clone());
     router.executor.spawn(Priority::Urgent, async move {
         let _end = AbortOnPanic;
-        running.await.unwrap_or_else(|fault| stop.fail(fault));
+        running.await.unwrap_or_else(|error| stop.fail(error));
     })
 }
 

@@ -22,7 +22,7 @@ pub(crate) fn spawn<S: Step + Send + 'static>(
 ) -> io::Result<JoinHandle<()>> {
     let router = Arc::clone(router);
     threads::spawn(name, move || {
-        run(step, queue(&router.queues), &router).unwrap_or_else(|fault| router.stop.fail(fault));
+        run(step, queue(&router.queues), &router).unwrap_or_else(|error| router.stop.fail(error));
     })
 }
 

@@ -181,7 +181,7 @@ impl Sites {
         let (volume, options) =
             (volume(&machine.disk), machine.member(self.now_us).options(&self.config));
         let (mut opened, mut peers) =
-            (boot::open(&options, volume.state()?.founding().as_ref()), Vec::new());
+            (boot::open(&options, volume.state()?.bootstrap_data().as_ref()), Vec::new());
         if let Some(damaged) =
             opened.as_ref().err().and_then(|it| repair::Damaged::examine(&options, it))
             && helpers.members.iter().any(|it| it.id == damaged.identity.node_id)

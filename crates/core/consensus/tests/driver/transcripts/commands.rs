@@ -52,29 +52,29 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn new(size: u64) -> Self {
-        let mut net = Net::founded(&Vec::from_iter(1..=size), SEED);
+        let mut net = Net::bootstrapped(&Vec::from_iter(1..=size), SEED);
         net.events = Some(Vec::new());
         Self { net, copies: BTreeMap::new(), last_request: 0 }
     }
 
     /// Runs a command and returns the lines of its output.
     pub(super) fn run(&mut self, command: &str) -> Result<Vec<String>, String> {
-        let words: Vec<&str> = command.split_whitespace().collect();
-        let (words, is_shown): (&[&str], fn(&Event) -> bool) = match &words[..] {
+        let arguments: Vec<&str> = command.split_whitespace().collect();
+        let (arguments, is_shown): (&[&str], fn(&Event) -> bool) = match &arguments[..] {
             ["status"] => return Ok(self.net.peers.values().map(output::status).collect()),
             [name, "log"] => return Ok(vec![output::log(&self.net.copy(self.running(name)?).0)]),
             ["quiet", rest @ ..] => (rest, |_| false),
             ["brief", rest @ ..] => (rest, |e| !matches!(e, Event::Sent(_) | Event::Wrote(_))),
             all => (all, |_| true),
         };
-        self.run_on_cluster(words)?;
+        self.run_on_cluster(arguments)?;
         let mut events = self.net.events.replace(Vec::new()).unwrap();
         events.retain(|(_, event)| is_shown(event));
         Ok(output::events(events, &self.net.cut))
     }
 
-    fn run_on_cluster(&mut self, words: &[&str]) -> Result<(), String> {
-        match words {
+    fn run_on_cluster(&mut self, arguments: &[&str]) -> Result<(), String> {
+        match arguments {
             ["cluster", size] => *self = Self::new(number(size)?),
             ["join", name] => self.net.join(member(name)?),
             ["deliver", names @ ..] if !names.is_empty() => {
@@ -89,15 +89,15 @@ impl Cluster {
                 self.run_on_member(id, rest)?;
                 self.finish_local_work(id);
             }
-            _ => return Err(unknown(words)),
+            _ => return Err(unknown(arguments)),
         }
         Ok(())
     }
 
-    fn run_on_member(&mut self, id: u64, words: &[&str]) -> Result<(), String> {
+    fn run_on_member(&mut self, id: u64, arguments: &[&str]) -> Result<(), String> {
         self.last_request += 1;
         let (net, request) = (&mut self.net, self.last_request);
-        match *words {
+        match *arguments {
             ["elect"] => {
                 net.step(id, Input::Campaign);
                 self.settle();
@@ -136,7 +136,7 @@ impl Cluster {
                 let copy = self.copies.get(&id).ok_or_else(|| format!("n{id} has no copy"))?;
                 net.put_back(id, copy.clone());
             }
-            _ => return Err(unknown(words)),
+            _ => return Err(unknown(arguments)),
         }
         Ok(())
     }
@@ -207,6 +207,6 @@ fn number(word: &str) -> Result<u64, String> {
     word.parse().map_err(|_| format!("`{word}` is not a number"))
 }
 
-fn unknown(words: &[&str]) -> String {
-    format!("unknown command `{}`", words.join(" "))
+fn unknown(arguments: &[&str]) -> String {
+    format!("unknown command `{}`", arguments.join(" "))
 }

@@ -60,37 +60,37 @@ pub(super) fn kind(message: &Message) -> String {
 
 fn message(message: &Message, cut: &BTreeSet<u64>) -> String {
     let Message { to, term, index, log_term, commit, reject, reject_hint, .. } = *message;
-    let mut words = vec![format!("-> n{to} {}", kind(message))];
-    words.extend((term > 0).then(|| format!("term={term}")));
+    let mut parts = vec![format!("-> n{to} {}", kind(message))];
+    parts.extend((term > 0).then(|| format!("term={term}")));
     let read = (!message.context.is_empty()).then(|| "(for a read)".to_owned());
     match message.message_type {
-        MessageType::Prop => words.extend(message.entries.iter().map(content)),
+        MessageType::Prop => parts.extend(message.entries.iter().map(content)),
         MessageType::App => {
-            words.push(format!("after={index}@{log_term} commit={commit}"));
-            words.extend(message.entries.iter().map(entry));
+            parts.push(format!("after={index}@{log_term} commit={commit}"));
+            parts.extend(message.entries.iter().map(entry));
         }
         MessageType::AppResp if reject => {
-            words.push(format!("refused index={index} hint={reject_hint}@{log_term}"));
+            parts.push(format!("refused index={index} hint={reject_hint}@{log_term}"));
         }
-        MessageType::AppResp | MessageType::ReadIndexResp => words.push(format!("index={index}")),
-        MessageType::PreVote | MessageType::Vote => words.push(format!("last={index}@{log_term}")),
+        MessageType::AppResp | MessageType::ReadIndexResp => parts.push(format!("index={index}")),
+        MessageType::PreVote | MessageType::Vote => parts.push(format!("last={index}@{log_term}")),
         MessageType::PreVoteResp | MessageType::VoteResp => {
-            words.push(if reject { "refused" } else { "granted" }.to_owned());
+            parts.push(if reject { "refused" } else { "granted" }.to_owned());
         }
-        MessageType::Snap => words.extend(message.snapshot.iter().map(|s| snapshot(&s.metadata))),
+        MessageType::Snap => parts.extend(message.snapshot.iter().map(|s| snapshot(&s.metadata))),
         MessageType::Heartbeat => {
-            words.push(format!("commit={commit}"));
-            words.extend(read);
+            parts.push(format!("commit={commit}"));
+            parts.extend(read);
         }
         MessageType::HeartbeatResp if term == 0 => {
-            words.push(format!("last={index}@{log_term}"));
-            words.extend((commit > 0).then(|| format!("acknowledged={commit}")));
+            parts.push(format!("last={index}@{log_term}"));
+            parts.extend((commit > 0).then(|| format!("acknowledged={commit}")));
         }
-        MessageType::HeartbeatResp => words.extend(read),
+        MessageType::HeartbeatResp => parts.extend(read),
         MessageType::TransferLeader | MessageType::TimeoutNow | MessageType::ReadIndex => {}
     }
-    words.extend(is_lost(message, cut).then(|| "(lost)".to_owned()));
-    words.join(" ")
+    parts.extend(is_lost(message, cut).then(|| "(lost)".to_owned()));
+    parts.join(" ")
 }
 
 fn effect(effect: &Effect) -> Option<String> {
@@ -135,15 +135,15 @@ fn role(role: Role, term: Term, leader: Option<NodeId>) -> String {
 
 /// Describes a write; `None` if it only makes messages wait for earlier writes.
 fn write(write: &Write) -> Option<String> {
-    let mut words = Vec::from_iter(write.snapshot.iter().map(snapshot));
-    words.extend(write.entries.iter().map(entry));
+    let mut parts = Vec::from_iter(write.snapshot.iter().map(snapshot));
+    parts.extend(write.entries.iter().map(entry));
     if let Some(state) = write.hard_state {
-        words.push(format!("term={}", state.term));
-        words.extend((state.vote > 0).then(|| format!("vote=n{}", state.vote)));
-        words.push(format!("commit={}", state.commit));
+        parts.push(format!("term={}", state.term));
+        parts.extend((state.vote > 0).then(|| format!("vote=n{}", state.vote)));
+        parts.push(format!("commit={}", state.commit));
     }
     let verb = if write.must_sync { "syncs" } else { "writes" };
-    (!words.is_empty()).then(|| format!("{verb} {}", words.join(" ")))
+    (!parts.is_empty()).then(|| format!("{verb} {}", parts.join(" ")))
 }
 
 fn entry(entry: &Entry) -> String {

@@ -73,16 +73,16 @@ struct Running {
 impl Running {
     /// Opens the member, and creates its files when there is no log.
     fn start(options: &Options, ids: &[u64]) -> Self {
-        let founding = BootstrapData {
+        let bootstrap = BootstrapData {
             local: NodeId(ids[0]),
             cluster_id: ClusterId(9),
             members: members(ids),
         };
-        Self::open(options, Some(&founding)).unwrap()
+        Self::open(options, Some(&bootstrap)).unwrap()
     }
 
-    fn open(options: &Options, founding: Option<&BootstrapData>) -> Result<Self, BootError> {
-        let mut booted = boot::open(options, founding)?;
+    fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Self, BootError> {
+        let mut booted = boot::open(options, bootstrap)?;
         let pending = std::mem::take(&mut booted.restored.ops);
         let last = booted.snapshot_index.0;
         let mut running = Self { booted, pending, last };

@@ -25,9 +25,9 @@ fn peers(running: &[u64]) -> Peers {
 
 fn member() -> (SimDisk, Booted) {
     let sim = SimDisk::new(0);
-    let founding =
+    let bootstrap =
         BootstrapData { local: NodeId(1), cluster_id: ClusterId(9), members: peers(&[]).members };
-    let mut booted = open(&options(&sim), Some(&founding)).unwrap();
+    let mut booted = open(&options(&sim), Some(&bootstrap)).unwrap();
     for index in 4..=LAST {
         let state = HardState { term: TERM, vote: 2, commit: index - 1 };
         booted
@@ -56,7 +56,8 @@ fn start(sim: &SimDisk) -> Result<Booted, BootError> {
     })
 }
 
-/// Whether the member votes for a candidate whose log ends at `index`, when no other member answers.
+/// Whether the member votes for a candidate whose log ends at `index`, when no other member
+/// responds.
 fn votes_for(Booted { mut driver, .. }: Booted, index: u64) -> bool {
     (0..30).for_each(|_| driver.step(Input::Tick));
     let (message_type, term) = (MessageType::Vote, TERM + 1);
@@ -91,7 +92,7 @@ fn any_flipped_bit_of_the_log_is_harmless_or_found() {
 }
 
 #[test]
-fn promises_and_damaged_files_survive_a_power_loss_at_each_write() {
+fn promises_and_corrupt_files_survive_a_power_loss_at_each_write() {
     let damaged = with_flipped(&member().0, 100 * 8);
     for (writes, seed) in (1..80).flat_map(|writes| (0..4).map(move |seed| (writes, seed))) {
         let sim = damaged.fork();
@@ -111,7 +112,7 @@ fn promises_and_damaged_files_survive_a_power_loss_at_each_write() {
 }
 
 #[test]
-fn damage_at_the_end_of_the_log_needs_a_majority() {
+fn repairing_the_end_of_the_log_needs_a_majority() {
     let (whole, booted) = member();
     for (byte, enough) in
         [(100, [false, true, true]), (booted.wal.tail_bytes() - 10, [false, false, true])]

@@ -11,7 +11,7 @@ use types::{Bucket, Op, RevKey, Revision};
 
 use super::batch::{Batch, ROWS_MAX};
 use super::{Filter, Kept, Touched};
-use crate::shared::history::fault;
+use crate::shared::history::read_error;
 use crate::shared::state::{Published, State};
 
 pub(super) fn kept(machine: &Machine) -> Kept {
@@ -53,7 +53,7 @@ pub(super) fn list(
         }
         ControlFlow::Continue(())
     });
-    scanned.map_err(|error| fault(&error))?;
+    scanned.map_err(|error| read_error(&error))?;
     malformed.map_or_else(|| Ok(batch.finish(kept.complete, &kept)), Err)
 }
 

@@ -19,7 +19,7 @@ use crate::steps::asker::{Asked, Asker};
 use crate::steps::handles::DutiesHandles;
 use crate::waiters::Outcome;
 
-/// Proposes entries, and has [`Responded`](crate::message::ToDuties::Answered) sent for each
+/// Proposes entries, and has [`Responded`](crate::message::ToDuties::Responded) sent for each
 /// outcome. The limits for client requests do not apply, because the duties limit their proposals
 /// themselves.
 pub(super) struct Proposer {

@@ -12,7 +12,7 @@ use mvcc::{History, HistoryError};
 use planted::Bug;
 use types::{Bucket, RevKey, Revision, limits};
 
-use crate::shared::history::fault;
+use crate::shared::history::read_error;
 use crate::shared::state::{Published, State};
 
 /// Reads the events from revision `from` on, for as many revisions as fit into one response.
@@ -82,7 +82,9 @@ impl History for Pinned {
     fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         match self.rows.get(&revision) {
             Some((_, row)) => Ok(Some(row.clone())),
-            None => self.view.get(Bucket::Key, &revision.to_live()).map_err(|error| fault(&error)),
+            None => {
+                self.view.get(Bucket::Key, &revision.to_live()).map_err(|error| read_error(&error))
+            }
         }
     }
 
@@ -105,7 +107,7 @@ impl History for Pinned {
                 flow = visit(revision, tombstone, &Bytes::copy_from_slice(row));
                 flow
             })
-            .map_err(|error| fault(&error))?;
+            .map_err(|error| read_error(&error))?;
         if let Some(text) = malformed {
             return Err(HistoryError(text));
         }

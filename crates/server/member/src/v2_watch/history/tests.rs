@@ -29,7 +29,7 @@ fn search(key: &str, from: u64, until: u64) -> Search {
 }
 
 #[test]
-fn one_pass_answers_all_searches() {
+fn one_pass_serves_all_searches() {
     let mut searches = Searches::default();
     for (number, (key, from)) in
         [("/1/k3", 1), ("/1/k3", 4), ("/1/k3", 14), ("/1/none", 1)].into_iter().enumerate()

@@ -10,7 +10,7 @@ use mvcc::HistoryError;
 use mvcc::kv::KvView;
 use types::{Bucket, RevKey, Revision};
 
-use crate::shared::history::{ViewSource, fault};
+use crate::shared::history::{ViewSource, read_error};
 use crate::shared::state::State;
 
 /// The number of samples in a full database. It keeps the error under about 1 % of its size.
@@ -74,7 +74,7 @@ impl Survey {
             }
             ControlFlow::Continue(())
         });
-        scanned.map_err(|error| fault(&error))?;
+        scanned.map_err(|error| read_error(&error))?;
         self.samples.extend(rows.into_iter().filter_map(|(key, revision, bytes)| {
             let freed_at = state.read().machine.store().freed_at(&key, revision)?;
             Some(Sample { written_at: revision.main, freed_at, bytes })
