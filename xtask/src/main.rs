@@ -13,7 +13,6 @@ mod dist;
 mod fuzz;
 mod git;
 mod instructions;
-mod mutate;
 mod sim;
 mod stored_types;
 mod tidy;
@@ -39,8 +38,6 @@ const USAGE: &str = "usage: cargo xtask <command>
                      write crates/base/kubernetes/src/types.txt from checkouts of the two modules
   kubernetes --check <k8s.io/api>
                      decode the samples of that module with the table
-  mutate [--count N] [--seed S] [--only F,F,...]
-                     put small faults into a copy of the core crates, list those that no test catches
   sim [--seeds N] [--from S] [--seed S] [--trace] ...
                      run seeds of the simulated cluster, print the replay of failures
   tidy               check headers, layers, stray text, links";
@@ -59,7 +56,6 @@ fn main() -> Result<()> {
         ["instructions", "--bless"] => instructions::run(true),
         ["kubernetes", "--check", api] => stored_types::check(api),
         ["kubernetes", api, machinery] => stored_types::write(api, machinery),
-        ["mutate", arguments @ ..] => mutate::run(arguments),
         ["sim", arguments @ ..] => sim::run(arguments),
         ["tidy"] => tidy::run(),
         _ => bail!("{USAGE}"),
