@@ -1,20 +1,45 @@
-//! Runs the fuzzer, built with the dev profile because that checks for overflow. The arguments are
-//! passed on to it.
+//! Builds the fuzz targets with coverage counters, and runs libFuzzer on one of them.
+//!
+//! Source:     docs/internals/fuzzing.md.
 
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// Runs `fuzz` with these arguments. Fails if an input causes a panic, a hang or an abort.
-pub(crate) fn run(arguments: &[&str]) -> Result<()> {
+/// The instrumentation that guides libFuzzer. Unlike the sanitizers, it works on stable Rust.
+const RUSTFLAGS: [&str; 5] = [
+    "-Cpasses=sancov-module",
+    "-Cllvm-args=-sanitizer-coverage-level=4",
+    "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters",
+    "-Cllvm-args=-sanitizer-coverage-pc-table",
+    "-Cllvm-args=-sanitizer-coverage-trace-compares",
+];
+const OPT_LEVEL: &str = "CARGO_PROFILE_DEV_OPT_LEVEL";
+/// Options of libFuzzer that the user's arguments can override. Times are in seconds.
+const DEFAULTS: [&str; 4] =
+    ["-max_total_time=60", "-timeout=20", "-rss_limit_mb=512", "-max_len=65536"];
+
+/// Passes `arguments` to libFuzzer. Fails if an input causes a panic, a hang or an abort.
+pub(crate) fn run(target: &str, arguments: &[&str]) -> Result<()> {
+    let host = Command::new("rustc").arg("--print=host-tuple").output().context("run rustc")?;
+    let corpus = format!("target/fuzz/{target}");
+    let has_inputs = arguments.iter().any(|argument| !argument.starts_with('-'));
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let status = Command::new(cargo)
-        .args(["run", "--quiet", "--bin", "fuzz", "--"])
+        .args(["run", "--package=fuzz", "--features=libfuzzer"])
+        // The dev profile checks for overflow, but instrumented code is very slow unless optimised.
+        .env(OPT_LEVEL, std::env::var_os(OPT_LEVEL).unwrap_or_else(|| "2".into()))
+        // With an explicit target, build scripts are not instrumented.
+        .args(["--target", str::from_utf8(&host.stdout)?.trim(), "--"])
+        .args(DEFAULTS)
+        .arg(format!("-artifact_prefix={corpus}-"))
         .args(arguments)
+        .args((!has_inputs).then_some(&corpus))
+        .env("RUSTFLAGS", RUSTFLAGS.join(" "))
+        .env("ETCH_FUZZ_TARGET", target)
         .current_dir(crate::workspace())
         .status()
         .context("run cargo")?;
-    ensure!(status.code().is_some(), "{status}; add --save-each to get the input");
     ensure!(status.success(), "fuzzing failed: {status}");
     Ok(())
 }

@@ -29,8 +29,8 @@ const USAGE: &str = "usage: cargo xtask <command>
   codegen [--check]  write (or compare) crates/base/proto/src/generated from crates/base/proto/proto
   dist [--target TARGET]... [--programs DIRECTORY]... [--only tar|deb|rpm|image] [--out DIRECTORY]
                      build the release artifacts: tarballs, debs, rpms and a container image
-  fuzz [--target T] [--executions N] [--seed S] ...
-                     feed mutated inputs to the decoders, save those that fail
+  fuzz <target> [-option=value]... [FILE]...
+                     run libFuzzer on a decoder, or repeat saved inputs; --list names the targets
   instructions [--bless]
                      count instructions of put, get and their parts under callgrind and compare
                      with (or write) crates/testing/micro/instructions.txt
@@ -51,7 +51,7 @@ fn main() -> Result<()> {
         ["codegen"] => codegen::write(),
         ["codegen", "--check"] => codegen::check(),
         ["dist", arguments @ ..] => dist::run(arguments),
-        ["fuzz", arguments @ ..] => fuzz::run(arguments),
+        ["fuzz", target, arguments @ ..] => fuzz::run(target, arguments),
         ["instructions"] => instructions::run(false),
         ["instructions", "--bless"] => instructions::run(true),
         ["kubernetes", "--check", api] => stored_types::check(api),

@@ -2,38 +2,22 @@
 //!
 //! A target whose input has several parts, such as rows or records, also encodes them as fields.
 
-use std::ops::Range;
-
 use proto::raftpb::wire;
 
-/// A varint or length-delimited field.
-pub(crate) struct Field<'a> {
-    pub(crate) number: u32,
-    /// Where the field is in the message, including its tag.
-    pub(crate) span: Range<usize>,
-    /// `None` for a varint.
-    pub(crate) content: Option<&'a [u8]>,
-}
-
-/// Returns the fields before the first malformed one.
-pub(crate) fn fields(message: &[u8]) -> impl Iterator<Item = Field<'_>> {
-    let mut rest = message;
+/// Returns the number and content of each length-delimited field before the first malformed one.
+pub(crate) fn parts(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     std::iter::from_fn(move || {
-        let start = message.len() - rest.len();
-        let (tag, value) = (varint(&mut rest)?, varint(&mut rest)?);
-        let content = match tag & 7 {
-            0 if tag != 0 => None,
-            2 => Some(rest.split_off(..usize::try_from(value).ok()?)?),
-            _ => return None,
-        };
-        let number = u16::try_from(tag >> 3).ok()?.into();
-        Some(Field { number, span: start..message.len() - rest.len(), content })
+        loop {
+            let tag = varint(&mut message)?;
+            let value = varint(&mut message)?;
+            let number = u16::try_from(tag >> 3).ok()?.into();
+            match tag & 7 {
+                0 if tag != 0 => {}
+                2 => return Some((number, message.split_off(..usize::try_from(value).ok()?)?)),
+                _ => return None,
+            }
+        }
     })
-}
-
-/// Returns the number and content of each length-delimited field.
-pub(crate) fn parts(message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
-    fields(message).filter_map(|field| Some((field.number, field.content?)))
 }
 
 /// Encodes a length-delimited field.

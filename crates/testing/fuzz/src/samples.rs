@@ -5,7 +5,6 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use crate::fields::{part, uint};
-use crate::mutate::pick;
 
 /// Messages at this depth are empty. Transactions can nest without end.
 const DEPTH_MAX: usize = 5;
@@ -44,4 +43,9 @@ fn message(rng: &mut SmallRng, descriptor: &MessageDescriptor, depth: usize) -> 
         });
     }
     out
+}
+
+/// Returns a random element of a slice that is not empty.
+fn pick<'a, T>(rng: &mut SmallRng, items: &'a [T]) -> &'a T {
+    &items[rng.random_range(0..items.len())]
 }

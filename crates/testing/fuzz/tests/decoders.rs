@@ -1,54 +1,57 @@
-//! Runs the regression corpus, and the start of a full run of each target.
+//! Runs each target on its saved inputs, its samples, and variations of the samples.
 
-use std::fs;
-use std::path::Path;
+use std::cell::Cell;
 
-use fuzz::{Inputs, TARGETS};
-
-/// A short run is a full run divided by this.
-const SHORT_RUN_DIVISOR: u64 = 1000;
+use fuzz::{CORPUS, TARGETS};
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use proptest::test_runner::TestRunner;
 
 #[test]
 fn inputs_that_once_failed_pass() {
-    for directory in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus")).unwrap() {
-        let directory = directory.unwrap().path();
-        let target = TARGETS.iter().find(|target| directory.ends_with(target.name));
-        let target = target.expect("each folder is named after a target");
-        for file in fs::read_dir(directory).unwrap() {
-            let path = file.unwrap().path();
-            println!("cargo xtask fuzz --target {} --input {}", target.name, path.display());
-            (target.run)(&fs::read(path).unwrap());
+    for directory in std::fs::read_dir(CORPUS).unwrap() {
+        let name = directory.unwrap().file_name();
+        let target = TARGETS.iter().find(|target| name == target.name);
+        let target = target.expect("each directory is named after a target");
+        for input in target.saved() {
+            println!("{}: {} bytes", target.name, input.len());
+            (target.run)(&input);
         }
     }
 }
 
 #[test]
-fn each_target_accepts_and_refuses_mutated_inputs() {
+fn each_target_accepts_some_of_its_samples() {
     for target in TARGETS {
-        let executions = target.executions / SHORT_RUN_DIVISOR;
-        println!("cargo xtask fuzz --target {} --executions {executions}", target.name);
-        let mut inputs = Inputs::new(target, 0);
-        let mut accepted = 0;
-        for _ in 0..executions {
-            if (target.run)(inputs.generate()).is_some() {
-                accepted += 1;
-                inputs.keep();
-            }
-        }
-        let percent = accepted * 100 / executions;
-        assert!((2..98).contains(&percent), "{} accepts {percent}% of its inputs", target.name);
+        let accepted = (target.valid)().iter().filter_map(|input| (target.run)(input)).count();
+        assert!(accepted > 0, "{}", target.name);
     }
 }
 
 #[test]
-fn the_seed_determines_the_inputs() {
+fn each_target_rejects_some_variations_and_panics_on_none() {
     for target in TARGETS {
-        let first_inputs = |seed| {
-            let mut inputs = Inputs::new(target, seed);
-            [(); 10].map(|()| inputs.generate().to_vec())
-        };
-        let inputs = first_inputs(1);
-        assert_eq!(inputs, first_inputs(1), "{}", target.name);
-        assert_ne!(inputs, first_inputs(2), "{}", target.name);
+        let rejected = Cell::new(0);
+        let config = ProptestConfig { failure_persistence: None, ..ProptestConfig::default() };
+        let result = TestRunner::new(config).run(&variations((target.valid)()), |input| {
+            rejected.update(|count| count + u32::from((target.run)(&input).is_none()));
+            Ok(())
+        });
+        result.unwrap_or_else(|error| panic!("{}: {error}", target.name));
+        assert!(rejected.get() > 0, "{} accepts everything", target.name);
     }
+}
+
+/// Replaces a few bytes of a sample, or its tail.
+fn variations(samples: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
+    let byte = prop_oneof![any::<u8>(), 0..4_u8, b' '..=b'~', Just(u8::MAX)];
+    // Most variations keep the length, so that the enclosing length fields stay valid.
+    let removed = proptest::option::weighted(0.3, select(&[0, 1, 8, usize::MAX][..]));
+    let parts = (select(samples), any::<Index>(), removed, vec(byte, 1..4));
+    parts.prop_map(|(sample, position, removed, inserted)| {
+        let (head, tail) = sample.split_at(position.index(sample.len() + 1));
+        let tail = tail.get(removed.unwrap_or(inserted.len())..).unwrap_or_default();
+        [head, &inserted, tail].concat()
+    })
 }

@@ -26,13 +26,13 @@ pub(super) fn command_lines() -> Vec<Vec<u8>> {
     lines
 }
 
-/// Spaces separate the words of the input. Those that start with `ETCD_` are variables.
+/// Spaces separate the arguments of the input. Those that start with `ETCD_` are variables.
 pub(super) fn read_command_line(input: &[u8]) -> Option<()> {
     let (mut arguments, mut variables) = (Vec::new(), Vec::new());
-    for word in String::from_utf8_lossy(input).split_terminator(' ') {
-        match word.split_once('=').filter(|_| word.starts_with("ETCD_")) {
+    for argument in String::from_utf8_lossy(input).split_terminator(' ') {
+        match argument.split_once('=').filter(|_| argument.starts_with("ETCD_")) {
             Some((name, value)) => variables.push((name.to_owned(), value.to_owned())),
-            None => arguments.push(word.to_owned()),
+            None => arguments.push(argument.to_owned()),
         }
     }
     let _ = config::chooses_log(&arguments, &variables);

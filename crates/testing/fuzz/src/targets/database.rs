@@ -9,8 +9,9 @@ use bytes::Bytes;
 use simdisk::SimDisk;
 
 use super::disk_with;
-use crate::mutate::PAGE_BYTES;
 
+/// The smallest page size that a database may have.
+const PAGE_BYTES: usize = 1024;
 const PATH: &str = "/db";
 const OPTIONS: Options = Options { page_size: PAGE_BYTES, no_sync: true };
 /// The bytes of a meta page that its checksum covers. The checksum follows them.

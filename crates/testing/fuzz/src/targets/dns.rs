@@ -17,9 +17,9 @@ const RECORDS: [&str; 8] = [
     r#"dns/apex/ {"host":"example.com"}"#,
 ];
 
-pub(super) fn questions() -> Vec<Vec<u8>> {
+pub(super) fn queries() -> Vec<Vec<u8>> {
     use RecordType::{A, AAAA, CNAME, MX, NS, PTR, SRV, TXT};
-    let question = |(name, kind): (&str, RecordType)| {
+    let query = |(name, kind): (&str, RecordType)| {
         let labels = name.split('.').chain(["shop", "lan"]).filter(|label| !label.is_empty());
         let name = rr::Name::from_labels(labels.map(str::as_bytes)).expect("a valid name");
         let mut message = Message::query();
@@ -30,10 +30,10 @@ pub(super) fn questions() -> Vec<Vec<u8>> {
     };
     let of_web = [("Web", A), ("web", SRV), ("web", MX), ("web", TXT), ("*.web", AAAA)];
     let others = [("old", A), ("old", CNAME), ("new", PTR), ("", NS), ("", A)];
-    of_web.into_iter().chain(others).map(question).collect()
+    of_web.into_iter().chain(others).map(query).collect()
 }
 
-pub(super) fn read_question(input: &[u8]) -> Option<()> {
+pub(super) fn read_query(input: &[u8]) -> Option<()> {
     let code = respond(&mut zones(), input)?;
     (![ResponseCode::FormErr, ResponseCode::NotImp].contains(&code)).then_some(())
 }
@@ -45,8 +45,8 @@ pub(super) fn records() -> Vec<Vec<u8>> {
 pub(super) fn read_record(input: &[u8]) -> Option<()> {
     let mut zones = zones();
     let outcome = put(&mut zones, input);
-    for question in questions() {
-        let code = respond(&mut zones, &question).expect("a question gets a response");
+    for query in queries() {
+        let code = respond(&mut zones, &query).expect("a query gets a response");
         assert!([ResponseCode::NoError, ResponseCode::NXDomain].contains(&code), "{code}");
     }
     outcome
@@ -76,7 +76,7 @@ fn respond(zones: &mut Zones, packet: &[u8]) -> Option<ResponseCode> {
     let response = responder.respond(packet, Protocol::Udp, None, &mut |name, kind| {
         Some(zones.answer(name, kind, now))
     })?;
-    let room = Message::from_vec(packet).map_or(512, |question| question.max_payload());
+    let room = Message::from_vec(packet).map_or(512, |query| query.max_payload());
     assert!(response.len() <= room.into() && response[..2] == packet[..2]);
     Some(Message::from_vec(response).expect("a well-formed response").metadata.response_code)
 }

@@ -37,7 +37,7 @@ pub(super) fn objects() -> Vec<Vec<u8>> {
     samples.map(|sample| sample.strip_prefix(PROTOBUF_PREFIX).unwrap_or(sample).to_vec()).into()
 }
 
-/// Protobuf inputs lack their prefix, which would hide the fields from the mutator.
+/// Protobuf inputs lack their prefix, so that no mutation is wasted on it.
 pub(super) fn read_object(input: &[u8]) -> Option<()> {
     [input, &[PROTOBUF_PREFIX, input].concat()].into_iter().find_map(|value| {
         let Stored::Object(object) = kubernetes::read(value) else { return None };
