@@ -23,7 +23,7 @@ use anyhow::{Result, bail};
 
 const USAGE: &str = "usage: cargo xtask <command>
 
-  bench [--baseline <etcd>]... [--members 1|3] [--only ...] [--quick] [--help] ...
+  bench [--baseline <etcd>]... [--only ...] [--help] ...
                      compare etch with Go servers (release build)
   ci [--full]        run everything that CI runs (.ci/run), or also the slow checks
   codegen [--check]  write (or compare) crates/base/proto/src/generated from crates/base/proto/proto

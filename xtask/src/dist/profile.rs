@@ -12,13 +12,12 @@ use super::build::{command, rust_libraries, rustflags};
 use super::{Target, cargo, output, write};
 
 /// Rows of the benchmark. Code that none of them runs is optimised for size.
-const LOADS: &str = "real,put-3,put-100k,put-lease,put-auth,txn,delete,mixed,range-1000,keys-only,\
-    count,page-500,watch-1000,watch-catch-up,keepalive,lock,gateway-put,v2-set,v2-get,v2-watch,dns,\
-    start,stall-compaction,archive";
-/// The `--only` and `--window` (seconds) of each benchmark run. A snapshot that outlasts its window
-/// fails the benchmark, so its run gets enough time for a slow machine.
+const LOADS: &str = "idle,updates-30,updates-300,put-3,put-100k,put-auth,training,count,page-500,\
+    watch-1000,lock,gateway-put,v2-set,v2-get,v2-watch,dns,start,stall-compaction,archive";
+/// The `--only` and `--window` (seconds) of each benchmark run. Puts must continue throughout the
+/// snapshot, so its run gets enough time for a slow machine.
 const RUNS: [(&str, &str); 2] = [(LOADS, "1"), ("stall-snapshot", "15")];
-const SIZE: &str = "--quick --rounds 1 --steady 15 --idle 1 --keys 20000";
+const SIZE: &str = "--warm-up 0.5 --rounds 1 --steady 15 --idle 1 --keys 20000";
 /// A server ends by a signal, so its counters must live in a mapped file (`%c`).
 const MAPPED_COUNTERS: &str = "-Cllvm-args=-runtime-counter-relocation";
 /// The mapped counter file has no room for the targets of indirect calls.

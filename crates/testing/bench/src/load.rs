@@ -1,14 +1,9 @@
-//! `bench load`: runs one load on existing servers.
+//! The load generator: saturates servers, or sends them requests at a fixed rate.
 //!
-//! Owns:       all parts of a load, from the preparation of keys to the report.
-//! Uses:       one thread per process; `h2` and `hyper` without higher layers.
+//! Owns:       all parts of a load, from the preparation of keys to its results.
+//! Uses:       one thread; `h2` and `hyper` without higher layers.
 //! Never:      does work that is not needed to send a request, check its response and count it.
-//! Invariants: keys, schedule, messages and counters are pure functions; only `engine` reads the
-//!             clock.
 //! Source:     docs/performance.md.
-
-pub mod kind;
-pub mod options;
 
 pub(crate) mod channel;
 mod engine;
@@ -16,141 +11,140 @@ mod fanout;
 mod keys;
 mod lease;
 pub(crate) mod message;
-mod prepare;
-mod process;
-mod processes;
-mod schedule;
-mod tally;
 mod unary;
 pub(crate) mod v2;
 mod watch;
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result};
-use tokio::task::LocalSet;
 
-use self::engine::Outcome;
-use self::options::Options;
-use self::process::Job;
-use crate::numbers::{float, per};
-use crate::report::LoadReport;
+use self::channel::Channel;
+use crate::sample::Sample;
 
-/// Runs the load that the arguments describe and prints its report. Returns whether all requests
-/// succeeded.
-///
-/// # Errors
-/// For invalid arguments, servers that do not respond, and missing processes.
-pub fn run(arguments: &[String]) -> Result<bool> {
-    if arguments.iter().any(|argument| argument == "--help" || argument == "-h") {
-        println!("{}", options::USAGE);
-        return Ok(true);
+/// Maximum time that a load may take beyond its window, to connect, prepare keys and finish.
+const SPARE: Duration = Duration::from_secs(120);
+
+/// The requests of a load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// Puts each key once, this many per request. This creates the keys of other loads.
+    Fill(u64),
+    Put,
+    PutLease,
+    /// Linearizable gets of single keys.
+    Get,
+    /// Ranges of this many consecutive keys.
+    Range(u64),
+    /// The same without values.
+    KeysOnly(u64),
+    /// Ranges over all keys, with this limit.
+    Page(u64),
+    /// Requests for the number of all keys.
+    CountOnly,
+    /// Transactions with three compares that succeed, and a put.
+    Txn,
+    /// Deletes of existing keys, until none is left.
+    Delete,
+    /// 90 % linearizable gets and 10 % puts.
+    Mixed,
+    /// Puts of a key that has this many watchers, a multiple of the connections.
+    Watch(u64),
+    /// Watchers that start this many revisions in the past.
+    CatchUp(u64),
+    Keepalive,
+    /// Locks that nobody holds, until each name is locked.
+    Lock,
+    GatewayPut,
+    V2Set,
+    V2Get,
+    V2QuorumGet,
+    /// Sets of a key that each connection long-polls.
+    V2Watch,
+}
+
+/// The kind and the size of a load.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Load {
+    pub(crate) kind: Kind,
+    pub(crate) connections: u64,
+    /// Concurrent requests per connection. HTTP/1.1 always has one.
+    pub(crate) outstanding: u64,
+    pub(crate) keys: u64,
+    pub(crate) value_bytes: u64,
+}
+
+impl Load {
+    pub(crate) const fn new(kind: Kind, connections: u64, outstanding: u64) -> Self {
+        Self { kind, connections, outstanding, keys: 100_000, value_bytes: 256 }
     }
-    let options = Options::parse(arguments)?;
-    let report = measure(&options)?;
-    if options.json {
-        println!("{}", serde_json::to_string(&report)?);
-    } else {
-        print(&report);
-    }
-    Ok(report.failed == 0)
-}
 
-/// Runs one of several generator processes. It reads its job from standard input and writes its
-/// counters to standard output.
-///
-/// # Errors
-/// Like [`run`].
-pub fn worker() -> Result<bool> {
-    processes::child()
-}
-
-/// Runs a load and returns its report.
-///
-/// # Errors
-/// If a server does not respond or a process to observe does not exist.
-pub fn measure(options: &Options) -> Result<LoadReport> {
-    let found = block_on(prepare::prepare(options))?;
-    let outcome = if options.processes == 1 {
-        let job = Job { options: options.clone(), process: 0, found };
-        block_on(process::run(&job, &mut || Ok(())))?
-    } else {
-        processes::run(options, found)?
-    };
-    Ok(report(options, &outcome))
-}
-
-/// Runs a future on this thread.
-fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("start the runtime")?;
-    LocalSet::new().block_on(&runtime, work)
-}
-
-fn report(options: &Options, outcome: &Outcome) -> LoadReport {
-    let counts = &outcome.counts;
-    let (requests, events) = (counts.requests(), counts.events());
-    let units = if events > 0 { events } else { requests };
-    let elapsed_seconds = float(counts.window()) / 1e9;
-    let servers = outcome.servers.iter();
-    let servers: Vec<_> =
-        servers.map(|(pid, before, after)| after.usage_since(before, *pid, units)).collect();
-    LoadReport {
-        load: options.load.to_string(),
-        parameters: options.clone(),
-        requests,
-        failed: counts.failed(),
-        failures: counts.failures(),
-        events,
-        elapsed_seconds,
-        rps: if elapsed_seconds > 0.0 { float(requests) / elapsed_seconds } else { 0.0 },
-        latency: counts.latency(),
-        client_cpu_seconds: outcome.cpu_seconds,
-        client_cpu_us: per(outcome.cpu_seconds * 1e6, units),
-        server_cpu_us: servers.iter().map(|server| server.cpu_us).sum(),
-        servers,
+    pub(crate) fn is_v2(&self) -> bool {
+        matches!(self.kind, Kind::V2Set | Kind::V2Get | Kind::V2QuorumGet | Kind::V2Watch)
     }
 }
 
-fn print(report: &LoadReport) {
-    let latency = &report.latency;
-    println!(
-        "{}: {} requests ({} failed), {} events in {:.2} s: {:.0} requests/s",
-        report.load,
-        report.requests,
-        report.failed,
-        report.events,
-        report.elapsed_seconds,
-        report.rps
-    );
-    println!(
-        "latency us: p50 {:.0}, p90 {:.0}, p99 {:.0}, p99.9 {:.0}, max {:.0}, mean {:.0}",
-        latency.p50_us,
-        latency.p90_us,
-        latency.p99_us,
-        latency.p999_us,
-        latency.max_us,
-        latency.mean_us
-    );
-    let unit = if report.events > 0 { "event" } else { "request" };
-    println!("generator: {:.2} us CPU per {unit}", report.client_cpu_us);
-    if !report.servers.is_empty() {
-        println!("servers together: {:.2} us CPU per {unit}", report.server_cpu_us);
+/// A load on one cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Job {
+    pub(crate) load: Load,
+    /// HOST:PORT of the members. Connections are distributed over them.
+    pub(crate) endpoints: Vec<String>,
+    pub(crate) pids: Vec<u32>,
+    /// The auth token of gRPC requests.
+    pub(crate) token: Option<String>,
+    pub(crate) warm_up: Duration,
+    pub(crate) window: Duration,
+    /// The time between two requests. Without it, each request follows its sender's last response,
+    /// so a server that stalls gets fewer requests, and the latencies hide the stall.
+    pub(crate) interval: Option<Duration>,
+}
+
+impl Job {
+    /// Creates the keys that the load reads, and runs it. Watch loads count events as requests.
+    ///
+    /// # Errors
+    /// If a server does not respond or has ended. Failed requests are in the sample.
+    pub(crate) async fn run(&self) -> Result<Sample> {
+        let load = async {
+            match self.load.kind {
+                Kind::Keepalive => lease::keep_alive(self).await,
+                Kind::Watch(watchers) => watch::fan_out(self, watchers).await,
+                Kind::CatchUp(revisions) => watch::catch_up(self, revisions).await,
+                Kind::V2Watch => v2::watch(self).await,
+                kind if kind == Kind::GatewayPut || self.load.is_v2() => v2::run(self).await,
+                _ => unary::run(self).await,
+            }
+        };
+        let timeout = self.warm_up + self.window + SPARE;
+        tokio::time::timeout(timeout, load).await.context("wait for responses")?
     }
-    for server in &report.servers {
-        println!(
-            "server {}: {:.2} us CPU per {unit}, RSS {} + {} KiB (anonymous + file), {} bytes \
-             written, context switches {} + {} (waited + preempted)",
-            server.pid,
-            server.cpu_us,
-            server.rss_anon_kib,
-            server.rss_file_kib,
-            server.write_bytes,
-            server.voluntary_switches,
-            server.involuntary_switches
-        );
+
+    /// Runs a load of [`Kind::Fill`] to its end, without measuring it.
+    ///
+    /// # Errors
+    /// If a put fails or times out.
+    pub(crate) async fn fill(&self, load: Load) -> Result<()> {
+        let channels = Self { load, ..self.clone() }.connect().await?;
+        let senders = unary::senders(&load, channels, 0).await?.into_iter();
+        let puts = senders.map(async |mut sender| {
+            while let Some(result) = tokio::time::timeout(SPARE, sender.send()).await? {
+                result?;
+            }
+            anyhow::Ok(())
+        });
+        futures_util::future::try_join_all(puts).await.map(drop).context("put the keys")
     }
-    for failure in &report.failures {
-        println!("failed {} times: {}", failure.count, failure.text);
+
+    /// Returns a channel for each concurrent request. Neighbours use different connections.
+    async fn connect(&self) -> Result<Vec<Channel>> {
+        let mut channels = Vec::new();
+        for (_, endpoint) in (0..self.load.connections).zip(self.endpoints.iter().cycle()) {
+            channels.push(Channel::connect(endpoint, self.token.as_deref()).await?);
+        }
+        Ok((0..self.load.outstanding).flat_map(|_| channels.clone()).collect())
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -12,22 +12,17 @@ use anyhow::{Result, bail};
 
 const USAGE: &str = "usage: bench <command>
 
-  load ...     load servers that run, print a report (bench load --help)
   compare ...  start servers, load them in turn, print a table (bench compare --help)
-  workloads    check that etch serves what Go's etcd serves (bench workloads --help)
-  floor ADDR   serve calls without any work, for bench load --load put";
+  workloads    check that etch serves what Go's etcd serves (bench workloads --help)";
 
 fn main() -> Result<ExitCode> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let Some((command, rest)) = arguments.split_first() else { bail!("{USAGE}") };
     let is_good = match command.as_str() {
         "compare" => bench::compare::run(rest).map(|()| true)?,
-        "floor" => bench::floor::run(rest).map(|()| true)?,
-        "load" => bench::load::run(rest)?,
         "workloads" => bench::compare::workloads::run(rest)?,
-        // Users do not need these commands: `bench compare` and `bench load` start them.
+        // Users do not need this command: `bench compare` starts it.
         "floor-member" => bench::floor::member::run(rest).map(|()| true)?,
-        "worker" => bench::load::worker()?,
         _ => bail!("{USAGE}"),
     };
     Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })

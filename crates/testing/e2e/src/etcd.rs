@@ -41,7 +41,8 @@ pub struct Spec {
     program: Program,
     style: StartStyle,
     host: Option<Ipv4Addr>,
-    settings: BTreeMap<String, String>,
+    /// The options, by their flag names without dashes.
+    pub settings: BTreeMap<String, String>,
     variables: BTreeMap<String, String>,
     log: Option<PathBuf>,
     current_dir: Option<PathBuf>,

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use nix::sys::stat::{major, minor};
 
-use crate::probe::named;
+use crate::probe;
 
 /// The unit of sizes in /sys/block, whatever the device.
 const SECTOR_BYTES: u64 = 512;
@@ -56,8 +56,7 @@ fn foreign_bytes(servers: &[u32]) -> u64 {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let others = pids.filter(|pid| *pid != std::process::id() && !servers.contains(pid));
-    let counters = others.filter_map(|pid| std::fs::read_to_string(format!("/proc/{pid}/io")).ok());
-    counters.map(|io| named(&io, "write_bytes:")).sum()
+    others.filter_map(|pid| probe::total(&[pid], "io", "write_bytes:").ok()).sum()
 }
 
 #[cfg(test)]

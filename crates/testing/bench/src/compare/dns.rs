@@ -1,7 +1,6 @@
 //! Measures DNS answers: those of etch itself, and those of CoreDNS in front of each other server.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -9,16 +8,12 @@ use futures_util::future::try_join_all;
 
 use super::child::Running;
 use super::client::Client;
-use super::figures::Figure;
-use super::latencies::Latencies;
 use super::pin::{self, Affinity};
-use super::questions::{OUTSTANDING, Question, Resolver};
-use super::results::Sample;
-use super::rows::Work;
-use super::run::{Measured, Run, settle};
+use super::questions::{Question, Resolver};
+use super::run::{Run, Samples, settle};
 use super::server::{self, Cluster, Settings};
-use crate::numbers::{float, per};
-use crate::probe::Snapshot;
+use crate::probe::Usage;
+use crate::sample::Sample;
 
 /// Number of instances of each service.
 const INSTANCES: u16 = 3;
@@ -46,59 +41,36 @@ struct Service {
     leases: Vec<i64>,
 }
 
-/// Measures [`Work::DnsAnswers`] or [`Work::DnsDelay`].
-///
-/// # Errors
-/// If a server does not start, CoreDNS is missing, or a put fails or never shows.
-pub(super) fn measure(run: &Run, work: Work) -> Result<Measured> {
-    let note = (run.contenders.len() > 1).then(|| coredns_note(run)).transpose()?;
-    let settings = Settings { dns: true, ..Settings::default() };
-    let clusters = run.found("dns", 1, settings, run.server_affinity())?;
-    let sites = clusters.into_iter().enumerate().map(|(place, it)| Site::start(run, it, place));
+pub(super) fn answers(run: &Run) -> Result<Samples> {
+    measure(run, Site::answers)
+}
+
+pub(super) fn delay(run: &Run) -> Result<Samples> {
+    measure(run, Site::delay)
+}
+
+fn measure(run: &Run, load: fn(&mut Site, &Run) -> Result<Sample>) -> Result<Samples> {
+    let sites = (0..run.options.servers.len()).map(|server| Site::start(run, server));
     let mut sites = sites.collect::<Result<Vec<_>>>()?;
     settle();
-    let mut samples = run.no_samples();
-    for round in 0..run.scale.rounds {
-        for place in run.order(round) {
-            let site = &mut sites[place];
-            let sample = pin::on(Affinity::Core(run.cores.generator), || match work {
-                Work::DnsDelay => site.delay(run),
-                _ => site.answers(run),
-            })??;
-            let label = &run.contenders[place].label;
-            run.say(&format!("DNS of {label}, round {}: {}", round + 1, sample.line()));
-            samples[place].push(sample);
-        }
-    }
-    Ok(Measured { work, samples, note })
-}
-
-fn coredns_note(run: &Run) -> Result<String> {
-    let output = coredns(run)?.arg("-version").output().context("run CoreDNS")?;
-    let version = String::from_utf8_lossy(&output.stdout);
-    let version = version.lines().next().unwrap_or_default();
-    Ok(format!("each baseline with {version} on its core: the plugin etcd, no cache"))
-}
-
-fn coredns(run: &Run) -> Result<Command> {
-    let program = run.tools.coredns.as_ref();
-    let program = program.context("a baseline needs CoreDNS: give --coredns or CLIENTS_COREDNS")?;
-    server::command(program, [].iter())
+    let core = Affinity::Core(run.cores.generator);
+    Ok(run.rounds(|server| pin::on(core, || load(&mut sites[server], run))?))
 }
 
 impl Site {
     /// Registers the services, starts CoreDNS unless the server is ours, and waits for an answer.
-    fn start(run: &Run, cluster: Cluster, place: usize) -> Result<Self> {
+    fn start(run: &Run, server: usize) -> Result<Self> {
+        let cluster = run.start(server, &Settings { dns: server == 0, ..run.pinned() })?;
         let endpoint = cluster.endpoints().remove(0);
         let address = SocketAddr::new(cluster.addresses()[0].ip(), server::DNS_PORT);
         let client = run.runtime.block_on(async { Client::new(&endpoint) })?;
-        let numbers: Vec<u16> = (0..run.scale.services()).collect();
+        let numbers: Vec<u16> = (0..run.options.services()).collect();
         let mut services = Vec::new();
         for batch in numbers.chunks(BATCH_SERVICES) {
             let registered = batch.iter().map(|number| Service::register(&client, *number));
             services.extend(run.runtime.block_on(try_join_all(registered))?);
         }
-        let coredns = (place > 0).then(|| start_coredns(run, address, &endpoint)).transpose()?;
+        let coredns = (server > 0).then(|| start_coredns(run, address, &endpoint)).transpose()?;
         let mut resolver = Resolver::new(address)?;
         let (began, question) = (Instant::now(), services[0].address_question());
         // Until CoreDNS listens, a query fails.
@@ -114,34 +86,23 @@ impl Site {
     fn answers(&mut self, run: &Run) -> Result<Sample> {
         let both = |service: &Service| [service.address_question(), service.srv_question()];
         let questions: Vec<Question> = self.services.iter().flat_map(both).collect();
-        let warm_up = self.resolver.load(&questions, run.scale.warm_up())?;
+        let warm_up = self.resolver.load(&questions, run.options.warm_up)?;
         let mut pids = self.cluster.pids();
         pids.extend(self.coredns.as_ref().map(Running::id));
-        let servers = pids.iter().map(|pid| Snapshot::of(*pid)).collect::<Result<Vec<_>>>()?;
-        let (generator, began) = (Snapshot::of(std::process::id())?, Instant::now());
-        let outcome = self.resolver.load(&questions, run.scale.window())?;
-        let seconds = began.elapsed().as_secs_f64();
-        let count = outcome.answers.count();
-        let cpu_us =
-            |pid, before| anyhow::Ok(per(Snapshot::of(pid)?.cpu_since(before) * 1e6, count));
-        let servers = pids.iter().zip(&servers).map(|(pid, before)| cpu_us(*pid, before));
-        let mut figures = outcome.answers.figures();
-        figures.extend([
-            (Figure::ServerCpuUs, servers.sum::<Result<f64>>()?),
-            (Figure::ClientCpuUs, cpu_us(std::process::id(), &generator)?),
-            (Figure::RequestsPerSecond, float(count) / seconds),
-        ]);
+        let usage = Usage::read(&pids)?;
+        let outcome = self.resolver.load(&questions, run.options.window)?;
+        let mut metrics = usage.until_now(outcome.answers.count())?;
+        metrics.extend(outcome.answers.metrics());
         let (lost, wrong) = (warm_up.lost + outcome.lost, warm_up.wrong + outcome.wrong);
-        if lost + wrong > 0 {
-            run.say(&format!("{OUTSTANDING} questions at a time: {lost} lost, {wrong} wrong"));
-        }
-        Ok(Sample { figures, failed: lost + wrong })
+        let failed = lost + wrong;
+        let note = (failed > 0).then(|| format!("{lost} queries were lost, {wrong} answers wrong"));
+        Ok(Sample { metrics, failed, notes: Vec::from_iter(note) })
     }
 
     /// Moves each instance in turn to a new address, and queries until that address appears.
     fn delay(&mut self, run: &Run) -> Result<Sample> {
         let mut turn = 0;
-        Latencies::of_round(run, || {
+        run.time(|| {
             turn = (turn + 1) % self.services.len();
             let service = &mut self.services[turn];
             let [first, second, third, fourth] = service.addresses[0].octets();
@@ -162,10 +123,11 @@ fn start_coredns(run: &Run, address: SocketAddr, endpoint: &str) -> Result<Runni
     let file = run.directory.join(format!("Corefile-{host}"));
     let plugins = format!("bind {host}\netcd {{\npath /skydns\nendpoint {endpoint}\n}}");
     std::fs::write(&file, format!("service.internal:{port} {{\n{plugins}\n}}\n"))?;
-    let mut command = coredns(run)?;
+    let binary = run.options.coredns.as_ref().context("a baseline needs --coredns")?;
+    let mut command = server::command(binary);
     command.arg("-conf").arg(&file);
     let log = run.directory.join(format!("coredns-{host}.log"));
-    Running::start("CoreDNS", run.server_affinity(), command, &log, None)
+    Running::start(run.server_affinity(), command, &log)
 }
 
 impl Service {

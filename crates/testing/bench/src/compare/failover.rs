@@ -2,7 +2,6 @@
 //!
 //! It sends a write to each surviving member every 10 ms, without waiting for earlier ones.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
@@ -10,12 +9,10 @@ use bytes::Bytes;
 use tokio::task::JoinSet;
 
 use super::client::Client;
-use super::figures::Figure;
 use super::pin::Affinity;
-use super::results::Sample;
-use super::rows::Work;
-use super::run::{Measured, Run};
+use super::run::{self, Run, Samples};
 use super::server::{Cluster, Settings};
+use crate::sample::{Metric, Sample};
 
 /// Number of members in the cluster.
 const MEMBERS: usize = 3;
@@ -34,18 +31,11 @@ const REST: Duration = Duration::from_millis(1500);
 /// For each compared server, kills the leader of its cluster as many times as requested.
 ///
 /// # Errors
-/// If a cluster does not start or recover.
-pub(super) fn measure(run: &Run) -> Result<Measured> {
-    let mut samples = run.no_samples();
-    let mut clusters = run.found("failover", MEMBERS, Settings::default(), Affinity::Anywhere)?;
-    for number in 0..run.scale.kills {
-        for place in run.order(number) {
-            run.say(&format!("kill {} of {}", number + 1, run.contenders[place].label));
-            samples[place].push(kill_leader(run, &mut clusters[place])?);
-        }
-    }
-    let note = "default time-outs; one fresh write to each survivor every 10 ms".to_owned();
-    Ok(Measured { work: Work::Failover, samples, note: Some(note) })
+/// If a cluster does not start.
+pub(super) fn measure(run: &Run) -> Result<Samples> {
+    let mut clusters = run.start_all(&Settings::new(MEMBERS))?;
+    let servers = clusters.len();
+    Ok(run::repeat(run.options.kills, servers, |server| kill_leader(run, &mut clusters[server])))
 }
 
 fn kill_leader(run: &Run, cluster: &mut Cluster) -> Result<Sample> {
@@ -62,15 +52,15 @@ fn kill_leader(run: &Run, cluster: &mut Cluster) -> Result<Sample> {
     for survivor in &survivors {
         run.runtime.block_on(survivor.linearize()).context("read through a survivor")?;
     }
-    let at = cluster.kill(leader)?;
+    let at = cluster.kill(leader);
     let (first, all) = run.runtime.block_on(probe(&survivors, at))?;
     cluster.spawn(leader, Affinity::Anywhere)?;
     cluster.wait_ready()?;
     run.runtime.block_on(settled(&clients))?;
     std::thread::sleep(REST);
     let ms = |gap: Duration| gap.as_secs_f64() * 1e3;
-    let figures = [(Figure::GapMs, ms(first)), (Figure::GapAllMs, ms(all))];
-    Ok(Sample { figures: BTreeMap::from(figures), failed: 0 })
+    let metrics = [(Metric::GapMs, ms(first)), (Metric::GapAllMs, ms(all))];
+    Ok(Sample::new(metrics))
 }
 
 /// Waits until all members agree on a leader and are up to date. Returns the leader's index in

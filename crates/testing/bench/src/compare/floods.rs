@@ -16,16 +16,13 @@ use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use tokio::sync::oneshot;
 
 use super::client::Client;
-use super::figures::Figure;
-use super::procfs;
-use super::real::{self, AFFINITY, Requests};
-use super::results::Sample;
-use super::rows::Work;
-use super::run::{self, Measured, Run};
+use super::real::{self, Requests};
+use super::run::{self, Run, Samples};
 use super::server::{Cluster, Settings};
-use super::updates::{call, next, open_watch};
 use crate::load::channel::Channel;
 use crate::numbers::{float, whole};
+use crate::probe;
+use crate::sample::{Metric, Sample};
 
 pub(super) use careless::Flood;
 
@@ -37,29 +34,19 @@ const KEY: &str = "own";
 /// A request of the well-behaved client fails after this time.
 const TIMEOUT: Duration = Duration::from_secs(9);
 
-/// Measures all servers.
-///
-/// # Errors
-/// If a server does not start. Other failures are in the samples.
-pub(super) fn measure(run: &Run, flood: Flood) -> Result<Measured> {
-    let settings =
-        Settings { memory_mib: Some(MEMORY_MIB), cores: run.flood_cores, ..Settings::default() };
-    let mut samples = run.no_samples();
-    for round in 0..run.scale.rounds {
-        for position in run.order(round) {
-            let label = &run.contenders[position].label;
-            let cluster = run.found_one(position, "flood", 1, settings, AFFINITY)?;
-            run::settle();
-            let sample = sample(run, &cluster, flood).and_then(|sample| {
-                run.say(&format!("{label}: {flood:?}: {}", sample.line()));
-                let mib = sample.figures[&Figure::RssMib];
-                ensure!(position > 0 || mib <= float(MEMORY_MIB), "the member used {mib} MiB");
-                Ok(sample)
-            });
-            samples[position].push(sample.unwrap_or_else(|error| Sample::of_error(label, &error)));
+pub(super) fn measure(run: &Run, flood: Flood) -> Samples {
+    let cores = run.options.flood_cores;
+    let settings = Settings { memory_mib: Some(MEMORY_MIB), cores, ..Settings::new(1) };
+    run.rounds(|server| {
+        let cluster = run.start(server, &settings)?;
+        run::settle();
+        let mut sample = sample(run, &cluster, flood)?;
+        let mib = sample.metrics[&Metric::RssMib];
+        if server == 0 && mib > float(MEMORY_MIB) {
+            sample.fail(&format!("the member used {mib} MiB"));
         }
-    }
-    Ok(Measured { work: Work::Flood(flood), samples, note: None })
+        Ok(sample)
+    })
 }
 
 fn sample(run: &Run, cluster: &Cluster, flood: Flood) -> Result<Sample> {
@@ -75,11 +62,12 @@ fn sample(run: &Run, cluster: &Cluster, flood: Flood) -> Result<Sample> {
             let _end = end;
             let client = WellBehaved::prepare(url, &address.to_string()).await?;
             let _ = begin.send(());
-            let length = run.scale.window();
-            let mut figures =
-                real::pace(&client, 0..whole(RATE * length.as_secs_f64()), length).await?.figures();
-            figures.insert(Figure::RssMib, float(procfs::peak_kib(cluster.pids()[0])?) / 1024.0);
-            Ok(Sample { figures, failed: client.failed.get() })
+            let length = run.options.window;
+            let mut metrics =
+                real::pace(&client, 0..whole(RATE * length.as_secs_f64()), length).await?.metrics();
+            let peak_kib = probe::total(&cluster.pids(), "status", "VmHWM:")?;
+            metrics.insert(Metric::RssMib, float(peak_kib) / 1024.0);
+            Ok(Sample { failed: client.failed.get(), ..Sample::new(metrics) })
         });
         let flooded = careless.join().map_err(|_| anyhow!("the flood has panicked"));
         sample.and_then(|sample| flooded?.map(|()| sample))
@@ -112,14 +100,14 @@ impl WellBehaved {
         let get = |revision| RangeRequest { key: KEY.into(), revision, ..RangeRequest::default() };
         match number % 6 {
             0 => self.client.put(KEY.to_owned(), vec![1; 1000].into()).await?,
-            1 => call(&self.channel, careless::RANGE, &get(0)).await?,
-            2 => call(&self.channel, careless::RANGE, &get(2)).await?,
-            3 => call(&self.channel, "/grpc.health.v1.Health/Check", &()).await?,
+            1 => self.channel.call(careless::RANGE, &get(0)).await?,
+            2 => self.channel.call(careless::RANGE, &get(2)).await?,
+            3 => self.channel.call("/grpc.health.v1.Health/Check", &()).await?,
             4 => ensure!(self.client.renew(self.lease).await? > 0, "the lease was lost"),
             _ => {
                 let create =
                     WatchCreateRequest { key: KEY.into(), ..WatchCreateRequest::default() };
-                next(&mut open_watch(&mut self.channel, create).await?.0).await?;
+                self.channel.watch(create, 1).await?.0.watch_response().await?;
             }
         }
         Ok(())
@@ -136,9 +124,5 @@ impl Requests for WellBehaved {
             eprintln!("request {number} of the well-behaved client: {error:#}");
         }
         Ok(sent.elapsed())
-    }
-
-    async fn finish(self, _count: u64) -> Result<()> {
-        Ok(())
     }
 }

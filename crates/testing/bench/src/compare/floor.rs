@@ -33,9 +33,9 @@ pub(super) fn measure(run: &Run, rate: u32) -> Result<Window> {
     std::fs::create_dir_all(&directory).context("create a directory for the floor")?;
     let certificates = Certificates::write(&directory, &hosts)?;
     let start = |host: &Ipv4Addr| {
-        let mut command = Command::new(&run.generator);
+        let mut command = Command::new(std::env::current_exe()?);
         command.args(["floor-member", &host.to_string(), &hosts[0].to_string()]).arg(&directory);
-        Running::start("the floor", AFFINITY, command, &directory.join("log"), None)
+        Running::start(AFFINITY, command, &directory.join("log"))
     };
     let members = hosts.iter().map(start).collect::<Result<Vec<_>>>()?;
     let pids: Vec<u32> = members.iter().map(Running::id).collect();

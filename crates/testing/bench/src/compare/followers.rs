@@ -16,38 +16,43 @@ use anyhow::{Context as _, Result, ensure};
 use super::client::Client;
 use super::failover;
 use super::real::{self, AFFINITY, MEMBERS, Requests};
-use super::results::Sample;
-use super::rows::{FollowerLoad, Work};
-use super::run::{self, Measured, Run};
+use super::run::{self, Run, Samples};
 use super::server::{Cluster, Settings};
 use crate::numbers::{nanos, whole};
+use crate::sample::Sample;
 
 /// The key that [`Puts`] updates.
 const KEY: &str = "updated";
 const VALUE_BYTES: usize = 256;
 
-/// Measures all servers.
-///
-/// # Errors
-/// If a server does not start. Other failures are in the samples.
-pub(super) fn measure(run: &Run, load: FollowerLoad) -> Result<Measured> {
-    let peer_round_trip = match load {
-        FollowerLoad::Events { peer_round_trip, .. } => peer_round_trip,
-        FollowerLoad::StaleReads | FollowerLoad::Renewals { .. } => None,
-    };
-    let settings = Settings { peer_round_trip, ..Settings::default() };
-    let mut samples = run.no_samples();
-    for round in 0..run.scale.rounds {
-        for position in run.order(round) {
-            let label = &run.contenders[position].label;
-            run.say(&format!("{label}: {load:?}"));
-            let cluster = run.found_one(position, "followers", MEMBERS, settings, AFFINITY)?;
-            run::settle();
-            let sample = run.generate(async || sample(run, &cluster, load).await);
-            samples[position].push(sample.unwrap_or_else(|error| Sample::of_error(label, &error)));
-        }
-    }
-    Ok(Measured { work: Work::Followers(load), samples, note: None })
+#[derive(Clone, Copy)]
+enum FollowerLoad {
+    Events { rate: u32 },
+    StaleReads,
+    Renewals { sync_delay: Duration },
+}
+
+/// Watches a key that is updated `rate` times a second.
+pub(super) fn events(run: &Run, rate: u32, peer_round_trip: Option<Duration>) -> Result<Samples> {
+    Ok(measure(run, FollowerLoad::Events { rate }, peer_round_trip))
+}
+
+/// Makes serializable gets right after puts.
+pub(super) fn stale_reads(run: &Run) -> Result<Samples> {
+    Ok(measure(run, FollowerLoad::StaleReads, None))
+}
+
+/// Renews a lease while each sync of the leader is delayed.
+pub(super) fn renewals(run: &Run, delay_ms: u64) -> Result<Samples> {
+    Ok(measure(run, FollowerLoad::Renewals { sync_delay: Duration::from_millis(delay_ms) }, None))
+}
+
+fn measure(run: &Run, load: FollowerLoad, peer_round_trip: Option<Duration>) -> Samples {
+    run.rounds(|server| {
+        let cluster = run.start(server, &Settings { peer_round_trip, ..Settings::new(MEMBERS) })?;
+        run::settle();
+        run.generate(async || sample(run, &cluster, load).await)
+    })
 }
 
 async fn sample(run: &Run, cluster: &Cluster, load: FollowerLoad) -> Result<Sample> {
@@ -56,17 +61,15 @@ async fn sample(run: &Run, cluster: &Cluster, load: FollowerLoad) -> Result<Samp
     let position = failover::settled(&followers).await?;
     let leader = followers.remove(position);
     let term = leader.status().await?.raft_term;
-    let figures = match load {
-        FollowerLoad::Events { rate, .. } => {
-            events::measure(run, &leader, &followers, rate).await?
-        }
+    let metrics = match load {
+        FollowerLoad::Events { rate } => events::measure(run, &leader, &followers, rate).await?,
         FollowerLoad::StaleReads => stale_reads::measure(run, &leader, &followers).await?,
         FollowerLoad::Renewals { sync_delay } => {
             return renewals::measure(run, cluster, position, &followers[0], sync_delay).await;
         }
     };
     ensure!(leader.status().await?.raft_term == term, "the leader changed during the measurement");
-    Ok(Sample { figures, failed: 0 })
+    Ok(Sample::new(metrics))
 }
 
 /// Updates [`KEY`] with values that begin with the time at which they were sent.
@@ -104,9 +107,5 @@ impl Requests for Puts {
         value.resize(VALUE_BYTES, 0);
         self.client.put(KEY.to_owned(), value.into()).await?;
         Ok(sent.elapsed())
-    }
-
-    async fn finish(self, _count: u64) -> Result<()> {
-        Ok(())
     }
 }

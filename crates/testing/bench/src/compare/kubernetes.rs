@@ -21,8 +21,7 @@ use super::certificates::Certificates;
 use super::child::Running;
 use super::pin::Affinity;
 use super::real::{self, Requests, Window};
-use super::rows::Work;
-use super::run::{Measured, Run};
+use super::run::{Run, Samples};
 use super::server::Cluster;
 use crate::floor::wire::VALUE_BYTES;
 use crate::numbers::{count, size};
@@ -41,19 +40,10 @@ const TURNS: [&str; 5] = [LEASES, CONFIG_MAPS, EVENTS, LEASES, CONFIG_MAPS];
 /// Measures all servers.
 ///
 /// # Errors
-/// If there is no kube-apiserver, or a server does not start. Other failures are in the samples.
-pub(super) fn measure(run: &Run) -> Result<Measured> {
-    let program = run.tools.kube_apiserver.as_ref().context("--kube-apiserver is missing")?;
-    let mut notes = Vec::new();
-    let mut samples = run.no_samples();
-    for round in 0..run.scale.rounds {
-        for place in run.order(round) {
-            let load = |cluster: &Cluster| load(run, program, cluster);
-            samples[place].push(real::on_cluster(run, place, &mut notes, load)?);
-        }
-    }
-    let note = (!notes.is_empty()).then(|| notes.join("; "));
-    Ok(Measured { work: Work::Kubernetes, samples, note })
+/// If there is no kube-apiserver. Other failures are in the samples.
+pub(super) fn measure(run: &Run) -> Result<Samples> {
+    let program = run.options.kube_apiserver.as_ref().context("--kube-apiserver is missing")?;
+    Ok(run.rounds(|server| real::on_cluster(run, server, |cluster| load(run, program, cluster))))
 }
 
 fn load(run: &Run, program: &Path, cluster: &Cluster) -> Result<Window> {
@@ -62,14 +52,14 @@ fn load(run: &Run, program: &Path, cluster: &Cluster) -> Result<Window> {
     let directory = run.directory.join(format!("kube-apiserver-{host}"));
     std::fs::create_dir_all(&directory).context("create a directory for kube-apiserver")?;
     let own = Certificates::write(&directory, &[host])?;
-    let command = command(program, address, &own, cluster)?;
-    let (place, log) = (Affinity::Core(run.cores.generator), directory.join("log"));
-    let mut server = Running::start("kube-apiserver", place, command, &log, None)?;
+    let command = command(program, address, &own, cluster);
+    let (affinity, log) = (Affinity::Core(run.cores.generator), directory.join("log"));
+    let mut server = Running::start(affinity, command, &log)?;
     let window = run.generate(async || {
         let deadline = Instant::now() + START_TIMEOUT;
         let client = loop {
-            match Client::connect(&own, address, run.scale.updated_keys()).await {
-                Err(_) if Instant::now() < deadline && server.exit()?.is_none() => {
+            match Client::connect(&own, address, run.options.updated_keys()).await {
+                Err(_) if Instant::now() < deadline && server.process.exit().is_none() => {
                     tokio::time::sleep(START_PAUSE).await;
                 }
                 client => break client?,
@@ -80,8 +70,8 @@ fn load(run: &Run, program: &Path, cluster: &Cluster) -> Result<Window> {
     window.with_context(|| format!("use kube-apiserver{}\n", server.tail()))
 }
 
-fn command(program: &Path, at: SocketAddr, own: &Certificates, etcd: &Cluster) -> Result<Command> {
-    let (mut command, theirs) = (Command::new(program), etcd.certificates()?);
+fn command(program: &Path, at: SocketAddr, own: &Certificates, etcd: &Cluster) -> Command {
+    let (mut command, theirs) = (Command::new(program), etcd.certificates());
     for (flag, path) in [
         ("etcd-cafile", &theirs.ca),
         ("etcd-certfile", &theirs.cert),
@@ -103,7 +93,7 @@ fn command(program: &Path, at: SocketAddr, own: &Certificates, etcd: &Cluster) -
         "--service-account-issuer=https://kubernetes.default.svc",
         "--service-cluster-ip-range=10.96.0.0/16",
     ]);
-    Ok(command)
+    command
 }
 
 /// A connection to kube-apiserver, with a watcher of the ConfigMaps.

@@ -17,13 +17,11 @@ use tokio::time::{Instant, interval, sleep};
 
 use super::client::Client;
 use super::failover;
-use super::figures::Figure;
 use super::real::{AFFINITY, MEMBERS};
-use super::results::Sample;
-use super::rows::Work;
-use super::run::{self, Measured, Run};
+use super::run::{self, Run, Samples};
 use super::server::{Cluster, Settings};
 use crate::numbers::{count, float, size};
+use crate::sample::{Metric, Sample};
 
 const STREAMS: usize = 10;
 const TTL: Duration = Duration::from_secs(30);
@@ -43,25 +41,13 @@ enum Change {
     Kill,
 }
 
-/// Measures all servers.
-///
-/// # Errors
-/// If a server does not start. Other failures are in the samples.
-pub(super) fn measure(run: &Run) -> Result<Measured> {
-    let mut samples = run.no_samples();
-    for round in 0..run.scale.rounds {
-        for position in run.order(round) {
-            let label = &run.contenders[position].label;
-            run.say(&format!("{label}: leases through leader changes"));
-            let mut cluster =
-                run.found_one(position, "leases", MEMBERS, Settings::default(), AFFINITY)?;
-            run::settle();
-            let sample = sample(run, &mut cluster);
-            samples[position].push(sample.unwrap_or_else(|error| Sample::of_error(label, &error)));
-        }
-    }
-    let note = "three moves and two kills; gap: longest time without a confirmation of one lease";
-    Ok(Measured { work: Work::LostLeases, samples, note: Some(note.to_owned()) })
+/// The gap is the longest time without a confirmed renewal of one lease.
+pub(super) fn measure(run: &Run) -> Result<Samples> {
+    Ok(run.rounds(|server| {
+        let mut cluster = run.start(server, &Settings::new(MEMBERS))?;
+        run::settle();
+        sample(run, &mut cluster)
+    }))
 }
 
 fn sample(run: &Run, cluster: &mut Cluster) -> Result<Sample> {
@@ -98,7 +84,7 @@ fn change_leader(run: &Run, cluster: &mut Cluster, change: Change) -> Result<()>
                     .context("move the leader")
             }
             Change::Kill => {
-                cluster.kill(position)?;
+                cluster.kill(position);
                 failover::settled(&others).await?;
                 cluster.spawn(position, AFFINITY)
             }
@@ -127,7 +113,7 @@ async fn hold(
             senders[number % STREAMS].send(id)?;
             anyhow::Ok(id)
         };
-        let grants = stream::iter(0..size(run.scale.leases())).map(&grant);
+        let grants = stream::iter(0..size(run.options.leases())).map(&grant);
         let granted: BTreeSet<i64> =
             grants.buffer_unordered(CONCURRENT_GRANTS).try_collect().await?;
         changes.await?;
@@ -143,9 +129,9 @@ async fn hold(
     };
     lost.extend(holders.iter().flat_map(|holder| &holder.lost));
     let gap = holders.iter().map(Holder::longest_gap).max().unwrap_or_default();
-    let figures =
-        [(Figure::LostLeases, float(count(lost.len()))), (Figure::GapMs, gap.as_secs_f64() * 1e3)];
-    Ok(Sample { figures: figures.into(), failed: 0 })
+    let metrics =
+        [(Metric::LostLeases, float(count(lost.len()))), (Metric::GapMs, gap.as_secs_f64() * 1e3)];
+    Ok(Sample::new(metrics))
 }
 
 /// A client that renews its leases on one stream.

@@ -5,7 +5,6 @@
 //!             started.
 
 use std::io;
-use std::process::{Child, Command};
 
 use anyhow::{Context as _, Result};
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
@@ -23,11 +22,12 @@ pub(super) struct Cores {
 }
 
 /// The CPU cores on which a child process may run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Affinity {
     /// The child process may run only on the core with this number.
     Core(usize),
     /// The child process may run on all cores that are available to this process.
+    #[default]
     Anywhere,
 }
 
@@ -49,20 +49,12 @@ impl Cores {
     }
 }
 
-/// Starts a child on the given cores.
-///
-/// # Errors
-/// If the child cannot be started.
-pub(super) fn spawn(place: Affinity, command: &mut Command) -> io::Result<Child> {
-    on(place, || command.spawn())?
-}
-
 /// Does some work on the given cores, and waits for its result.
 ///
 /// # Errors
 /// If the cores may not be used.
-pub(super) fn on<T: Send>(place: Affinity, work: impl FnOnce() -> T + Send) -> io::Result<T> {
-    let Affinity::Core(core) = place else { return Ok(work()) };
+pub(super) fn on<T: Send>(affinity: Affinity, work: impl FnOnce() -> T + Send) -> io::Result<T> {
+    let Affinity::Core(core) = affinity else { return Ok(work()) };
     let mut set = CpuSet::new();
     set.set(core)?;
     // Uses a separate thread, because the other threads of this process must keep all cores.
@@ -82,10 +74,9 @@ mod tests {
     #[test]
     fn a_child_runs_only_on_its_core() {
         let cores = Cores::choose().unwrap();
-        let mut command = Command::new("cat");
-        command.arg("/proc/self/status").stdout(std::process::Stdio::piped());
-        let child = spawn(Affinity::Core(cores.server), &mut command).unwrap();
-        let output = child.wait_with_output().unwrap();
+        let mut command = std::process::Command::new("cat");
+        command.arg("/proc/self/status");
+        let output = on(Affinity::Core(cores.server), || command.output()).unwrap().unwrap();
         let status = String::from_utf8(output.stdout).unwrap();
         let line = status.lines().find(|line| line.starts_with("Cpus_allowed_list:")).unwrap();
         assert_eq!(line.split_whitespace().last(), Some(cores.server.to_string().as_str()));

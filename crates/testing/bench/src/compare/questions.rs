@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 
-use super::latencies::Latencies;
+use crate::sample::Latencies;
 
 /// Number of queries that wait for their answers at a time. They fit into a socket's buffer.
 pub(super) const OUTSTANDING: u16 = 64;

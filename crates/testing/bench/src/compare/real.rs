@@ -2,7 +2,7 @@
 //!
 //! Owns:       one cluster at a time, so that the device has no other writer.
 //! Invariants: each round starts a new cluster, and all servers get the same number of updates. A
-//!             window begins and ends with a commit of the databases, and the figures of the device
+//!             window begins and ends with a commit of the databases, and the metrics of the device
 //!             include the stop of the cluster. So a server gains nothing by putting off writes.
 
 use std::collections::BTreeMap;
@@ -12,17 +12,15 @@ use anyhow::{Context as _, Result};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::figures::Figure;
+use super::device::Written;
 use super::floor;
-use super::latencies::Latencies;
-use super::meter::Meter;
 use super::pin::Affinity;
-use super::results::Sample;
-use super::rows::Work;
-use super::run::{self, Measured, Run};
+use super::run::{self, Run, Samples};
 use super::server::{Cluster, Settings};
 use super::updates::Updates;
-use crate::numbers::{float, whole};
+use crate::numbers::{float, per, whole};
+use crate::probe::Usage;
+use crate::sample::{Latencies, Metric, Sample};
 
 /// Number of members of the cluster.
 pub(super) const MEMBERS: usize = 3;
@@ -34,6 +32,8 @@ const IDLE_DIVISOR: u32 = 3;
 /// CPU use, in ms per second and core, above which requests queue. Queued requests share wake-ups
 /// and syncs, which lowers the CPU time per request and raises the latency.
 const CROWDED_MS_PER_SECOND: f64 = 600.0;
+/// Device measurements get a warning if other processes write more than this share of the bytes.
+const FOREIGN_SHARE_MAX: f64 = 0.02;
 /// Maximum time for a request, and for the last events.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -46,70 +46,58 @@ pub(super) trait Requests: Clone + 'static {
         Ok(())
     }
     /// Waits until each watcher has the events of all requests, of which there were `count`.
-    async fn finish(self, count: u64) -> Result<()>;
+    async fn finish(self, _count: u64) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// The results of a window.
 pub(super) struct Window {
-    meter: Meter,
+    /// The counters of the device at the start.
+    written: Option<Written>,
     /// The number of requests in the window.
     requests: u64,
-    /// The figures of the processes, and the latencies.
-    pub(super) figures: BTreeMap<Figure, f64>,
+    /// The metrics of the processes, and the latencies.
+    pub(super) metrics: BTreeMap<Metric, f64>,
 }
 
-/// Measures all servers with `rate` gets and updates per second.
-///
-/// # Errors
-/// If a server does not start, or the floor fails. Other failures are in the samples.
-pub(super) fn measure(run: &Run, rate: u32) -> Result<Measured> {
-    let (keys, (warm_up, measured)) = (run.scale.updated_keys(), counts(run, rate));
-    let mut notes =
-        vec![format!("memory after {} updates of {keys} keys", keys + warm_up + measured)];
-    let load = |cluster: &Cluster| {
-        run.generate(async || {
-            let updates =
-                Updates::connect(cluster.certificates()?, &cluster.addresses(), keys).await?;
-            Window::measure(run, updates, &cluster.pids(), rate).await
-        })
-    };
-    let (mut samples, mut floor) = (run.no_samples(), Vec::new());
-    for round in 0..run.scale.rounds {
-        for place in run.order(round) {
-            samples[place].push(on_cluster(run, place, &mut notes, load)?);
+/// Measures all servers, and the floor if it is wanted, with `rate` gets and updates per second.
+pub(super) fn measure(run: &Run, rate: u32) -> Result<Samples> {
+    let servers = run.options.servers.len();
+    Ok(run::repeat(run.options.rounds, servers + usize::from(run.options.floor), |server| {
+        if server < servers {
+            return on_cluster(run, server, |cluster| load(run, cluster, rate));
         }
-        if run.has_floor {
-            let mut sample = floor::measure(run, rate)?.sample(run, "floor", &mut notes);
-            // The floor stores nothing, so its memory is not a lower bound.
-            let memory = [Figure::RssAnonMib, Figure::RssFileMib, Figure::RssMib];
-            sample.figures.retain(|figure, _| !memory.contains(figure));
-            floor.push(sample);
-        }
-    }
-    samples.push(floor);
-    Ok(Measured { work: Work::Updates(rate), samples, note: Some(notes.join("; ")) })
+        let mut sample = floor::measure(run, rate)?.sample(run);
+        // The floor stores nothing, so its memory is not a lower bound.
+        let memory = [Metric::RssAnonMib, Metric::RssFileMib, Metric::RssMib];
+        sample.metrics.retain(|metric, _| !memory.contains(metric));
+        Ok(sample)
+    }))
 }
 
-/// Starts a cluster of the server at position `place`, runs a load, and stops the cluster. Adds a
-/// warning to `notes` if the figures of the device are disturbed.
-///
-/// # Errors
-/// If the cluster does not start or stop. A failed load is in the sample.
+pub(super) fn settings() -> Settings {
+    Settings { tls: true, affinity: AFFINITY, ..Settings::new(MEMBERS) }
+}
+
+pub(super) fn load(run: &Run, cluster: &Cluster, rate: u32) -> Result<Window> {
+    run.generate(async || {
+        let keys = run.options.updated_keys();
+        let updates = Updates::connect(&cluster.certificates(), &cluster.addresses(), keys).await?;
+        Window::measure(run, updates, &cluster.pids(), rate).await
+    })
+}
+
+/// Starts a cluster, runs a load, and stops the cluster.
 pub(super) fn on_cluster(
     run: &Run,
-    place: usize,
-    notes: &mut Vec<String>,
+    server: usize,
     load: impl FnOnce(&Cluster) -> Result<Window>,
 ) -> Result<Sample> {
-    let label = &run.contenders[place].label;
-    let settings = Settings { tls: true, ..Settings::default() };
-    let mut cluster = run.found_one(place, "real", MEMBERS, settings, AFFINITY)?;
-    let window = match load(&cluster) {
-        Ok(window) => window,
-        Err(error) => return Ok(Sample::of_error(label, &error)),
-    };
+    let mut cluster = run.start(server, &settings())?;
+    let window = load(&cluster)?;
     cluster.stop()?;
-    Ok(window.sample(run, label, notes))
+    Ok(window.sample(run))
 }
 
 impl Window {
@@ -123,52 +111,65 @@ impl Window {
         pids: &[u32],
         rate: u32,
     ) -> Result<Self> {
-        let keys = run.scale.updated_keys();
+        let keys = run.options.updated_keys();
         for number in 0..keys {
             tokio::time::timeout(TIMEOUT, client.clone().make(number)).await??;
         }
         run::settle();
         let (warm_up, requests) = counts(run, rate);
         let (first, end) = (keys + warm_up, keys + warm_up + requests);
-        pace(&client, keys..first, run.scale.warm_up()).await?;
+        pace(&client, keys..first, run.options.warm_up).await?;
         tokio::time::timeout(TIMEOUT, client.clone().flush()).await??;
         run::settle();
-        let length = run.scale.steady() / if rate == 0 { IDLE_DIVISOR } else { 1 };
-        let list = pids.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
-        run.say(&format!("{rate} a second for {length:.1?}, processes {list}"));
-        let meter = Meter::start(run, pids)?;
+        let length = run.options.steady / if rate == 0 { IDLE_DIVISOR } else { 1 };
+        let written = Written::read(run.directory.path(), pids);
+        let sent = segments();
+        let usage = Usage::read(pids)?;
         let latencies = pace(&client, first..end, length).await?;
         if requests > 0 {
             tokio::time::timeout(TIMEOUT, client.clone().flush()).await??;
         }
         tokio::time::timeout(TIMEOUT, client.finish(end)).await.context("events are missing")??;
-        let mut figures = meter.processes(requests)?;
+        let mut metrics = usage.until_now(requests)?;
         if requests > 0 {
-            figures.extend(latencies.figures());
+            metrics.extend(latencies.metrics());
+            let sent = segments().zip(sent).map(|(now, before)| now.saturating_sub(before));
+            metrics.extend(sent.map(|sent| (Metric::Messages, per(float(sent), requests))));
         }
-        Ok(Self { meter, requests, figures })
+        Ok(Self { written, requests, metrics })
     }
 
-    /// Adds the figures of the device, when the servers have stopped.
-    fn sample(mut self, run: &Run, label: &str, notes: &mut Vec<String>) -> Sample {
-        if self.requests > 0 {
-            let warning = self.meter.device(self.requests, &mut self.figures);
-            notes.extend(warning.map(|warning| format!("{label}: {warning}")));
-        }
+    /// Adds the metrics of the device. The servers must have stopped.
+    fn sample(self, run: &Run) -> Sample {
+        let mut sample = Sample::new(self.metrics);
         let crowded = CROWDED_MS_PER_SECOND * float(run.cores.count as u64);
-        if self.figures.get(&Figure::CpuMsPerSecond).is_some_and(|ms| *ms > crowded) {
-            notes.push(format!("{label}: the cores were nearly full, so requests queued"));
+        if sample.metrics[&Metric::CpuMsPerSecond] > crowded {
+            sample.notes.push("the cores were nearly full, so requests queued".to_owned());
         }
-        let sample = Sample { figures: self.figures, failed: 0 };
-        run.say(&format!("{label}: {}", sample.line()));
+        if self.requests == 0 {
+            return sample;
+        }
+        run::settle();
+        let Some((now, before)) = Written::read(run.directory.path(), &[]).zip(self.written) else {
+            sample.notes.push("the data is not on a block device; set TMPDIR".to_owned());
+            return sample;
+        };
+        let Written { bytes, flushes, foreign_bytes } = now.since(before);
+        sample.metrics.insert(Metric::DeviceBytes, per(float(bytes), self.requests));
+        sample.metrics.insert(Metric::DeviceSyncs, per(float(flushes), self.requests));
+        if float(foreign_bytes) > float(bytes) * FOREIGN_SHARE_MAX {
+            let note =
+                format!("DISTURBED: others wrote {foreign_bytes} B, the device got {bytes} B");
+            sample.notes.push(note);
+        }
         sample
     }
 }
 
 /// Returns the numbers of requests in the warm-up and in the window.
 fn counts(run: &Run, rate: u32) -> (u64, u64) {
-    let count = |seconds: f64| whole((seconds * f64::from(rate)).ceil());
-    (count(run.scale.warm_up_s), count(run.scale.steady_s))
+    let count = |length: Duration| whole((length.as_secs_f64() * f64::from(rate)).ceil());
+    (count(run.options.warm_up), count(run.options.steady))
 }
 
 /// Spreads requests evenly over `length`. Each starts on time, whether or not earlier ones have
@@ -192,4 +193,13 @@ pub(super) async fn pace(
     }
     tokio::time::sleep_until(began + length).await;
     Ok(latencies)
+}
+
+/// Returns the number of TCP segments with data that this machine has sent. On loopback, a write of
+/// up to 64 KB is one segment.
+fn segments() -> Option<u64> {
+    let text = std::fs::read_to_string("/proc/net/netstat").ok()?;
+    let mut lines = text.lines().filter(|line| line.starts_with("TcpExt:"));
+    let mut counters = lines.next()?.split(' ').zip(lines.next()?.split(' '));
+    counters.find(|(name, _)| *name == "TCPOrigDataSent")?.1.parse().ok()
 }

@@ -1,146 +1,90 @@
-//! Data that all measurements of a run share.
+//! What all measurements of a run share: its options, cores and rounds.
 //!
-//! Owns:       the directory of the run, its loopback addresses, and the runtime for the requests
-//!             that `bench compare` itself sends.
 //! Invariants: in each round, the same load runs on one server after the other. Odd rounds use the
 //!             reverse order.
 
-use std::path::PathBuf;
-use std::time::Instant;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 
-use super::options::Scale;
+use super::child;
+use super::options::Options;
 use super::pin::{self, Affinity, Cores};
-use super::results::{Contender, Sample};
-use super::rows::Work;
 use super::server::{Cluster, Settings};
+use crate::load::{Job, Load};
+use crate::sample::{Latencies, Sample};
 
-/// The data that all measurements of one `bench compare` need.
+/// Interval between two timed actions, so that each finds the server at rest.
+const REST: Duration = Duration::from_millis(10);
+
+/// The rounds of each server, in the order of [`Run::labels`].
+pub(super) type Samples = Vec<Vec<Sample>>;
+
 #[derive(Debug)]
 pub(super) struct Run {
-    /// How much to measure: the numbers of rounds and keys, and the length of each measurement.
-    pub(super) scale: Scale,
-    /// The compared servers; the first one is ours.
-    pub(super) contenders: Vec<Contender>,
-    /// The programs that some rows run beside the servers.
-    pub(super) tools: Tools,
-    /// Whether the floor is measured beside the servers.
-    pub(super) has_floor: bool,
-    /// The `GOMAXPROCS` of the servers in the flood rows.
-    pub(super) flood_cores: Option<u64>,
-    /// The CPU cores for the servers and the load generator.
+    pub(super) options: Options,
+    /// The names of the servers, ours first, and then that of the floor.
+    pub(super) labels: Vec<String>,
     pub(super) cores: Cores,
-    /// The runtime for the requests that `bench compare` itself sends.
+    /// The runtime for requests that prepare or disturb a measurement.
     pub(super) runtime: tokio::runtime::Runtime,
-    /// The path of the `bench` binary. Its command `load` is the load generator.
-    pub(super) generator: PathBuf,
-    /// The directory for the servers' data and logs. It is removed at the end of the run.
-    pub(super) directory: PathBuf,
-    /// The loopback addresses that the run has reserved.
+    /// The directory and the addresses of the processes that run beside the servers.
+    pub(super) directory: e2e::TempDir,
     pub(super) addresses: e2e::Addresses,
-    began: Instant,
-}
-
-/// The paths of the programs that some rows run beside the servers.
-#[derive(Debug)]
-pub(super) struct Tools {
-    /// Our `etcdctl`.
-    pub(super) etcdctl: PathBuf,
-    /// CoreDNS, which answers DNS for the servers that cannot.
-    pub(super) coredns: Option<PathBuf>,
-    /// The API server of Kubernetes.
-    pub(super) kube_apiserver: Option<PathBuf>,
-}
-
-/// The results of one measurement.
-#[derive(Debug)]
-pub(super) struct Measured {
-    /// What was measured.
-    pub(super) work: Work,
-    /// The results of all rounds, as one list per server. The first list is that of our server.
-    /// One more list at the end is that of the floor.
-    pub(super) samples: Vec<Vec<Sample>>,
-    /// A note for readers of the results.
-    pub(super) note: Option<String>,
 }
 
 impl Run {
-    /// Creates a run that uses an existing directory.
-    ///
-    /// # Errors
-    /// If the runtime cannot be started or the path of this binary is unknown.
-    pub(super) fn new(
-        scale: Scale,
-        contenders: Vec<Contender>,
-        tools: Tools,
-        cores: Cores,
-        directory: PathBuf,
-    ) -> Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        Ok(Self {
-            scale,
-            contenders,
-            tools,
-            has_floor: false,
-            flood_cores: None,
-            cores,
-            runtime: runtime.context("start a runtime")?,
-            generator: std::env::current_exe().context("find this program")?,
-            directory,
-            addresses: e2e::Addresses::new(),
-            began: Instant::now(),
-        })
+    /// Fails if one of the binaries is not an etcd server.
+    pub(super) fn new(options: Options) -> Result<Self> {
+        let labels = options.servers.iter().map(|binary| label(binary));
+        let labels = labels.chain([Ok("floor".to_owned())]).collect::<Result<_>>()?;
+        let cores = Cores::choose()?;
+        if cores.count == 1 {
+            eprintln!("one core only: generator and servers share it");
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let directory = e2e::TempDir::new("bench");
+        child::remove_on_signal(directory.path());
+        Ok(Self { options, labels, cores, runtime, directory, addresses: e2e::Addresses::new() })
     }
 
-    /// Prints what is being measured.
-    pub(super) fn say(&self, text: &str) {
-        eprintln!("[{:>5.0} s] {text}", self.began.elapsed().as_secs_f64());
+    /// Measures each server in each round.
+    pub(super) fn rounds(&self, measure: impl FnMut(usize) -> Result<Sample>) -> Samples {
+        repeat(self.options.rounds, self.options.servers.len(), measure)
     }
 
-    /// Returns the positions of the compared servers in the order in which this round measures
-    /// them.
-    pub(super) fn order(&self, round: u64) -> Vec<usize> {
-        let all = 0..self.contenders.len();
-        if round.is_multiple_of(2) { all.collect() } else { all.rev().collect() }
+    /// Describes one member on the servers' core.
+    pub(super) fn pinned(&self) -> Settings {
+        Settings { affinity: self.server_affinity(), ..Settings::new(1) }
     }
 
-    /// Returns the CPU core on which the servers run.
     pub(super) fn server_affinity(&self) -> Affinity {
         Affinity::Core(self.cores.server)
     }
 
-    /// Starts a new cluster for each compared server.
-    ///
-    /// # Errors
-    /// If a server does not start.
-    pub(super) fn found(
-        &self,
-        label: &str,
-        members: usize,
-        settings: Settings,
-        place: Affinity,
-    ) -> Result<Vec<Cluster>> {
-        let found = |number| self.found_one(number, label, members, settings, place);
-        (0..self.contenders.len()).map(found).collect()
+    /// Starts a new cluster of one of the compared servers.
+    pub(super) fn start(&self, server: usize, settings: &Settings) -> Result<Cluster> {
+        Cluster::start(&self.options.servers[server], settings)
+            .with_context(|| format!("start {}", self.labels[server]))
     }
 
-    /// Starts a new cluster of the compared server at position `number`.
-    ///
-    /// # Errors
-    /// If the server does not start.
-    pub(super) fn found_one(
-        &self,
-        number: usize,
-        label: &str,
-        members: usize,
-        settings: Settings,
-        place: Affinity,
-    ) -> Result<Cluster> {
-        let hosts = self.addresses.claim_many(members);
-        let directory = self.directory.join(format!("{label}-{number}"));
-        let settings = Settings { dns: settings.dns && number == 0, ..settings };
-        Cluster::found(&self.contenders[number], &hosts, directory, settings, place)
+    /// Starts a new cluster of each compared server.
+    pub(super) fn start_all(&self, settings: &Settings) -> Result<Vec<Cluster>> {
+        (0..self.options.servers.len()).map(|server| self.start(server, settings)).collect()
+    }
+
+    /// Describes a load that saturates a cluster for the usual time.
+    pub(super) fn job(&self, cluster: &Cluster, load: Load) -> Job {
+        let endpoints = cluster.addresses().iter().map(ToString::to_string).collect();
+        let Options { warm_up, window, .. } = self.options;
+        Job { load, endpoints, pids: cluster.pids(), token: None, warm_up, window, interval: None }
+    }
+
+    pub(super) fn load(&self, job: &Job) -> Result<Sample> {
+        settle();
+        self.generate(async || job.run().await)
     }
 
     /// Runs a client on the core of the load generator, with a runtime of its own.
@@ -157,14 +101,58 @@ impl Run {
         })?
     }
 
-    /// Returns an empty list of results for each server.
-    pub(super) fn no_samples(&self) -> Vec<Vec<Sample>> {
-        vec![Vec::new(); self.contenders.len()]
+    /// Repeats an action for the warm-up and the window, and returns its latencies.
+    pub(super) fn time(&self, mut action: impl FnMut() -> Result<()>) -> Result<Sample> {
+        let mut phase = |length| -> Result<Latencies> {
+            let mut latencies = Latencies::default();
+            let end = Instant::now() + length;
+            while latencies.count() == 0 || Instant::now() < end {
+                std::thread::sleep(REST);
+                let began = Instant::now();
+                action()?;
+                latencies.record(began.elapsed());
+            }
+            Ok(latencies)
+        };
+        phase(self.options.warm_up)?;
+        Ok(Sample::new(phase(self.options.window)?.metrics()))
     }
+}
+
+/// Measures the first `servers` servers `rounds` times. An error becomes a failed sample, so that
+/// the other results are kept.
+pub(super) fn repeat(
+    rounds: u64,
+    servers: usize,
+    mut measure: impl FnMut(usize) -> Result<Sample>,
+) -> Samples {
+    let mut samples = vec![Vec::new(); servers];
+    let mut order = Vec::from_iter(0..servers);
+    for _ in 0..rounds {
+        for &server in &order {
+            samples[server].push(measure(server).unwrap_or_else(|error| {
+                let mut sample = Sample::default();
+                sample.fail(&error);
+                sample
+            }));
+        }
+        order.reverse();
+    }
+    samples
 }
 
 /// Waits until the kernel has written all cached data to disk, so that the writes of one server do
 /// not slow down the next one.
 pub(super) fn settle() {
     nix::unistd::sync();
+}
+
+/// Returns a name such as `etcd 3.4.23` or `etch 0.5.0`.
+fn label(binary: &Path) -> Result<String> {
+    let output = Command::new(binary).arg("--version").output();
+    let output = output.with_context(|| format!("run {}", binary.display()))?;
+    let versions = String::from_utf8_lossy(&output.stdout).replace(" Version:", "");
+    let find = |name| versions.lines().find(|line| line.starts_with(name)).map(str::to_owned);
+    let label = find("etch ").or_else(|| find("etcd "));
+    label.with_context(|| format!("{} is not an etcd server", binary.display()))
 }

@@ -12,16 +12,13 @@ use bytes::Bytes;
 use proto::etcdserverpb::{CompactionRequest, RangeRequest, TxnResponse, WatchCreateRequest};
 use tokio::sync::watch;
 
-use super::client::Client;
-use super::figures::Figure;
 use super::real::{self, Requests};
-use super::results::Sample;
-use super::rows::Work;
-use super::run::{self, Measured, Run};
-use super::server::{Cluster, Settings};
-use super::updates::{call, open_watch, update};
+use super::run::{self, Run, Samples};
+use super::server::Cluster;
+use super::updates::update;
 use crate::load::channel::Channel;
 use crate::numbers::{size, whole};
+use crate::sample::{Metric, Sample};
 
 const P99_MAX_MS: f64 = 50.0;
 const WATCHERS: usize = 3;
@@ -31,41 +28,30 @@ const PRECISION: f64 = 1.1;
 /// A prime, so that consecutive updates are far apart and all objects get their turn.
 const STRIDE: u64 = 611_953;
 
-/// Measures all servers.
-///
-/// # Errors
-/// If a server does not start. Other failures are in the samples.
-pub(super) fn measure(run: &Run) -> Result<Measured> {
-    let mut samples = run.no_samples();
-    for round in 0..run.scale.rounds {
-        for position in run.order(round) {
-            let label = &run.contenders[position].label;
-            let cluster =
-                run.found_one(position, "scale", 1, Settings::default(), run.server_affinity())?;
-            let sample = run.generate(async || search(run, &cluster).await);
-            samples[position].push(sample.unwrap_or_else(|error| Sample::of_error(label, &error)));
-        }
-    }
-    Ok(Measured { work: Work::Scale, samples, note: None })
+pub(super) fn measure(run: &Run) -> Result<Samples> {
+    Ok(run.rounds(|server| {
+        let cluster = run.start(server, &run.pinned())?;
+        run.generate(async || search(run, &cluster).await)
+    }))
 }
 
 async fn search(run: &Run, cluster: &Cluster) -> Result<Sample> {
-    let objects = Objects::create(cluster, run.scale.keys).await?;
+    let objects = Objects::create(cluster, run.options.keys).await?;
     run::settle();
     let (mut sustained, mut failed, mut rate, mut sent) = (0.0, f64::INFINITY, 2_000.0, 0);
     while failed > PRECISION * f64::max(sustained, 100.0) {
-        let (began, length) = (Instant::now(), run.scale.window());
+        let (began, length) = (Instant::now(), run.options.window);
         let numbers = sent..sent + whole(rate * length.as_secs_f64());
         sent = numbers.end;
         let compaction = CompactionRequest { revision: objects.latest.get(), physical: true };
-        let compaction = call::<()>(&objects.channel, "/etcdserverpb.KV/Compact", &compaction);
+        let compaction = objects.channel.call::<()>("/etcdserverpb.KV/Compact", &compaction);
         let updates = async {
             let latencies = real::pace(&objects, numbers, length).await?;
             Rc::clone(&objects).finish(sent).await?;
-            Ok((latencies.figures()[&Figure::P99Ms], began.elapsed()))
+            Ok((latencies.metrics()[&Metric::P99Ms], began.elapsed()))
         };
         let ((), (p99, took)) = tokio::try_join!(compaction, updates)?;
-        run.say(&format!("{rate:.0} updates a second: p99 {p99:.1} ms, in {took:.1?}"));
+        eprintln!("  {rate:.0} updates a second: p99 {p99:.1} ms, in {took:.1?}");
         if p99 < P99_MAX_MS && took < length.mul_f64(1.05) {
             sustained = rate
         } else {
@@ -73,7 +59,7 @@ async fn search(run: &Run, cluster: &Cluster) -> Result<Sample> {
         }
         rate = f64::min(1.5 * rate, f64::midpoint(sustained, failed));
     }
-    Ok(Sample { figures: [(Figure::RequestsPerSecond, sustained)].into(), failed: 0 })
+    Ok(Sample::new([(Metric::RequestsPerSecond, sustained)]))
 }
 
 struct Objects {
@@ -86,17 +72,9 @@ struct Objects {
     events: Vec<watch::Receiver<u64>>,
 }
 
-/// A watch response whose events stay encoded.
-#[derive(prost::Message)]
-struct Events {
-    #[prost(bytes = "bytes", repeated, tag = "11")]
-    events: Vec<Bytes>,
-}
-
 impl Objects {
     async fn create(cluster: &Cluster, count: u64) -> Result<Rc<Self>> {
-        let (client, address) =
-            (Client::new(&cluster.endpoints()[0])?, cluster.addresses()[0].to_string());
+        let (client, address) = (cluster.client()?, cluster.addresses()[0].to_string());
         let (value, mut revisions, mut latest) = (Bytes::from(vec![7; 1000]), Vec::new(), 1);
         for first in (0..count).step_by(size(BATCH_KEYS)) {
             client.put_all((first..first + BATCH_KEYS).map(key).collect(), &value).await?;
@@ -124,7 +102,7 @@ impl Requests for Rc<Objects> {
         let get = RangeRequest { key: key(index).into(), ..RangeRequest::default() };
         let request = update(get, self.revisions.borrow()[size(index)], self.value.clone());
         let sent = Instant::now();
-        let response: TxnResponse = call(&self.channel, "/etcdserverpb.KV/Txn", &request).await?;
+        let response: TxnResponse = self.channel.call("/etcdserverpb.KV/Txn", &request).await?;
         ensure!(response.succeeded, "update {number} was not made; --keys may be too low");
         let revision = response.header.unwrap_or_default().revision;
         self.revisions.borrow_mut()[size(index)] = revision;
@@ -149,15 +127,12 @@ async fn count_events(address: &str, start_revision: i64) -> Result<watch::Recei
     let (key, range_end) = ("/registry/".into(), "/registry0".into());
     let create =
         WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
-    let (mut reply, requests) =
-        open_watch(&mut Channel::connect(address, None).await?, create).await?;
+    let (mut reply, requests) = Channel::connect(address, None).await?.watch(create, 1).await?;
     let (count, events) = watch::channel(0);
     tokio::task::spawn_local(async move {
         let _open = requests;
-        while let Ok(Some(message)) = reply.message().await
-            && let Ok(Events { events }) = prost::Message::decode(message)
-        {
-            count.send_modify(|count| *count += events.len() as u64);
+        while let Ok(events) = reply.count_events().await {
+            count.send_modify(|count| *count += events);
         }
     });
     Ok(events)

@@ -10,12 +10,10 @@ use bytes::Bytes;
 
 use super::child::Running;
 use super::client::Client;
-use super::latencies::Latencies;
 use super::pin::{self, Affinity};
-use super::results::Sample;
-use super::rows::Work;
-use super::run::{Measured, Run, settle};
-use super::server::{Cluster, Settings};
+use super::run::{Run, Samples, settle};
+use super::server::Cluster;
+use crate::sample::Sample;
 
 /// The value of the keys before they change.
 const FIRST: &str = "10.0.0.1:80";
@@ -37,48 +35,38 @@ struct Site {
     puts: u32,
 }
 
-/// Measures [`Work::TemplateDelay`], with the same `etcdctl` for all servers.
+/// Runs our `etcdctl` on each server's core, without a reload command.
 ///
 /// # Errors
-/// If a server or `etcdctl` does not start, or a put fails or never shows.
-pub(super) fn measure(run: &Run) -> Result<Measured> {
-    let clusters = run.found("templates", 1, Settings::default(), run.server_affinity())?;
-    let sites = clusters.iter().enumerate().map(|(place, it)| Site::start(run, it, place));
+/// If a server or `etcdctl` does not start.
+pub(super) fn measure(run: &Run) -> Result<Samples> {
+    let clusters = run.start_all(&run.pinned())?;
+    let sites = clusters.iter().map(|cluster| Site::start(run, cluster));
     let mut sites = sites.collect::<Result<Vec<_>>>()?;
     settle();
-    let mut samples = run.no_samples();
-    for round in 0..run.scale.rounds {
-        for place in run.order(round) {
-            let site = &mut sites[place];
-            let sample = pin::on(Affinity::Core(run.cores.generator), || site.delay(run))??;
-            let label = &run.contenders[place].label;
-            run.say(&format!("templates on {label}, round {}: {}", round + 1, sample.line()));
-            samples[place].push(sample);
-        }
-    }
-    let note = "our etcdctl on the core of each server; no reload command".to_owned();
-    Ok(Measured { work: Work::TemplateDelay, samples, note: Some(note) })
+    let core = Affinity::Core(run.cores.generator);
+    Ok(run.rounds(|server| pin::on(core, || sites[server].delay(run))?))
 }
 
 impl Site {
     /// Puts the keys, starts `etcdctl`, and waits until it has written all destinations.
-    fn start(run: &Run, cluster: &Cluster, place: usize) -> Result<Self> {
+    fn start(run: &Run, cluster: &Cluster) -> Result<Self> {
         let endpoint = cluster.endpoints().remove(0);
         let client = run.runtime.block_on(async { Client::new(&endpoint) })?;
-        let resources = u32::from(run.scale.services()) + 1;
+        let resources = u32::from(run.options.services()) + 1;
         let keys: Vec<String> =
             (0..resources).flat_map(|number| KEYS.map(|name| key(number, name))).collect();
         for batch in keys.chunks(BATCH_KEYS) {
             run.runtime.block_on(client.put_all(batch.to_vec(), &Bytes::from(FIRST)))?;
         }
-        let directory = run.directory.join(format!("confd-{place}"));
+        let directory = cluster.path("confd");
         write_resources(&directory, resources)?;
-        let mut command = Command::new(&run.tools.etcdctl);
+        let mut command = Command::new(run.options.servers[0].with_file_name("etcdctl"));
         command.args(["template", "-watch", "-backend", "etcdv3", "-node", &endpoint]);
         command.arg("-config-file").arg(directory.join("confd.toml"));
         command.arg("-confdir").arg(&directory).env_clear();
         let log = directory.join("log");
-        let etcdctl = Running::start("etcdctl", run.server_affinity(), command, &log, None)?;
+        let etcdctl = Running::start(run.server_affinity(), command, &log)?;
         let mut site = Self { client, etcdctl, directory, resources, puts: 0 };
         (0..resources).try_for_each(|number| site.wait_for(number, FIRST))?;
         Ok(site)
@@ -86,7 +74,7 @@ impl Site {
 
     /// Changes a key of one resource after the other, and reads until its destination has the value.
     fn delay(&mut self, run: &Run) -> Result<Sample> {
-        Latencies::of_round(run, || {
+        run.time(|| {
             self.puts += 1;
             let (number, value) = (self.puts % self.resources, format!("10.0.0.2:{}", self.puts));
             run.runtime.block_on(self.client.put(key(number, KEYS[2]), value.clone().into()))?;
@@ -98,7 +86,7 @@ impl Site {
         let expected = format!("server a {FIRST}\nserver b {FIRST}\nserver c {value}\n");
         let (path, began) = (destination(&self.directory, number), Instant::now());
         while !fs::read(&path).is_ok_and(|text| text == expected.as_bytes()) {
-            if self.etcdctl.exit()?.is_some() || began.elapsed() > TIMEOUT {
+            if self.etcdctl.process.exit().is_some() || began.elapsed() > TIMEOUT {
                 bail!("{} does not get {value}{}", path.display(), self.etcdctl.tail());
             }
             std::thread::sleep(PAUSE);

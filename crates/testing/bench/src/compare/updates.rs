@@ -11,16 +11,15 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use prost::Message;
 use proto::StoredKeyValue;
 use proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, Compare, PutRequest, RangeRequest, RangeResponse,
-    RequestOp, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
+    RequestOp, TxnRequest, TxnResponse, WatchCreateRequest,
 };
 use proto::mvccpb::{Event, KeyValue};
 use rand::rngs::SmallRng;
@@ -30,7 +29,7 @@ use tokio::sync::{Mutex, watch};
 use super::certificates::Certificates;
 use super::real::Requests;
 use crate::floor::wire::VALUE_BYTES;
-use crate::load::channel::{Channel, Failure, Head, Reply};
+use crate::load::channel::{Channel, Head};
 use crate::load::message::frame;
 use crate::numbers::size;
 
@@ -134,12 +133,8 @@ impl Requests for Updates {
 
 impl Member {
     async fn call<T: Message + Default>(&self, head: &Head, request: Vec<u8>) -> Result<T> {
-        Ok(T::decode(self.channel.clone().unary(head, request.into()).await.map_err(failed)?)?)
+        Ok(T::decode(self.channel.clone().unary(head, request.into()).await?)?)
     }
-}
-
-pub(super) fn failed(failure: Failure) -> anyhow::Error {
-    anyhow!("{}", failure.text())
 }
 
 fn decode(pair: Option<&StoredKeyValue>) -> Option<KeyValue> {
@@ -166,43 +161,21 @@ pub(super) fn update(get: RangeRequest, revision: i64, value: Bytes) -> TxnReque
     }
 }
 
-/// Sends one request.
-pub(super) async fn call<T: Message + Default>(
-    channel: &Channel,
-    path: &str,
-    request: &impl Message,
-) -> Result<T> {
-    let (head, request) = (channel.head(path)?, frame(request).into());
-    Ok(T::decode(channel.clone().unary(&head, request).await.map_err(failed)?)?)
-}
-
-/// Opens a stream, and asks for one watcher.
-pub(super) async fn open_watch(
-    channel: &mut Channel,
-    create: WatchCreateRequest,
-) -> Result<(Reply, h2::SendStream<Bytes>)> {
-    let head = channel.head("/etcdserverpb.Watch/Watch")?;
-    let (reply, mut requests) = channel.begin(&head).await.map_err(failed)?;
-    let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    requests.send_data(frame(&request).into(), false)?;
-    Ok((reply, requests))
-}
-
 async fn start_watcher(
     channel: &mut Channel,
     keys: u64,
 ) -> Result<watch::Receiver<Result<u64, String>>> {
     let (key, range_end) = (PREFIX.into(), PREFIX_END.into());
     let create = WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() };
-    let (mut reply, requests) = open_watch(channel, create).await?;
-    let created = next(&mut reply).await?;
+    let (mut reply, requests) = channel.watch(create, 1).await?;
+    let created = reply.watch_response().await?;
     let start = created.header.context("the watcher was not created")?.revision;
     let (seen, events) = watch::channel(Ok(0));
     tokio::task::spawn_local(async move {
         let (_open, mut count) = (requests, 0_u64);
         let mut follow = async || -> Result<()> {
             loop {
-                for event in next(&mut reply).await?.events {
+                for event in reply.watch_response().await?.events {
                     count += 1;
                     ensure!(
                         is_right(&event, keys, start + count.cast_signed()),
@@ -217,13 +190,6 @@ async fn start_watcher(
         }
     });
     Ok(events)
-}
-
-pub(super) async fn next(reply: &mut Reply) -> Result<WatchResponse> {
-    let message = reply.message().await.map_err(failed)?.context("the watch has ended")?;
-    let response = WatchResponse::decode(message)?;
-    ensure!(!response.canceled, "the watcher was cancelled: {}", response.cancel_reason);
-    Ok(response)
 }
 
 /// Whether an event has this revision, and the values of an update and of its predecessor.

@@ -19,10 +19,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use self::rule::Outcome;
 use self::workload::Workload;
-use super::pin::Affinity;
-use super::results::Contender;
 use super::server::{Cluster, Settings};
-use super::{cleanup, options};
+use super::{child, options};
 
 const USAGE: &str = "\
 usage: bench workloads --etch PATH --go PATH --go-v2 PATH [OPTION]... WORKLOAD...
@@ -74,7 +72,7 @@ pub fn run(arguments: &[String]) -> Result<bool> {
         }
         return Ok(true);
     }
-    cleanup::on_signals()?;
+    child::clean_up_on_signals()?;
     let (next, passed) = (AtomicUsize::new(0), AtomicUsize::new(0));
     let job = || {
         while let Some((name, workload)) =
@@ -96,7 +94,7 @@ pub fn run(arguments: &[String]) -> Result<bool> {
 }
 
 fn parse(arguments: &[String]) -> Result<Options> {
-    let mut options = Options { jobs: 1, out: super::default_out(), ..Options::default() };
+    let mut options = Options { jobs: 1, out: options::default_out(), ..Options::default() };
     let mut rest = arguments.iter();
     while let Some(name) = rest.next() {
         let mut value = || rest.next().with_context(|| format!("{name} needs a value"));
@@ -161,19 +159,10 @@ fn check(options: &Options, name: &str, workload: &Workload) -> Result<String> {
 
 /// Runs a workload on a new member. Also returns the member's log.
 fn serve(binary: &Path, workload: &Workload, stop_mib: u64) -> Result<(Outcome, Vec<u8>)> {
-    let (directory, addresses) = (e2e::TempDir::new("workload"), e2e::Addresses::new());
-    cleanup::directory(directory.path());
-    let label = binary.display().to_string();
-    let server = Contender { label, path: binary.to_owned(), version: String::new() };
-    let settings = Settings {
-        v2: workload.has_v2(),
-        memory_mib: Some(workload.memory_mib),
-        cores: Some(workload.cores),
-        ..Settings::default()
-    };
-    let hosts = [addresses.claim()];
-    let cluster =
-        Cluster::found(&server, &hosts, directory.join("member"), settings, Affinity::Anywhere)?;
+    let memory_mib = Some(workload.memory_mib);
+    let settings = Settings { memory_mib, cores: Some(workload.cores), ..Settings::new(1) };
+    let settings = if workload.has_v2() { settings.with("enable-v2", true) } else { settings };
+    let cluster = Cluster::start(binary, &settings)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let outcome =
         tokio::task::LocalSet::new().block_on(&runtime, drive::run(workload, &cluster, stop_mib));

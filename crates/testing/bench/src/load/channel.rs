@@ -13,6 +13,9 @@ use bytes::{Bytes, BytesMut};
 use h2::client::{Builder, SendRequest};
 use h2::{RecvStream, SendStream};
 use http::{HeaderMap, HeaderValue, Method, Request, Uri, Version};
+use prost::Message;
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -24,24 +27,23 @@ const STREAM_WINDOW: u32 = 16 << 20;
 const CONNECTION_WINDOW: u32 = 64 << 20;
 
 /// Why a request failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Failure {
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum RequestError {
     /// The server returned an error or a wrong response; the connection can still be used.
-    Answer(String),
+    #[error("{0}")]
+    Response(String),
     /// The connection is broken.
+    #[error("{0}")]
     Connection(String),
 }
 
-impl Failure {
-    /// Returns the error text for the report.
-    pub(crate) fn text(&self) -> &str {
-        match self {
-            Self::Answer(text) | Self::Connection(text) => text,
-        }
+impl From<&str> for RequestError {
+    fn from(message: &str) -> Self {
+        Self::Response(message.to_owned())
     }
 }
 
-impl From<h2::Error> for Failure {
+impl From<h2::Error> for RequestError {
     fn from(error: h2::Error) -> Self {
         Self::Connection(format!("http2: {error}"))
     }
@@ -68,7 +70,7 @@ impl Channel {
     /// # Errors
     /// If there is no server or it does not support HTTP/2.
     pub(crate) async fn connect(endpoint: &str, token: Option<&str>) -> anyhow::Result<Self> {
-        let token = token.map(HeaderValue::from_str).transpose().context("--token")?;
+        let token = token.map(HeaderValue::from_str).transpose()?;
         Ok(Self { token, ..Self::over(connect(endpoint).await?, "http", endpoint).await? })
     }
 
@@ -136,10 +138,32 @@ impl Channel {
     ///
     /// # Errors
     /// If the response is not exactly one message with gRPC status 0.
-    pub(crate) async fn unary(&mut self, head: &Head, frame: Bytes) -> Result<Bytes, Failure> {
+    pub(crate) async fn unary(&mut self, head: &Head, frame: Bytes) -> Result<Bytes, RequestError> {
         let (mut reply, mut stream) = self.begin(head).await?;
         stream.send_data(frame, true)?;
         reply.whole().await
+    }
+
+    /// Sends one request, and decodes its response.
+    pub(crate) async fn call<T: Message + Default>(
+        &self,
+        method: &str,
+        request: &impl Message,
+    ) -> anyhow::Result<T> {
+        let frame = message::frame(request).into();
+        Ok(T::decode(self.clone().unary(&self.head(method)?, frame).await?)?)
+    }
+
+    /// Opens a stream, and asks for `count` equal watchers. The caller must keep both halves.
+    pub(crate) async fn watch(
+        &mut self,
+        create: WatchCreateRequest,
+        count: usize,
+    ) -> anyhow::Result<(Reply, SendStream<Bytes>)> {
+        let (reply, mut requests) = self.begin(&self.head("/etcdserverpb.Watch/Watch")?).await?;
+        let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        requests.send_data(message::frame(&request).repeat(count).into(), false)?;
+        Ok((reply, requests))
     }
 
     /// Opens a bidirectional stream.
@@ -149,7 +173,7 @@ impl Channel {
     pub(crate) async fn begin(
         &mut self,
         head: &Head,
-    ) -> Result<(Reply, SendStream<Bytes>), Failure> {
+    ) -> Result<(Reply, SendStream<Bytes>), RequestError> {
         poll_fn(|context| self.send.poll_ready(context)).await?;
         let mut request = Request::new(());
         *request.method_mut() = Method::POST;
@@ -189,24 +213,48 @@ enum State {
 
 impl Reply {
     /// Returns the message of a response that must consist of exactly one message.
-    async fn whole(&mut self) -> Result<Bytes, Failure> {
+    async fn whole(&mut self) -> Result<Bytes, RequestError> {
         let message = self.message().await?;
-        let message = message.ok_or_else(|| Failure::Answer("no message".to_owned()))?;
+        let message = message.ok_or_else(|| RequestError::Response("no message".to_owned()))?;
         match self.message().await? {
             None => Ok(message),
-            Some(_) => Err(Failure::Answer("several messages".to_owned())),
+            Some(_) => Err(RequestError::Response("several messages".to_owned())),
         }
+    }
+
+    /// Returns the next response of a watch stream. Fails if the stream or a watcher has ended.
+    pub(crate) async fn watch_response(&mut self) -> anyhow::Result<WatchResponse> {
+        let response =
+            WatchResponse::decode(self.message().await?.context("the watch has ended")?)?;
+        anyhow::ensure!(
+            !response.canceled,
+            "the watcher was cancelled: {}",
+            response.cancel_reason
+        );
+        Ok(response)
+    }
+
+    /// The same, but only counts the events, which is much cheaper than decoding them.
+    pub(crate) async fn count_events(&mut self) -> anyhow::Result<u64> {
+        let response = self.message().await?.context("the watch has ended")?;
+        let mut events = 0;
+        let mut is_canceled = false;
+        message::fields(&response, |tag, _| {
+            events += u64::from(tag == 11);
+            is_canceled |= tag == 4;
+        })
+        .map_err(RequestError::from)?;
+        anyhow::ensure!(!is_canceled, "the watcher was cancelled");
+        Ok(events)
     }
 
     /// Returns the next message, or `None` if the stream has ended successfully.
     ///
     /// # Errors
     /// If the stream ended with an error.
-    pub(crate) async fn message(&mut self) -> Result<Option<Bytes>, Failure> {
+    pub(crate) async fn message(&mut self) -> Result<Option<Bytes>, RequestError> {
         loop {
-            if let Some(message) =
-                message::take_message(&mut self.buffer).map_err(Failure::Answer)?
-            {
+            if let Some(message) = message::take_message(&mut self.buffer)? {
                 return Ok(Some(message));
             }
             match &mut self.state {
@@ -230,7 +278,7 @@ impl Reply {
                         let trailers = body.trailers().await?;
                         self.state = State::Ended;
                         if !self.buffer.is_empty() {
-                            return Err(Failure::Answer("part of a message".to_owned()));
+                            return Err(RequestError::Response("part of a message".to_owned()));
                         }
                         status(trailers.as_ref(), http::StatusCode::OK)?;
                     }
@@ -241,7 +289,7 @@ impl Reply {
     }
 }
 
-fn status(headers: Option<&HeaderMap>, http: http::StatusCode) -> Result<(), Failure> {
+fn status(headers: Option<&HeaderMap>, http: http::StatusCode) -> Result<(), RequestError> {
     let text = |name: &str| {
         let value = headers.and_then(|headers| headers.get(name));
         value.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
@@ -250,9 +298,9 @@ fn status(headers: Option<&HeaderMap>, http: http::StatusCode) -> Result<(), Fai
         Some("0") => Ok(()),
         Some(code) => {
             let message = text("grpc-message").unwrap_or_default();
-            Err(Failure::Answer(format!("grpc status {code}: {message}")))
+            Err(RequestError::Response(format!("grpc status {code}: {message}")))
         }
-        None => Err(Failure::Answer(format!("no grpc status, HTTP {http}"))),
+        None => Err(RequestError::Response(format!("no grpc status, HTTP {http}"))),
     }
 }
 

@@ -1,71 +1,62 @@
-//! For each write, tracks which watchers have not received it yet.
+//! Writes one key for many watchers. Each write waits until all have received the previous one.
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Instant;
 
+use anyhow::{Context as _, Result};
 use tokio::sync::Notify;
+use tokio::task::JoinSet;
 
-use super::channel::Failure;
+use super::Job;
 use super::engine::Engine;
-use crate::numbers::size;
+use crate::sample::Sample;
 
-/// Tracks, for each writer, which watchers still have to receive its current write.
-#[derive(Debug)]
+/// The current write, and the number of watchers that still have to receive it.
 pub(super) struct FanOut {
     engine: Rc<Engine>,
-    writes: Vec<Write>,
-    is_broken: Cell<bool>,
-}
-
-#[derive(Debug, Default)]
-struct Write {
+    sent: Cell<Instant>,
     missing: Cell<u64>,
-    sent: Cell<u64>,
     done: Notify,
 }
 
 impl FanOut {
-    /// Creates the state for this number of writers, none of which has written yet.
-    pub(super) fn new(engine: Rc<Engine>, writers: u64) -> Rc<Self> {
-        let writes = (0..writers).map(|_| Write::default()).collect();
-        Rc::new(Self { engine, writes, is_broken: Cell::new(false) })
+    pub(super) fn start(job: &Job) -> Rc<Self> {
+        let sent = Cell::new(Instant::now());
+        Rc::new(Self { engine: Engine::start(job), sent, missing: 0.into(), done: Notify::new() })
     }
 
-    /// Records that a writer starts a write that `watchers` watchers must receive.
-    pub(super) fn begin(&self, writer: u64, watchers: u64, sent: u64) {
-        if let Some(write) = self.writes.get(size(writer)) {
-            write.missing.set(watchers);
-            write.sent.set(sent);
+    /// Writes until the load is over. The tasks in `readers` end only with an error.
+    pub(super) async fn run(
+        self: Rc<Self>,
+        watchers: u64,
+        mut readers: JoinSet<Result<()>>,
+        mut write: impl AsyncFnMut() -> Result<()> + 'static,
+    ) -> Result<Sample> {
+        let engine = Rc::clone(&self.engine);
+        let mut writer = JoinSet::new();
+        writer.spawn_local(async move {
+            while let Some(due) = self.engine.next().await {
+                self.sent.set(due);
+                self.missing.set(watchers);
+                write().await?;
+                tokio::select! {
+                    () = self.done.notified() => {}
+                    Some(ended) = readers.join_next() => ended??,
+                }
+            }
+            Ok(())
+        });
+        engine.finish(writer).await
+    }
+
+    /// Records that one more watcher has received the current write.
+    pub(super) fn delivered(&self) -> Result<()> {
+        self.missing.set(self.missing.get().checked_sub(1).context("an event without a write")?);
+        self.engine.received(self.sent.get(), 1);
+        if self.missing.get() == 0 {
+            self.done.notify_one();
         }
-    }
-
-    /// Records that one more watcher has received the current write of this writer.
-    pub(super) fn delivered(&self, writer: u64) {
-        let write = self.writes.get(size(writer)).filter(|write| write.missing.get() > 0);
-        let Some(write) = write else {
-            return self.failed(&Failure::Answer("an event that nobody waits for".to_owned()));
-        };
-        self.engine.event(Some(write.sent.get()));
-        write.missing.set(write.missing.get() - 1);
-        if write.missing.get() == 0 {
-            write.done.notify_one();
-        }
-    }
-
-    /// Records that a watcher has failed. After that, no write can reach all its watchers.
-    pub(super) fn failed(&self, failure: &Failure) {
-        self.engine.failed(failure);
-        self.is_broken.set(true);
-        self.writes.iter().for_each(|write| write.done.notify_one());
-    }
-
-    /// Waits until all watchers have received the current write of this writer. Returns `false` if
-    /// a watcher has failed.
-    pub(super) async fn complete(&self, writer: u64) -> bool {
-        let Some(write) = self.writes.get(size(writer)) else { return false };
-        while !self.is_broken.get() && write.missing.get() > 0 {
-            write.done.notified().await;
-        }
-        !self.is_broken.get()
+        Ok(())
     }
 }

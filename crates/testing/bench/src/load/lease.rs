@@ -2,16 +2,16 @@
 
 use std::rc::Rc;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
-use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest};
+use futures_util::future::try_join_all;
+use proto::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest};
 use tokio::task::JoinSet;
 
-use super::channel::{Channel, Failure, Head};
-use super::engine::{Engine, Outcome};
-use super::message;
-use super::process::Job;
-use crate::numbers::size;
+use super::channel::Channel;
+use super::engine::Engine;
+use super::{Job, message};
+use crate::sample::Sample;
 
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -19,77 +19,33 @@ const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 /// over from earlier loads expire.
 const TTL: i64 = 3600;
 
-/// Grants leases, distributed over the connections.
-///
-/// # Errors
-/// If the server does not grant a lease.
-pub(super) async fn grant(channels: &[Channel], leases: u64) -> Result<Vec<i64>> {
-    let mut granting = JoinSet::new();
-    for place in 0..channels.len() {
-        let mut channel = channels[place].clone();
-        let share = (place..size(leases)).step_by(channels.len()).len();
-        granting.spawn_local(async move {
-            let head = channel.head(GRANT)?;
-            let frame = message::frame(&LeaseGrantRequest { ttl: TTL, id: 0 });
-            let mut ids = Vec::new();
-            for _ in 0..share {
-                let reply = channel.unary(&head, frame.clone().into()).await;
-                let reply = reply.map_err(|failure| anyhow!("{}", failure.text()))?;
-                let id = message::number(&reply, 2).map_err(|text| anyhow!(text))?;
-                ids.push(i64::try_from(id).context("an ID below zero")?);
-            }
-            anyhow::Ok(ids)
-        });
-    }
-    let mut ids = Vec::new();
-    while let Some(granted) = granting.join_next().await {
-        ids.extend(granted?.context("grant leases")?);
-    }
-    Ok(ids)
+/// Grants one lease per channel.
+pub(super) async fn grant(channels: &[Channel]) -> Result<Vec<i64>> {
+    let request = LeaseGrantRequest { ttl: TTL, id: 0 };
+    let grants = channels.iter().map(|channel| channel.call::<LeaseGrantResponse>(GRANT, &request));
+    Ok(try_join_all(grants).await.context("grant leases")?.iter().map(|lease| lease.id).collect())
 }
 
 /// Measures keep-alives, with one lease and one stream per concurrent request.
-///
-/// # Errors
-/// If a server does not respond.
-pub(super) async fn keep_alive(
-    job: &Job,
-    ready: &mut dyn FnMut() -> Result<()>,
-) -> Result<Outcome> {
+pub(super) async fn keep_alive(job: &Job) -> Result<Sample> {
     let channels = job.connect().await?;
-    let leases = grant(&channels, job.senders()).await?;
-    ready()?;
-    let engine = job.start(job.senders());
+    let leases = grant(&channels).await?;
+    let engine = Engine::start(job);
     let mut senders = JoinSet::new();
-    for (lease, channel) in leases.into_iter().zip(channels.iter().cycle()) {
-        let head = channel.head(KEEP_ALIVE)?;
-        senders.spawn_local(keeper(Rc::clone(&engine), channel.clone(), head, lease));
+    for (lease, channel) in leases.into_iter().zip(channels) {
+        senders.spawn_local(renew(Rc::clone(&engine), channel, lease));
     }
     engine.finish(senders).await
 }
 
-async fn keeper(engine: Rc<Engine>, channel: Channel, head: Head, lease: i64) {
-    if let Err(failure) = keep(&engine, channel, &head, lease).await {
-        engine.failed(&failure);
-    }
-}
-
-async fn keep(
-    engine: &Engine,
-    mut channel: Channel,
-    head: &Head,
-    lease: i64,
-) -> Result<(), Failure> {
+async fn renew(engine: Rc<Engine>, mut channel: Channel, lease: i64) -> Result<()> {
     let frame = Bytes::from(message::frame(&LeaseKeepAliveRequest { id: lease }));
-    let (mut replies, mut requests) = channel.begin(head).await?;
-    while let Some(ticket) = engine.next().await {
+    let (mut replies, mut requests) = channel.begin(&channel.head(KEEP_ALIVE)?).await?;
+    while let Some(due) = engine.next().await {
         requests.send_data(frame.clone(), false)?;
-        let reply = replies.message().await?;
-        let reply = reply.ok_or_else(|| Failure::Answer("the stream ended".to_owned()))?;
-        if message::number(&reply, 3).map_err(Failure::Answer)? == 0 {
-            return Err(Failure::Answer("the lease is not alive".to_owned()));
-        }
-        engine.answered(ticket);
+        let reply = replies.message().await?.context("the stream ended")?;
+        ensure!(message::number(&reply, 3).is_ok_and(|ttl| ttl > 0), "the lease is not alive");
+        engine.received(due, 1);
     }
     Ok(())
 }

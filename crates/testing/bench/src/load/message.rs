@@ -8,67 +8,42 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use prost::Message;
 use prost::encoding::decode_varint;
 
-use super::keys::write_index;
+use super::keys;
 use crate::numbers::size;
 
 /// Length of the prefix of a gRPC message: compression flag and message length.
 pub(super) const FRAME_BYTES: usize = 5;
-/// Length of the stamp at the start of a value. The stamp distinguishes the value from those of
-/// other requests.
-const STAMP_BYTES: usize = 16;
+/// Length of the number at the start of a value, which makes successive values differ.
+const STAMP_BYTES: usize = 8;
 
 /// An encoded request, including the gRPC prefix, in which keys and values can be replaced.
 #[derive(Clone, Debug)]
 pub(super) struct Template {
     frame: Vec<u8>,
-    /// The positions of the key names in the message, and the length of a name.
-    names: Vec<usize>,
-    name_bytes: usize,
-    /// The positions of the values that begin with a stamp.
+    /// The positions of the keys and of the values in the message.
+    keys: Vec<usize>,
     values: Vec<usize>,
 }
 
 impl Template {
-    /// Creates a template from a message. In each request, the occurrences of `name` are replaced
-    /// by keys, and those of `value` begin with a stamp. Neither `name` nor `value` may begin with
-    /// two equal bytes. Otherwise, the length byte before it in the encoding could be mistaken for
-    /// its first byte.
-    pub(super) fn new(message: &impl Message, name: &[u8], value: &[u8]) -> Self {
+    /// Creates a template from a message whose keys are [`keys::FIRST`] and whose values are
+    /// `value`, which must not be shorter than a stamp.
+    pub(super) fn new(message: &impl Message, value: &[u8]) -> Self {
         let frame = frame(message);
-        let names = places(&frame, name);
-        let values = if value.len() < STAMP_BYTES { Vec::new() } else { places(&frame, value) };
-        Self { frame, names, name_bytes: name.len(), values }
+        let find = |wanted| memchr::memmem::find_iter(&frame, wanted).collect();
+        Self { keys: find(&keys::FIRST[..]), values: find(value), frame }
     }
 
-    /// Returns an encoded request whose values have this stamp. `index` returns the index of each
-    /// key, given the position of the key in the message.
-    pub(super) fn fill(&self, index: impl Fn(usize) -> u64, stamp: Stamp) -> Bytes {
+    /// Returns an encoded request whose keys have the indexes `first`, `first + step`, and so on.
+    pub(super) fn fill(&self, first: u64, step: u64, stamp: u64) -> Bytes {
         let mut frame = BytesMut::from(self.frame.as_slice());
-        for (place, at) in self.names.iter().enumerate() {
-            write_index(&mut frame[*at..*at + self.name_bytes], index(place));
+        for (number, at) in (0..).zip(&self.keys) {
+            frame[*at..][..keys::FIRST.len()].copy_from_slice(&keys::name(first + number * step));
         }
         for at in &self.values {
-            frame[*at..*at + 8].copy_from_slice(&stamp.sent.to_le_bytes());
-            frame[*at + 8..*at + STAMP_BYTES].copy_from_slice(&stamp.number.to_le_bytes());
+            frame[*at..][..STAMP_BYTES].copy_from_slice(&stamp.to_le_bytes());
         }
         frame.freeze()
-    }
-}
-
-/// The stamp at the start of a value, which distinguishes it from other values.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Stamp {
-    /// The time at which the value was sent, in ns since the start of the load.
-    pub(super) sent: u64,
-    /// A number that the sender of the request has chosen.
-    pub(super) number: u64,
-}
-
-impl Stamp {
-    /// Reads the stamp at the start of a value.
-    pub(super) fn of(value: &[u8]) -> Option<Self> {
-        let number = |at: usize| value.get(at..at + 8)?.try_into().ok().map(u64::from_le_bytes);
-        Some(Self { sent: number(0)?, number: number(8)? })
     }
 }
 
@@ -82,28 +57,14 @@ pub(crate) fn frame(message: &impl Message) -> Vec<u8> {
     frame
 }
 
-fn places(text: &[u8], wanted: &[u8]) -> Vec<usize> {
-    let mut places = Vec::new();
-    let mut at = 0;
-    while let Some(rest) = text.get(at..).filter(|rest| rest.len() >= wanted.len()) {
-        if rest.starts_with(wanted) {
-            places.push(at);
-            at += wanted.len();
-        } else {
-            at += 1;
-        }
-    }
-    places
-}
-
 /// Removes and returns the first message in a buffer, if it is complete.
 ///
 /// # Errors
 /// If the message is compressed, which the client does not support.
-pub(super) fn take_message(buffer: &mut BytesMut) -> Result<Option<Bytes>, String> {
+pub(super) fn take_message(buffer: &mut BytesMut) -> Result<Option<Bytes>, &'static str> {
     let Some(head) = buffer.get(..FRAME_BYTES) else { return Ok(None) };
     if head[0] != 0 {
-        return Err("compressed reply".to_owned());
+        return Err("compressed reply");
     }
     let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]);
     let end = FRAME_BYTES + usize::try_from(length).unwrap_or(usize::MAX - FRAME_BYTES);
@@ -129,8 +90,8 @@ pub(crate) enum Field<'a> {
 pub(crate) fn fields<'a>(
     mut message: &'a [u8],
     mut see: impl FnMut(u64, Field<'a>),
-) -> Result<(), String> {
-    let broken = |_| "broken reply".to_owned();
+) -> Result<(), &'static str> {
+    let broken = |_| "broken reply";
     while message.has_remaining() {
         let key = decode_varint(&mut message).map_err(broken)?;
         match key & 7 {
@@ -141,7 +102,7 @@ pub(crate) fn fields<'a>(
                 message = rest;
                 see(key >> 3, Field::Bytes(field));
             }
-            kind => return Err(format!("reply with a field of kind {kind}")),
+            _ => return Err("reply with an unknown type of field"),
         }
     }
     Ok(())
@@ -151,7 +112,7 @@ pub(crate) fn fields<'a>(
 ///
 /// # Errors
 /// Like [`fields`].
-pub(super) fn number(message: &[u8], wanted: u64) -> Result<u64, String> {
+pub(super) fn number(message: &[u8], wanted: u64) -> Result<u64, &'static str> {
     let mut found = 0;
     fields(message, |tag, field| match field {
         Field::Number(value) if tag == wanted => found = value,
@@ -164,21 +125,13 @@ pub(super) fn number(message: &[u8], wanted: u64) -> Result<u64, String> {
 ///
 /// # Errors
 /// Like [`fields`].
-pub(crate) fn nested(message: &[u8], wanted: u64) -> Result<&[u8], String> {
+pub(crate) fn nested(message: &[u8], wanted: u64) -> Result<&[u8], &'static str> {
     let mut found: &[u8] = &[];
     fields(message, |tag, field| match field {
         Field::Bytes(bytes) if tag == wanted => found = bytes,
         Field::Number(_) | Field::Bytes(_) => {}
     })?;
     Ok(found)
-}
-
-/// Returns the revision in the header of a response.
-///
-/// # Errors
-/// Like [`fields`].
-pub(super) fn revision(reply: &[u8]) -> Result<u64, String> {
-    number(nested(reply, 1)?, 3)
 }
 
 #[cfg(test)]

@@ -5,59 +5,129 @@
 
 use std::rc::Rc;
 
-use anyhow::Result;
+use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
-    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
+use proto::v3lockpb::LockRequest;
+use tokio::task::JoinSet;
 
-use super::channel::{Channel, Failure, Head};
+use super::channel::{Channel, Head, RequestError};
 use super::engine::Engine;
-use super::keys::{Names, Picker};
-use super::kind::{FILL_PUTS, Kind};
-use super::message::{self, Field, Stamp, Template};
-use super::options::Options;
+use super::keys::{self, Picker};
+use super::message::{self, Field, Template};
+use super::{Job, Kind, Load, lease};
+use crate::numbers::size;
+use crate::sample::Sample;
 
-pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
-pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
+const PUT: &str = "/etcdserverpb.KV/Put";
+const RANGE: &str = "/etcdserverpb.KV/Range";
 const LOCK: &str = "/v3lockpb.Lock/Lock";
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const DELETE: &str = "/etcdserverpb.KV/DeleteRange";
-/// The share of puts in the load `mixed`.
+/// The share of puts in [`Kind::Mixed`].
 const MIXED_PUTS: f64 = 0.1;
+/// Puts per transaction while missing keys are created, below etcd's limit of 128.
+const FILL_PUTS: u64 = 100;
 
-/// The kinds of requests that a load consists of.
-#[derive(Debug)]
-pub(super) struct Plan {
-    main: Step,
-    /// Another kind of request, and the probability that it is sent instead of the main kind.
-    other: Option<(Step, f64)>,
+/// Creates the keys that the load needs, unless they exist, and runs it.
+pub(super) async fn run(job: &Job) -> Result<Sample> {
+    let channels = job.connect().await?;
+    let keys = job.load.keys;
+    let mut existing = 0;
+    if !matches!(job.load.kind, Kind::Put | Kind::PutLease | Kind::Lock) {
+        existing = count(&channels[0]).await?.count.cast_unsigned();
+        if existing < keys {
+            job.fill(Load { keys, ..Load::new(Kind::Fill(FILL_PUTS.min(keys)), 1, 16) }).await?;
+            existing = keys;
+        }
+    }
+    let senders = senders(&job.load, channels, existing).await?;
+    let engine = Engine::start(job);
+    let mut tasks = JoinSet::new();
+    for mut sender in senders {
+        let engine = Rc::clone(&engine);
+        tasks.spawn_local(async move {
+            while let Some(due) = engine.next().await {
+                match sender.send().await {
+                    Some(result) => engine.record(due, result)?,
+                    None => engine.exhausted(),
+                }
+            }
+            Ok(())
+        });
+    }
+    engine.finish(tasks).await
 }
 
-#[derive(Debug)]
-struct Step {
+/// Counts the keys of the loads.
+pub(super) async fn count(channel: &Channel) -> Result<RangeResponse> {
+    channel.call(RANGE, &RangeRequest { count_only: true, ..keys::all() }).await
+}
+
+/// Returns a sender for each channel. `existing` is the number of keys that the servers contain.
+pub(super) async fn senders(
+    load: &Load,
+    channels: Vec<Channel>,
+    existing: u64,
+) -> Result<Vec<Sender>> {
+    let plan = Rc::new(Plan::new(load, &channels, existing).await?);
+    let mut puts = None;
+    if load.kind == Kind::Mixed {
+        puts = Some(Rc::new(Plan::new(&Load { kind: Kind::Put, ..*load }, &channels, 0).await?));
+    }
+    let sender = |(channel, picker)| Sender {
+        channel,
+        picker,
+        plan: Rc::clone(&plan),
+        puts: puts.clone(),
+        sent: 0,
+    };
+    Ok(channels.into_iter().zip(Picker::for_senders(load.keys)).map(sender).collect())
+}
+
+/// Sends requests one after the other.
+pub(super) struct Sender {
+    channel: Channel,
+    picker: Picker,
+    plan: Rc<Plan>,
+    /// The puts of [`Kind::Mixed`].
+    puts: Option<Rc<Plan>>,
+    sent: u64,
+}
+
+impl Sender {
+    /// Sends the next request, and checks its response. Returns `None` when all keys are used.
+    pub(super) async fn send(&mut self) -> Option<Result<(), RequestError>> {
+        let plan = match &self.puts {
+            Some(puts) if self.picker.chance(MIXED_PUTS) => puts,
+            Some(_) | None => &self.plan,
+        };
+        let (index, step) = match plan.load.kind {
+            Kind::Fill(puts) => (self.picker.unused(puts)?, 1),
+            Kind::Delete | Kind::Lock => (self.picker.unused(1)?, 0),
+            Kind::Range(span) | Kind::KeysOnly(span) => {
+                (self.picker.random().min(plan.load.keys - span), span)
+            }
+            _ => (self.picker.random(), 0),
+        };
+        self.sent += 1;
+        let template = &plan.templates[size(self.sent) % plan.templates.len()];
+        let reply = self.channel.unary(&plan.head, template.fill(index, step, self.sent)).await;
+        Some(reply.and_then(|reply| check(&plan.check, index, &reply)))
+    }
+}
+
+/// One kind of request, and the check of its responses.
+struct Plan {
+    load: Load,
     head: Head,
-    /// The encoded messages of this kind of request. Successive requests use them in turn.
+    /// Successive requests use these in turn.
     templates: Vec<Template>,
-    pick: Pick,
     check: Check,
-}
-
-/// How the keys of a request are selected.
-#[derive(Clone, Copy, Debug)]
-enum Pick {
-    /// The request covers all keys, so none has to be selected.
-    Nothing,
-    /// The request has one key, selected by the distribution that the user chose.
-    Key,
-    /// The request has one key that no earlier request used.
-    Unused,
-    /// The request is a range over this many consecutive keys.
-    Span(u64),
-    /// The request contains the names of this many consecutive keys, which no earlier request used.
-    Block(u64),
 }
 
 /// What is checked in a response.
@@ -66,9 +136,9 @@ enum Check {
     /// Checks only that the status is successful.
     Status,
     /// Checks that the response contains the requested key with its value.
-    Pair(Names),
+    Pair,
     /// Checks the response to a range request: the number of key-value pairs, whether the range has
-    /// more of them, and its total count (0 if the count is unknown).
+    /// more of them, and its total count.
     Pairs { pairs: u64, more: bool, count: u64 },
     /// Checks that exactly one key was deleted.
     Deleted,
@@ -77,244 +147,82 @@ enum Check {
 }
 
 impl Plan {
-    /// Creates the requests of a load. `count` is the number of keys that the servers contain, and
-    /// `leases` are the IDs of the leases for the loads `put-lease` and `lock`.
-    ///
-    /// # Errors
-    /// If the names do not fit into the key size.
-    pub(super) fn new(
-        options: &Options,
-        channel: &Channel,
-        count: u64,
-        leases: &[i64],
-    ) -> Result<Self> {
-        let names = Names::new(options.key_bytes, options.keys)?;
-        let value = value(options);
-        let make = Maker { options, names: &names, value: &value };
-        let (method, templates, pick, check) = match options.load {
-            Kind::PutLease => (PUT, make.puts(leases), Pick::Key, Check::Status),
-            Kind::Lock => (LOCK, make.locks(leases), Pick::Unused, Check::Status),
-            Kind::Fill => {
-                let puts = options.keys.min(FILL_PUTS);
-                (TXN, vec![make.fill(puts)], Pick::Block(puts), Check::Succeeded)
+    async fn new(load: &Load, channels: &[Channel], count: u64) -> Result<Self> {
+        let key = Bytes::from_static(&keys::FIRST);
+        let value = keys::value(load.value_bytes);
+        let put = PutRequest { key: key.clone(), value: value.clone(), ..PutRequest::default() };
+        let get = RangeRequest { key: key.clone(), ..RangeRequest::default() };
+        let range =
+            |request: RangeRequest, check| (RANGE, vec![Template::new(&request, &value)], check);
+        let txn = |compare, puts| {
+            let success = vec![RequestOp { request: Some(Request::RequestPut(put.clone())) }; puts];
+            let request = TxnRequest { compare, success, failure: Vec::new() };
+            (TXN, vec![Template::new(&request, &value)], Check::Succeeded)
+        };
+        let (method, templates, check) = match load.kind {
+            Kind::Put | Kind::Fill(1) => (PUT, vec![Template::new(&put, &value)], Check::Status),
+            Kind::Fill(puts) => txn(Vec::new(), size(puts)),
+            Kind::Txn => txn(true_compares(), 1),
+            Kind::PutLease => {
+                let put = |lease| Template::new(&PutRequest { lease, ..put.clone() }, &value);
+                (PUT, lease::grant(channels).await?.into_iter().map(put).collect(), Check::Status)
             }
-            Kind::Txn => (TXN, vec![make.compare_and_put()], Pick::Key, Check::Succeeded),
-            Kind::Delete => (DELETE, vec![make.delete()], Pick::Unused, Check::Deleted),
-            Kind::Get | Kind::GetSerializable | Kind::Mixed => {
-                (RANGE, vec![make.get()], Pick::Key, Check::Pair(names.clone()))
+            Kind::Lock => {
+                let lease = lease::grant(&channels[..1]).await?[0];
+                // With the lease in the name, the locks of an earlier load are not in the way.
+                let name = [format!("lock-{lease}-").as_bytes(), &key].concat().into();
+                (LOCK, vec![Template::new(&LockRequest { name, lease }, &value)], Check::Status)
             }
-            Kind::Range | Kind::KeysOnly => {
-                let pairs = options.limit;
+            Kind::Delete => {
+                let delete = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
+                (DELETE, vec![Template::new(&delete, &value)], Check::Deleted)
+            }
+            Kind::Get | Kind::Mixed => range(get, Check::Pair),
+            Kind::Range(pairs) | Kind::KeysOnly(pairs) => {
+                ensure!(pairs <= load.keys, "this load needs --keys {pairs} or more");
+                let keys_only = load.kind == Kind::KeysOnly(pairs);
                 let check = Check::Pairs { pairs, more: false, count: pairs };
-                (RANGE, vec![make.span()], Pick::Span(pairs), check)
+                range(RangeRequest { range_end: key, keys_only, ..get }, check)
             }
-            Kind::Page | Kind::CountOnly => {
-                let pairs = if options.load == Kind::Page { options.limit } else { 0 };
-                let more = pairs > 0 && pairs < count;
-                (RANGE, vec![make.all()], Pick::Nothing, Check::Pairs { pairs, more, count })
+            Kind::Page(pairs) => {
+                let check = Check::Pairs { pairs, more: pairs < count, count };
+                range(RangeRequest { limit: pairs.cast_signed(), ..keys::all() }, check)
             }
-            _ => (PUT, make.puts(&[0]), Pick::Key, Check::Status),
-        };
-        let main = Step { head: channel.head(method)?, templates, pick, check };
-        let other = if options.load == Kind::Mixed {
-            let head = channel.head(PUT)?;
-            let templates = make.puts(&[0]);
-            Some((Step { head, templates, pick: Pick::Key, check: Check::Status }, MIXED_PUTS))
-        } else {
-            None
-        };
-        Ok(Self { main, other })
-    }
-}
-
-/// Returns the value for all puts. In each request, a stamp replaces its first bytes. The value is
-/// text that cannot be compressed much.
-pub(super) fn value(options: &Options) -> Bytes {
-    let letters = b"abcdefghijklmnopqrstuvwxyz0123456789".iter().copied().cycle();
-    letters.step_by(7).take(crate::numbers::size(options.value_bytes)).collect()
-}
-
-/// Builds the request messages of a load.
-struct Maker<'a> {
-    options: &'a Options,
-    names: &'a Names,
-    value: &'a Bytes,
-}
-
-impl Maker<'_> {
-    fn key(&self) -> Bytes {
-        Bytes::copy_from_slice(self.names.first())
-    }
-
-    fn template(&self, message: &impl prost::Message) -> Template {
-        Template::new(message, self.names.first(), self.value)
-    }
-
-    fn put(&self) -> PutRequest {
-        PutRequest { key: self.key(), value: self.value.clone(), ..PutRequest::default() }
-    }
-
-    fn puts(&self, leases: &[i64]) -> Vec<Template> {
-        let put = |lease: &i64| self.template(&PutRequest { lease: *lease, ..self.put() });
-        leases.iter().map(put).collect()
-    }
-
-    /// The names begin with the lease, so that locks of an earlier load are not in the way.
-    fn locks(&self, leases: &[i64]) -> Vec<Template> {
-        let lock = |&lease: &i64| {
-            let name = [format!("lock-{lease}-").as_bytes(), self.names.first()].concat().into();
-            self.template(&proto::v3lockpb::LockRequest { name, lease })
-        };
-        leases.iter().map(lock).collect()
-    }
-
-    fn fill(&self, puts: u64) -> Template {
-        let put = |_| RequestOp { request: Some(Request::RequestPut(self.put())) };
-        let success = (0..puts).map(put).collect();
-        self.template(&TxnRequest { success, ..TxnRequest::default() })
-    }
-
-    fn compare_and_put(&self) -> Template {
-        let compare = |target: CompareTarget, result: CompareResult, union| Compare {
-            result: result.into(),
-            target: target.into(),
-            key: self.key(),
-            target_union: Some(union),
-            ..Compare::default()
-        };
-        let (greater, differs) = (CompareResult::Greater, CompareResult::NotEqual);
-        let other = Bytes::from_static(b"no value");
-        let compare = vec![
-            compare(CompareTarget::Mod, greater, TargetUnion::ModRevision(0)),
-            compare(CompareTarget::Version, greater, TargetUnion::Version(0)),
-            compare(CompareTarget::Value, differs, TargetUnion::Value(other)),
-        ];
-        let success = vec![RequestOp { request: Some(Request::RequestPut(self.put())) }];
-        self.template(&TxnRequest { compare, success, ..TxnRequest::default() })
-    }
-
-    fn delete(&self) -> Template {
-        self.template(&DeleteRangeRequest { key: self.key(), ..DeleteRangeRequest::default() })
-    }
-
-    fn get(&self) -> Template {
-        let serializable = self.options.load == Kind::GetSerializable;
-        let get = RangeRequest { key: self.key(), serializable, ..RangeRequest::default() };
-        self.template(&get)
-    }
-
-    fn span(&self) -> Template {
-        let keys_only = self.options.load == Kind::KeysOnly;
-        let (key, range_end) = (self.key(), self.key());
-        self.template(&RangeRequest { key, range_end, keys_only, ..RangeRequest::default() })
-    }
-
-    fn all(&self) -> Template {
-        let is_count = self.options.load == Kind::CountOnly;
-        let limit = if is_count { 0 } else { i64::try_from(self.options.limit).unwrap_or(0) };
-        self.template(&RangeRequest { limit, count_only: is_count, ..all(self.names) })
-    }
-}
-
-/// Returns a range request for all keys with these names.
-pub(super) fn all(names: &Names) -> RangeRequest {
-    let (key, end) = names.all();
-    RangeRequest { key: key.into(), range_end: end.into(), ..RangeRequest::default() }
-}
-
-/// Creates the requests of one sender, one after the other.
-#[derive(Debug)]
-pub(super) struct Source {
-    plan: Rc<Plan>,
-    picker: Picker,
-    keys: u64,
-    number: u64,
-}
-
-/// A request, and the check for its response.
-struct Call<'a> {
-    head: &'a Head,
-    frame: Bytes,
-    check: &'a Check,
-    index: u64,
-}
-
-impl Source {
-    /// Creates the requests of a sender whose keys are selected by `picker`.
-    pub(super) fn new(plan: Rc<Plan>, picker: Picker, keys: u64) -> Self {
-        Self { plan, picker, keys, number: 0 }
-    }
-
-    /// Sends the next request. The stamp in its value contains the time `sent`. Returns `None` when
-    /// all keys are used.
-    pub(super) async fn send(
-        &mut self,
-        channel: &mut Channel,
-        sent: u64,
-    ) -> Option<Result<(), Failure>> {
-        let call = self.next(sent)?;
-        let reply = channel.unary(call.head, call.frame).await;
-        Some(reply.and_then(|reply| check(call.check, call.index, &reply).map_err(Failure::Answer)))
-    }
-
-    /// Returns the next request, or `None` when all keys are used.
-    fn next(&mut self, sent: u64) -> Option<Call<'_>> {
-        let step = match &self.plan.other {
-            Some((other, share)) if self.picker.chance(*share) => other,
-            Some(_) | None => &self.plan.main,
-        };
-        self.number += 1;
-        let template = &step.templates[crate::numbers::size(self.number) % step.templates.len()];
-        let stamp = Stamp { sent, number: self.number };
-        let last = self.keys - 1;
-        let index = match step.pick {
-            Pick::Nothing => 0,
-            Pick::Key => self.picker.next(),
-            Pick::Unused => self.picker.next_unused()?,
-            Pick::Span(span) => self.picker.next().min(self.keys - span),
-            // The last block of keys may overlap the previous block, because all blocks have the
-            // same size.
-            Pick::Block(puts) => {
-                let block = self.picker.next_unused().filter(|block| block * puts <= last)?;
-                (block * puts).min(self.keys - puts)
+            Kind::CountOnly => {
+                let check = Check::Pairs { pairs: 0, more: false, count };
+                range(RangeRequest { count_only: true, ..keys::all() }, check)
             }
+            kind => bail!("{kind:?} is not a unary gRPC load"),
         };
-        let frame = match step.pick {
-            Pick::Nothing | Pick::Key | Pick::Unused => template.fill(|_| index, stamp),
-            Pick::Span(span) => {
-                template.fill(|place| if place == 0 { index } else { index + span }, stamp)
-            }
-            Pick::Block(_) => template.fill(|place| index + crate::numbers::count(place), stamp),
-        };
-        Some(Call { head: &step.head, frame, check: &step.check, index })
+        Ok(Self { load: *load, head: channels[0].head(method)?, templates, check })
     }
 }
 
-/// Sends requests one after the other until the load ends or the connection breaks.
-pub(super) async fn sender(engine: Rc<Engine>, mut channel: Channel, mut source: Source) {
-    while let Some(ticket) = engine.next().await {
-        match source.send(&mut channel, ticket.due).await {
-            Some(Ok(())) => engine.answered(ticket),
-            Some(Err(failure)) => {
-                engine.failed(&failure);
-                if matches!(failure, Failure::Connection(_)) {
-                    return;
-                }
-            }
-            None => return engine.exhausted(),
-        }
-    }
+fn true_compares() -> Vec<Compare> {
+    let compare = |target: CompareTarget, result: CompareResult, union| Compare {
+        result: result.into(),
+        target: target.into(),
+        key: Bytes::from_static(&keys::FIRST),
+        target_union: Some(union),
+        ..Compare::default()
+    };
+    let other = TargetUnion::Value("no value".into());
+    vec![
+        compare(CompareTarget::Mod, CompareResult::Greater, TargetUnion::ModRevision(0)),
+        compare(CompareTarget::Version, CompareResult::Greater, TargetUnion::Version(0)),
+        compare(CompareTarget::Value, CompareResult::NotEqual, other),
+    ]
 }
 
-fn check(check: &Check, index: u64, reply: &[u8]) -> Result<(), String> {
-    let must = |holds: bool, text: &str| if holds { Ok(()) } else { Err(text.to_owned()) };
+fn check(check: &Check, index: u64, reply: &[u8]) -> Result<(), RequestError> {
+    let must = |holds: bool, text: &str| if holds { Ok(()) } else { Err(text.into()) };
     match check {
         Check::Status => Ok(()),
         Check::Deleted => must(message::number(reply, 2)? == 1, "not one key deleted"),
         Check::Succeeded => must(message::number(reply, 2)? == 1, "compares did not hold"),
-        Check::Pair(names) => {
+        Check::Pair => {
             let key = message::nested(message::nested(reply, 2)?, 1)?;
-            must(names.is(key, index), "not the pair that was asked for")
+            must(key == keys::name(index), "not the pair that was asked for")
         }
         Check::Pairs { pairs, more, count } => {
             let (mut seen, mut said_more, mut said_count) = (0, false, 0);
@@ -327,9 +235,9 @@ fn check(check: &Check, index: u64, reply: &[u8]) -> Result<(), String> {
             if (seen, said_more, said_count) == (*pairs, *more, *count) {
                 return Ok(());
             }
-            Err(format!(
+            Err(RequestError::Response(format!(
                 "{seen} pairs (more: {said_more}) of {said_count}, not {pairs} (more: {more}) of {count}"
-            ))
+            )))
         }
     }
 }

@@ -1,30 +1,25 @@
 //! Loads for the v2 API and the JSON gateway over HTTP/1.1, with one request at a time per connection.
 
-use std::cell::Cell;
 use std::rc::Rc;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http::{Method, Request, Response, StatusCode};
+use http::{Method, Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use hyper_util::rt::TokioIo;
 use tokio::task::JoinSet;
 
-use super::channel::{self, Failure};
-use super::engine::{Engine, Outcome};
+use super::channel::{self, RequestError};
+use super::engine::Engine;
 use super::fanout::FanOut;
-use super::keys::{Names, Picker};
-use super::kind::Kind;
-use super::options::Options;
-use super::process::Job;
-use super::unary;
+use super::keys::{self, Picker};
+use super::{Job, Kind};
+use crate::sample::Sample;
 
-/// Number of connections that are used to create the keys before a load.
-const FILL_CONNECTIONS: u64 = 20;
 const FORM: &str = "application/x-www-form-urlencoded";
 
 /// An HTTP/1.1 connection.
@@ -33,9 +28,6 @@ pub(crate) struct Session {
     send: SendRequest<Full<Bytes>>,
     host: String,
 }
-
-/// The parts of a response that are used: status, `X-Etcd-Index` (0 if missing) and body.
-type Answer = (StatusCode, u64, Bytes);
 
 impl Session {
     pub(crate) async fn connect(endpoint: &str) -> Result<Self> {
@@ -47,13 +39,19 @@ impl Session {
         Ok(Self { send, host: endpoint.to_owned() })
     }
 
-    async fn ask(&mut self, method: Method, path: &str, form: Bytes) -> Result<Answer, Failure> {
-        let response = self.begin(method, path, form).await?;
-        let index = response.headers().get("x-etcd-index");
-        let index = index.and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or(0);
-        let status = response.status();
-        let body = response.into_body().collect().await.map_err(lost)?.to_bytes();
-        Ok((status, index, body))
+    /// Returns the body of a successful response.
+    async fn request(
+        &mut self,
+        method: Method,
+        path: &str,
+        form: Bytes,
+    ) -> Result<Bytes, RequestError> {
+        let (head, body) = self.begin(method, path, form).await?.into_parts();
+        let body = body.collect().await.map_err(lost)?.to_bytes();
+        if !head.status.is_success() {
+            return Err(RequestError::Response(format!("{}: {body:?}", head.status)));
+        }
+        Ok(body)
     }
 
     /// Sends a request, and returns the response with its body unread.
@@ -62,7 +60,7 @@ impl Session {
         method: Method,
         path: &str,
         form: Bytes,
-    ) -> Result<Response<Incoming>, Failure> {
+    ) -> Result<Response<Incoming>, RequestError> {
         self.send.ready().await.map_err(lost)?;
         let request = Request::builder().method(method).uri(path).header("host", &self.host);
         let request = if form.starts_with(b"value=") {
@@ -71,215 +69,125 @@ impl Session {
             request
         };
         let request = request.body(Full::new(form));
-        let request = request.map_err(|error| Failure::Answer(error.to_string()))?;
+        let request = request.map_err(|error| RequestError::Response(error.to_string()))?;
         self.send.send_request(request).await.map_err(lost)
     }
 }
 
-fn lost(error: hyper::Error) -> Failure {
-    Failure::Connection(format!("http: {error}"))
+fn lost(error: hyper::Error) -> RequestError {
+    RequestError::Connection(format!("http: {error}"))
 }
 
-/// The data from which the requests of a load are built.
+/// The value of a load's writes, encoded for v2 and for the gateway.
 struct Plan {
-    names: Names,
-    kind: Kind,
     form: Bytes,
     value_base64: String,
 }
 
 impl Plan {
-    fn new(options: &Options) -> Result<Self> {
-        let names = Names::new(options.key_bytes, options.keys)?;
-        let form = [b"value=".as_slice(), &unary::value(options)].concat();
-        Ok(Self {
-            names,
-            kind: options.load,
-            form: form.into(),
-            value_base64: STANDARD.encode(unary::value(options)),
-        })
+    fn new(job: &Job) -> Self {
+        let value = keys::value(job.load.value_bytes);
+        let form = [b"value=".as_slice(), &value].concat().into();
+        Self { form, value_base64: STANDARD.encode(value) }
     }
 
-    fn path(&self, index: u64) -> String {
-        format!("/v2/keys/{}", String::from_utf8_lossy(&self.names.name(index)))
-    }
-
-    async fn set(&self, session: &mut Session, index: u64) -> Result<(), Failure> {
-        let answer = session.ask(Method::PUT, &self.path(index), self.form.clone()).await?;
-        is_good(&answer, &[StatusCode::OK, StatusCode::CREATED])
-    }
-
-    async fn once(&self, session: &mut Session, index: u64) -> Result<(), Failure> {
-        if self.kind == Kind::V2Set {
-            return self.set(session, index).await;
+    async fn send(
+        &self,
+        session: &mut Session,
+        kind: Kind,
+        index: u64,
+    ) -> Result<Bytes, RequestError> {
+        if kind == Kind::V2Set {
+            return session.request(Method::PUT, &path(index), self.form.clone()).await;
         }
-        if self.kind == Kind::GatewayPut {
-            let key = STANDARD.encode(self.names.name(index));
+        if kind == Kind::GatewayPut {
+            let key = STANDARD.encode(keys::name(index));
             let put = format!(r#"{{"key":"{key}","value":"{}"}}"#, self.value_base64);
-            return is_good(
-                &session.ask(Method::POST, "/v3/kv/put", put.into()).await?,
-                &[StatusCode::OK],
-            );
+            return session.request(Method::POST, "/v3/kv/put", put.into()).await;
         }
-        let quorum = if self.kind == Kind::V2QuorumGet { "?quorum=true" } else { "" };
-        let path = self.path(index) + quorum;
-        let answer = session.ask(Method::GET, &path, Bytes::new()).await?;
-        is_good(&answer, &[StatusCode::OK])?;
-        let name = self.names.name(index);
-        let has_it = answer.2.windows(name.len()).any(|part| part == name);
-        if has_it { Ok(()) } else { Err(Failure::Answer("not the key asked for".to_owned())) }
+        let quorum = if kind == Kind::V2QuorumGet { "?quorum=true" } else { "" };
+        let body = session.request(Method::GET, &(path(index) + quorum), Bytes::new()).await?;
+        memchr::memmem::find(&body, &keys::name(index)).ok_or("not the key asked for")?;
+        Ok(body)
     }
 }
 
-fn is_good(answer: &Answer, wanted: &[StatusCode]) -> Result<(), Failure> {
-    let (status, _, body) = answer;
-    if wanted.contains(status) {
-        return Ok(());
-    }
-    Err(Failure::Answer(format!("{status}: {}", String::from_utf8_lossy(body))))
+fn path(index: u64) -> String {
+    format!("/v2/keys/{}", String::from_utf8_lossy(&keys::name(index)))
 }
 
-/// Creates the keys for a load, unless enough of them exist.
-///
-/// # Errors
-/// If a server does not respond or a write fails.
-pub(super) async fn prepare(options: &Options) -> Result<()> {
-    if !matches!(options.load, Kind::V2Get | Kind::V2QuorumGet) {
-        return Ok(());
-    }
-    let fail = |failure: Failure| anyhow!("{}", failure.text());
-    let plan = Rc::new(Plan::new(options)?);
-    let endpoint = &options.endpoints[0];
-    let mut session = Session::connect(endpoint).await?;
-    let (first, _) = plan.names.all();
-    let directory = format!("/v2/keys/{}", String::from_utf8_lossy(&first));
-    let listing = session.ask(Method::GET, &directory, Bytes::new()).await.map_err(fail)?.2;
-    // A directory listing contains this field once for each key, and once for the directory itself.
-    let listed = String::from_utf8_lossy(&listing).matches("\"createdIndex\":").count();
-    if crate::numbers::count(listed) > options.keys {
-        return Ok(());
-    }
-    let next = Rc::new(Cell::new(0));
-    let mut setters = JoinSet::new();
-    for _ in 0..FILL_CONNECTIONS {
-        let mut session = Session::connect(endpoint).await?;
-        let (plan, next, keys) = (Rc::clone(&plan), Rc::clone(&next), options.keys);
-        setters.spawn_local(async move {
-            while next.get() < keys {
-                next.set(next.get() + 1);
-                plan.set(&mut session, next.get() - 1).await.map_err(fail)?;
+/// Runs a load of sets, gets or gateway puts.
+pub(super) async fn run(job: &Job) -> Result<Sample> {
+    let plan = Rc::new(Plan::new(job));
+    let kind = job.load.kind;
+    let pickers = Picker::for_senders(job.load.keys);
+    let mut clients: Vec<_> = sessions(job).await?.into_iter().zip(pickers).collect();
+    if matches!(kind, Kind::V2Get | Kind::V2QuorumGet) {
+        let fill = async |(session, picker): &mut (Session, Picker)| {
+            while let Some(index) = picker.unused(1) {
+                plan.send(session, Kind::V2Set, index).await.context("set the keys")?;
             }
             anyhow::Ok(())
-        });
+        };
+        futures_util::future::try_join_all(clients.iter_mut().map(&fill)).await?;
     }
-    while let Some(ended) = setters.join_next().await {
-        ended?.context("set the keys of the load")?;
-    }
-    Ok(())
-}
-
-/// Runs a load of sets or gets.
-///
-/// # Errors
-/// If a server does not respond.
-pub(super) async fn run(job: &Job, ready: &mut dyn FnMut() -> Result<()>) -> Result<Outcome> {
-    let plan = Rc::new(Plan::new(&job.options)?);
-    let sessions = sessions(job, job.connections()).await?;
-    ready()?;
-    let engine = job.start(job.connections());
+    let engine = Engine::start(job);
     let mut senders = JoinSet::new();
-    for (user, session) in sessions.into_iter().enumerate() {
-        let picker = job.picker().for_user(job.options.seed, job.process, user);
-        senders.spawn_local(sender(Rc::clone(&engine), Rc::clone(&plan), session, picker));
+    for (mut session, mut picker) in clients {
+        let engine = Rc::clone(&engine);
+        let plan = Rc::clone(&plan);
+        senders.spawn_local(async move {
+            while let Some(due) = engine.next().await {
+                engine
+                    .record(due, plan.send(&mut session, kind, picker.random()).await.map(drop))?;
+            }
+            Ok(())
+        });
     }
     engine.finish(senders).await
 }
 
-async fn sessions(job: &Job, wanted: u64) -> Result<Vec<Session>> {
+async fn sessions(job: &Job) -> Result<Vec<Session>> {
     let mut sessions = Vec::new();
-    for (_, endpoint) in (0..wanted).zip(job.options.endpoints.iter().cycle()) {
+    for (_, endpoint) in (0..job.load.connections).zip(job.endpoints.iter().cycle()) {
         sessions.push(Session::connect(endpoint).await?);
     }
     Ok(sessions)
 }
 
-async fn sender(engine: Rc<Engine>, plan: Rc<Plan>, mut session: Session, mut picker: Picker) {
-    while let Some(ticket) = engine.next().await {
-        match plan.once(&mut session, picker.next()).await {
-            Ok(()) => engine.answered(ticket),
-            Err(failure) => {
-                engine.failed(&failure);
-                if matches!(failure, Failure::Connection(_)) {
-                    return;
-                }
-            }
-        }
-    }
-}
-
-/// Runs a load in which one connection writes a key, and all other connections wait for changes of
-/// that key.
-///
-/// # Errors
-/// If a server does not respond.
-pub(super) async fn watch(job: &Job, ready: &mut dyn FnMut() -> Result<()>) -> Result<Outcome> {
-    let plan = Rc::new(Plan::new(&job.options)?);
-    // Each generator process writes and watches its own key.
-    let key = job.process % job.options.keys;
-    let watchers = job.connections();
-    let mut sessions = sessions(job, watchers + 1).await?;
-    let mut writer = sessions.pop().context("no connection")?;
-    let seen = writer.ask(Method::GET, &plan.path(key), Bytes::new()).await;
-    let seen = seen.map_err(|failure| anyhow!("{}", failure.text()))?.1;
-    ready()?;
-    let engine = job.start(1);
-    let fan_out = FanOut::new(Rc::clone(&engine), 1);
+/// Sets a key on one more connection, while the load's connections wait for its changes.
+pub(super) async fn watch(job: &Job) -> Result<Sample> {
+    let plan = Plan::new(job);
+    let sessions = sessions(job).await?;
+    let mut writer = Session::connect(&job.endpoints[0]).await?;
+    let mut set = async move || anyhow::Ok(plan.send(&mut writer, Kind::V2Set, 0).await?);
+    let seen = modified(&set().await?)?;
+    let fan_out = FanOut::start(job);
+    let mut readers = JoinSet::new();
     for session in sessions {
-        tokio::task::spawn_local(poller(Rc::clone(&fan_out), session, plan.path(key), seen + 1));
+        readers.spawn_local(poll(Rc::clone(&fan_out), session, seen));
     }
-    let mut senders = JoinSet::new();
-    let shared = Rc::clone(&engine);
-    senders.spawn_local(async move {
-        while let Some(ticket) = shared.next().await {
-            fan_out.begin(0, watchers, ticket.due);
-            if let Err(failure) = plan.set(&mut writer, key).await {
-                return shared.failed(&failure);
-            }
-            if !fan_out.complete(0).await {
-                return;
-            }
-            shared.counted(ticket);
-        }
-    });
-    engine.finish(senders).await
+    fan_out.run(job.load.connections, readers, async move || set().await.map(drop)).await
 }
 
-async fn poller(fan_out: Rc<FanOut>, mut session: Session, path: String, mut index: u64) {
+async fn poll(fan_out: Rc<FanOut>, mut session: Session, mut seen: u64) -> Result<()> {
+    let path = path(0);
     loop {
-        let path = format!("{path}?wait=true&waitIndex={index}");
-        let event = match session.ask(Method::GET, &path, Bytes::new()).await {
-            Ok(answer) => is_good(&answer, &[StatusCode::OK]).and_then(|()| modified(&answer.2)),
-            Err(failure) => Err(failure),
-        };
-        match event {
-            Ok(modified) => {
-                fan_out.delivered(0);
-                index = modified + 1;
-            }
-            Err(failure) => return fan_out.failed(&failure),
-        }
+        let path = format!("{path}?wait=true&waitIndex={}", seen + 1);
+        seen = modified(&session.request(Method::GET, &path, Bytes::new()).await?)?;
+        fan_out.delivered()?;
     }
 }
 
 /// Returns the index of an event, which is the first `modifiedIndex` in the response body.
-fn modified(body: &[u8]) -> Result<u64, Failure> {
+fn modified(body: &[u8]) -> Result<u64, RequestError> {
     let text = String::from_utf8_lossy(body);
     let number = text.split_once("\"modifiedIndex\":").map(|(_, rest)| {
         rest.bytes()
             .take_while(u8::is_ascii_digit)
             .fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0'))
     });
-    number.ok_or_else(|| Failure::Answer(format!("no event: {text}")))
+    number.ok_or_else(|| RequestError::Response(format!("no event: {text}")))
 }
 
 #[cfg(test)]

@@ -1,4 +1,3 @@
 //! Runs the benchmark briefly against our server.
 
 mod compare;
-mod loads;

@@ -8,16 +8,13 @@ use anyhow::Result;
 use bytes::Bytes;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     LeaseGrantRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
-    WatchRequest,
 };
 use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::sync::oneshot;
 use tokio::task::{LocalSet, spawn_local};
 
-use crate::compare::updates::{failed, open_watch};
 use crate::load::channel::{Channel, connect};
 use crate::load::message::frame;
 
@@ -70,13 +67,8 @@ impl Flood {
             Self::None => Ok(()),
             Self::Lists => {
                 let (sort_order, sort_target) = (SortOrder::Descend.into(), SortTarget::Mod.into());
-                repeat(
-                    server,
-                    (1, 200),
-                    RANGE,
-                    frame(&RangeRequest { sort_order, sort_target, ..list }),
-                )
-                .await
+                let sorted = RangeRequest { sort_order, sort_target, ..list };
+                repeat(server, (1, 200), RANGE, frame(&sorted)).await
             }
             Self::JsonLists => {
                 let lists = (0..16).map(|_| list_as_json(server, true));
@@ -85,26 +77,16 @@ impl Flood {
             Self::TxnLists => {
                 let requests = [Request::RequestPut(put(1)), Request::RequestRange(list)];
                 let success = requests.map(|request| RequestOp { request: Some(request) }).into();
-                repeat(
-                    server,
-                    (1, 50),
-                    "/etcdserverpb.KV/Txn",
-                    frame(&TxnRequest { success, ..TxnRequest::default() }),
-                )
-                .await
+                let txn = TxnRequest { success, ..TxnRequest::default() };
+                repeat(server, (1, 50), "/etcdserverpb.KV/Txn", frame(&txn)).await
             }
             Self::LargePuts => repeat(server, (1, 600), PUT, frame(&put(1_000_000))).await,
             Self::Connections => repeat(server, (600, 1), PUT, frame(&put(1_000_000))).await,
             Self::SmallPuts => repeat(server, (1, 20_000), PUT, frame(&put(256))).await,
             Self::Watches => leak_watches(server).await,
             Self::Leases => {
-                repeat(
-                    server,
-                    (1, 5_000),
-                    "/etcdserverpb.Lease/LeaseGrant",
-                    frame(&LeaseGrantRequest { ttl: 2, id: 0 }),
-                )
-                .await
+                let grant = LeaseGrantRequest { ttl: 2, id: 0 };
+                repeat(server, (1, 5_000), "/etcdserverpb.Lease/LeaseGrant", frame(&grant)).await
             }
             Self::StalledReaders => {
                 let json = futures_util::future::try_join_all(
@@ -153,7 +135,7 @@ async fn stall(
     let (mut channel, sent, mut open) =
         (Channel::connect(server, None).await?, Bytes::from(sent), Vec::new());
     for _ in 0..calls {
-        let mut call = channel.begin(&channel.head(path)?).await.map_err(failed)?;
+        let mut call = channel.begin(&channel.head(path)?).await?;
         call.1.send_data(sent.clone(), is_whole)?;
         open.push(call);
     }
@@ -178,10 +160,7 @@ async fn list_as_json(server: &str, reads: bool) -> Result<()> {
 
 async fn leak_watches(server: &str) -> Result<()> {
     let create = WatchCreateRequest { key: "leak".into(), ..WatchCreateRequest::default() };
-    let (mut reply, mut requests) =
-        open_watch(&mut Channel::connect(server, None).await?, create.clone()).await?;
-    let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    requests.send_data(frame(&request).repeat(1_000_000).into(), false)?;
-    while reply.message().await.map_err(failed)?.is_some() {}
+    let (mut reply, _open) = Channel::connect(server, None).await?.watch(create, 1_000_000).await?;
+    while reply.message().await?.is_some() {}
     Ok(())
 }

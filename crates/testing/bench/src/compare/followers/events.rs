@@ -9,9 +9,8 @@ use prost::Message as _;
 use proto::mvccpb::KeyValue;
 
 use super::{Client, KEY, Puts, Run};
-use crate::compare::figures::Figure;
-use crate::compare::latencies::Latencies;
 use crate::numbers::count;
+use crate::sample::{Latencies, Metric};
 
 /// Maximum time between two watch responses.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -21,7 +20,7 @@ pub(super) async fn measure(
     leader: &Client,
     followers: &[Client],
     rate: u32,
-) -> Result<BTreeMap<Figure, f64>> {
+) -> Result<BTreeMap<Metric, f64>> {
     let mut responses = stream::SelectAll::new();
     for follower in followers {
         responses.push(follower.watch(KEY).await?);
@@ -42,6 +41,6 @@ pub(super) async fn measure(
         tokio::try_join!(puts.send(rate, length), receive)?;
         Ok(latencies)
     };
-    phase(run.scale.warm_up()).await?;
-    Ok(phase(run.scale.window()).await?.figures())
+    phase(run.options.warm_up).await?;
+    Ok(phase(run.options.window).await?.metrics())
 }

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use super::{AFFINITY, Client, Cluster, Puts, Requests as _, Run, Sample};
 use crate::compare::child::Running;
-use crate::compare::figures::Figure;
+use crate::sample::Metric;
 
 /// Interval between puts, and from the end of one renewal to the next.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -30,13 +30,13 @@ pub(super) async fn measure(
     command.args(["-e", "trace=fsync,fdatasync", "-e"]);
     command.arg(format!("inject=fsync,fdatasync:delay_enter={}ms", sync_delay.as_millis()));
     let log = cluster.path("strace.log");
-    let strace = Running::start("strace", AFFINITY, command, &log, None)?;
+    let strace = Running::start(AFFINITY, command, &log)?;
     let writer = tokio::task::spawn_local(write(Puts::new(follower)));
-    let gap = longest_gap(follower, lease, run.scale.steady().max(3 * sync_delay)).await?;
+    let gap = longest_gap(follower, lease, run.options.steady.max(3 * sync_delay)).await?;
     writer.abort();
     let was_slow = std::fs::read_to_string(&log)?.contains("(DELAYED)");
     ensure!(was_slow, "strace delayed no sync{}", strace.tail());
-    Ok(Sample { figures: [(Figure::GapMs, gap.as_secs_f64() * 1e3)].into(), failed: 0 })
+    Ok(Sample::new([(Metric::GapMs, gap.as_secs_f64() * 1e3)]))
 }
 
 /// Sends puts without checking them: they may time out, or fail in a leader change.

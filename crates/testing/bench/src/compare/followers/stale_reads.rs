@@ -7,8 +7,8 @@ use anyhow::Result;
 use bytes::Bytes;
 
 use super::{Client, Puts, Run};
-use crate::compare::figures::Figure;
 use crate::numbers::{float, per, size};
+use crate::sample::Metric;
 
 /// Time from the response to a put until the get is sent.
 const GET_DELAY: Duration = Duration::from_millis(1);
@@ -20,23 +20,19 @@ pub(super) async fn measure(
     run: &Run,
     leader: &Client,
     followers: &[Client],
-) -> Result<BTreeMap<Figure, f64>> {
+) -> Result<BTreeMap<Metric, f64>> {
     let puts = Puts::new(leader);
     let phase = async |rate| -> Result<f64> {
         let probes = async {
-            tokio::time::sleep(run.scale.warm_up()).await;
-            stale_percent(leader, followers, &format!("probe/{rate}"), run.scale.steady()).await
+            tokio::time::sleep(run.options.warm_up).await;
+            stale_percent(leader, followers, &format!("probe/{rate}"), run.options.steady).await
         };
-        let load = puts.send(rate, run.scale.warm_up() + run.scale.steady());
+        let load = puts.send(rate, run.options.warm_up + run.options.steady);
         Ok(tokio::try_join!(probes, load)?.0)
     };
     let idle = phase(0).await?;
     let loaded = phase(LOAD_PUTS_PER_SECOND).await?;
-    Ok(BTreeMap::from([
-        (Figure::StaleIdlePercent, idle),
-        (Figure::StaleLoadedPercent, loaded),
-        (Figure::StaleIncreasePoints, (loaded - idle).max(0.0)),
-    ]))
+    Ok(BTreeMap::from([(Metric::StaleIdlePercent, idle), (Metric::StaleLoadedPercent, loaded)]))
 }
 
 async fn stale_percent(

@@ -18,12 +18,12 @@ use super::rule::{Outcome, Severity, Tally};
 use super::stream::{self, Connection, Response, STAMP_BYTES, stamp, stored_key, strings};
 use super::workload::{Action, Api, Group, Task, Workload};
 use crate::compare::client::Client;
-use crate::compare::procfs;
 use crate::compare::relay::{Link, Relay};
 use crate::compare::server::Cluster;
 use crate::load::message::{fields, nested};
 use crate::load::v2::Session;
 use crate::numbers::{count, size};
+use crate::probe;
 
 const MEMORY_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of concurrent requests that store the keys.
@@ -61,7 +61,8 @@ pub(super) async fn run(workload: &Workload, cluster: &Cluster, stop_mib: u64) -
     };
     let (pid, mut peak_mib) = (cluster.pids()[0], 0);
     let mut measure = || {
-        let kib = procfs::peak_kib(pid)?.saturating_sub(procfs::memory(&[pid])?.file_kib);
+        let status = |name| probe::total(&[pid], "status", name);
+        let kib = status("VmHWM:")?.saturating_sub(status("RssFile:")?);
         peak_mib = peak_mib.max(kib / 1024);
         ensure!(peak_mib <= stop_mib, "stopped at the memory limit");
         Ok(())
@@ -173,8 +174,8 @@ async fn record(tally: &RefCell<Tally>, deadline: Instant, work: impl Future<Out
     }
 }
 
-fn wrong(message: String) -> anyhow::Error {
-    anyhow!(message).context(Severity::Wrong)
+fn wrong(message: impl Into<String>) -> anyhow::Error {
+    anyhow!(message.into()).context(Severity::Wrong)
 }
 
 impl Stream<'_> {

@@ -18,7 +18,6 @@ use proto::etcdserverpb::{
 
 use super::rule::Severity;
 use super::workload::{Action, Api};
-use crate::compare::updates::failed;
 use crate::load::channel::{Channel, Reply};
 use crate::load::message::frame;
 use crate::load::v2::Session;
@@ -120,7 +119,8 @@ impl Response {
         let (body, unread) = match self {
             Self::Grpc { reply, .. } => {
                 return reply.message().await.map_err(|failure| {
-                    error(failure.text(), failure.text().starts_with("grpc status 8:"))
+                    let message = failure.to_string();
+                    error(&message, message.starts_with("grpc status 8:"))
                 });
             }
             Self::Lines { body, unread } => (body, unread),
@@ -154,7 +154,7 @@ fn error(message: &str, is_overload: bool) -> Error {
 
 async fn grpc(channel: &mut Channel, (method, request): (&str, Vec<u8>)) -> Result<Response> {
     let head = channel.head(&format!("/etcdserverpb.{method}"))?;
-    let (reply, mut requests) = channel.begin(&head).await.map_err(failed)?;
+    let (reply, mut requests) = channel.begin(&head).await?;
     requests.send_data(request.into(), method != "Watch/Watch")?;
     Ok(Response::Grpc { reply, _requests: requests })
 }
@@ -165,7 +165,7 @@ pub(super) async fn http(
     path: &str,
     body: String,
 ) -> Result<Response> {
-    let (head, body) = session.begin(method, path, body.into()).await.map_err(failed)?.into_parts();
+    let (head, body) = session.begin(method, path, body.into()).await?.into_parts();
     if !head.status.is_success() {
         let message = format!("{}: {:?}", head.status, body.collect().await?.to_bytes());
         return Err(error(&message, head.status == StatusCode::TOO_MANY_REQUESTS));
