@@ -14,7 +14,7 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
         .status()
         .context("run cargo")?;
     if !build.success() {
-        bail!("building the programs failed: {build}");
+        bail!("building the binaries failed: {build}");
     }
     // The command runs in the current directory of the user, because relative paths among the
     // arguments refer to it.

@@ -32,9 +32,9 @@ pub(crate) fn write() -> Result<()> {
 /// Fails if the checked-in files differ from the generated ones.
 pub(crate) fn check() -> Result<()> {
     let scratch = workspace().join("target/codegen-check");
-    fs::create_dir_all(&scratch).context("create scratch folder")?;
+    fs::create_dir_all(&scratch).context("create scratch directory")?;
     generate_into(&scratch)?;
-    for entry in fs::read_dir(&scratch).context("list scratch folder")? {
+    for entry in fs::read_dir(&scratch).context("list scratch directory")? {
         let fresh = entry?.path();
         let name = fresh.file_name().context("file name")?.to_owned();
         let kept = generated_dir().join(&name);
@@ -46,7 +46,7 @@ pub(crate) fn check() -> Result<()> {
 }
 
 fn generate_into(out: &Path) -> Result<()> {
-    fs::create_dir_all(out).context("create output folder")?;
+    fs::create_dir_all(out).context("create output directory")?;
     let source = workspace().join("crates/base/proto/proto");
     let mut compiler = protox::Compiler::new([&source]).context("find .proto files")?;
     compiler.include_imports(true).open_files(FILES).context("compile .proto files")?;

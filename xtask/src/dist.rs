@@ -21,7 +21,7 @@ use sbom::Inventory;
 const USAGE: &str = "usage: cargo xtask dist [--target TARGET]... [--programs DIRECTORY]... \
     [--only tar|deb|rpm|image] [--out DIRECTORY]
 TARGET is amd64, arm64, amd64-static or arm64-static";
-const PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+const BINARIES: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// What the command line asks for.
@@ -105,9 +105,9 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
 }
 
 /// Selects only the binaries, so that they get no features that only tests enable.
-fn cargo_on_programs(subcommand: &str) -> Command {
+fn cargo_on_binaries(subcommand: &str) -> Command {
     let mut command = cargo(subcommand);
-    command.args(PROGRAMS.map(|program| format!("--package={program}")));
+    command.args(BINARIES.map(|program| format!("--package={program}")));
     command
 }
 

@@ -36,9 +36,9 @@ type Count = (String, f64);
 /// Counts the instructions of all cases. With `bless`, the counts become the new baseline;
 /// otherwise they are compared with it, and a case that needs more instructions is an error.
 pub(crate) fn run(bless: bool) -> Result<()> {
-    let program = build()?;
-    let cases = list(&program)?;
-    let counts = count_all(&program, &cases)?;
+    let binary = build()?;
+    let cases = list(&binary)?;
+    let counts = count_all(&binary, &cases)?;
     let host = host()?;
     let path = crate::workspace().join("crates/testing/micro/instructions.txt");
     let mut failures = check_ratios(&counts);
@@ -60,17 +60,19 @@ fn compare(baseline: &Baseline, host: &str, cases: &[Case], counts: &[Count]) ->
     println!("{:<24} {:>12} {:>12} {:>8}", "case", "counted", "expected", "change");
     let mut failures = 0;
     for (case, (name, count)) in cases.iter().zip(counts) {
-        let judged = baseline.compare(host, name, *count);
+        let checked = baseline.compare(host, name, *count);
         let expected =
-            judged.expected.map_or_else(|| "-".to_owned(), |count| format!("{count:.0}"));
-        let change = judged.expected.map_or(0.0, |expected| (count / expected - 1.0) * 100.0);
-        let remark = match judged.verdict {
+            checked.expected.map_or_else(|| "-".to_owned(), |count| format!("{count:.0}"));
+        let change = checked.expected.map_or(0.0, |expected| (count / expected - 1.0) * 100.0);
+        let remark = match checked.verdict {
             Verdict::Same => String::new(),
             Verdict::Less => "  less: note it with --bless".to_owned(),
-            Verdict::More => format!("  FAILED: more than {:.0} % above", judged.tolerance * 100.0),
+            Verdict::More => {
+                format!("  FAILED: more than {:.0} % above", checked.tolerance * 100.0)
+            }
             Verdict::Unknown => "  FAILED: not in the baseline; add it with --bless".to_owned(),
         };
-        failures += usize::from(matches!(judged.verdict, Verdict::More | Verdict::Unknown));
+        failures += usize::from(matches!(checked.verdict, Verdict::More | Verdict::Unknown));
         println!(
             "{name:<24} {count:>12.0} {expected:>12} {change:>+7.1}%  per {}{remark}",
             case.unit
@@ -129,20 +131,20 @@ fn build() -> Result<PathBuf> {
     executable.context("cargo names no executable")
 }
 
-fn list(program: &Path) -> Result<Vec<Case>> {
-    let output = Command::new(program).arg("list").output().context("run micro list")?;
+fn list(binary: &Path) -> Result<Vec<Case>> {
+    let output = Command::new(binary).arg("list").output().context("run micro list")?;
     ensure!(output.status.success(), "micro list: {}", output.status);
     let text = String::from_utf8(output.stdout).context("list of cases")?;
     let case = |line: &str| {
-        let mut words = line.split(' ');
-        let (name, units, unit) = (words.next()?, words.next()?.parse().ok()?, words.next()?);
+        let mut tokens = line.split(' ');
+        let (name, units, unit) = (tokens.next()?, tokens.next()?.parse().ok()?, tokens.next()?);
         Some(Case { name: name.to_owned(), units, unit: unit.to_owned() })
     };
     text.lines().map(|line| case(line).with_context(|| format!("list of cases: {line}"))).collect()
 }
 
 /// Counts several cases in parallel, one on each processor.
-fn count_all(program: &Path, cases: &[Case]) -> Result<Vec<Count>> {
+fn count_all(binary: &Path, cases: &[Case]) -> Result<Vec<Count>> {
     let next = AtomicUsize::new(0);
     let counts = Mutex::new(vec![None; cases.len()]);
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
@@ -152,7 +154,7 @@ fn count_all(program: &Path, cases: &[Case]) -> Result<Vec<Count>> {
                 while let Some((at, case)) = Some(next.fetch_add(1, Ordering::Relaxed))
                     .and_then(|at| Some((at, cases.get(at)?)))
                 {
-                    let count = count(program, case).map_err(|error| format!("{error:#}"));
+                    let count = count(binary, case).map_err(|error| format!("{error:#}"));
                     if let Ok(mut counts) = counts.lock() {
                         counts[at] = Some(count);
                     }
@@ -172,7 +174,7 @@ fn count_all(program: &Path, cases: &[Case]) -> Result<Vec<Count>> {
 /// Counts the instructions per unit of a case. The binary gets only the environment variables set
 /// here, because their total size moves the stack. One of these variables makes glibc choose its
 /// copy functions without looking at the cache sizes of this machine.
-fn count(program: &Path, case: &Case) -> Result<f64> {
+fn count(binary: &Path, case: &Case) -> Result<f64> {
     let file_name =
         format!("etch-callgrind-{}-{}", std::process::id(), case.name.replace('/', "-"));
     let out = std::env::temp_dir().join(file_name);
@@ -183,7 +185,7 @@ fn count(program: &Path, case: &Case) -> Result<f64> {
         .args(["--tool=callgrind", "--collect-atstart=no"])
         .arg(format!("--toggle-collect={COUNTED}"))
         .arg(format!("--callgrind-out-file={}", out.display()))
-        .arg(program)
+        .arg(binary)
         .args(["run", &case.name])
         .env_clear()
         .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))

@@ -266,8 +266,8 @@ fn read_proto(text: &str, messages: &mut BTreeMap<String, Vec<ProtoField>>) -> R
     let mut package = String::new();
     let mut message = String::new();
     for line in text.lines().map(|line| line.trim().trim_end_matches(';')) {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        match words[..] {
+        let tokens: Vec<&str> = line.split_whitespace().collect();
+        match tokens[..] {
             ["package", name] => package = name.to_owned(),
             ["message", name, "{"] => {
                 message = format!("{package}.{name}");
@@ -335,8 +335,8 @@ fn go_field(line: &str) -> Option<(u32, GoField)> {
     };
     let number = tag("protobuf")?.split(',').nth(1)?.parse().ok()?;
     let (name, options) = tag("json")?.split_once(',').unwrap_or((tag("json")?, ""));
-    let words: Vec<&str> = line.split_whitespace().collect();
-    let kind = if words.get(1)?.starts_with('`') { words[0] } else { words[1] };
+    let tokens: Vec<&str> = line.split_whitespace().collect();
+    let kind = if tokens.get(1)?.starts_with('`') { tokens[0] } else { tokens[1] };
     let empty = match kind {
         _ if kind.starts_with('*') => Empty::Pointer,
         _ if options.contains("omitzero") => Empty::Omitted,

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use super::{PROGRAMS, copy, output};
+use super::{BINARIES, copy, output};
 
 /// A processor architecture, by its names in different tools.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,7 +69,7 @@ impl Binaries {
     pub(super) fn inspect(directory: PathBuf) -> Result<Self> {
         let mut targets = Vec::new();
         let mut headers = String::new();
-        for path in PROGRAMS.map(|name| directory.join(name)) {
+        for path in BINARIES.map(|name| directory.join(name)) {
             let parts = ["--wide", "--headers", "--dynamic", "--version-info"];
             let text = output(Command::new("readelf").env("LC_ALL", "C").args(parts).arg(&path))?;
             let target = Target::ALL.into_iter().find(|target| {
@@ -92,17 +92,17 @@ impl Binaries {
 
     /// Whether each binary has the section in which `cargo auditable` lists its crates.
     pub(super) fn are_auditable(&self) -> bool {
-        self.headers.matches("] .dep-v0 ").count() == PROGRAMS.len()
+        self.headers.matches("] .dep-v0 ").count() == BINARIES.len()
     }
 
     /// Copies the binaries into `directory`, without symbols.
     pub(super) fn install(&self, directory: &Path) -> Result<()> {
-        for name in PROGRAMS {
+        for name in BINARIES {
             copy(&self.directory.join(name), &directory.join(name))?;
         }
         // `strip` knows only this machine's architecture; `build` has the linker strip its binaries.
         if self.headers.contains(".symtab") {
-            output(Command::new("strip").args(PROGRAMS).current_dir(directory))?;
+            output(Command::new("strip").args(BINARIES).current_dir(directory))?;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use super::profile::Profiler;
-use super::{Binaries, Target, cargo, cargo_on_programs, output};
+use super::{Binaries, Target, cargo, cargo_on_binaries, output};
 
 /// The glibc of RHEL 7, and the oldest that Rust supports.
 const GLIBC: &str = "2.17";
@@ -48,7 +48,7 @@ pub(super) fn command(target: Target) -> Result<Command> {
     output(Command::new("cargo-zigbuild").arg("--version")).context(INSTALL_ZIG)?;
     output(cargo("auditable").arg("--version")).context(INSTALL_AUDITABLE)?;
     let triple = target.triple();
-    let mut command = cargo_on_programs("auditable zigbuild");
+    let mut command = cargo_on_binaries("auditable zigbuild");
     command.env("CARGO_PROFILE_DIST_STRIP", "true").args(["--profile", "dist", "--target"]);
     command.arg(if target.is_static { triple.clone() } else { format!("{triple}.{GLIBC}") });
 

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::{Binaries, Inventory, PROGRAMS, build, copy, output, sbom, write};
+use super::{BINARIES, Binaries, Inventory, build, copy, output, sbom, write};
 
 /// Files and directories of the repository, and where they go.
 const COPIED: &[(&str, &str)] = &[
@@ -41,7 +41,7 @@ pub(super) fn collect(built: &[Binaries], inventory: &Inventory, share: &Path) -
 fn write_manuals(directory: &Path, share: &Path) -> Result<()> {
     let pages = share.join("man/man1");
     std::fs::create_dir_all(&pages)?;
-    for name in PROGRAMS {
+    for name in BINARIES {
         let binary = directory.join(name);
         // Variables such as ETCDCTL_API would change which commands are described.
         output(Command::new(&binary).env_clear().arg("man").arg(&pages))?;

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use walkdir::WalkDir;
 
-use super::{PROGRAMS, VERSION, cargo, cargo_on_programs, output};
+use super::{BINARIES, VERSION, cargo, cargo_on_binaries, output};
 
 /// Written by the console's build, with a heading `## NAME - VERSION (LICENCE)` for each package.
 pub(super) const CONSOLE_LICENCES: &str = "crates/server/frontend/generated/licenses.txt";
@@ -34,7 +34,7 @@ impl Inventory {
         let metadata: Value = serde_json::from_str(&output(cargo("metadata").args(arguments))?)
             .context("parse cargo metadata")?;
         // Unlike the tree, the metadata includes the crates and features of tests and tools.
-        let tree = output(cargo_on_programs("tree").args(["--edges=normal", "--prefix=none"]))?;
+        let tree = output(cargo_on_binaries("tree").args(["--edges=normal", "--prefix=none"]))?;
         let used: BTreeSet<&str> =
             tree.lines().filter_map(|line| line.split(" (").next()).collect();
         let packages = list(&metadata["packages"])
@@ -53,7 +53,7 @@ impl Inventory {
 
     /// Returns the bill of materials as CycloneDX 1.5 in JSON.
     pub(super) fn cyclonedx(&self) -> String {
-        let programs = self.packages.values().filter(|package| is_program(package)).map(component);
+        let programs = self.packages.values().filter(|package| is_binary(package)).map(component);
         let parts = programs.chain(self.console.clone()).map(|part| part["bom-ref"].clone());
         let mut dependencies = vec![json!({"ref": "etch", "dependsOn": Value::from_iter(parts)})];
         let components = self.packages.values().map(component).chain(self.console.clone());
@@ -103,7 +103,7 @@ impl Inventory {
 
 fn component(package: &Value) -> Value {
     let (name, version) = (text(&package["name"]), text(&package["version"]));
-    let kind = if is_program(package) { "application" } else { "library" };
+    let kind = if is_binary(package) { "application" } else { "library" };
     let mut component =
         json!({"type": kind, "bom-ref": label(package), "name": name, "version": version});
     if let Some(licence) = package["license"].as_str() {
@@ -147,8 +147,8 @@ fn is_ours(package: &Value) -> bool {
     package["source"].is_null()
 }
 
-fn is_program(package: &Value) -> bool {
-    PROGRAMS.contains(&text(&package["name"]))
+fn is_binary(package: &Value) -> bool {
+    BINARIES.contains(&text(&package["name"]))
 }
 
 fn text(value: &Value) -> &str {

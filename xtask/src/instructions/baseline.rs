@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_is_judged_by_the_tolerance_of_its_host() {
+    fn a_count_is_checked_with_the_tolerance_of_its_host() {
         let read = baseline();
         let verdict = |host, count| read.compare(host, "get", count).verdict;
         for (host, count, expected) in [

@@ -73,7 +73,7 @@ pub(super) fn check(metadata: &Metadata, files: &[SourceFile]) -> Vec<Finding> {
         let manifest = format!("{}/Cargo.toml", package.directory);
         let finding = |text| Finding::whole(&manifest, text);
         let Some(layer) = Layer::of(package) else {
-            findings.push(finding("crate is not in the folder of a layer".to_owned()));
+            findings.push(finding("crate is not in the directory of a layer".to_owned()));
             continue;
         };
         findings.extend(upward(package, layer, metadata).map(finding));

@@ -38,7 +38,11 @@ fn broken_links(
             if !exists(&path) {
                 findings.push(Finding::at(&file.path, number, format!("broken link: {target}")));
             } else if !anchor.is_empty() && !has_anchor(files, &path, anchor) {
-                findings.push(Finding::at(&file.path, number, format!("no such place: {target}")));
+                findings.push(Finding::at(
+                    &file.path,
+                    number,
+                    format!("no such heading: {target}"),
+                ));
             }
         }
     }
@@ -146,7 +150,7 @@ mod tests {
         let good = file("docs/format/README.md", "[a](../state.md#the-state-today) [b](https://x)");
         assert_eq!(texts(&[target, good]), [""; 0]);
         let bad = file("docs/a.md", "[a](b.md) [c](#nowhere)\n```\n[d](e.md)\n```\n");
-        assert_eq!(texts(&[bad]), ["broken link: b.md", "no such place: #nowhere"]);
+        assert_eq!(texts(&[bad]), ["broken link: b.md", "no such heading: #nowhere"]);
     }
 
     #[test]

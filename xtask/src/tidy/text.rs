@@ -97,10 +97,10 @@ fn holds(line: &str, rule: &Rule) -> bool {
     let word = format!("{}{}", rule.parts.0, rule.parts.1);
     line.match_indices(&word).any(|(at, _)| {
         let before = line[..at].chars().next_back();
-        let behind = line[at + word.len()..].chars().next();
+        let after = line[at + word.len()..].chars().next();
         let part_of_word = |c: Option<char>| c.is_some_and(|c| c.is_alphanumeric() || c == '_');
         let ends_in_letter = word.ends_with(char::is_alphanumeric);
-        !(rule.whole_word && (part_of_word(before) || ends_in_letter && part_of_word(behind)))
+        !(rule.whole_word && (part_of_word(before) || ends_in_letter && part_of_word(after)))
     })
 }
 

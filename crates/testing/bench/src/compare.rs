@@ -10,6 +10,7 @@ mod balloon;
 pub(crate) mod certificates;
 mod child;
 mod client;
+mod cluster;
 mod device;
 mod dns;
 mod failover;
@@ -19,21 +20,19 @@ mod floor;
 mod followers;
 mod kubernetes;
 mod lost_leases;
+mod maintenance;
 mod options;
 mod pin;
-mod questions;
-mod real;
 mod relay;
 mod rows;
 mod run;
-mod scale;
-mod server;
 mod stalls;
 mod stored;
 mod table;
 mod templates;
+mod typical;
+mod update_rate;
 mod updates;
-mod upkeep;
 pub mod workloads;
 
 use std::collections::BTreeMap;
@@ -41,10 +40,10 @@ use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 
+use self::cluster::{Cluster, Settings};
 use self::options::Options;
 use self::rows::Work;
 use self::run::{Run, Samples};
-use self::server::{Cluster, Settings};
 use crate::load::Load;
 
 /// Runs `bench compare` with these arguments.

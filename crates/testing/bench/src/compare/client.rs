@@ -206,8 +206,8 @@ impl Client {
     pub(super) async fn snapshot(&self) -> Result<usize, Status> {
         let mut stream = self.maintenance().snapshot(SnapshotRequest {}).await?.into_inner();
         let mut size = 0;
-        while let Some(piece) = stream.message().await? {
-            size += piece.blob.len();
+        while let Some(chunk) = stream.message().await? {
+            size += chunk.blob.len();
         }
         Ok(size)
     }
@@ -238,6 +238,6 @@ async fn within<T>(
     time_limit: Duration,
     reply: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Status> {
-    let late = || Status::deadline_exceeded(format!("no answer within {time_limit:?}"));
+    let late = || Status::deadline_exceeded(format!("no response within {time_limit:?}"));
     tokio::time::timeout(time_limit, reply).await.map_err(|_| late())?
 }

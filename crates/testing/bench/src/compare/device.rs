@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_of_a_device() {
+    fn bytes_and_flushes_are_read_from_stat() {
         assert_eq!(parse("  1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17\n"), Some((7 * 512, 16)));
         assert_eq!(parse("1 2 3 4 5 6 7 8 9 10 11"), None);
         assert_eq!(Written::read(Path::new("/proc"), &[]), None);

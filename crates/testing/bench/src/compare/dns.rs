@@ -1,17 +1,19 @@
 //! Measures DNS answers: those of etch itself, and those of CoreDNS in front of each other server.
 
+mod queries;
+
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures_util::future::try_join_all;
 
+use self::queries::{Query, Resolver};
 use super::child::Running;
 use super::client::Client;
+use super::cluster::{self, Cluster, Settings};
 use super::pin::{self, Affinity};
-use super::questions::{Question, Resolver};
 use super::run::{Run, Samples, settle};
-use super::server::{self, Cluster, Settings};
 use crate::probe::Usage;
 use crate::sample::Sample;
 
@@ -24,7 +26,7 @@ const BATCH_SERVICES: usize = 50;
 /// Maximum time until a put appears in answers, and until CoreDNS has started.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay before a query is asked again.
-const PAUSE: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// A server with registered services, and the DNS server that serves them.
 struct Site {
@@ -62,7 +64,7 @@ impl Site {
     fn start(run: &Run, server: usize) -> Result<Self> {
         let cluster = run.start(server, &Settings { dns: server == 0, ..run.pinned() })?;
         let endpoint = cluster.endpoints().remove(0);
-        let address = SocketAddr::new(cluster.addresses()[0].ip(), server::DNS_PORT);
+        let address = SocketAddr::new(cluster.addresses()[0].ip(), cluster::DNS_PORT);
         let client = run.runtime.block_on(async { Client::new(&endpoint) })?;
         let numbers: Vec<u16> = (0..run.options.services()).collect();
         let mut services = Vec::new();
@@ -72,9 +74,9 @@ impl Site {
         }
         let coredns = (server > 0).then(|| start_coredns(run, address, &endpoint)).transpose()?;
         let mut resolver = Resolver::new(address)?;
-        let (began, question) = (Instant::now(), services[0].address_question());
+        let (began, query) = (Instant::now(), services[0].address_query());
         // Until CoreDNS listens, a query fails.
-        while !resolver.confirms(&question).unwrap_or(false) {
+        while !resolver.confirms(&query).unwrap_or(false) {
             let log = coredns.as_ref().map(Running::tail).unwrap_or_default();
             ensure!(began.elapsed() < TIMEOUT, "{address} does not give the right answer{log}");
             std::thread::sleep(Duration::from_millis(20));
@@ -84,13 +86,13 @@ impl Site {
 
     /// Asks for all services in turn, A and SRV, as fast as the server answers.
     fn answers(&mut self, run: &Run) -> Result<Sample> {
-        let both = |service: &Service| [service.address_question(), service.srv_question()];
-        let questions: Vec<Question> = self.services.iter().flat_map(both).collect();
-        let warm_up = self.resolver.load(&questions, run.options.warm_up)?;
+        let both = |service: &Service| [service.address_query(), service.srv_query()];
+        let queries: Vec<Query> = self.services.iter().flat_map(both).collect();
+        let warm_up = self.resolver.load(&queries, run.options.warm_up)?;
         let mut pids = self.cluster.pids();
         pids.extend(self.coredns.as_ref().map(Running::id));
         let usage = Usage::read(&pids)?;
-        let outcome = self.resolver.load(&questions, run.options.window)?;
+        let outcome = self.resolver.load(&queries, run.options.window)?;
         let mut metrics = usage.until_now(outcome.answers.count())?;
         metrics.extend(outcome.answers.metrics());
         let (lost, wrong) = (warm_up.lost + outcome.lost, warm_up.wrong + outcome.wrong);
@@ -107,11 +109,11 @@ impl Site {
             let service = &mut self.services[turn];
             let [first, second, third, fourth] = service.addresses[0].octets();
             service.addresses[0] = Ipv4Addr::new(first, second ^ 0x80, third, fourth);
-            let (began, question) = (Instant::now(), service.address_question());
+            let (began, query) = (Instant::now(), service.address_query());
             run.runtime.block_on(service.put(&self.client, 0))?;
-            while !self.resolver.confirms(&question)? {
+            while !self.resolver.confirms(&query)? {
                 ensure!(began.elapsed() < TIMEOUT, "a put is in no answer after {TIMEOUT:?}");
-                std::thread::sleep(PAUSE);
+                std::thread::sleep(POLL_INTERVAL);
             }
             Ok(())
         })
@@ -124,7 +126,7 @@ fn start_coredns(run: &Run, address: SocketAddr, endpoint: &str) -> Result<Runni
     let plugins = format!("bind {host}\netcd {{\npath /skydns\nendpoint {endpoint}\n}}");
     std::fs::write(&file, format!("service.internal:{port} {{\n{plugins}\n}}\n"))?;
     let binary = run.options.coredns.as_ref().context("a baseline needs --coredns")?;
-    let mut command = server::command(binary);
+    let mut command = cluster::command(binary);
     command.arg("-conf").arg(&file);
     let log = run.directory.join(format!("coredns-{host}.log"));
     Running::start(run.server_affinity(), command, &log)
@@ -154,13 +156,13 @@ impl Service {
         format!("app-{}.service.internal", self.number)
     }
 
-    fn address_question(&self) -> Question {
-        Question::addresses(&self.name(), self.addresses.clone())
+    fn address_query(&self) -> Query {
+        Query::addresses(&self.name(), self.addresses.clone())
     }
 
-    fn srv_question(&self) -> Question {
+    fn srv_query(&self) -> Query {
         let ports = (0..INSTANCES).map(port_of).collect();
-        Question::service(&self.name(), self.addresses.clone(), ports)
+        Query::service(&self.name(), self.addresses.clone(), ports)
     }
 }
 

@@ -9,17 +9,17 @@ use bytes::Bytes;
 use tokio::task::JoinSet;
 
 use super::client::Client;
+use super::cluster::{Cluster, Settings};
 use super::pin::Affinity;
 use super::run::{self, Run, Samples};
-use super::server::{Cluster, Settings};
 use crate::sample::{Metric, Sample};
 
 /// Number of members in the cluster.
 const MEMBERS: usize = 3;
 /// Interval between two writes to the same surviving member.
-const PAUSE: Duration = Duration::from_millis(10);
+const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum number of concurrent writes. While this many are unanswered, no further write is sent.
-const UNDER_WAY_MAX: usize = 3000;
+const IN_FLIGHT_MAX: usize = 3000;
 /// Maximum time until a write succeeds, and until all members agree on a leader and are up to date.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A member counts as up to date if it lacks at most this many log entries.
@@ -68,22 +68,24 @@ fn kill_leader(run: &Run, cluster: &mut Cluster) -> Result<Sample> {
 pub(super) async fn settled(clients: &[Client]) -> Result<usize> {
     let deadline = Instant::now() + TIMEOUT;
     while Instant::now() < deadline {
-        let mut told = Vec::new();
+        let mut statuses = Vec::new();
         for client in clients {
-            told.extend(client.status().await.ok());
+            statuses.extend(client.status().await.ok());
         }
-        let newest = told.iter().map(|status| status.raft_index).max().unwrap_or(0);
-        let is_settled = told.len() == clients.len()
-            && told.iter().all(|status| status.leader != 0 && status.leader == told[0].leader)
-            && told.iter().all(|of| of.raft_applied_index + CAUGHT_UP_ENTRIES >= newest);
+        let newest = statuses.iter().map(|status| status.raft_index).max().unwrap_or(0);
+        let is_settled = statuses.len() == clients.len()
+            && statuses
+                .iter()
+                .all(|status| status.leader != 0 && status.leader == statuses[0].leader)
+            && statuses.iter().all(|of| of.raft_applied_index + CAUGHT_UP_ENTRIES >= newest);
         let id = |status: &proto::etcdserverpb::StatusResponse| {
             status.header.as_ref().map_or(0, |header| header.member_id)
         };
-        let leader = told.iter().position(|status| id(status) == status.leader);
+        let leader = statuses.iter().position(|status| id(status) == status.leader);
         if let (true, Some(leader)) = (is_settled, leader) {
             return Ok(leader);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(PROBE_INTERVAL).await;
     }
     bail!("members do not agree on a leader within {TIMEOUT:?}")
 }
@@ -92,9 +94,9 @@ pub(super) async fn settled(clients: &[Client]) -> Result<usize> {
 /// acknowledged a write, and until every surviving member had acknowledged one. Only writes sent
 /// after the kill count.
 async fn probe(survivors: &[Client], killed: Instant) -> Result<(Duration, Duration)> {
-    let mut under_way: JoinSet<Option<usize>> = JoinSet::new();
+    let mut in_flight: JoinSet<Option<usize>> = JoinSet::new();
     let mut acknowledged: Vec<Option<Duration>> = vec![None; survivors.len()];
-    let mut ticks = tokio::time::interval(PAUSE);
+    let mut ticks = tokio::time::interval(PROBE_INTERVAL);
     while acknowledged.contains(&None) {
         if killed.elapsed() > TIMEOUT {
             bail!("no write is acknowledged within {TIMEOUT:?}: {acknowledged:?}");
@@ -102,16 +104,16 @@ async fn probe(survivors: &[Client], killed: Instant) -> Result<(Duration, Durat
         tokio::select! {
             _ = ticks.tick() => {
                 for (number, client) in survivors.iter().enumerate() {
-                    if acknowledged[number].is_none() && under_way.len() < UNDER_WAY_MAX {
+                    if acknowledged[number].is_none() && in_flight.len() < IN_FLIGHT_MAX {
                         let (client, key) = (client.clone(), format!("probe/{number}"));
                         let value = Bytes::from_static(b"probe");
-                        under_way.spawn(async move {
+                        in_flight.spawn(async move {
                             client.put(key, value).await.ok().map(|()| number)
                         });
                     }
                 }
             }
-            Some(ended) = under_way.join_next() => {
+            Some(ended) = in_flight.join_next() => {
                 if let Ok(Some(number)) = ended {
                     acknowledged[number].get_or_insert_with(|| killed.elapsed());
                 }

@@ -7,16 +7,16 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::child::Running;
+use super::cluster::{Cluster, Settings};
 use super::pin::Affinity;
 use super::run::{self, Run, Samples};
-use super::server::{Cluster, Settings};
-use super::{real, stored};
+use super::{stored, typical};
 use crate::load::{Job, Kind, Load};
 use crate::sample::{Metric, Sample};
 
 /// Maximum time for a restore, and until the archive has all entries.
 const TIMEOUT: Duration = Duration::from_secs(300);
-const PAUSE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The entries that are replayed write this many times as many revisions as there are keys.
 const REVISIONS_PER_KEY: u64 = 10;
 
@@ -65,12 +65,17 @@ fn post(cluster: &Cluster, method: &str, token: Option<&str>, request: &Value) -
 }
 
 pub(super) fn authors(run: &Run) -> Result<Samples> {
-    Ok(cost(run, &real::settings(), &real::settings().with("record-authors", false), Some(300)))
+    Ok(cost(
+        run,
+        &typical::settings(),
+        &typical::settings().with("record-authors", false),
+        Some(300),
+    ))
 }
 
 /// Uses the typical load at `rate`, or else saturates a single member with puts.
 pub(super) fn archive(run: &Run, rate: Option<u32>) -> Result<Samples> {
-    let without = if rate.is_some() { real::settings() } else { run.pinned() };
+    let without = if rate.is_some() { typical::settings() } else { run.pinned() };
     Ok(cost(run, &Settings { archive: true, ..without.clone() }, &without, rate))
 }
 
@@ -80,7 +85,7 @@ fn cost(run: &Run, with: &Settings, without: &Settings, rate: Option<u32>) -> Sa
     let load = |cluster: &Cluster| -> Result<(Sample, f64)> {
         let sample = match rate {
             None => run.load(&run.job(cluster, Load::new(Kind::Put, 100, 10)))?,
-            Some(rate) => Sample::new(real::load(run, cluster, rate)?.metrics),
+            Some(rate) => Sample::new(typical::load(run, cluster, rate)?.metrics),
         };
         let bytes = cluster.metric("etcd_mvcc_db_total_size_in_use_in_bytes")?;
         Ok((sample, bytes / cluster.metric("etcd_debugging_mvcc_current_revision")?))
@@ -131,7 +136,8 @@ pub(super) fn replay(run: &Run) -> Result<Samples> {
         let began = Instant::now();
         let mut etcdutl =
             Running::start(Affinity::Anywhere, command, &cluster.path("restore.log"))?;
-        e2e::poll_every(PAUSE, TIMEOUT, || etcdutl.process.exit()).context("the restore hangs")?;
+        e2e::poll_every(POLL_INTERVAL, TIMEOUT, || etcdutl.process.exit())
+            .context("the restore hangs")?;
         let seconds = began.elapsed().as_secs_f64();
         ensure!(std::fs::remove_file(output).is_ok(), "nothing was restored{}", etcdutl.tail());
         Ok(Sample::new([(Metric::DurationS, seconds)]))

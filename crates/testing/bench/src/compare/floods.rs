@@ -16,9 +16,9 @@ use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use tokio::sync::oneshot;
 
 use super::client::Client;
-use super::real::{self, Requests};
+use super::cluster::{Cluster, Settings};
 use super::run::{self, Run, Samples};
-use super::server::{Cluster, Settings};
+use super::typical::{self, Requests};
 use crate::load::channel::Channel;
 use crate::numbers::{float, whole};
 use crate::probe;
@@ -63,8 +63,9 @@ fn sample(run: &Run, cluster: &Cluster, flood: Flood) -> Result<Sample> {
             let client = WellBehaved::prepare(url, &address.to_string()).await?;
             let _ = begin.send(());
             let length = run.options.window;
-            let mut metrics =
-                real::pace(&client, 0..whole(RATE * length.as_secs_f64()), length).await?.metrics();
+            let mut metrics = typical::pace(&client, 0..whole(RATE * length.as_secs_f64()), length)
+                .await?
+                .metrics();
             let peak_kib = probe::total(&cluster.pids(), "status", "VmHWM:")?;
             metrics.insert(Metric::RssMib, float(peak_kib) / 1024.0);
             Ok(Sample { failed: client.failed.get(), ..Sample::new(metrics) })

@@ -14,8 +14,8 @@ use tokio::sync::{Mutex, oneshot, watch};
 
 use super::certificates::{Certificates, Stream};
 use super::child::Running;
-use super::real::{AFFINITY, MEMBERS, Requests, TIMEOUT, Window};
 use super::run::Run;
+use super::typical::{AFFINITY, MEMBERS, Requests, TIMEOUT, Window};
 use crate::floor::wire::{Kind, Message};
 use crate::numbers::size;
 
@@ -27,7 +27,7 @@ const READ_BYTES: usize = 64 << 10;
 /// Measures the floor with `rate` gets and updates per second.
 ///
 /// # Errors
-/// If a member does not start or answer.
+/// If a member does not start or respond.
 pub(super) fn measure(run: &Run, rate: u32) -> Result<Window> {
     let (hosts, directory) = (run.addresses.claim_many(MEMBERS), run.directory.join("floor"));
     std::fs::create_dir_all(&directory).context("create a directory for the floor")?;
@@ -77,14 +77,14 @@ impl Member {
     }
 
     async fn call(&self, kind: Kind, number: u64) -> Result<()> {
-        let ((answer, answered), mut bytes) = (oneshot::channel(), Vec::new());
-        self.waiting.borrow_mut().insert(number, answer);
+        let ((response, responded), mut bytes) = (oneshot::channel(), Vec::new());
+        self.waiting.borrow_mut().insert(number, response);
         Message { kind, number, commit: 0 }.write(&mut bytes);
         let mut requests = self.requests.lock().await;
         requests.write_all(&bytes).await?;
         requests.flush().await?;
         drop(requests);
-        Ok(answered.await?)
+        Ok(responded.await?)
     }
 }
 
@@ -98,8 +98,8 @@ async fn receive(
         while let Some(message) = Message::take(&mut bytes)? {
             if message.kind == Kind::Event {
                 events.send_modify(|count| *count += 1);
-            } else if let Some(answer) = waiting.borrow_mut().remove(&message.number) {
-                let _ = answer.send(());
+            } else if let Some(response) = waiting.borrow_mut().remove(&message.number) {
+                let _ = response.send(());
             }
         }
     }

@@ -14,10 +14,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 
 use super::client::Client;
+use super::cluster::{Cluster, Settings};
 use super::failover;
-use super::real::{self, AFFINITY, MEMBERS, Requests};
 use super::run::{self, Run, Samples};
-use super::server::{Cluster, Settings};
+use super::typical::{self, AFFINITY, MEMBERS, Requests};
 use crate::numbers::{nanos, whole};
 use crate::sample::Sample;
 
@@ -91,7 +91,7 @@ impl Puts {
 
     /// Sends `rate` puts a second, each on time even if earlier ones are unanswered.
     async fn send(&self, rate: u32, length: Duration) -> Result<()> {
-        real::pace(self, 0..Self::count(rate, length), length).await.map(drop)
+        typical::pace(self, 0..Self::count(rate, length), length).await.map(drop)
     }
 
     fn sent_at(&self, value: &[u8]) -> Result<Instant> {

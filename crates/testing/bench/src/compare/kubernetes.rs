@@ -19,10 +19,10 @@ use tokio::sync::watch;
 
 use super::certificates::Certificates;
 use super::child::Running;
+use super::cluster::Cluster;
 use super::pin::Affinity;
-use super::real::{self, Requests, Window};
 use super::run::{Run, Samples};
-use super::server::Cluster;
+use super::typical::{self, Requests, Window};
 use crate::floor::wire::VALUE_BYTES;
 use crate::numbers::{count, size};
 
@@ -30,7 +30,7 @@ use crate::numbers::{count, size};
 const RATE: u32 = 50;
 /// Maximum time for the start of kube-apiserver, and the interval between two checks.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
-const START_PAUSE: Duration = Duration::from_millis(250);
+const START_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/kube-public/configmaps";
 const EVENTS: &str = "/api/v1/namespaces/kube-public/events";
@@ -42,17 +42,17 @@ const TURNS: [&str; 5] = [LEASES, CONFIG_MAPS, EVENTS, LEASES, CONFIG_MAPS];
 /// # Errors
 /// If there is no kube-apiserver. Other failures are in the samples.
 pub(super) fn measure(run: &Run) -> Result<Samples> {
-    let program = run.options.kube_apiserver.as_ref().context("--kube-apiserver is missing")?;
-    Ok(run.rounds(|server| real::on_cluster(run, server, |cluster| load(run, program, cluster))))
+    let binary = run.options.kube_apiserver.as_ref().context("--kube-apiserver is missing")?;
+    Ok(run.rounds(|server| typical::on_cluster(run, server, |cluster| load(run, binary, cluster))))
 }
 
-fn load(run: &Run, program: &Path, cluster: &Cluster) -> Result<Window> {
+fn load(run: &Run, binary: &Path, cluster: &Cluster) -> Result<Window> {
     let host = run.addresses.claim();
     let address = SocketAddr::from((host, 6443));
     let directory = run.directory.join(format!("kube-apiserver-{host}"));
     std::fs::create_dir_all(&directory).context("create a directory for kube-apiserver")?;
     let own = Certificates::write(&directory, &[host])?;
-    let command = command(program, address, &own, cluster);
+    let command = command(binary, address, &own, cluster);
     let (affinity, log) = (Affinity::Core(run.cores.generator), directory.join("log"));
     let mut server = Running::start(affinity, command, &log)?;
     let window = run.generate(async || {
@@ -60,7 +60,7 @@ fn load(run: &Run, program: &Path, cluster: &Cluster) -> Result<Window> {
         let client = loop {
             match Client::connect(&own, address, run.options.updated_keys()).await {
                 Err(_) if Instant::now() < deadline && server.process.exit().is_none() => {
-                    tokio::time::sleep(START_PAUSE).await;
+                    tokio::time::sleep(START_POLL_INTERVAL).await;
                 }
                 client => break client?,
             }
@@ -70,8 +70,8 @@ fn load(run: &Run, program: &Path, cluster: &Cluster) -> Result<Window> {
     window.with_context(|| format!("use kube-apiserver{}\n", server.tail()))
 }
 
-fn command(program: &Path, at: SocketAddr, own: &Certificates, etcd: &Cluster) -> Command {
-    let (mut command, theirs) = (Command::new(program), etcd.certificates());
+fn command(binary: &Path, at: SocketAddr, own: &Certificates, etcd: &Cluster) -> Command {
+    let (mut command, theirs) = (Command::new(binary), etcd.certificates());
     for (flag, path) in [
         ("etcd-cafile", &theirs.ca),
         ("etcd-certfile", &theirs.cert),
@@ -139,7 +139,7 @@ impl Client {
     async fn follow(self, mut body: RecvStream, seen: watch::Sender<u64>) -> Result<()> {
         let (mut bytes, mut version) = (Vec::new(), "0".to_owned());
         loop {
-            let Some(data) = piece(&mut body).await? else {
+            let Some(data) = chunk(&mut body).await? else {
                 bytes.clear();
                 body = self.watch(&version).await?;
                 continue;
@@ -224,7 +224,7 @@ fn content(collection: &str, number: u64) -> Value {
     }
 }
 
-async fn piece(body: &mut RecvStream) -> Result<Option<Bytes>> {
+async fn chunk(body: &mut RecvStream) -> Result<Option<Bytes>> {
     let data = body.data().await.transpose()?;
     body.flow_control().release_capacity(data.as_ref().map_or(0, Bytes::len))?;
     Ok(data)
@@ -232,7 +232,7 @@ async fn piece(body: &mut RecvStream) -> Result<Option<Bytes>> {
 
 async fn whole(mut body: RecvStream) -> Result<Vec<u8>> {
     let mut all = Vec::new();
-    while let Some(data) = piece(&mut body).await? {
+    while let Some(data) = chunk(&mut body).await? {
         all.extend_from_slice(&data);
     }
     Ok(all)

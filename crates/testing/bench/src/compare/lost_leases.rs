@@ -16,10 +16,10 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, interval, sleep};
 
 use super::client::Client;
+use super::cluster::{Cluster, Settings};
 use super::failover;
-use super::real::{AFFINITY, MEMBERS};
 use super::run::{self, Run, Samples};
-use super::server::{Cluster, Settings};
+use super::typical::{AFFINITY, MEMBERS};
 use crate::numbers::{count, float, size};
 use crate::sample::{Metric, Sample};
 

@@ -11,8 +11,8 @@ use super::followers::{self, events, renewals};
 use super::options::Options;
 use super::run::{Run, Samples};
 use super::{
-    dns, failover, features, kubernetes, lost_leases, real, scale, stalls, stored, templates,
-    upkeep,
+    dns, failover, features, kubernetes, lost_leases, maintenance, stalls, stored, templates,
+    typical, update_rate,
 };
 use crate::load::{Kind, Load};
 
@@ -59,10 +59,10 @@ const GROUPS: &[(&str, &[Row])] = &[
 
 /// Three members with mutual TLS and a watcher each.
 const REAL: &[Row] = &[
-    other("idle", "no requests", |run| real::measure(run, 0)),
-    other("updates-30", "30 gets and updates of 4 KB a second", |run| real::measure(run, 30)),
-    other("updates-100", "100 gets and updates of 4 KB a second", |run| real::measure(run, 100)),
-    other("updates-300", "300 gets and updates of 4 KB a second", |run| real::measure(run, 300)),
+    other("idle", "no requests", |run| typical::measure(run, 0)),
+    other("updates-30", "30 gets and updates of 4 KB a second", |run| typical::measure(run, 30)),
+    other("updates-100", "100 gets and updates of 4 KB a second", |run| typical::measure(run, 100)),
+    other("updates-300", "300 gets and updates of 4 KB a second", |run| typical::measure(run, 300)),
 ];
 
 /// The same cluster under a real API server.
@@ -153,14 +153,18 @@ const FLOODS: &[Row] = &[
 const LARGE: &[Row] = &[
     other("start", "memory and restart after single puts", stored::after_puts),
     other("start-txn", "memory and restart after transactions of 500 puts", stored::after_txns),
-    other("update-rate", "highest rate of guarded 1 KB updates, p99 under 50 ms", scale::measure),
+    other(
+        "update-rate",
+        "highest rate of guarded 1 KB updates, p99 under 50 ms",
+        update_rate::measure,
+    ),
 ];
 
 /// 500 puts a second during other work.
 const MAINTENANCE: &[Row] = &[
-    other("tail-purge", "puts of 4 KB while the log is purged", upkeep::purge),
-    other("tail-compaction", "puts of 4 KB during a compaction", upkeep::compaction),
-    other("tail-defragment", "puts of 4 KB during a defragmentation", upkeep::defragmentation),
+    other("tail-purge", "puts of 4 KB while the log is purged", maintenance::purge),
+    other("tail-compaction", "puts of 4 KB during a compaction", maintenance::compaction),
+    other("tail-defragment", "puts of 4 KB during a defragmentation", maintenance::defragmentation),
     other("stall-compaction", "puts during a compaction", stalls::compaction),
     other("stall-snapshot", "puts while a snapshot is saved", stalls::snapshot),
     other("stall-list", "puts while one request lists all keys", stalls::list),

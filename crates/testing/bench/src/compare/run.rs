@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 
 use super::child;
+use super::cluster::{Cluster, Settings};
 use super::options::Options;
 use super::pin::{self, Affinity, Cores};
-use super::server::{Cluster, Settings};
 use crate::load::{Job, Load};
 use crate::sample::{Latencies, Sample};
 

@@ -10,8 +10,8 @@ use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::client::Client;
+use super::cluster::{Cluster, Settings};
 use super::run::{self, Run, Samples};
-use super::server::{Cluster, Settings};
 use super::stored;
 use crate::load::{Job, Kind, Load};
 use crate::numbers::size;
@@ -23,7 +23,7 @@ const PUT_INTERVAL: Duration = Duration::from_millis(2);
 /// Number of puts per transaction while the servers are filled, below etcd's limit of 128.
 const PUTS_PER_TXN: u64 = 100;
 /// Number of concurrent transactions while the servers are filled.
-const TXNS_UNDER_WAY: usize = 16;
+const TXNS_IN_FLIGHT: usize = 16;
 /// Number of revisions per key when the servers have been filled.
 const REVISIONS_PER_KEY: u64 = 10;
 /// Size of a value in bytes.
@@ -40,7 +40,7 @@ const DELETE_WINDOW: Duration = Duration::from_secs(10);
 const EXPIRY_WINDOW: Duration = Duration::from_secs(8);
 const LEASES: u32 = 50_000;
 /// Number of leases that are granted at a time.
-const GRANTS_UNDER_WAY: u32 = 200;
+const GRANTS_IN_FLIGHT: u32 = 200;
 /// Time from the first grant to the end of the last lease.
 const UNTIL_EXPIRY: Duration = Duration::from_secs(40);
 /// Timeout and poll interval for the revocation of the expired leases.
@@ -93,7 +93,7 @@ pub(super) fn expiry(run: &Run) -> Result<Samples> {
 fn expire(run: &Run, cluster: &Cluster) -> Result<Sample> {
     let client = run.runtime.block_on(async { cluster.client() })?;
     let last = Instant::now() + UNTIL_EXPIRY;
-    let grants = (0..GRANTS_UNDER_WAY).map(|first| grant(client.clone(), first, last));
+    let grants = (0..GRANTS_IN_FLIGHT).map(|first| grant(client.clone(), first, last));
     run.runtime.block_on(try_join_all(grants)).context("grant leases")?;
     let load_from = last - Duration::from_secs(1) - LEAD - run.options.warm_up;
     std::thread::sleep(load_from.checked_duration_since(Instant::now()).context("slow grants")?);
@@ -113,7 +113,7 @@ fn expire(run: &Run, cluster: &Cluster) -> Result<Sample> {
 /// Grants a share of the leases, each with a key. TTLs are whole seconds, so the leases expire in
 /// the second before `last`.
 async fn grant(client: Client, first: u32, last: Instant) -> Result<(), tonic::Status> {
-    for number in (first..LEASES).step_by(GRANTS_UNDER_WAY as usize) {
+    for number in (first..LEASES).step_by(GRANTS_IN_FLIGHT as usize) {
         client.put_leased(number, last.saturating_duration_since(Instant::now())).await?;
     }
     Ok(())
@@ -168,6 +168,6 @@ pub(super) fn put_all(
     let txns = stream::iter((0..run.options.keys).map(key))
         .chunks(size(per_txn))
         .map(|keys| client.put_all(keys, &value))
-        .buffer_unordered(TXNS_UNDER_WAY);
+        .buffer_unordered(TXNS_IN_FLIGHT);
     run.runtime.block_on(txns.try_collect()).context("put many keys")
 }

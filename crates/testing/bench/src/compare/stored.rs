@@ -10,9 +10,9 @@ use anyhow::{Result, bail};
 use tokio::task::JoinSet;
 
 use super::client::Client;
+use super::cluster::{Cluster, Settings};
 use super::pin::Affinity;
 use super::run::{self, Run, Samples};
-use super::server::{Cluster, Settings};
 use super::{balloon, stalls};
 use crate::load::{Kind, Load};
 use crate::probe;
@@ -80,16 +80,16 @@ fn start(run: &Run, cluster: &mut Cluster) -> Result<Duration> {
     let began = Instant::now();
     cluster.spawn(0, Affinity::Anywhere)?;
     let endpoint = cluster.endpoints().remove(0);
-    let answered = run.runtime.block_on(first_answer(&endpoint, began));
+    let took = run.runtime.block_on(first_response(&endpoint, began));
     // If the server has ended, this call returns the reason. Otherwise, it waits until the server
     // is ready.
     cluster.wait_ready()?;
-    answered
+    took
 }
 
 /// Sends linearizable reads until the server answers one. Each read uses a new connection, like a
 /// client that has just started.
-async fn first_answer(endpoint: &str, began: Instant) -> Result<Duration> {
+async fn first_response(endpoint: &str, began: Instant) -> Result<Duration> {
     let mut probes: JoinSet<Result<i64>> = JoinSet::new();
     let mut ticks = tokio::time::interval(PROBE_INTERVAL);
     while began.elapsed() < START_TIMEOUT {
@@ -105,7 +105,7 @@ async fn first_answer(endpoint: &str, began: Instant) -> Result<Duration> {
             }
         }
     }
-    bail!("no linearizable answer within {START_TIMEOUT:?}")
+    bail!("no linearizable response within {START_TIMEOUT:?}")
 }
 
 /// Puts `keys` keys of the load generator, one per request.

@@ -10,9 +10,9 @@ use bytes::Bytes;
 
 use super::child::Running;
 use super::client::Client;
+use super::cluster::Cluster;
 use super::pin::{self, Affinity};
 use super::run::{Run, Samples, settle};
-use super::server::Cluster;
 use crate::sample::Sample;
 
 /// The value of the keys before they change.
@@ -24,7 +24,7 @@ const BATCH_KEYS: usize = 100;
 /// Maximum time until a destination has the right text.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay before a destination is read again.
-const PAUSE: Duration = Duration::from_micros(500);
+const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
 /// A server, and our `etcdctl` that watches it.
 struct Site {
@@ -89,15 +89,15 @@ impl Site {
             if self.etcdctl.process.exit().is_some() || began.elapsed() > TIMEOUT {
                 bail!("{} does not get {value}{}", path.display(), self.etcdctl.tail());
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 }
 
 fn write_resources(directory: &Path, count: u32) -> Result<()> {
-    for folder in ["conf.d", "templates", "out"] {
-        fs::create_dir_all(directory.join(folder))?;
+    for subdirectory in ["conf.d", "templates", "out"] {
+        fs::create_dir_all(directory.join(subdirectory))?;
     }
     // Otherwise the machine's own settings for confd would count.
     fs::write(directory.join("confd.toml"), "")?;

@@ -4,7 +4,7 @@
 //! Owns:       one connection and one watcher per member.
 //! Invariants: request `n` goes to member `n % members`, and writes a value that begins with `n` to
 //!             key `n % keys`. So a key is read on another member than it was written on, and every
-//!             answer and event has exactly one right content.
+//!             response and event has exactly one right content.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ use rand::{RngCore as _, SeedableRng as _};
 use tokio::sync::{Mutex, watch};
 
 use super::certificates::Certificates;
-use super::real::Requests;
+use super::typical::Requests;
 use crate::floor::wire::VALUE_BYTES;
 use crate::load::channel::{Channel, Head};
 use crate::load::message::frame;

@@ -19,7 +19,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use self::rule::Outcome;
 use self::workload::Workload;
-use super::server::{Cluster, Settings};
+use super::cluster::{Cluster, Settings};
 use super::{child, options};
 
 const USAGE: &str = "\

@@ -48,10 +48,10 @@ impl Protocol {
             self.commit_to(commit, now);
         }
         match kind {
-            Kind::Get if self.is_leader => self.send(FOLLOWERS[0], Kind::Question, number),
-            Kind::Get => self.send(LEADER, Kind::Question, number),
-            Kind::Question => self.send(link, Kind::Answer, number),
-            Kind::Answer => self.send(CLIENT, Kind::Got, number),
+            Kind::Get if self.is_leader => self.send(FOLLOWERS[0], Kind::ReadIndex, number),
+            Kind::Get => self.send(LEADER, Kind::ReadIndex, number),
+            Kind::ReadIndex => self.send(link, Kind::ReadIndexResponse, number),
+            Kind::ReadIndexResponse => self.send(CLIENT, Kind::Got, number),
             Kind::Update if self.is_leader => {
                 self.open.push_back((number, link));
                 for to in FOLLOWERS {

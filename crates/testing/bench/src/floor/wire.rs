@@ -20,9 +20,9 @@ pub(crate) enum Kind {
     Event,
     /// Asks whether the leader still leads. A leader and one follower are a quorum, so either asks
     /// the other.
-    Question,
+    ReadIndex,
     /// The response to it.
-    Answer,
+    ReadIndexResponse,
     /// An entry for a follower's log.
     Append,
     /// The same for the follower that has proposed it.
@@ -44,8 +44,8 @@ const KINDS: [Kind; 13] = [
     Kind::Update,
     Kind::Updated,
     Kind::Event,
-    Kind::Question,
-    Kind::Answer,
+    Kind::ReadIndex,
+    Kind::ReadIndexResponse,
     Kind::Append,
     Kind::AppendOwn,
     Kind::Appended,
@@ -97,8 +97,8 @@ impl Message {
         if bytes.len() < kind.bytes() {
             return Ok(None);
         }
-        let word = |at: usize| bytes[at..at + 8].try_into().map(u64::from_le_bytes);
-        let message = Self { kind, number: word(1)?, commit: word(9)? };
+        let integer = |at: usize| bytes[at..at + 8].try_into().map(u64::from_le_bytes);
+        let message = Self { kind, number: integer(1)?, commit: integer(9)? };
         bytes.drain(..kind.bytes());
         Ok(Some(message))
     }

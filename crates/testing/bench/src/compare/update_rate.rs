@@ -12,9 +12,9 @@ use bytes::Bytes;
 use proto::etcdserverpb::{CompactionRequest, RangeRequest, TxnResponse, WatchCreateRequest};
 use tokio::sync::watch;
 
-use super::real::{self, Requests};
+use super::cluster::Cluster;
 use super::run::{self, Run, Samples};
-use super::server::Cluster;
+use super::typical::{self, Requests};
 use super::updates::update;
 use crate::load::channel::Channel;
 use crate::numbers::{size, whole};
@@ -46,7 +46,7 @@ async fn search(run: &Run, cluster: &Cluster) -> Result<Sample> {
         let compaction = CompactionRequest { revision: objects.latest.get(), physical: true };
         let compaction = objects.channel.call::<()>("/etcdserverpb.KV/Compact", &compaction);
         let updates = async {
-            let latencies = real::pace(&objects, numbers, length).await?;
+            let latencies = typical::pace(&objects, numbers, length).await?;
             Rc::clone(&objects).finish(sent).await?;
             Ok((latencies.metrics()[&Metric::P99Ms], began.elapsed()))
         };

@@ -14,8 +14,8 @@ use bytes::Bytes;
 use tokio::task::JoinSet;
 
 use super::client::Client;
+use super::cluster::Cluster;
 use super::run::{self, Run, Samples};
-use super::server::Cluster;
 use super::{balloon, stalls};
 use crate::floor::wire::VALUE_BYTES;
 use crate::sample::{Latencies, Metric, Sample};

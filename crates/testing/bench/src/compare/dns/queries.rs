@@ -16,7 +16,7 @@ pub(super) const OUTSTANDING: u16 = 64;
 /// A query counts as lost if it has no answer after this time.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between two searches for lost queries.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The size of an answer that the queries allow by EDNS, as those of Go and `dig` do.
 const ANSWER_MAX_BYTES: usize = 1232;
 const HEADER_BYTES: usize = 12;
@@ -26,13 +26,13 @@ const SRV: u8 = 33;
 
 /// A query, with what its answer must contain.
 #[derive(Clone, Debug)]
-pub(super) struct Question {
+pub(super) struct Query {
     packet: Vec<u8>,
     addresses: Vec<Ipv4Addr>,
     ports: Vec<u16>,
 }
 
-impl Question {
+impl Query {
     /// Asks for the A records of a name.
     pub(super) fn addresses(name: &str, addresses: Vec<Ipv4Addr>) -> Self {
         Self { packet: packet(name, A), addresses, ports: Vec::new() }
@@ -124,7 +124,7 @@ pub(super) struct Resolver {
 /// A query that waits for its answer.
 #[derive(Clone, Copy)]
 struct Asked<'a> {
-    question: &'a Question,
+    query: &'a Query,
     id: u16,
     at: Instant,
 }
@@ -134,25 +134,25 @@ impl Resolver {
     pub(super) fn new(server: SocketAddr) -> Result<Self> {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).context("open a UDP socket")?;
         socket.connect(server)?;
-        socket.set_read_timeout(Some(PAUSE))?;
+        socket.set_read_timeout(Some(POLL_INTERVAL))?;
         Ok(Self { socket, buffer: [0; ANSWER_MAX_BYTES], serial: 0 })
     }
 
     /// Asks once, and returns whether the expected answer came at once.
-    pub(super) fn confirms(&mut self, question: &Question) -> Result<bool> {
-        let asked = self.send(question, 0)?;
+    pub(super) fn confirms(&mut self, query: &Query) -> Result<bool> {
+        let asked = self.send(query, 0)?;
         while let Some((id, answer)) = self.receive()? {
             if id == asked.id {
-                return Ok(question.accepts(answer));
+                return Ok(query.accepts(answer));
             }
         }
         Ok(false)
     }
 
     /// Asks the queries in turn for this time, and then waits for the last answers.
-    pub(super) fn load(&mut self, questions: &[Question], time: Duration) -> Result<Outcome> {
-        let mut questions = questions.iter().cycle();
-        let mut next = || questions.next().context("there are no questions");
+    pub(super) fn load(&mut self, queries: &[Query], time: Duration) -> Result<Outcome> {
+        let mut queries = queries.iter().cycle();
+        let mut next = || queries.next().context("there are no queries");
         let mut outcome = Outcome::default();
         let began = Instant::now();
         let mut slots = Vec::new();
@@ -167,7 +167,7 @@ impl Resolver {
             if let Some((id, answer)) = received
                 && let Some(asked) = slots[usize::from(id % OUTSTANDING)].take_if(|it| it.id == id)
             {
-                if asked.question.accepts(answer) {
+                if asked.query.accepts(answer) {
                     outcome.answers.record(now - asked.at);
                 } else {
                     outcome.wrong += 1;
@@ -178,7 +178,7 @@ impl Resolver {
             if let Some(slot) = ended.filter(|_| goes_on) {
                 slots[usize::from(slot)] = Some(self.send(next()?, slot)?);
             }
-            if now - searched >= PAUSE {
+            if now - searched >= POLL_INTERVAL {
                 searched = now;
                 for (slot, asked) in (0..).zip(&mut slots) {
                     if asked.take_if(|it| now - it.at > TIMEOUT).is_some() {
@@ -192,18 +192,18 @@ impl Resolver {
     }
 
     /// Sends a query with an ID whose remainder by [`OUTSTANDING`] is `slot`.
-    fn send<'a>(&mut self, question: &'a Question, slot: u16) -> Result<Asked<'a>> {
+    fn send<'a>(&mut self, query: &'a Query, slot: u16) -> Result<Asked<'a>> {
         self.serial = self.serial.wrapping_add(OUTSTANDING);
         let id = self.serial + slot;
-        let packet = &mut self.buffer[..question.packet.len()];
-        packet.copy_from_slice(&question.packet);
+        let packet = &mut self.buffer[..query.packet.len()];
+        packet.copy_from_slice(&query.packet);
         packet[..2].copy_from_slice(&id.to_be_bytes());
         let at = Instant::now();
-        self.socket.send(packet).context("send a DNS question")?;
-        Ok(Asked { question, id, at })
+        self.socket.send(packet).context("send a DNS query")?;
+        Ok(Asked { query, id, at })
     }
 
-    /// Returns the next answer with its ID, or `None` if there is none within [`PAUSE`].
+    /// Returns the next answer with its ID, or `None` if there is none within [`POLL_INTERVAL`].
     fn receive(&mut self) -> Result<Option<(u16, &[u8])>> {
         match self.socket.recv(&mut self.buffer) {
             Ok(length) => {
@@ -224,12 +224,12 @@ impl Resolver {
 mod tests {
     use super::*;
 
-    fn question(name: &str) -> Question {
-        Question::service(name, vec![[10, 0, 0, 1].into(), [10, 0, 0, 2].into()], vec![80])
+    fn query(name: &str) -> Query {
+        Query::service(name, vec![[10, 0, 0, 1].into(), [10, 0, 0, 2].into()], vec![80])
     }
 
-    fn answer(question: &Question, flags: [u8; 2], port: u8, hosts: &[u8]) -> Vec<u8> {
-        let mut answer = question.packet[..question.packet.len() - EDNS.len()].to_vec();
+    fn answer(query: &Query, flags: [u8; 2], port: u8, hosts: &[u8]) -> Vec<u8> {
+        let mut answer = query.packet[..query.packet.len() - EDNS.len()].to_vec();
         answer[2..4].copy_from_slice(&flags);
         (answer[7], answer[11]) = (1, u8::try_from(hosts.len() + 1).unwrap());
         answer.extend([0xc0, 12, 0, SRV, 0, 1, 0, 0, 0, 30, 0, 7, 0, 10, 0, 50, 0, port, 0]);
@@ -242,14 +242,14 @@ mod tests {
 
     #[test]
     fn only_the_whole_right_answer_is_accepted() {
-        let web = question("web.lan");
+        let web = query("web.lan");
         let right = answer(&web, [0x85, 0], 80, &[2, 1]);
         assert!(web.accepts(&right));
         assert!((0..right.len()).all(|length| !web.accepts(&right[..length])));
         for (fault, wrong) in [
             ("truncated", answer(&web, [0x87, 0], 80, &[1, 2])),
             ("SERVFAIL", answer(&web, [0x85, 2], 80, &[1, 2])),
-            ("another name", answer(&question("www.lan"), [0x85, 0], 80, &[1, 2])),
+            ("another name", answer(&query("www.lan"), [0x85, 0], 80, &[1, 2])),
             ("another port", answer(&web, [0x85, 0], 81, &[1, 2])),
             ("an address too few", answer(&web, [0x85, 0], 80, &[1])),
             ("an address too many", answer(&web, [0x85, 0], 80, &[1, 2, 3])),

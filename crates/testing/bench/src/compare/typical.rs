@@ -12,11 +12,11 @@ use anyhow::{Context as _, Result};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::cluster::{Cluster, Settings};
 use super::device::Written;
 use super::floor;
 use super::pin::Affinity;
 use super::run::{self, Run, Samples};
-use super::server::{Cluster, Settings};
 use super::updates::Updates;
 use crate::numbers::{float, per, whole};
 use crate::probe::Usage;
@@ -180,16 +180,16 @@ pub(super) async fn pace(
     length: Duration,
 ) -> Result<Latencies> {
     let (began, count) = (Instant::now(), float(numbers.end - numbers.start));
-    let (mut under_way, mut latencies) = (JoinSet::new(), Latencies::default());
+    let (mut in_flight, mut latencies) = (JoinSet::new(), Latencies::default());
     for (done, number) in (0..).zip(numbers) {
         tokio::time::sleep_until(began + length.mul_f64(float(done) / count)).await;
-        under_way.spawn_local(tokio::time::timeout(TIMEOUT, client.clone().make(number)));
-        while let Some(ended) = under_way.try_join_next() {
-            latencies.record(ended?.context("no answer")??);
+        in_flight.spawn_local(tokio::time::timeout(TIMEOUT, client.clone().make(number)));
+        while let Some(ended) = in_flight.try_join_next() {
+            latencies.record(ended?.context("no response")??);
         }
     }
-    while let Some(ended) = under_way.join_next().await {
-        latencies.record(ended?.context("no answer")??);
+    while let Some(ended) = in_flight.join_next().await {
+        latencies.record(ended?.context("no response")??);
     }
     tokio::time::sleep_until(began + length).await;
     Ok(latencies)
