@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use bytes::Bytes;
-use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::task::JoinSet;
 
 use super::client::Client;
 use super::cluster::{Cluster, Settings};
@@ -94,7 +94,8 @@ fn expire(run: &Run, cluster: &Cluster) -> Result<Sample> {
     let client = run.runtime.block_on(async { cluster.client() })?;
     let last = Instant::now() + UNTIL_EXPIRY;
     let grants = (0..GRANTS_IN_FLIGHT).map(|first| grant(client.clone(), first, last));
-    run.runtime.block_on(try_join_all(grants)).context("grant leases")?;
+    let granted = run.runtime.block_on(async { JoinSet::from_iter(grants).join_all().await });
+    granted.into_iter().collect::<Result<(), _>>().context("grant leases")?;
     let load_from = last - Duration::from_secs(1) - LEAD - run.options.warm_up;
     std::thread::sleep(load_from.checked_duration_since(Instant::now()).context("slow grants")?);
     let mut late = Duration::ZERO;
