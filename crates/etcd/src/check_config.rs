@@ -40,7 +40,7 @@ fn check(path: &str) -> Result<(), Stop> {
     startup::check_files(&config).map_err(failed)?;
     startup::check_listeners(&config).map_err(failed)?;
     check_paths(&config)?;
-    let owner = match datadir::inspect(&config.data_dir) {
+    let owner = match datadir::inspect(&config.flags.data_dir) {
         Ok(contents) => contents.owner,
         // `check_paths` has already warned.
         Err(DataDirError::List { source, .. }) if is_denied(&source) => None,
@@ -75,8 +75,8 @@ fn failed(error: StartError) -> Stop {
 
 /// Checks the paths to which the server writes.
 fn check_paths(config: &Config) -> Result<(), Stop> {
-    let mut checked = vec![("data-dir", &config.data_dir, can_fill(&config.data_dir))];
-    checked.extend(config.wal_dir.iter().map(|path| ("wal-dir", path, can_fill(path))));
+    let mut checked = vec![("data-dir", &config.flags.data_dir, can_fill(&config.flags.data_dir))];
+    checked.extend(config.flags.wal_dir.iter().map(|path| ("wal-dir", path, can_fill(path))));
     for output in &config.log_outputs {
         if let LogOutput::File(path) = output {
             checked.push(("log-outputs", path, can_append(path, config.log_rotation.is_some())));

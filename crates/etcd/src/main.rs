@@ -47,7 +47,8 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Ok(Outcome::Run { config, notes }) => {
-            let format = if is_for_people { Format::Readable } else { config.log_format.into() };
+            let format =
+                if is_for_people { Format::Readable } else { config.flags.log_format.into() };
             start(&args, *config, &notes, format)
         }
         Err(error) => {
@@ -72,8 +73,12 @@ enum End {
 
 /// Runs the server until it stops. Ends the process after writing as much of the log as possible.
 fn start(args: &[OsString], config: Config, notes: &[Note], format: Format) -> ExitCode {
-    let sink = match Sink::open(config.log_level, format, &config.log_outputs, config.log_rotation)
-    {
+    let sink = match Sink::open(
+        config.flags.log_level,
+        format,
+        &config.log_outputs,
+        config.log_rotation,
+    ) {
         Ok(sink) => sink,
         Err(text) => return report_bad_settings(&ConfigError::Verify(text), format),
     };
@@ -114,6 +119,7 @@ fn serve(sink: &Sink, args: &[OsString], config: Config, notes: &[Note], format:
     log(sink, level, line!(), "starting an etcd server", &settings);
     let audit = || {
         config
+            .flags
             .audit_log
             .as_deref()
             .map(|path| logging::AuditLog::open(path).map(Arc::new))
@@ -181,8 +187,8 @@ fn end(sink: &Sink, exit: startup::Exit) -> End {
 }
 
 fn look_into_data_dir(sink: &Sink, config: &Config) -> Result<Option<DataOwner>, String> {
-    let contents = datadir::inspect(&config.data_dir).map_err(|error| with_causes(&error))?;
-    let data_dir = Value::from(config.data_dir.to_string_lossy());
+    let contents = datadir::inspect(&config.flags.data_dir).map_err(|error| with_causes(&error))?;
+    let data_dir = Value::from(config.flags.data_dir.to_string_lossy());
     for name in contents.unknown_names {
         let fields = [("filename", Value::from(name)), ("data-dir", data_dir.clone())];
         log(sink, LogLevel::Warn, line!(), "found invalid file under data directory", &fields);

@@ -4,30 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::duration::parse_nanos;
+use crate::duration::{parse_nanos, positive};
 use crate::load::Note;
-use crate::serving::positive;
 
 const BCRYPT_COST_DEFAULT: u32 = 10;
-
-/// Settings for tokens and passwords.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuthSettings {
-    /// `--auth-token`.
-    pub tokens: TokenType,
-    /// `--auth-token-ttl`, above 0.
-    pub token_ttl: Duration,
-    /// `--bcrypt-cost`, from 4 to 31.
-    pub bcrypt_cost: u32,
-    /// `--auth-open-member-list`.
-    pub is_member_list_open: bool,
-    /// `--gateway-cert-auth`.
-    pub gateway_cert_auth: bool,
-    /// `--root-password-file`.
-    pub root_password_file: Option<PathBuf>,
-    /// `--root-password-reset`.
-    pub resets_root_password: bool,
-}
 
 /// The tokens that a login returns.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use archive::HistoryId;
 use chrono::DateTime;
 
-use crate::build::Reader;
-use crate::load::{ConfigError, Note};
+use crate::flags::{FLAG, Flag};
+use crate::load::{ConfigError, Note, Settings};
 use crate::settings::{ClusterState, Config};
 
 /// `--archive-restore`: what members do if none of them has data, but the archive does.
@@ -55,69 +55,68 @@ impl Automatic {
     }
 
     pub(crate) fn read(
-        reader: &Reader<'_>,
+        settings: &Settings,
         config: &Config,
         notes: &mut Vec<Note>,
     ) -> Result<Self, ConfigError> {
-        let settings = Self {
-            secret_file: reader.path("join-secret-file"),
-            recover_from: parsed(reader, "recover-from", "a member ID in hexadecimal", |id| {
-                u64::from_str_radix(id, 16).ok()
-            })?,
+        let flags = &config.flags;
+        let automatic = Self {
+            secret_file: flags.join_secret_file.clone(),
+            recover_from: parsed(
+                settings,
+                &FLAG.recover_from,
+                "a member ID in hexadecimal",
+                |id| u64::from_str_radix(id, 16).ok(),
+            )?,
             set_aside: parsed(
-                reader,
-                "set-aside",
+                settings,
+                &FLAG.set_aside,
                 "comma-separated member IDs in hexadecimal",
                 |ids| ids.split(',').map(|id| u64::from_str_radix(id.trim(), 16).ok()).collect(),
             )?
             .unwrap_or_default(),
-            stays_removed: !reader.switch("rejoin-after-removal")?,
-            restore_snapshot: reader.path("restore-snapshot"),
+            stays_removed: !flags.rejoin_after_removal,
+            restore_snapshot: flags.restore_snapshot.clone(),
             restore_unix_ms: parsed(
-                reader,
-                "archive-restore-time",
+                settings,
+                &FLAG.archive_restore_time,
                 "a time with a zone, such as 2026-12-24T17:59:00Z",
                 |time| DateTime::parse_from_rfc3339(time).ok()?.timestamp_millis().try_into().ok(),
             )?,
             restore_history: parsed(
-                reader,
-                "archive-restore-history",
+                settings,
+                &FLAG.archive_restore_history,
                 "a history as `etcdutl archive list` shows it",
                 HistoryId::parse,
             )?,
-            restore: match reader.text("archive-restore") {
-                "auto" => ArchiveRestore::Auto,
-                "never" => ArchiveRestore::Never,
-                _ => ArchiveRestore::Wait,
-            },
-            identity_file: reader.path("archive-identity-file"),
+            restore: flags.archive_restore,
+            identity_file: flags.archive_identity_file.clone(),
         };
-        if config.initial_cluster_state == ClusterState::Auto {
+        if config.flags.initial_cluster_state == ClusterState::Auto {
             let error =
-                settings.error(config).map(|text| format!("--initial-cluster-state=auto {text}"));
-            return error.map_or(Ok(settings), |text| Err(ConfigError::Verify(text)));
+                automatic.error(config).map(|text| format!("--initial-cluster-state=auto {text}"));
+            return error.map_or(Ok(automatic), |text| Err(ConfigError::Verify(text)));
         }
-        if let Some(flag) = settings.restore_flag() {
+        if let Some(flag) = automatic.restore_flag() {
             return Err(ConfigError::Verify(format!("{flag} needs --initial-cluster-state=auto")));
         }
-        let names = [
-            "join-secret-file",
-            "recover-from",
-            "set-aside",
-            "rejoin-after-removal",
-            "archive-restore",
-            "archive-identity-file",
+        let others = [
+            FLAG.join_secret_file,
+            FLAG.recover_from,
+            FLAG.set_aside,
+            FLAG.rejoin_after_removal,
+            FLAG.archive_restore,
+            FLAG.archive_identity_file,
         ];
-        for name in names.into_iter().filter(|name| reader.is_given(name)) {
-            let note = Note::warn("setting has no effect without --initial-cluster-state=auto");
-            notes.push(note.with("setting", format!("--{name}")));
-        }
+        let message = "setting has no effect without --initial-cluster-state=auto";
+        notes.extend(settings.warn_if_given(&others, message));
         Ok(Self::default())
     }
 
     fn error(&self, config: &Config) -> Option<&'static str> {
-        let checks_certificates = config.listen_peer_urls.iter().all(|url| url.scheme().is_tls())
-            && config.security.peers.as_ref().is_some_and(|tls| tls.trusted_ca.is_some());
+        let checks_certificates =
+            config.flags.listen_peer_urls.iter().all(|url| url.scheme().is_tls())
+                && config.security.peers.as_ref().is_some_and(|tls| tls.trusted_ca.is_some());
         let restores = self.restore == ArchiveRestore::Auto;
         let has_target = self.restore_unix_ms.is_some() || self.restore_history.is_some();
         let is_encrypted = config.archive.as_ref().is_some_and(|it| !it.recipients.is_empty());
@@ -127,18 +126,21 @@ impl Automatic {
                 "needs a way to authorise members: set --peer-trusted-ca-file and https peer URLs, or --join-secret-file",
             ),
             (
-                config.initial_cluster.is_empty(),
+                config.flags.initial_cluster.is_empty(),
                 "does not work with discovery; list the members in --initial-cluster",
             ),
             (
-                config.wal_dir.is_some(),
+                config.flags.wal_dir.is_some(),
                 "needs the WAL inside the data directory; move it to member/wal and remove --wal-dir",
             ),
             (
-                config.force_new_cluster,
+                config.flags.force_new_cluster,
                 "does not work with --force-new-cluster; use --recover-from or `etcdutl recover`",
             ),
-            (config.max_learners == 0, "adds members as learners; set --max-learners to 1 or more"),
+            (
+                config.learners_max() == 0,
+                "adds members as learners; set --max-learners to 1 or more",
+            ),
             (
                 restores && config.archive.is_none(),
                 "with --archive-restore=auto needs --archive-url",
@@ -166,13 +168,13 @@ impl Automatic {
 
 /// Parses a flag, unless it is empty.
 fn parsed<T>(
-    reader: &Reader<'_>,
-    name: &'static str,
+    settings: &Settings,
+    flag: &Flag,
     expected: &str,
     parse: impl Fn(&str) -> Option<T>,
 ) -> Result<Option<T>, ConfigError> {
     let invalid =
-        || ConfigError::Verify(format!("invalid value for --{name}: expected {expected}"));
-    let text = Some(reader.text(name)).filter(|text| !text.is_empty());
+        || ConfigError::Verify(format!("invalid value for --{}: expected {expected}", flag.name));
+    let text = Some(settings.text(flag)).filter(|text| !text.is_empty());
     text.map(|text| parse(text).ok_or_else(invalid)).transpose()
 }

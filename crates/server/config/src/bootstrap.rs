@@ -118,10 +118,11 @@ pub fn cluster_text(cluster: &InitialCluster) -> String {
 /// # Errors
 /// [`BootstrapError`] with etcd's message, checks in etcd's order.
 pub fn verify(config: &Config, resolve: Resolve<'_>) -> Result<InitialCluster, BootstrapError> {
-    let cluster = parse_initial_cluster(&config.initial_cluster).map_err(BootstrapError::Map)?;
-    let is_new = config.initial_cluster_state != ClusterState::Existing;
-    let advertised = is_new.then_some(&config.initial_advertise_peer_urls[..]);
-    check_members(&cluster, &config.name, advertised, resolve)?;
+    let cluster =
+        parse_initial_cluster(&config.flags.initial_cluster).map_err(BootstrapError::Map)?;
+    let is_new = config.flags.initial_cluster_state != ClusterState::Existing;
+    let advertised = is_new.then_some(&config.flags.initial_advertise_peer_urls[..]);
+    check_members(&cluster, &config.flags.name, advertised, resolve)?;
     Ok(cluster)
 }
 

@@ -9,21 +9,6 @@ use crate::url::EndpointUrl;
 pub const COLORS: &[&str] = &["none", "red", "orange", "yellow", "green", "blue", "purple"];
 const NAME_MAX_CHARS: usize = 64;
 
-/// `--enable-console`, and the flags that go with it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Console {
-    /// `--enable-console`.
-    pub is_enabled: bool,
-    /// `--listen-console-urls`; usually empty.
-    pub listen_urls: Vec<EndpointUrl>,
-    /// `--console-write`; `None` when not given.
-    pub writes: Option<bool>,
-    /// `--console-hosts`.
-    pub hosts: Vec<String>,
-    /// `--console-name` and `--console-color`.
-    pub label: Label,
-}
-
 /// What distinguishes one cluster's console from another's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Label {
@@ -52,15 +37,12 @@ impl Label {
     }
 }
 
-/// Parses `--console-hosts`.
-pub(crate) fn parse_hosts(list: &str) -> Result<Vec<String>, String> {
-    let parse = |host: &str| {
-        let is_name = host.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it));
-        is_name.then(|| host.to_owned()).ok_or_else(|| {
-            format!("invalid --console-hosts {host:?}: expected a host name without scheme or port")
-        })
-    };
-    list.split(',').map(str::trim).filter(|host| !host.is_empty()).map(parse).collect()
+/// Checks one of the `--console-hosts`.
+pub(crate) fn check_host(host: &str) -> Result<(), String> {
+    if host.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it)) {
+        return Ok(());
+    }
+    Err(format!("invalid --console-hosts {host:?}: expected a host name without scheme or port"))
 }
 
 impl Config {
@@ -78,7 +60,8 @@ impl Config {
         let admits_all = |client: &EndpointUrl| {
             !(needs_certificates && client.scheme().is_tls()) || console.scheme().is_tls()
         };
-        let mut clients = self.listen_client_urls.iter().chain(&self.listen_client_http_urls);
+        let mut clients =
+            self.flags.listen_client_urls.iter().chain(&self.flags.listen_client_http_urls);
         clients.any(|client| admits_all(client) && is_reached_from(client, console))
     }
 }
@@ -124,7 +107,7 @@ mod tests {
                 panic!("not a start: {line}");
             };
             assert_eq!(
-                config.is_as_open_as_clients(&config.console.listen_urls[0]),
+                config.is_as_open_as_clients(&config.flags.listen_console_urls[0]),
                 is_open,
                 "{line}"
             );

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::build::Reader;
-use crate::load::{ConfigError, Note};
+use crate::flags::{FLAG, Flag, Flags};
+use crate::load::{ConfigError, Note, Settings};
 
 /// `--listen-dns`, and the flags that go with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,63 +30,60 @@ pub struct Dns {
 impl Dns {
     /// Returns `None` without `--listen-dns`.
     pub(crate) fn read(
-        reader: &Reader<'_>,
+        flags: &Flags,
+        settings: &Settings,
         notes: &mut Vec<Note>,
     ) -> Result<Option<Self>, ConfigError> {
-        let addresses = addresses(&reader.list("listen-dns")).map_err(ConfigError::Verify)?;
-        let zones = reader.list("dns-zones");
+        let addresses = addresses(&flags.listen_dns).map_err(ConfigError::Verify)?;
+        let zones = flags.dns_zones.clone();
         check_zones(&zones).map_err(ConfigError::Verify)?;
         // CoreDNS takes its `path` with or without the slash.
-        let prefix = format!("/{}", reader.text("dns-prefix").trim_start_matches('/'));
+        let prefix = format!("/{}", flags.dns_prefix.trim_start_matches('/'));
         if addresses.is_empty() {
             let others = [
-                "dns-zones",
-                "dns-prefix",
-                "dns-apex-fallback",
-                "dns-negative-ttl",
-                "dns-max-stale",
-                "dns-max-udp-size",
-                "dns-max-records",
+                FLAG.dns_zones,
+                FLAG.dns_prefix,
+                FLAG.dns_apex_fallback,
+                FLAG.dns_negative_ttl,
+                FLAG.dns_max_stale,
+                FLAG.dns_max_udp_size,
+                FLAG.dns_max_records,
             ];
-            for name in others.into_iter().filter(|name| reader.is_given(name)) {
-                let note = Note::warn("setting has no effect without --listen-dns");
-                notes.push(note.with("setting", format!("--{name}")));
-            }
+            let message = "setting has no effect without --listen-dns";
+            notes.extend(settings.warn_if_given(&others, message));
             return Ok(None);
         }
-        if reader.text("dns-prefix").is_empty() {
+        if flags.dns_prefix.is_empty() {
             let text = "--dns-prefix is empty; name a key such as /skydns, or / for the root";
             return Err(ConfigError::Verify(text.to_owned()));
         }
-        let invalid = |name: &str, expected: &str| {
+        let invalid = |flag: &Flag, expected: &str| {
             ConfigError::Verify(format!(
-                "invalid value {:?} for --{name}: expected {expected}",
-                reader.text(name)
+                "invalid value {:?} for --{}: expected {expected}",
+                settings.text(flag),
+                flag.name
             ))
         };
-        let negative_ttl =
-            u32::try_from(reader.nanos("dns-negative-ttl")?.div_euclid(1_000_000_000));
+        let negative_ttl = u32::try_from(flags.dns_negative_ttl.0.div_euclid(1_000_000_000));
         let negative_ttl = negative_ttl.ok().filter(|seconds| *seconds <= 86_400);
-        let max_stale =
-            match u64::try_from(reader.nanos("dns-max-stale")?).map(Duration::from_nanos) {
-                Ok(Duration::ZERO) => None,
-                Ok(time) if time.as_secs() > 0 => Some(time),
-                _ => return Err(invalid("dns-max-stale", "0, or at least 1s")),
-            };
-        let max_udp_bytes = u16::try_from(reader.unsigned("dns-max-udp-size")?);
+        let max_stale = match u64::try_from(flags.dns_max_stale.0).map(Duration::from_nanos) {
+            Ok(Duration::ZERO) => None,
+            Ok(time) if time.as_secs() > 0 => Some(time),
+            _ => return Err(invalid(&FLAG.dns_max_stale, "0, or at least 1s")),
+        };
+        let max_udp_bytes = u16::try_from(flags.dns_max_udp_size);
         let max_udp_bytes = max_udp_bytes.ok().filter(|bytes| (512..=8192).contains(bytes));
         Ok(Some(Self {
             addresses,
             zones,
             prefix,
-            apex_falls_back: reader.switch("dns-apex-fallback")?,
-            negative_ttl: negative_ttl.ok_or_else(|| invalid("dns-negative-ttl", "0s to 24h"))?,
+            apex_falls_back: flags.dns_apex_fallback,
+            negative_ttl: negative_ttl
+                .ok_or_else(|| invalid(&FLAG.dns_negative_ttl, "0s to 24h"))?,
             max_stale,
             max_udp_bytes: max_udp_bytes
-                .ok_or_else(|| invalid("dns-max-udp-size", "512 to 8192"))?,
-            max_records: usize::try_from(reader.unsigned("dns-max-records")?)
-                .ok()
-                .filter(|it| *it > 0),
+                .ok_or_else(|| invalid(&FLAG.dns_max_udp_size, "512 to 8192"))?,
+            max_records: usize::try_from(flags.dns_max_records).ok().filter(|it| *it > 0),
         }))
     }
 }

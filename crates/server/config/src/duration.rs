@@ -1,14 +1,16 @@
 //! Durations in Go's format: `300ms`, `1h30m`, `1.5s`, `-2us`, `0`.
 
+use std::time::Duration;
+
 /// Parses a duration that is not negative, as Go writes it, or with whole days in front: `7d`, `1d12h`.
 #[must_use]
-pub fn parse_with_days(text: &str) -> Option<std::time::Duration> {
+pub fn parse_with_days(text: &str) -> Option<Duration> {
     let (days, rest) = match text.split_once('d') {
         Some((days, rest)) => (days.parse::<u32>().ok()?, if rest.is_empty() { "0" } else { rest }),
         None => (0, text),
     };
-    let rest = std::time::Duration::from_nanos(parse_nanos(rest)?.try_into().ok()?);
-    Some(std::time::Duration::from_secs(u64::from(days) * 86_400) + rest)
+    let rest = Duration::from_nanos(parse_nanos(rest)?.try_into().ok()?);
+    Some(Duration::from_secs(u64::from(days) * 86_400) + rest)
 }
 
 /// Parses a duration and returns nanoseconds; `None` when it is invalid or exceeds 64 bits.
@@ -61,6 +63,12 @@ fn parse_term(text: &str) -> Option<(i128, &str)> {
     let part: i128 = if fraction.is_empty() { 0 } else { fraction.parse().ok()? };
     let nanos = whole.checked_mul(unit_nanos)?.checked_add(part * unit_nanos / scale)?;
     Some((nanos, after))
+}
+
+/// Converts nanoseconds; `None` when they are not positive, which stands for a default or disables
+/// a feature.
+pub(crate) fn positive(nanos: i64) -> Option<Duration> {
+    u64::try_from(nanos).ok().filter(|nanos| *nanos > 0).map(Duration::from_nanos)
 }
 
 #[cfg(test)]

@@ -6,13 +6,15 @@
 //! Source:     Go's etcd. Defaults are those of 3.7, or of the last
 //!             release that had the flag.
 
-mod automatic;
-mod dns;
+mod declare;
 mod hidden;
-mod history;
-mod security;
 mod table;
+mod value;
 
+pub(crate) use self::table::FLAG;
+pub use self::table::Flags;
+pub(crate) use self::value::Value;
+pub use self::value::{DurationOrDefault, Hosts, Origins};
 use crate::duration;
 use crate::settings::{LogFormat, LogLevel};
 use crate::url::EndpointUrl;
@@ -133,13 +135,7 @@ impl Group {
 
 /// Returns all flags. Those of one group are in the order of the help.
 pub fn all() -> impl Iterator<Item = &'static Flag> {
-    table::LISTED
-        .iter()
-        .chain(security::SECURITY)
-        .chain(dns::DNS)
-        .chain(history::HISTORY)
-        .chain(automatic::AUTOMATIC)
-        .chain(hidden::HIDDEN)
+    table::LISTED.iter().chain(hidden::HIDDEN)
 }
 
 /// Returns the flag with this name.

@@ -4,11 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::build::Reader;
-use crate::flags::parse_bool;
+use crate::flags::{FLAG, parse_bool};
 use crate::load::{Given, Note, Settings, Source, without_effect};
 
-pub(crate) const FLAG: &str = "feature-gates";
 /// The names that set all gates of a stage that are not set yet.
 const GROUPS: [&str; 2] = ["AllAlpha", "AllBeta"];
 
@@ -69,11 +67,11 @@ impl Gates {
         self.0.iter().any(|gate| gate.name == name && gate.is_on)
     }
 
-    pub(crate) fn read(reader: &Reader<'_>, notes: &mut Vec<Note>) -> Result<Self, String> {
-        let (given, mut gates) = (parse(reader.text(FLAG))?, Self(GATES));
+    pub(crate) fn read(settings: &Settings, notes: &mut Vec<Note>) -> Result<Self, String> {
+        let (given, mut gates) = (parse(settings.text(&FLAG.feature_gates))?, Self(GATES));
         for gate in &mut gates.0 {
             let Gate { name, flag, .. } = *gate;
-            let by_flag = parse_bool(reader.text(flag)).filter(|_| reader.is_given(flag));
+            let by_flag = settings.0.get(flag).and_then(|given| parse_bool(&given.value));
             if let (Some(old), Some(new)) = (by_flag, given.get(name)) {
                 return Err(format!(
                     "cannot specify both flags: --{flag}={old} and --feature-gates={name}={new} at \
@@ -107,8 +105,9 @@ pub(crate) fn accumulate(lists: &[&str], settings: &mut Settings, notes: &mut Ve
     }
     let mut store = |lists: &[&str]| {
         let mut trial = settings.clone();
-        trial.insert(FLAG, Given { value: join(lists)?, source: Source::CommandLine });
-        Gates::read(&Reader { settings: &trial }, &mut Vec::new()).map(|_| *settings = trial)
+        let given = Given { value: join(lists)?, source: Source::CommandLine };
+        trial.0.insert(FLAG.feature_gates.name, given);
+        Gates::read(&trial, &mut Vec::new()).map(|_| *settings = trial)
     };
     if store(lists).is_ok() {
         return;

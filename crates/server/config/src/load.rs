@@ -11,7 +11,7 @@ use crate::args::{self, Stop};
 use crate::build;
 use crate::environment;
 use crate::file;
-use crate::flags::{Flag, Kind, Status};
+use crate::flags::{FLAG, Flag, Kind, Status, Value};
 use crate::gates;
 use crate::settings::Config;
 use crate::usage::{USAGE, flags_help};
@@ -154,7 +154,33 @@ pub(crate) struct Given {
 }
 
 /// Given values by flag name, without defaults.
-pub(crate) type Settings = BTreeMap<&'static str, Given>;
+#[derive(Clone, Default)]
+pub(crate) struct Settings(pub(crate) BTreeMap<&'static str, Given>);
+
+impl Settings {
+    pub(crate) fn is_given(&self, flag: &Flag) -> bool {
+        self.0.contains_key(flag.name)
+    }
+
+    pub(crate) fn source(&self, flag: &Flag) -> Option<Source> {
+        self.0.get(flag.name).map(|given| given.source)
+    }
+
+    /// Returns the value as it was written, or else the default.
+    pub(crate) fn text(&self, flag: &Flag) -> &str {
+        self.0.get(flag.name).map_or(flag.default, |given| &given.value)
+    }
+
+    pub(crate) fn value<T: Value>(&self, flag: &Flag) -> T {
+        T::parse(self.text(flag)).or_else(|| T::parse(flag.default)).expect("defaults are valid")
+    }
+
+    /// Returns a warning for each of `flags` that was given.
+    pub(crate) fn warn_if_given(&self, flags: &[Flag], message: &'static str) -> Vec<Note> {
+        let given = flags.iter().filter(|flag| self.is_given(flag));
+        given.map(|flag| Note::warn(message).with("setting", format!("--{}", flag.name))).collect()
+    }
+}
 
 /// Parses the arguments (without the program name) and the environment.
 ///
@@ -190,7 +216,8 @@ pub fn parse(
     let mut notes = Vec::new();
     let given = collect(line.flags, variables, &mut notes)?;
     let mut settings = merge(&given, &mut notes)?;
-    let lists = given.iter().filter(|it| it.0.name == gates::FLAG).map(|it| it.1.as_str());
+    let lists =
+        given.iter().filter(|it| it.0.name == FLAG.feature_gates.name).map(|it| it.1.as_str());
     gates::accumulate(&Vec::from_iter(lists), &mut settings, &mut notes);
     let config = build::config(&settings, detect_host, &mut notes)?;
     Ok(Outcome::Run { config: Box::new(config), notes })
@@ -208,7 +235,7 @@ fn collect(
     let on_command_line: BTreeMap<&'static str, &str> =
         flags.iter().map(|(flag, value)| (flag.name, value.as_str())).collect();
     let variable = variables.iter().filter(|it| it.0 == "ETCD_CONFIG_FILE").map(|it| &*it.1);
-    let mut paths = on_command_line.get("config-file").copied().into_iter().chain(variable);
+    let mut paths = on_command_line.get(FLAG.config_file.name).copied().into_iter().chain(variable);
     if let Some(path) = paths.find(|path| !path.is_empty()) {
         let message = "loaded server configuration; other flags and variables are ignored";
         notes.push(Note::info(message).with("path", path));
@@ -224,7 +251,7 @@ fn merge(
     all: &[(&'static Flag, String, Source)],
     notes: &mut Vec<Note>,
 ) -> Result<Settings, ConfigError> {
-    let mut settings = Settings::new();
+    let mut settings = Settings::default();
     let mut older = Vec::new();
     for (at, &(flag, ref value, source)) in all.iter().enumerate() {
         // The last value wins, unless it is an empty list of URLs.
@@ -234,11 +261,13 @@ fn merge(
         let given = Given { value: value.clone(), source };
         match flag.status {
             // This flag is required beside `--listen-client-urls`, and counts even if it is empty.
-            Status::Supported if flag.name == "advertise-client-urls" && value.is_empty() => {
-                settings.entry(flag.name).or_insert(Given { value: flag.default.into(), source });
+            Status::Supported
+                if flag.name == FLAG.advertise_client_urls.name && value.is_empty() =>
+            {
+                settings.0.entry(flag.name).or_insert(Given { value: flag.default.into(), source });
             }
             Status::Supported if flag.kind == Kind::Urls && value.is_empty() => {}
-            Status::Supported | Status::Gate => drop(settings.insert(flag.name, given)),
+            Status::Supported | Status::Gate => drop(settings.0.insert(flag.name, given)),
             Status::OldNameOf(newer) => older.push((flag, newer, given)),
             Status::Refused(_) if flag.is_default(value) => {}
             Status::Refused(reason) => {
@@ -259,7 +288,7 @@ fn merge(
         notes.push(
             Note::warn("flag has a newer name").with("flag", flag.name).with("newer-name", newer),
         );
-        settings.insert(newer, given);
+        settings.0.insert(newer, given);
     }
     Ok(settings)
 }
@@ -267,7 +296,7 @@ fn merge(
 /// Rejects a flag given under both its old and new name, for one flag. etcd 3.6 does so for all,
 /// but released versions of etch let the old name of the others take precedence.
 fn refuse_both(flag: &Flag, newer: &str, settings: &Settings) -> Result<(), ConfigError> {
-    if newer != "warning-unary-request-duration" || !settings.contains_key(newer) {
+    if newer != FLAG.warning_unary_request_duration.name || !settings.0.contains_key(newer) {
         return Ok(());
     }
     let older = flag.name;

@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use crate::build::Reader;
-use crate::flags::parse_signed;
-use crate::load::ConfigError;
+use crate::flags::{FLAG, Flags};
+use crate::load::{ConfigError, Settings};
 use crate::settings::LogOutput;
 
 /// The sampling rate at which every call is traced.
@@ -46,16 +45,16 @@ pub struct LogRotation {
 }
 
 /// Reads the settings for traces; `None` if tracing is off.
-pub(crate) fn tracing(reader: &Reader<'_>) -> Result<Option<Tracing>, ConfigError> {
-    if !reader.switch("enable-distributed-tracing")? {
+pub(crate) fn tracing(flags: &Flags, settings: &Settings) -> Result<Option<Tracing>, ConfigError> {
+    if !flags.enable_distributed_tracing {
         return Ok(None);
     }
-    let text = |name: &str| reader.text(&format!("distributed-tracing-{name}")).to_owned();
     Ok(Some(Tracing {
-        address: collector_address(&text("address")).map_err(ConfigError::Verify)?,
-        service_name: text("service-name"),
-        instance_id: text("instance-id"),
-        sampling_rate: sampling_rate(&text("sampling-rate")).map_err(ConfigError::Verify)?,
+        address: collector_address(&flags.distributed_tracing_address)
+            .map_err(ConfigError::Verify)?,
+        service_name: flags.distributed_tracing_service_name.clone(),
+        instance_id: flags.distributed_tracing_instance_id.clone(),
+        sampling_rate: sampling_rate(flags, settings).map_err(ConfigError::Verify)?,
     }))
 }
 
@@ -71,19 +70,20 @@ fn collector_address(text: &str) -> Result<String, String> {
     }
 }
 
-fn sampling_rate(text: &str) -> Result<u32, String> {
-    let rate = parse_signed(text).and_then(|rate| u32::try_from(rate).ok());
+fn sampling_rate(flags: &Flags, settings: &Settings) -> Result<u32, String> {
+    let rate = u32::try_from(flags.distributed_tracing_sampling_rate).ok();
     rate.filter(|rate| *rate <= SAMPLING_RATE_MAX).ok_or_else(|| {
+        let text = settings.text(&FLAG.distributed_tracing_sampling_rate);
         format!("--distributed-tracing-sampling-rate must be 0 to {SAMPLING_RATE_MAX}, not {text}")
     })
 }
 
 /// Reads the settings for log rotation; `None` if it is off.
 pub(crate) fn log_rotation(
-    reader: &Reader<'_>,
+    flags: &Flags,
     outputs: &[LogOutput],
 ) -> Result<Option<LogRotation>, ConfigError> {
-    if !reader.switch("enable-log-rotation")? {
+    if !flags.enable_log_rotation {
         return Ok(None);
     }
     let files = outputs.iter().filter(|output| matches!(output, LogOutput::File(_))).count();
@@ -92,7 +92,7 @@ pub(crate) fn log_rotation(
         let text = "--log-outputs requires a single file path when --enable-log-rotation is set";
         return Err(ConfigError::Verify(text.to_owned()));
     }
-    parse_rotation(reader.text("log-rotation-config-json")).map(Some).map_err(ConfigError::Verify)
+    parse_rotation(&flags.log_rotation_config_json).map(Some).map_err(ConfigError::Verify)
 }
 
 /// As in Go, keys match in any case, and unknown keys and `null` are skipped.

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
-use crate::serving::ANY;
 use crate::url::{EndpointUrl, Scheme, UrlError};
+
+/// The value of a flag that allows all hosts or origins.
+pub(crate) const ANY: &str = "*";
 
 /// Returns each origin as it was written and as browsers send it; `None` allows all.
 pub(crate) fn parse(list: &str) -> Result<Option<BTreeSet<String>>, UrlError> {

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tls::ClientSettings;
 
+use crate::flags::Flags;
+
 /// Minimum of `--proxy-refresh-interval`. With shorter intervals, the members would be kept busy
 /// with requests for the member list.
 const REFRESH_MIN: Duration = Duration::from_millis(100);
@@ -17,17 +19,6 @@ pub enum ProxyMode {
     On,
     /// A proxy that forwards only GET requests.
     Readonly,
-}
-
-impl ProxyMode {
-    pub(crate) fn parse(text: &str) -> Option<Self> {
-        match text {
-            "off" => Some(Self::Off),
-            "on" => Some(Self::On),
-            "readonly" => Some(Self::Readonly),
-            _ => None,
-        }
-    }
 }
 
 /// How a proxy communicates with the members.
@@ -52,17 +43,22 @@ pub struct ProxySettings {
     pub tls: ClientSettings,
 }
 
-/// Converts the milliseconds of a flag to a duration.
-pub(crate) fn wait(milliseconds: u64) -> Duration {
-    Duration::from_millis(milliseconds)
-}
-
-/// Converts the milliseconds of a refresh interval, and applies its minimum.
-pub(crate) fn refresh_interval(milliseconds: u64) -> Duration {
-    wait(milliseconds).max(REFRESH_MIN)
-}
-
-/// Converts the milliseconds of a limit; 0 means no limit.
-pub(crate) fn limit(milliseconds: u64) -> Option<Duration> {
-    (milliseconds > 0).then(|| wait(milliseconds))
+impl ProxySettings {
+    pub(crate) fn read(flags: &Flags) -> Self {
+        let limit = |milliseconds| (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
+        Self {
+            mode: flags.proxy,
+            failure_wait: Duration::from_millis(flags.proxy_failure_wait),
+            refresh_interval: Duration::from_millis(flags.proxy_refresh_interval).max(REFRESH_MIN),
+            dial_timeout: limit(flags.proxy_dial_timeout),
+            write_timeout: limit(flags.proxy_write_timeout),
+            read_timeout: limit(flags.proxy_read_timeout),
+            tls: ClientSettings {
+                ca: flags.trusted_ca_file.clone(),
+                cert: flags.client_cert_file.clone().or(flags.cert_file.clone()),
+                key: flags.client_key_file.clone().or(flags.key_file.clone()),
+                ..ClientSettings::default()
+            },
+        }
+    }
 }

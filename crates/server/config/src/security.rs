@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use tls::suites::Version;
 use tls::{ClientSettings, ServerSettings, TlsError};
 
-use crate::build::Reader;
+use crate::flags::Flags;
 use crate::load::{ConfigError, Note};
 use crate::settings::Config;
 use crate::url::EndpointUrl;
@@ -38,35 +38,34 @@ pub struct SelfSigned {
     pub years: u64,
 }
 
-/// The listeners for clients or for peers.
-struct Side {
-    /// `client` or `peer`, as used in messages and in the names of the certificate rule flags.
+/// The listeners for clients or for peers, with their flags.
+struct Side<'a> {
+    /// `client` or `peer`, as used in messages.
     name: &'static str,
-    /// The prefix of the other TLS flags: `peer-` or empty.
+    /// The prefix of the flags, for messages: `peer-` or empty.
     prefix: &'static str,
     urls: Vec<EndpointUrl>,
+    auto_tls: bool,
+    cert: &'a Option<PathBuf>,
+    key: &'a Option<PathBuf>,
+    trusted_ca: &'a Option<PathBuf>,
+    client_cert_auth: bool,
+    revoked: &'a Option<PathBuf>,
+    allowed_hosts: &'a [String],
+    allowed_names: &'a [String],
 }
 
 impl Security {
-    pub(crate) fn read(
-        reader: &Reader<'_>,
-        config: &Config,
-        notes: &mut Vec<Note>,
-    ) -> Result<Self, ConfigError> {
-        let mut urls = [&config.listen_client_urls[..], &config.listen_client_http_urls].concat();
-        urls.extend(config.listen_metrics_urls.iter().filter(|it| it.scheme().is_tls()).cloned());
-        urls.extend(config.console.listen_urls.iter().filter(|it| it.scheme().is_tls()).cloned());
-        let clients = Side { name: "client", prefix: "", urls };
-        let peers = Side { name: "peer", prefix: "peer-", urls: config.listen_peer_urls.clone() };
-        let made = [
-            clients.self_signed(reader, config, notes)?,
-            peers.self_signed(reader, config, notes)?,
-        ];
-        let for_clients = clients.settings(reader, made[0].as_ref())?;
-        let for_peers = peers.settings(reader, made[1].as_ref())?;
+    pub(crate) fn read(config: &Config, notes: &mut Vec<Note>) -> Result<Self, ConfigError> {
+        let flags = &config.flags;
+        let clients = Side::clients(flags);
+        let peers = Side::peers(flags);
+        let made = [clients.self_signed(flags, notes), peers.self_signed(flags, notes)];
+        let for_clients = clients.settings(flags, made[0].as_ref())?;
+        let for_peers = peers.settings(flags, made[1].as_ref())?;
         let given = |path: &PathBuf| Some(path.clone()).filter(|it| !it.as_os_str().is_empty());
         let (cert, key) =
-            match (reader.path("peer-client-cert-file"), reader.path("peer-client-key-file")) {
+            match (flags.peer_client_cert_file.clone(), flags.peer_client_key_file.clone()) {
                 (None, None) => (given(&for_peers.cert), given(&for_peers.key)),
                 separate => separate,
             };
@@ -84,69 +83,93 @@ impl Security {
             versions: Some((for_peers.min, for_peers.max)),
         };
         Ok(Self {
-            clients: clients.if_used(for_clients, &config.listen_metrics_urls, notes)?,
+            clients: clients.if_used(for_clients, &config.flags.listen_metrics_urls, notes)?,
             peers: peers.if_used(for_peers, &[], notes)?,
             to_peers,
-            checks_peer_addresses: !reader.switch("peer-skip-client-san-verification")?,
+            checks_peer_addresses: !flags.peer_skip_client_san_verification,
             self_signed: made.into_iter().flatten().collect(),
         })
     }
 }
 
-impl Side {
-    fn self_signed(
-        &self,
-        reader: &Reader<'_>,
-        config: &Config,
-        notes: &mut Vec<Note>,
-    ) -> Result<Option<SelfSigned>, ConfigError> {
-        let Self { name, prefix, urls } = self;
-        if !reader.switch(&format!("{prefix}auto-tls"))? {
-            return Ok(None);
+impl<'a> Side<'a> {
+    fn clients(flags: &'a Flags) -> Self {
+        let mut urls = [&flags.listen_client_urls[..], &flags.listen_client_http_urls].concat();
+        let others = flags.listen_metrics_urls.iter().chain(&flags.listen_console_urls);
+        urls.extend(others.filter(|it| it.scheme().is_tls()).cloned());
+        Self {
+            name: "client",
+            prefix: "",
+            urls,
+            auto_tls: flags.auto_tls,
+            cert: &flags.cert_file,
+            key: &flags.key_file,
+            trusted_ca: &flags.trusted_ca_file,
+            client_cert_auth: flags.client_cert_auth,
+            revoked: &flags.client_crl_file,
+            allowed_hosts: &flags.client_cert_allowed_hostname,
+            allowed_names: &flags.client_cert_allowed_cn,
         }
-        if reader.path(&format!("{prefix}cert-file")).is_some() {
-            notes.push(Note::warn("ignoring auto TLS since certs given").with("kind", *name));
-            return Ok(None);
+    }
+
+    fn peers(flags: &'a Flags) -> Self {
+        Self {
+            name: "peer",
+            prefix: "peer-",
+            urls: flags.listen_peer_urls.clone(),
+            auto_tls: flags.peer_auto_tls,
+            cert: &flags.peer_cert_file,
+            key: &flags.peer_key_file,
+            trusted_ca: &flags.peer_trusted_ca_file,
+            client_cert_auth: flags.peer_client_cert_auth,
+            revoked: &flags.peer_crl_file,
+            allowed_hosts: &flags.peer_cert_allowed_hostname,
+            allowed_names: &flags.peer_cert_allowed_cn,
         }
-        if reader.switch(&format!("{prefix}client-cert-auth"))?
-            || reader.path(&format!("{prefix}trusted-ca-file")).is_some()
-        {
-            notes.push(
-                Note::warn("auto TLS does not verify client certificates").with("kind", *name),
-            );
+    }
+
+    fn self_signed(&self, flags: &Flags, notes: &mut Vec<Note>) -> Option<SelfSigned> {
+        if !self.auto_tls {
+            return None;
         }
-        let hosts = urls.iter().filter(|url| !url.scheme().is_unix());
-        Ok(Some(SelfSigned {
-            directory: config.data_dir.join("fixtures").join(name),
+        let mut warn = |message| notes.push(Note::warn(message).with("kind", self.name));
+        if self.cert.is_some() {
+            warn("ignoring auto TLS since certs given");
+            return None;
+        }
+        if self.client_cert_auth || self.trusted_ca.is_some() {
+            warn("auto TLS does not verify client certificates");
+        }
+        let hosts = self.urls.iter().filter(|url| !url.scheme().is_unix());
+        Some(SelfSigned {
+            directory: flags.data_dir.join("fixtures").join(self.name),
             hosts: hosts.map(|url| url.host().to_owned()).collect(),
-            years: reader.unsigned_or_default("self-signed-cert-validity")?,
-        }))
+            years: flags.self_signed_cert_validity.get(),
+        })
     }
 
     fn settings(
         &self,
-        reader: &Reader<'_>,
+        flags: &Flags,
         made: Option<&SelfSigned>,
     ) -> Result<ServerSettings, ConfigError> {
-        let Self { name, prefix, .. } = self;
-        let file = |part: &str| match made {
-            Some(made) => made.directory.join(format!("{part}.pem")),
-            None => reader.text(&format!("{prefix}{part}-file")).into(),
+        let file = |name: &str, given: &Option<PathBuf>| match made {
+            Some(made) => made.directory.join(name),
+            None => given.clone().unwrap_or_default(),
         };
         let settings = ServerSettings {
-            cert: file("cert"),
-            key: file("key"),
+            cert: file("cert.pem", self.cert),
+            key: file("key.pem", self.key),
             // As in etcd, a member without a real certificate does not request one from others.
-            trusted_ca: reader.path(&format!("{prefix}trusted-ca-file")).filter(|_| made.is_none()),
-            client_cert_auth: reader.switch(&format!("{prefix}client-cert-auth"))?
-                && made.is_none(),
-            revoked: reader.path(&format!("{name}-crl-file")),
-            allowed_hosts: reader.list(&format!("{name}-cert-allowed-hostname")),
-            allowed_names: reader.list(&format!("{name}-cert-allowed-cn")),
-            offers_http2: prefix.is_empty(),
-            cipher_suites: reader.list("cipher-suites"),
-            min: version(reader.text("tls-min-version"), Version::Tls12)?,
-            max: version(reader.text("tls-max-version"), Version::Tls13)?,
+            trusted_ca: self.trusted_ca.clone().filter(|_| made.is_none()),
+            client_cert_auth: self.client_cert_auth && made.is_none(),
+            revoked: self.revoked.clone(),
+            allowed_hosts: self.allowed_hosts.to_vec(),
+            allowed_names: self.allowed_names.to_vec(),
+            offers_http2: self.prefix.is_empty(),
+            cipher_suites: flags.cipher_suites.clone(),
+            min: version(&flags.tls_min_version, Version::Tls12)?,
+            max: version(&flags.tls_max_version, Version::Tls13)?,
         };
         settings.check().map_err(refusal)?;
         Ok(settings)
@@ -159,7 +182,7 @@ impl Side {
         metrics: &[EndpointUrl],
         notes: &mut Vec<Note>,
     ) -> Result<Option<ServerSettings>, ConfigError> {
-        let Self { name, prefix, urls } = self;
+        let Self { name, prefix, urls, .. } = self;
         let has = [&settings.cert, &settings.key].map(|path| !path.as_os_str().is_empty());
         note_plain(&settings, has != [false; 2], self, notes);
         let Some(secure) = urls.iter().find(|url| url.scheme().is_tls()) else { return Ok(None) };

@@ -15,8 +15,10 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 pub(crate) async fn announce_if_changed(handle: Handle, config: Config) {
     handle.published().await;
-    let (path, urls) =
-        (config.data_dir.join("member/peer-urls"), texts(&config.initial_advertise_peer_urls));
+    let (path, urls) = (
+        config.flags.data_dir.join("member/peer-urls"),
+        texts(&config.flags.initial_advertise_peer_urls),
+    );
     let (line, before) =
         (urls.join(",") + "\n", std::fs::read_to_string(&path).unwrap_or_default());
     if line == before || !config.has_own_peer_urls {
@@ -54,7 +56,7 @@ async fn announce(handle: &Handle, urls: &[String]) -> Result<(), String> {
 /// Whether the flag differs from that of the last start.
 pub(crate) fn has_changed(config: &Config) -> bool {
     let before =
-        std::fs::read_to_string(config.data_dir.join("member/peer-urls")).unwrap_or_default();
-    let urls = texts(&config.initial_advertise_peer_urls).join(",");
+        std::fs::read_to_string(config.flags.data_dir.join("member/peer-urls")).unwrap_or_default();
+    let urls = texts(&config.flags.initial_advertise_peer_urls).join(",");
     config.has_own_peer_urls && before.strip_suffix('\n').is_some_and(|before| before != urls)
 }

@@ -11,7 +11,7 @@ use tls::Watched;
 use crate::error::StartError;
 
 pub(crate) fn load(config: &Config) -> Result<Options, StartError> {
-    let tokens = match (&config.auth.tokens, token_keys(&config.auth.tokens)?) {
+    let tokens = match (&config.tokens, token_keys(&config.tokens)?) {
         (TokenType::Jwt { ttl, private_key, public_key, .. }, Some(keys)) => {
             let issuer = JwtIssuer::new(keys.value(), *ttl);
             let renewed = Arc::clone(&issuer);
@@ -23,12 +23,12 @@ pub(crate) fn load(config: &Config) -> Result<Options, StartError> {
         _ => TokenIssuer::None,
     };
     Ok(Options {
-        max_txn_ops: usize::try_from(config.max_txn_ops).unwrap_or(usize::MAX),
-        watch_progress_notify_interval: config.serving.watch_progress_notify_interval,
+        max_txn_ops: usize::try_from(config.flags.max_txn_ops).unwrap_or(usize::MAX),
+        watch_progress_notify_interval: config.watch_progress_interval(),
         tokens,
-        bcrypt_cost: config.auth.bcrypt_cost,
+        bcrypt_cost: config.bcrypt_cost,
         audit: None,
-        is_member_list_open: config.auth.is_member_list_open,
+        is_member_list_open: config.flags.auth_open_member_list,
     })
 }
 

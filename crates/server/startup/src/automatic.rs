@@ -52,10 +52,11 @@ impl Automatic {
         client: Client,
         key: tls::Watched<JoinKey>,
     ) -> Result<Self, StartError> {
-        let listed = parse_initial_cluster(&config.initial_cluster).map_err(BootstrapError::Map)?;
+        let listed =
+            parse_initial_cluster(&config.flags.initial_cluster).map_err(BootstrapError::Map)?;
         Ok(Self {
             config: config.clone(),
-            volume: Volume::new(Arc::clone(&options.disk), &config.data_dir),
+            volume: Volume::new(Arc::clone(&options.disk), &config.flags.data_dir),
             listed: listed.into_iter().map(|(name, urls)| (name, texts(&urls))).collect(),
             client,
             key: crate::secrets::follow_join_key(config, key),
@@ -84,7 +85,7 @@ impl Automatic {
                 }
                 Err(error) => {
                     let damage =
-                        error.damage().filter(|_| self.config.storage.self_repair).ok_or(error)?;
+                        error.damage().filter(|_| self.config.repairs_itself()).ok_or(error)?;
                     if let Some(ending) = self.wait_damaged(damage, &mut helpers, peers).await? {
                         break ending;
                     }
@@ -168,7 +169,7 @@ impl Automatic {
                     "give it an --initial-cluster with no address that the original has had",
                 ));
             }
-            Ending::Removed if !self.listed.contains_key(&self.config.name) => {
+            Ending::Removed if !self.listed.contains_key(&self.config.flags.name) => {
                 " with its name in --initial-cluster"
             }
             Ending::Removed if self.config.automatic.stays_removed => {
@@ -204,9 +205,9 @@ impl Automatic {
     }
 
     fn identity(&self, id: NodeId) -> Identity {
-        let mut peer_urls = texts(&self.config.initial_advertise_peer_urls);
+        let mut peer_urls = texts(&self.config.flags.initial_advertise_peer_urls);
         peer_urls.sort();
-        Identity { id, name: self.config.name.clone(), peer_urls }
+        Identity { id, name: self.config.flags.name.clone(), peer_urls }
     }
 
     async fn blocking<T: Send + 'static>(

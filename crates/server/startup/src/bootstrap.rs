@@ -55,7 +55,7 @@ pub(crate) async fn plan(
 ) -> Result<Plan, StartError> {
     let config = &discovered(config, attempt).await?;
     let cluster = verified(config).await?;
-    if config.initial_cluster_state == ClusterState::Existing {
+    if config.flags.initial_cluster_state == ClusterState::Existing {
         join(config, client, &cluster).await
     } else {
         found(config, client, &cluster).await
@@ -75,21 +75,21 @@ pub(crate) async fn verified(config: &Config) -> Result<InitialCluster, StartErr
 async fn discovered(config: &Config, attempt: Attempt) -> Result<Config, StartError> {
     let mut config = config.clone();
     if let Some(records) = &config.srv_bootstrap {
-        config.initial_cluster = srv::find_cluster(records, Some(&config)).await?;
+        config.flags.initial_cluster = srv::find_cluster(records, Some(&config)).await?;
     }
     let has_service = config.v2_bootstrap.is_some() || config.v3_bootstrap.is_some();
-    if has_service && config.initial_cluster_state == ClusterState::Existing {
+    if has_service && config.flags.initial_cluster_state == ClusterState::Existing {
         return Err(StartError::BootstrapOfExisting);
     }
     if let Some(service) = &config.v3_bootstrap {
-        config.initial_cluster = v3::join(service, &config).await?;
-        config.initial_cluster_token.clone_from(&service.token);
+        config.flags.initial_cluster = v3::join(service, &config).await?;
+        config.flags.initial_cluster_token.clone_from(&service.token);
     }
     let Some(service) = &config.v2_bootstrap else { return Ok(config) };
-    config.initial_cluster = v2::join(service, &config, attempt).await?;
+    config.flags.initial_cluster = v2::join(service, &config, attempt).await?;
     // The URL of the discovery service becomes the cluster token, so that clusters found through
     // different URLs get different IDs.
-    config.initial_cluster_token.clone_from(&service.url);
+    config.flags.initial_cluster_token.clone_from(&service.url);
     Ok(config)
 }
 
@@ -101,8 +101,8 @@ async fn found(
     let named: BTreeMap<String, Vec<String>> =
         cluster.iter().map(|(name, urls)| (name.clone(), texts(urls))).collect();
     let (members, cluster_id) =
-        membership::bootstrap::initial_members(&named, &config.initial_cluster_token)?;
-    let local = members.iter().find(|member| member.name == config.name);
+        membership::bootstrap::initial_members(&named, &config.flags.initial_cluster_token)?;
+    let local = members.iter().find(|member| member.name == config.flags.name);
     let local = local.map_or(NodeId(0), |member| member.id);
     let others = members.iter().filter(|member| member.id != local);
     let urls: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
@@ -112,7 +112,7 @@ async fn found(
             return Err(StartError::AlreadyBootstrapped(local));
         }
         // After `etcdctl member replace`, the cluster expects a different ID at these URLs.
-        let own = named.get(&config.name);
+        let own = named.get(&config.flags.name);
         let is_successor = |it: &&Member| it.id != local && Some(&it.peer_urls) == own;
         if let Some(successor) = known.iter().find(is_successor).filter(|_| running == cluster_id) {
             if has_started(successor) {
@@ -145,12 +145,12 @@ async fn join(
     client: &Client,
     cluster: &InitialCluster,
 ) -> Result<Plan, StartError> {
-    let others = cluster.iter().filter(|(name, _)| *name != config.name);
+    let others = cluster.iter().filter(|(name, _)| *name != config.flags.name);
     let mut urls: Vec<String> = others.flat_map(|(_, urls)| texts(urls)).collect();
     urls.sort();
     let (cluster_id, members) =
         client.get_members(&urls, JOIN_TIMEOUT).await.map_err(|_| StartError::NoClusterInfo)?;
-    let for_match = (cluster.clone(), members.clone(), config.name.clone());
+    let for_match = (cluster.clone(), members.clone(), config.flags.name.clone());
     let matched = tokio::task::spawn_blocking(move || {
         let (cluster, members, name) = for_match;
         match_members(&cluster, &members, &name)

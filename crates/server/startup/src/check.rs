@@ -33,7 +33,7 @@ pub fn check_listeners(config: &Config) -> Result<(), StartError> {
                 let Some((left, right)) = at.zip(address) else { return is_same };
                 // One listener can serve both `http` and `https`, except on the peer port.
                 let is_shared = is_same && *other_flag == flag && flag != "listen-peer-urls";
-                !is_shared && !config.reuses_ports && overlap(left, right)
+                !is_shared && !config.flags.socket_reuse_port && overlap(left, right)
             };
             if let Some((other_flag, other, _)) = earlier.iter().find(collides) {
                 let both = format!("{other} in {other_flag} and {url} in {flag}");
@@ -49,7 +49,7 @@ pub fn check_listeners(config: &Config) -> Result<(), StartError> {
             error,
             user: "; correct listen-dns, or check the file on the member's machine".to_owned(),
         })?;
-        let mut urls = earlier.iter().filter(|_| !config.reuses_ports);
+        let mut urls = earlier.iter().filter(|_| !config.flags.socket_reuse_port);
         if let Some((flag, url, _)) = urls.find(|it| it.2.is_some_and(|at| overlap(at, *address))) {
             return Err(StartError::SameAddress(format!(
                 "{url} in {flag} and {address} in listen-dns"
@@ -124,7 +124,8 @@ fn check_proxy(config: &Config) -> Result<(), StartError> {
     if config.v2_bootstrap.is_some() || config.srv_bootstrap.is_some() {
         return Ok(bootstrap::v2::check(config)?);
     }
-    let members = parse_initial_cluster(&config.initial_cluster).map_err(BootstrapError::Map)?;
+    let members =
+        parse_initial_cluster(&config.flags.initial_cluster).map_err(BootstrapError::Map)?;
     if members.is_empty() { Err(BootstrapError::Unset.into()) } else { Ok(()) }
 }
 
@@ -132,7 +133,7 @@ fn check_member(
     config: &Config,
     resolve: config::bootstrap::Resolve<'_>,
 ) -> Result<(), StartError> {
-    let joins = config.initial_cluster_state == ClusterState::Existing;
+    let joins = config.flags.initial_cluster_state == ClusterState::Existing;
     if config.v2_bootstrap.is_some() || config.v3_bootstrap.is_some() {
         return if joins {
             Err(StartError::BootstrapOfExisting)

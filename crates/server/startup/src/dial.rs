@@ -52,7 +52,7 @@ impl Dialer {
     }
 
     pub(crate) fn to_peers(config: &Config) -> Result<Self, TlsError> {
-        let urls = config.initial_advertise_peer_urls.iter();
+        let urls = config.flags.initial_advertise_peer_urls.iter();
         let mut addresses = urls.filter_map(|url| url.host().parse::<IpAddr>().ok());
         let local = addresses.find(|it| !it.is_unspecified());
         let local = local.filter(|_| config.gates.is_on("SetMemberLocalAddr"));

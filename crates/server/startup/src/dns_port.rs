@@ -23,7 +23,10 @@ pub(crate) fn open(config: &Config) -> Result<Option<Server>, StartError> {
             other.port() == address.port() && other.is_ipv4() != address.is_ipv4()
         };
         let keeps_to_family = dns.addresses.iter().any(shares_port);
-        bind(*address, ListenOptions { reuses_port: config.reuses_ports, keeps_to_family })
+        bind(
+            *address,
+            ListenOptions { reuses_port: config.flags.socket_reuse_port, keeps_to_family },
+        )
     });
     let ports = ports.collect::<Result<_, _>>()?;
     let settings = Settings {
@@ -56,7 +59,8 @@ fn own_addresses(config: &Config, listeners: &[SocketAddr]) -> Vec<IpAddr> {
     if !bound.iter().any(IpAddr::is_unspecified) {
         return if found.is_empty() { bound } else { found };
     }
-    let advertised = config.advertise_client_urls.iter().filter_map(|url| url.host().parse().ok());
+    let advertised =
+        config.flags.advertise_client_urls.iter().filter_map(|url| url.host().parse().ok());
     found.extend(advertised.filter(is_public));
     if found.is_empty() {
         let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();

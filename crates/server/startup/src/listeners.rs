@@ -28,7 +28,7 @@ pub(crate) fn bind(url: &EndpointUrl, config: &Config) -> Result<Bound, StartErr
     }
     let address = resolve(url).map_err(|error| failed(error, String::new()))?;
     let keeps_to_family = shares_port(address, config);
-    let options = ListenOptions { reuses_port: config.reuses_ports, keeps_to_family };
+    let options = ListenOptions { reuses_port: config.flags.socket_reuse_port, keeps_to_family };
     gonet::listen(address, options).map(Bound::Tcp).map_err(|error| {
         let is_in_use = error.kind() == io::ErrorKind::AddrInUse;
         let user = if is_in_use {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use config::url::texts;
-use config::{ClusterState, Config, EndpointUrl};
+use config::{ClusterState, Config, EndpointUrl, QuotaAlarm};
 use disk::Disk;
 use frontend::grpc::GrpcOptions;
 use frontend::{ConsoleDns, ConsoleOptions, Limits};
@@ -25,59 +25,61 @@ const START_THREADS_MAX: usize = 8;
 const SEGMENT_BYTES: u64 = 64_000_000;
 
 pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
+    let flags = &config.flags;
     let ticks = usize::try_from(config.election_ticks()).unwrap_or(usize::MAX);
-    let timing = Timing { tick: Duration::from_millis(config.heartbeat_ms), election_ticks: ticks };
+    let timing =
+        Timing { tick: Duration::from_millis(flags.heartbeat_interval), election_ticks: ticks };
     Ok(Options {
         archive: archive_of(config)?,
         disk: Arc::new(OsDisk) as Arc<dyn Disk>,
-        paths: Paths::new(Path::new(&config.data_dir), config.wal_dir.as_deref()),
+        paths: Paths::new(Path::new(&flags.data_dir), flags.wal_dir.as_deref()),
         timing,
-        pre_vote: config.pre_vote,
-        tick_advance: config.initial_election_tick_advance,
-        snapshot_count: config.snapshot_count,
-        catchup_entries: config.snapshot_catchup_entries,
-        max_wals: config.max_wals,
-        max_snapshots: config.max_snapshots,
+        pre_vote: flags.pre_vote,
+        tick_advance: flags.initial_election_tick_advance,
+        snapshot_count: flags.snapshot_count.get(),
+        catchup_entries: flags.snapshot_catchup_entries.get(),
+        max_wals: flags.max_wals,
+        max_snapshots: flags.max_snapshots,
         quota_bytes: config
             .quota_limit_bytes()
             .map_or(0, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
         v2_history: HistoryLimits {
-            events: config.v2_history_events,
-            bytes: config.v2_history_bytes,
+            events: flags.v2_history_events,
+            bytes: flags.v2_history_bytes,
         },
         store: StoreLimits {
-            memory_bytes: memory::for_values(config.storage.value_memory_bytes),
+            memory_bytes: memory::for_values(flags.value_memory_bytes),
             delete_at_once_keys: types::limits::DELETE_AT_ONCE_KEYS,
         },
-        max_request_bytes: config.max_request_bytes,
-        warning_apply_duration: config.serving.warning_apply_duration,
+        max_request_bytes: flags.max_request_bytes,
+        warning_apply_duration: flags.warning_apply_duration,
         compaction: CompactionBudget {
-            batch_rows: config.serving.compaction_batch_rows,
-            pause: config.serving.compaction_pause,
+            batch_rows: config.compaction_batch_rows(),
+            pause: config.compaction_interval(),
         },
         policies: Policies {
             retention: config.retention,
-            clears_quota_alarm: config.clears_quota_alarm,
-            compacts_before_quota: config.compacts_before_quota
+            clears_quota_alarm: flags.quota_alarm == QuotaAlarm::Auto,
+            compacts_before_quota: flags.compact_before_quota
                 && config.quota_limit_bytes().is_some(),
-            checkpoints_leases: config.checkpoints_leases,
-            token_ttl: config.auth.token_ttl,
-            scrub_interval: config.storage.scrub_interval,
-            scrub_bytes_per_second: config.storage.scrub_bytes_per_second,
-            hash_check: config.storage.hash_check,
-            compaction_hash_check: config.storage.compaction_hash_check,
-            records_authors: config.records_authors,
-            promotes_learners: config.promotes_learners,
-            is_automatic: config.initial_cluster_state == ClusterState::Auto,
-            is_standby: config.learner_serves_clients,
-            leader_priority: config.leader_priority,
+            checkpoints_leases: config.gates.is_on("LeaseCheckpoint"),
+            token_ttl: Duration::from_secs(flags.auth_token_ttl.get()),
+            scrub_interval: flags.scrub_interval,
+            scrub_bytes_per_second: flags.scrub_bytes_per_second.get(),
+            hash_check: flags.corrupt_check_time,
+            compaction_hash_check: config.compaction_hash_check(),
+            records_authors: flags.record_authors,
+            promotes_learners: flags.auto_promote,
+            is_automatic: flags.initial_cluster_state == ClusterState::Auto,
+            is_standby: flags.learner_serves_clients,
+            leader_priority: flags.leader_priority,
         },
-        max_learners: usize::try_from(config.max_learners).unwrap_or(usize::MAX),
-        no_sync: config.unsafe_no_fsync,
-        strict_reconfig_check: config.strict_reconfig_check,
-        force_new_cluster: config.force_new_cluster,
+        max_learners: config.learners_max(),
+        no_sync: flags.unsafe_no_fsync,
+        strict_reconfig_check: flags.strict_reconfig_check,
+        force_new_cluster: flags.force_new_cluster,
         server_version: config::version::PEER.to_owned(),
-        client_version: (!config.reports_peer_version).then_some(config::version::SERVER),
+        client_version: (!flags.report_peer_version).then_some(config::version::SERVER),
         seed: seed(),
         segment_bytes: SEGMENT_BYTES,
         start_threads: platform::cores().min(START_THREADS_MAX),
@@ -96,21 +98,21 @@ fn archive_of(config: &Config) -> Result<Option<ArchiveOptions>, StartError> {
         retention: archive.retention,
         pace: ArchivePace { interval: archive.interval, ..ArchivePace::default() },
         peer_urls: if config.has_own_peer_urls {
-            texts(&config.initial_advertise_peer_urls)
+            texts(&config.flags.initial_advertise_peer_urls)
         } else {
             Vec::new()
         },
-        client_urls: texts(&config.advertise_client_urls),
+        client_urls: texts(&config.flags.advertise_client_urls),
         has_moved: crate::address::has_changed(config),
     }))
 }
 
-pub(crate) fn tuning_of(Config { storage, .. }: &Config) -> Tuning {
+pub(crate) fn tuning_of(config: &Config) -> Tuning {
     let default = Tuning::default();
     Tuning {
-        flush_interval: storage.batch_interval.unwrap_or(default.flush_interval),
-        flush_pause: storage.batch_interval.unwrap_or(default.flush_pause),
-        flush_rows: storage.batch_rows.unwrap_or(default.flush_rows),
+        flush_interval: config.batch_interval().unwrap_or(default.flush_interval),
+        flush_pause: config.batch_interval().unwrap_or(default.flush_pause),
+        flush_rows: config.batch_rows().unwrap_or(default.flush_rows),
         ..default
     }
     .with_memory(memory::for_process())
@@ -118,17 +120,18 @@ pub(crate) fn tuning_of(Config { storage, .. }: &Config) -> Tuning {
 
 pub(crate) fn grpc_options(config: &Config) -> GrpcOptions {
     GrpcOptions {
-        extensive_metrics: config.serving.extensive_metrics,
-        warning_unary_request_duration: config.serving.warning_unary_request_duration,
+        extensive_metrics: config.has_extensive_metrics(),
+        warning_unary_request_duration: config.flags.warning_unary_request_duration.0,
     }
 }
 
 pub(crate) fn limits_of(config: &Config) -> Limits {
+    let (ping_interval, ping_timeout) = config.keepalive();
     Limits {
-        streams: config.serving.max_concurrent_streams,
-        ping_min_time: config.serving.keepalive_min_time,
-        ping_interval: config.serving.keepalive_interval,
-        ping_timeout: config.serving.keepalive_timeout,
+        streams: config.streams_max(),
+        ping_min_time: config.keepalive_min_time(),
+        ping_interval,
+        ping_timeout,
         ..Limits::default()
     }
 }
@@ -142,18 +145,24 @@ fn seed() -> u64 {
 }
 
 pub(crate) fn console_options(config: &Config) -> ConsoleOptions {
-    let urls = config.advertise_client_urls.iter().chain(&config.console.listen_urls);
-    let listed =
-        config.serving.hosts.iter().flatten().chain(&config.console.hosts).map(String::as_str);
+    let urls = config.flags.advertise_client_urls.iter().chain(&config.flags.listen_console_urls);
+    let listed = config
+        .flags
+        .host_whitelist
+        .0
+        .iter()
+        .flatten()
+        .chain(&config.flags.console_hosts)
+        .map(String::as_str);
     let names = urls.map(EndpointUrl::host).chain(listed).map(str::to_ascii_lowercase);
     let dns = config.dns.clone();
     let dns =
         dns.map(|it| ConsoleDns { addresses: it.addresses, prefix: it.prefix, zones: it.zones });
     ConsoleOptions {
-        writes: config.console.writes,
+        writes: config.flags.console_write,
         host_names: names.collect(),
         dns,
         needs_certificates: config.needs_client_certificates(),
-        label: config.console.label.clone(),
+        label: config.console_label.clone(),
     }
 }

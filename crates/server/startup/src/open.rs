@@ -35,7 +35,7 @@ pub(crate) async fn or_bootstrap(
         }
         let (booted, peers) = or_repair(config, options, client, None).await?;
         if booted.found != Found::Unbootstrapped
-            || config.initial_cluster_state != ClusterState::New
+            || config.flags.initial_cluster_state != ClusterState::New
         {
             return Ok((booted, peers));
         }

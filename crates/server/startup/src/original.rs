@@ -74,7 +74,7 @@ impl Search {
     }
 
     async fn ask(self, config: &Config, client: &Client, url: String) -> Option<Occupant> {
-        let is_advertised = texts(&config.initial_advertise_peer_urls).contains(&url);
+        let is_advertised = texts(&config.flags.initial_advertise_peer_urls).contains(&url);
         let timeout = if is_advertised { TIMEOUT } else { FOREIGN_TIMEOUT };
         let response = client.call(&url, Call::get(PRESENCE_PATH), timeout).await.ok()?;
         if response.status == StatusCode::NOT_FOUND {
@@ -112,7 +112,7 @@ pub(crate) async fn hold_back_copy(
     }
     let _peers = interim::serve_peers(peers, move || search.presence(), |_| None)?;
     let (current, listens_at) =
-        (search.urls_known_at(client, &others).await, texts(&config.listen_peer_urls));
+        (search.urls_known_at(client, &others).await, texts(&config.flags.listen_peer_urls));
     let urls: BTreeSet<_> =
         urls_of(true).chain(current).filter(|url| !listens_at.contains(url)).collect();
     let Occupant::Original(url) = search.occupant(config, client, urls).await else {

@@ -36,7 +36,7 @@ impl ChosenPorts {
 
     /// Updates the advertised peer URLs, and this member's entries in `--initial-cluster`.
     pub(crate) fn advertise_to_peers(&self, config: &mut Config) {
-        let advertised = &mut config.initial_advertise_peer_urls;
+        let advertised = &mut config.flags.initial_advertise_peer_urls;
         if self.0.is_empty() || !advertised.iter().any(EndpointUrl::has_port_zero) {
             return;
         }
@@ -44,10 +44,10 @@ impl ChosenPorts {
         // Each start has another port, which the member must announce.
         config.has_own_peer_urls = true;
         // The bootstrap reports an invalid list, if it needs one.
-        let Ok(mut cluster) = parse_initial_cluster(&config.initial_cluster) else { return };
-        if let Some((_, urls)) = cluster.iter_mut().find(|(name, _)| *name == config.name) {
+        let Ok(mut cluster) = parse_initial_cluster(&config.flags.initial_cluster) else { return };
+        if let Some((_, urls)) = cluster.iter_mut().find(|(name, _)| *name == config.flags.name) {
             self.assign(urls);
-            config.initial_cluster = cluster_text(&cluster);
+            config.flags.initial_cluster = cluster_text(&cluster);
         }
     }
 }

@@ -59,25 +59,29 @@ pub(crate) fn for_peers(config: &mut Config) -> Result<Vec<PeerPort>, StartError
     let tls = acceptor.map(|acceptor| Arc::new(PeerTls { acceptor, checks_addresses }) as _);
     let mut ports = Vec::new();
     let mut chosen = ChosenPorts::default();
-    for url in &config.listen_peer_urls {
+    for url in &config.flags.listen_peer_urls {
         let handshake = tls.clone().filter(|_| url.scheme().is_tls());
         let bound = bind(url, config)?;
         chosen.record(url, &bound);
         ports.push(PeerPort { bound, handshake });
     }
-    chosen.assign(&mut config.listen_peer_urls);
+    chosen.assign(&mut config.flags.listen_peer_urls);
     chosen.advertise_to_peers(config);
-    tracing::info!(kind = "peer", urls = ?texts(&config.listen_peer_urls), "configured listeners");
+    tracing::info!(kind = "peer", urls = ?texts(&config.flags.listen_peer_urls), "configured listeners");
     Ok(ports)
 }
 
 /// Binds all other URLs, and replaces port 0 in `config`.
 pub(crate) fn for_clients(config: &mut Config) -> Result<Vec<ClientPort>, StartError> {
     let acceptor = config.security.clients.as_ref().map(renewal::acceptor).transpose()?;
-    let main = if config.listen_client_http_urls.is_empty() { Scope::All } else { Scope::Grpc };
+    let main =
+        if config.flags.listen_client_http_urls.is_empty() { Scope::All } else { Scope::Grpc };
     let needs_certificates = config.needs_client_certificates();
-    for url in
-        config.console.listen_urls.iter().filter(|it| needs_certificates && !it.scheme().is_tls())
+    for url in config
+        .flags
+        .listen_console_urls
+        .iter()
+        .filter(|it| needs_certificates && !it.scheme().is_tls())
     {
         tracing::warn!(
             url = url.as_str(),
@@ -87,10 +91,10 @@ pub(crate) fn for_clients(config: &mut Config) -> Result<Vec<ClientPort>, StartE
     let mut ports = Vec::new();
     let given = config.clone();
     for (kind, urls, scope) in [
-        ("client", &mut config.listen_client_urls, main),
-        ("client-http", &mut config.listen_client_http_urls, Scope::Http),
-        ("metrics", &mut config.listen_metrics_urls, Scope::Metrics),
-        ("console", &mut config.console.listen_urls, Scope::Console),
+        ("client", &mut config.flags.listen_client_urls, main),
+        ("client-http", &mut config.flags.listen_client_http_urls, Scope::Http),
+        ("metrics", &mut config.flags.listen_metrics_urls, Scope::Metrics),
+        ("console", &mut config.flags.listen_console_urls, Scope::Console),
     ] {
         let mut chosen = ChosenPorts::default();
         for (url, protocol) in protocols(urls, acceptor.as_ref()) {
@@ -105,7 +109,7 @@ pub(crate) fn for_clients(config: &mut Config) -> Result<Vec<ClientPort>, StartE
         }
         chosen.assign(urls);
         if scope == main {
-            chosen.assign(&mut config.advertise_client_urls);
+            chosen.assign(&mut config.flags.advertise_client_urls);
         }
         if !urls.is_empty() {
             tracing::info!(kind, urls = ?texts(urls), "configured listeners");

@@ -49,14 +49,14 @@ pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exi
     let dialer = Arc::new(Dialer::new(&config.proxy.tls)?);
     let has_peer_tls =
         config.security.to_peers.ca.is_some() || config.security.to_peers.cert.is_some();
-    let file = ClusterFile::below(&config.data_dir)?;
+    let file = ClusterFile::below(&config.flags.data_dir)?;
     let peer_urls = peer_urls(config, &file).await?;
     let clients_max = crate::descriptors::for_clients(config) / DESCRIPTORS_PER_CLIENT;
     let clients_max = clients_max.clamp(1, Semaphore::MAX_PERMITS);
     let proxy = Proxy::start(Setup {
         requests_max: clients_max,
         settings: config.proxy.clone(),
-        origins: config.serving.origins.clone(),
+        origins: config.flags.cors.0.clone(),
         peer_urls,
         file,
         clients: Arc::clone(&dialer) as Arc<dyn Connector>,
@@ -80,7 +80,7 @@ pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exi
             .map_err(|source| StartError::System { operation: "serve clients", source })?;
         accepting.spawn(accept(listener, protocol, proxy.clone(), room.clone(), stopped.clone()));
     }
-    for url in &config.listen_client_urls {
+    for url in &config.flags.listen_client_urls {
         tracing::info!(host = url.as_str(), "proxy started listening on client requests");
     }
     notify_ready();
@@ -106,7 +106,7 @@ async fn peer_urls(config: &Config, file: &ClusterFile) -> Result<Vec<String>, S
     let cluster = match (&config.v2_bootstrap, &config.srv_bootstrap) {
         (Some(service), _) => bootstrap::v2::find_cluster(service).await?,
         (None, Some(records)) => bootstrap::srv::find_cluster(records, None).await?,
-        (None, None) => config.initial_cluster.clone(),
+        (None, None) => config.flags.initial_cluster.clone(),
     };
     let members = parse_initial_cluster(&cluster).map_err(BootstrapError::Map)?;
     let mut peer_urls: Vec<String> =

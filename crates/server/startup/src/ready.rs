@@ -28,7 +28,7 @@ pub(crate) async fn wait_for_cluster_version(handle: &Handle) {
 
 pub(crate) fn announce(config: &Config) {
     log_ready(config);
-    tokio::spawn(log_endpoints(config::url::join(&config.advertise_client_urls)));
+    tokio::spawn(log_endpoints(config::url::join(&config.flags.advertise_client_urls)));
     notify_ready();
 }
 
@@ -36,7 +36,7 @@ pub(crate) fn announce(config: &Config) {
 fn log_ready(config: &Config) {
     tracing::info!("ready to serve client requests");
     tracing::info!(service = "", status = "SERVING", "grpc service status changed");
-    for url in &config.listen_client_urls {
+    for url in &config.flags.listen_client_urls {
         let address = url.address();
         if url.scheme().is_tls() {
             tracing::info!(address, "serving client traffic securely");
@@ -49,9 +49,10 @@ fn log_ready(config: &Config) {
             );
         }
     }
-    let urls = [&config.console.listen_urls, &config.listen_client_http_urls];
-    let urls = urls.into_iter().flatten().chain(&config.advertise_client_urls);
-    if let Some(url) = urls.take(1).find(|url| config.console.is_enabled && !url.scheme().is_unix())
+    let urls = [&config.flags.listen_console_urls, &config.flags.listen_client_http_urls];
+    let urls = urls.into_iter().flatten().chain(&config.flags.advertise_client_urls);
+    if let Some(url) =
+        urls.take(1).find(|url| config.flags.enable_console && !url.scheme().is_unix())
     {
         tracing::info!("the console is at {url}/console");
     }

@@ -59,7 +59,7 @@ pub fn check_files(config: &Config) -> Result<(), StartError> {
         tls::client(to_peers, Alpn::Http1)?;
     }
     crate::secrets::Secrets::read(config)?;
-    crate::api_options::token_keys(&config.auth.tokens).map(drop)
+    crate::api_options::token_keys(&config.tokens).map(drop)
 }
 
 /// Makes the self-signed certificates.

@@ -28,13 +28,15 @@ pub(crate) async fn begin(
     error: BootError,
 ) -> Result<Vec<Member>, StartError> {
     let examine = || Damaged::examine(options, &error);
-    let Some(damaged) = config.storage.self_repair.then(examine).flatten() else {
+    let Some(damaged) = config.repairs_itself().then(examine).flatten() else {
         return Err(error.into());
     };
     let (local, error) = (damaged.identity.node_id, with_causes(&error));
-    let flags = config.initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
+    let flags = config.flags.initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
     let mut urls = peer_urls(&damaged.members, local);
-    urls.extend(flags.filter(|(name, _)| *name != config.name).map(|(_, url)| url.to_owned()));
+    urls.extend(
+        flags.filter(|(name, _)| *name != config.flags.name).map(|(_, url)| url.to_owned()),
+    );
     let deadline = Instant::now() + START_TIMEOUT;
     while !urls.is_empty() && Instant::now() < deadline {
         let peers = ask(client, &urls, local, damaged.identity.cluster_id).await;

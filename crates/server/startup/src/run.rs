@@ -10,7 +10,7 @@ use api::Api;
 use api::audit::Audit;
 use config::datadir::DataOwner;
 use config::url::texts;
-use config::{ClusterState, Config, PeerLinks};
+use config::{ClusterState, Config};
 use frontend::traces::Exporter;
 use joining::Ending;
 use membership::Member;
@@ -69,7 +69,7 @@ pub fn run(
     owner: Option<DataOwner>,
     audit: Option<Arc<dyn Audit>>,
 ) -> Result<Exit, StartError> {
-    let cores = platform::choose_cores(config.serving.cores);
+    let cores = platform::choose_cores(usize::try_from(config.flags.cores).unwrap_or(usize::MAX));
     tracing::info!(cores = cores.count, source = cores.source, "sized the thread pools");
     descriptors::prepare(&config);
     let is_proxy = proxy_mode::is_wanted(&config, owner);
@@ -105,7 +105,7 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
     let Secrets { root_password, join_key, .. } = Secrets::read(&config)?;
     let network = network_of(&config, &options, peers.len())?;
     let client = Client::new(Arc::clone(&network.connector));
-    let automatic = (config.initial_cluster_state == ClusterState::Auto)
+    let automatic = (config.flags.initial_cluster_state == ClusterState::Auto)
         .then(|| Automatic::new(&config, &options, client.clone(), join_key))
         .transpose()?;
     let mut signal = pin!(shutdown::requested());
@@ -121,7 +121,7 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
         Ok(ControlFlow::Break(exit)) => return Ok(exit),
         Ok(ControlFlow::Continue(opened)) => opened,
     };
-    let v2_default = V2Default { flag: config.enable_v2, found: booted.found };
+    let v2_default = V2Default { flag: config.flags.enable_v2, found: booted.found };
     let node = start_node(&config, options, network, booted, peer_members)?;
     let handle = node.handle().clone();
     let ending = automatic.as_ref().map(|it| it.supervise(&node)).transpose()?;
@@ -135,7 +135,7 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
     let serving = async {
         let frontend = Serving { config: &config, api, router, v2_default, root_password };
         let is_ready = frontend.open(&served, clients, dns.as_ref(), automatic.as_ref()).await?;
-        if !(is_ready && config.storage.self_repair) {
+        if !(is_ready && config.repairs_itself()) {
             pending::<()>().await;
         }
         repair::wanted(&handle).await;
@@ -187,7 +187,8 @@ async fn open_checked(
 }
 
 fn network_of(config: &Config, options: &Options, ports: usize) -> Result<Network, StartError> {
-    let PeerLinks { read_timeout, write_timeout, detects_lost_host } = config.peer_links;
+    let [read_timeout, write_timeout] = config.peer_timeouts();
+    let detects_lost_host = config.flags.detect_lost_host;
     Ok(Network {
         connector: Arc::new(Dialer::to_peers(config)?),
         read_timeout,
@@ -207,12 +208,12 @@ fn start_node(
     let known = booted.machine.membership().members.len().max(peers.len());
     let node = Node::start(Start {
         options,
-        v2_enabled: config.enable_v2.unwrap_or(!booted.found.is_adopted()),
+        v2_enabled: config.flags.enable_v2.unwrap_or(!booted.found.is_adopted()),
         booted,
         peers: peers.clone(),
-        peer_urls: texts(&config.initial_advertise_peer_urls),
-        name: config.name.clone(),
-        client_urls: texts(&config.advertise_client_urls),
+        peer_urls: texts(&config.flags.initial_advertise_peer_urls),
+        name: config.flags.name.clone(),
+        client_urls: texts(&config.flags.advertise_client_urls),
         v2_expires: true,
         network,
         tuning: tuning_of(config),
@@ -242,7 +243,7 @@ async fn stop(config: &Config, node: Node, served: Clients, exporter: Option<Exp
     }
     match reason {
         StopReason::Removed => Exit::Removed,
-        StopReason::FatalError(_) if config.storage.self_repair && handle.is_database_damaged() => {
+        StopReason::FatalError(_) if config.repairs_itself() && handle.is_database_damaged() => {
             REPAIR
         }
         StopReason::FatalError(text) => Exit::FatalError(text),

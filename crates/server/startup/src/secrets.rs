@@ -19,17 +19,15 @@ pub(crate) struct Secrets {
 }
 
 impl Secrets {
-    pub(crate) fn read(
-        Config { auth, automatic, initial_cluster_token, .. }: &Config,
-    ) -> Result<Self, StartError> {
+    pub(crate) fn read(Config { flags, automatic, .. }: &Config) -> Result<Self, StartError> {
         let path = automatic.secret_file.clone();
-        let token = initial_cluster_token.clone();
+        let token = flags.initial_cluster_token.clone();
         let join_key = Watched::new(path.iter().cloned().collect(), move || {
             read("join-secret-file", &path, |text| secret::line(text, JOIN_SECRET_BYTES))
                 .map(|secret| JoinKey::new(&token, &secret.unwrap_or_default()))
         })?;
         Ok(Self {
-            root_password: read("root-password-file", &auth.root_password_file, secret::password)?,
+            root_password: read("root-password-file", &flags.root_password_file, secret::password)?,
             join_key,
             archive_keys: read("archive-identity-file", &automatic.identity_file, str::parse)?
                 .unwrap_or_default(),

@@ -78,7 +78,7 @@ impl Serving<'_> {
             self.enable_auth(password).await;
             self.check_root_password(password).await;
         }
-        if config.enable_v2 == Some(true)
+        if config.flags.enable_v2 == Some(true)
             && handle.auth_revision().is_some()
             && !handle.is_v2_auth_on()
         {
@@ -92,7 +92,7 @@ impl Serving<'_> {
         }
         let v2_enabled = self.v2_default.decide(handle).await;
         ports.into_iter().try_for_each(|port| open(port, v2_enabled))?;
-        if config.console.is_enabled {
+        if config.flags.enable_console {
             tokio::spawn(self.router.sampler());
         }
         handle.set_starting(false);
@@ -115,7 +115,7 @@ impl Serving<'_> {
         loop {
             match self.api.is_root_password(password).await {
                 Ok(true) => return,
-                Ok(false) if self.config.auth.resets_root_password => {}
+                Ok(false) if self.config.flags.root_password_reset => {}
                 Ok(false) => {
                     tracing::warn!(
                         "--root-password-file does not match root's stored password; correct the \
@@ -147,14 +147,16 @@ pub(crate) fn router_of(
 ) -> Router {
     let handle = api.handle();
     let grpc = Grpc::new(Arc::clone(api), &grpc_options(config))
-        .with_gateway_calls_max(config.serving.max_concurrent_streams);
+        .with_gateway_calls_max(config.streams_max());
     let mut context = HttpContext::new(handle, true);
-    context.v2_needs_v3_root = config.enable_v2.is_none();
-    context.gateway_enabled = config.enable_grpc_gateway;
-    context.gateway_cert_auth = config.auth.gateway_cert_auth;
-    context.console = config.console.is_enabled.then(|| console_options(config));
-    context.access =
-        Access { hosts: config.serving.hosts.clone(), origins: config.serving.origins.clone() };
+    context.v2_needs_v3_root = config.flags.enable_v2.is_none();
+    context.gateway_enabled = config.flags.enable_grpc_gateway;
+    context.gateway_cert_auth = config.flags.gateway_cert_auth;
+    context.console = config.flags.enable_console.then(|| console_options(config));
+    context.access = Access {
+        hosts: config.flags.host_whitelist.0.clone(),
+        origins: config.flags.cors.0.clone(),
+    };
     context.client_cert_auth =
         config.security.clients.as_ref().is_some_and(|tls| tls.client_cert_auth);
     let gates = config.gates;
@@ -187,7 +189,7 @@ pub(crate) fn router_of(
 async fn become_ready(config: &Config, handle: &Handle) -> bool {
     handle.published().await;
     ready::wait_for_cluster_version(handle).await;
-    let (status, threshold) = (handle.status().await, config.storage.defragment_from_bytes);
+    let (status, threshold) = (handle.status().await, config.defragment_from_bytes());
     let free = status.db_size.saturating_sub(status.db_size_in_use);
     if free < threshold {
         tracing::info!(free, threshold, "Skipping defragmentation");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::build::Reader;
+use crate::flags::Flags;
 use crate::load::ConfigError;
 
 /// The SRV records that list the members.
@@ -36,45 +36,41 @@ pub struct V3Bootstrap {
 }
 
 impl SrvBootstrap {
-    pub(crate) fn read(reader: &Reader<'_>) -> Option<Self> {
-        let (domain, name) = (reader.text("discovery-srv"), reader.text("discovery-srv-name"));
-        (!domain.is_empty()).then(|| Self { domain: domain.to_owned(), name: name.to_owned() })
+    pub(crate) fn read(flags: &Flags) -> Option<Self> {
+        Some(Self { domain: flags.discovery_srv.clone()?, name: flags.discovery_srv_name.clone() })
     }
 }
 
 impl V3Bootstrap {
-    pub(crate) fn read(reader: &Reader<'_>) -> Result<Option<Self>, ConfigError> {
+    pub(crate) fn read(flags: &Flags) -> Result<Option<Self>, ConfigError> {
         let (token, endpoints) =
-            (reader.text("discovery-token"), reader.list("discovery-endpoints"));
+            (flags.discovery_token.as_str(), flags.discovery_endpoints.clone());
         if token.is_empty() != endpoints.is_empty() {
             let text = "both --discovery-token and --discovery-endpoints must be set";
             return Err(ConfigError::Verify(text.to_owned()));
         }
         let (name, password) =
-            match (reader.text("discovery-user"), reader.text("discovery-password")) {
+            match (flags.discovery_user.as_str(), flags.discovery_password.as_str()) {
                 (user, "") => user.split_once(':').unwrap_or((user, "")),
                 both => both,
             };
         let tls = tls::ClientSettings {
-            ca: reader.path("discovery-cacert"),
-            cert: reader.path("discovery-cert"),
-            key: reader.path("discovery-key"),
-            skip_verify: reader.switch("discovery-insecure-skip-tls-verify")?,
+            ca: flags.discovery_cacert.clone(),
+            cert: flags.discovery_cert.clone(),
+            key: flags.discovery_key.clone(),
+            skip_verify: flags.discovery_insecure_skip_tls_verify,
             ..tls::ClientSettings::default()
         };
         let service = Self {
             token: token.to_owned(),
             endpoints,
             user: (!name.is_empty()).then(|| (name.to_owned(), password.to_owned())),
-            is_tls_default: !reader.switch("discovery-insecure-transport")?
+            is_tls_default: !flags.discovery_insecure_transport
                 || tls != tls::ClientSettings::default(),
             tls,
-            dial_timeout: reader.duration("discovery-dial-timeout")?,
-            request_timeout: reader.duration("discovery-request-timeout")?,
-            keep_alive: (
-                reader.duration("discovery-keepalive-time")?,
-                reader.duration("discovery-keepalive-timeout")?,
-            ),
+            dial_timeout: flags.discovery_dial_timeout,
+            request_timeout: flags.discovery_request_timeout,
+            keep_alive: (flags.discovery_keepalive_time, flags.discovery_keepalive_timeout),
         };
         Ok((!token.is_empty()).then_some(service))
     }
@@ -92,6 +88,13 @@ pub struct V2Bootstrap {
     pub fallback: Fallback,
 }
 
+impl V2Bootstrap {
+    pub(crate) fn read(flags: &Flags) -> Option<Self> {
+        let url = flags.discovery.clone()?;
+        Some(Self { url, proxy: flags.discovery_proxy.clone(), fallback: flags.discovery_fallback })
+    }
+}
+
 /// `--discovery-fallback`: what a member does when the cluster is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fallback {
@@ -99,14 +102,4 @@ pub enum Fallback {
     Exit,
     /// The member becomes a proxy for the full cluster.
     Proxy,
-}
-
-impl Fallback {
-    pub(crate) fn parse(text: &str) -> Option<Self> {
-        match text {
-            "exit" => Some(Self::Exit),
-            "proxy" => Some(Self::Proxy),
-            _ => None,
-        }
-    }
 }

@@ -1,6 +1,8 @@
 use std::net::Ipv4Addr;
 
 use super::*;
+use crate::LogLevel;
+use crate::flags::find;
 use crate::load::{NoteLevel, Outcome, parse};
 
 fn run(line: &str, environment: &[(&str, &str)]) -> Result<(Config, Vec<Note>), ConfigError> {
@@ -22,20 +24,33 @@ fn config_of(line: &str) -> Config {
 #[test]
 fn defaults_are_those_of_the_governing_release() {
     let (config, notes) = run("", &[]).unwrap();
-    assert_eq!(config.name, "default");
-    assert_eq!(config.data_dir, PathBuf::from("default.etcd"));
+    assert_eq!(config.flags.name, "default");
+    assert_eq!(config.flags.data_dir, PathBuf::from("default.etcd"));
     assert_eq!(config.wal_path(), PathBuf::from("default.etcd/member/wal"));
-    assert_eq!(join(&config.listen_peer_urls), "http://localhost:2380");
-    assert_eq!(join(&config.listen_client_urls), "http://localhost:2379");
-    assert_eq!(join(&config.advertise_client_urls), "http://localhost:2379");
-    assert_eq!(config.initial_cluster, "default=http://localhost:2380");
-    assert_eq!((config.heartbeat_ms, config.election_ms, config.election_ticks()), (100, 1000, 10));
-    assert_eq!((config.snapshot_count, config.snapshot_catchup_entries), (10_000, 5_000));
-    assert_eq!((config.max_txn_ops, config.max_request_bytes), (128, 1_572_864));
+    assert_eq!(join(&config.flags.listen_peer_urls), "http://localhost:2380");
+    assert_eq!(join(&config.flags.listen_client_urls), "http://localhost:2379");
+    assert_eq!(join(&config.flags.advertise_client_urls), "http://localhost:2379");
+    assert_eq!(config.flags.initial_cluster, "default=http://localhost:2380");
+    assert_eq!(
+        (config.flags.heartbeat_interval, config.flags.election_timeout, config.election_ticks()),
+        (100, 1000, 10)
+    );
+    assert_eq!(
+        (config.flags.snapshot_count.get(), config.flags.snapshot_catchup_entries.get()),
+        (10_000, 5_000)
+    );
+    assert_eq!((config.flags.max_txn_ops, config.flags.max_request_bytes), (128, 1_572_864));
     assert_eq!(config.quota_limit_bytes(), Some(2_147_483_648));
-    assert_eq!(config.enable_v2, None);
-    assert_eq!((config.v2_history_events, config.v2_history_bytes), (100_000, 512 << 20));
-    assert!(config.pre_vote && config.strict_reconfig_check && !config.unsafe_no_fsync);
+    assert_eq!(config.flags.enable_v2, None);
+    assert_eq!(
+        (config.flags.v2_history_events, config.flags.v2_history_bytes),
+        (100_000, 512 << 20)
+    );
+    assert!(
+        config.flags.pre_vote
+            && config.flags.strict_reconfig_check
+            && !config.flags.unsafe_no_fsync
+    );
     assert_eq!(config.log_outputs, [LogOutput::Stderr]);
     let messages: Vec<&str> = notes.iter().map(|note| note.message).collect();
     assert_eq!(messages, ["'data-dir' was empty; using default"]);
@@ -57,12 +72,12 @@ fn environment_sets_what_the_line_does_not() {
         ],
     )
     .unwrap();
-    assert_eq!((config.heartbeat_ms, config.election_ms), (50, 1000));
-    assert_eq!(config.data_dir, PathBuf::from("m1.etcd"));
-    assert_eq!(config.listen_peer_urls.len(), 2);
-    assert_eq!(config.initial_cluster, "m1=http://m1.example:2380");
-    assert_eq!(config.enable_v2, Some(false));
-    assert_eq!(config.max_learners, 0);
+    assert_eq!((config.flags.heartbeat_interval, config.flags.election_timeout), (50, 1000));
+    assert_eq!(config.flags.data_dir, PathBuf::from("m1.etcd"));
+    assert_eq!(config.flags.listen_peer_urls.len(), 2);
+    assert_eq!(config.flags.initial_cluster, "m1=http://m1.example:2380");
+    assert_eq!(config.flags.enable_v2, Some(false));
+    assert_eq!(config.learners_max(), 0);
     assert_eq!(config.quota_limit_bytes(), None);
 }
 
@@ -72,18 +87,18 @@ fn an_open_listener_beside_a_default_url_advertises_the_detected_host() {
         "--name a --listen-peer-urls http://0.0.0.0:5 --listen-client-urls http://0.0.0.0:6 \
          --advertise-client-urls http://localhost:2379",
     );
-    assert_eq!(join(&config.initial_advertise_peer_urls), "http://10.9.8.7:5");
-    assert_eq!(join(&config.advertise_client_urls), "http://10.9.8.7:6");
-    assert_eq!(config.initial_cluster, "a=http://10.9.8.7:5");
+    assert_eq!(join(&config.flags.initial_advertise_peer_urls), "http://10.9.8.7:5");
+    assert_eq!(join(&config.flags.advertise_client_urls), "http://10.9.8.7:6");
+    assert_eq!(config.flags.initial_cluster, "a=http://10.9.8.7:5");
     let config = config_of(
         "--listen-client-urls http://0.0.0.0:6 --advertise-client-urls http://me.example:6",
     );
-    assert_eq!(join(&config.advertise_client_urls), "http://me.example:6");
+    assert_eq!(join(&config.flags.advertise_client_urls), "http://me.example:6");
 }
 
 #[test]
 fn no_history_is_shorter_than_that_of_etcd() {
-    assert_eq!(config_of("--v2-history-events=1000").v2_history_events, 1000);
+    assert_eq!(config_of("--v2-history-events=1000").flags.v2_history_events, 1000);
     let error = run("--v2-history-events=999", &[]).unwrap_err();
     assert!(error.to_string().contains("the minimum is 1000"), "{error}");
     assert_eq!(error.exit_code(), 1);
@@ -96,7 +111,7 @@ fn older_names_win_over_newer_ones_with_a_note() {
         &[],
     )
     .unwrap();
-    assert_eq!(config.snapshot_catchup_entries, 7);
+    assert_eq!(config.flags.snapshot_catchup_entries.get(), 7);
     assert_eq!(config.log_outputs, [LogOutput::Stdout]);
     assert!(notes.iter().any(|note| note.message == "flag has a newer name"));
 }
@@ -149,7 +164,7 @@ fn settings_without_effect_only_cause_warnings() {
         let in_environment = (String::new(), Some((variable.as_str(), value)));
         for (line, variable) in [on_line, in_environment] {
             let (config, notes) = run(&line, variable.as_slice()).unwrap();
-            assert_eq!(config.log_level, LogLevel::Info);
+            assert_eq!(config.flags.log_level, LogLevel::Info);
             let note = notes.iter().find(|note| note.message.starts_with("setting has no effect"));
             let [(_, setting), (_, instead)] = note.expect(name).fields.as_slice() else {
                 panic!()
@@ -227,7 +242,7 @@ fn watch_progress_has_a_default_and_a_minimum() {
     ];
     for (line, millis) in cases {
         let (config, notes) = run(line, &[]).unwrap();
-        let interval = config.serving.watch_progress_notify_interval;
+        let interval = config.watch_progress_interval();
         assert_eq!(interval.as_millis(), millis, "{line:?}");
         let adjusted = notes.iter().any(|note| note.message.starts_with("adjusting"));
         assert_eq!(adjusted, line.ends_with("99ms"), "{line:?}");
@@ -237,24 +252,24 @@ fn watch_progress_has_a_default_and_a_minimum() {
 #[test]
 fn limits_of_connections_follow_etcd() {
     let (config, _) = run("", &[]).unwrap();
-    let serving = &config.serving;
-    assert_eq!(serving.max_concurrent_streams, u32::MAX);
-    assert_eq!(serving.keepalive_min_time.as_secs(), 5);
-    let pings = |serving: &Serving| {
-        (serving.keepalive_interval.as_millis(), serving.keepalive_timeout.as_millis())
+    assert_eq!(config.streams_max(), u32::MAX);
+    assert_eq!(config.keepalive_min_time().as_secs(), 5);
+    let pings = |config: &Config| {
+        let (interval, timeout) = config.keepalive();
+        (interval.as_millis(), timeout.as_millis())
     };
-    assert_eq!(pings(serving), (7_200_000, 20_000));
+    assert_eq!(pings(&config), (7_200_000, 20_000));
     for (line, expected) in [
         ("--grpc-keepalive-interval=3s --grpc-keepalive-timeout=4s", (3_000, 4_000)),
         ("--grpc-keepalive-interval=3ms", (1_000, 20_000)),
         ("--grpc-keepalive-interval=0 --grpc-keepalive-timeout=4s", (7_200_000, 20_000)),
         ("--grpc-keepalive-interval=3s --grpc-keepalive-timeout=0", (7_200_000, 20_000)),
     ] {
-        assert_eq!(pings(&config_of(line).serving), expected, "{line}");
+        assert_eq!(pings(&config_of(line)), expected, "{line}");
     }
-    let serving = config_of("--grpc-keepalive-min-time=0 --max-concurrent-streams=0x10").serving;
-    assert_eq!((serving.keepalive_min_time.as_secs(), serving.max_concurrent_streams), (300, 16));
-    assert_eq!(config_of("--max-concurrent-streams 0").serving.max_concurrent_streams, u32::MAX);
+    let config = config_of("--grpc-keepalive-min-time=0 --max-concurrent-streams=0x10");
+    assert_eq!((config.keepalive_min_time().as_secs(), config.streams_max()), (300, 16));
+    assert_eq!(config_of("--max-concurrent-streams 0").streams_max(), u32::MAX);
     for (value, reason) in [("4294967296", "value out of range"), ("x", "invalid syntax")] {
         let error = run(&format!("--max-concurrent-streams={value}"), &[]).unwrap_err();
         let expected = format!(
@@ -267,21 +282,26 @@ fn limits_of_connections_follow_etcd() {
 
 #[test]
 fn compaction_and_warnings_have_defaults_and_older_names() {
-    let serving = config_of("").serving;
-    assert_eq!((serving.compaction_batch_rows, serving.compaction_pause.as_millis()), (1000, 10));
-    assert_eq!(serving.warning_apply_duration.as_millis(), 100);
-    assert_eq!(serving.warning_unary_request_duration.as_millis(), 300);
-    assert!(!serving.extensive_metrics);
-    let serving = config_of(
+    let config = config_of("");
+    assert_eq!(
+        (config.compaction_batch_rows(), config.compaction_interval().as_millis()),
+        (1000, 10)
+    );
+    assert_eq!(config.flags.warning_apply_duration.as_millis(), 100);
+    assert_eq!(config.flags.warning_unary_request_duration.0.as_millis(), 300);
+    assert!(!config.has_extensive_metrics());
+    let config = config_of(
         "--experimental-compaction-batch-limit=7 --experimental-compaction-sleep-interval=1s \
          --experimental-warning-apply-duration=2s --warning-unary-request-duration=3s \
          --metrics=extensive",
-    )
-    .serving;
-    assert_eq!((serving.compaction_batch_rows, serving.compaction_pause.as_millis()), (7, 1000));
-    assert_eq!(serving.warning_apply_duration.as_secs(), 2);
-    assert_eq!(serving.warning_unary_request_duration.as_secs(), 3);
-    assert!(serving.extensive_metrics);
+    );
+    assert_eq!(
+        (config.compaction_batch_rows(), config.compaction_interval().as_millis()),
+        (7, 1000)
+    );
+    assert_eq!(config.flags.warning_apply_duration.as_secs(), 2);
+    assert_eq!(config.flags.warning_unary_request_duration.0.as_secs(), 3);
+    assert!(config.has_extensive_metrics());
     let both =
         "--experimental-warning-unary-request-duration=1s --warning-unary-request-duration=2s";
     let error = run(both, &[]).unwrap_err();
@@ -291,18 +311,21 @@ fn compaction_and_warnings_have_defaults_and_older_names() {
         "both --experimental-warning-unary-request-duration and --warning-unary-request-duration \
          flags are set. Use only --warning-unary-request-duration"
     );
-    let serving = config_of("--compaction-batch-limit=-5 --compaction-sleep-interval=-1s").serving;
-    assert_eq!((serving.compaction_batch_rows, serving.compaction_pause.as_millis()), (1000, 10));
+    let config = config_of("--compaction-batch-limit=-5 --compaction-sleep-interval=-1s");
+    assert_eq!(
+        (config.compaction_batch_rows(), config.compaction_interval().as_millis()),
+        (1000, 10)
+    );
 }
 
 #[test]
 fn hosts_and_origins() {
     let words = |line: &str| {
-        let serving = config_of(line).serving;
+        let config = config_of(line);
         let list = |set: Option<std::collections::BTreeSet<String>>| {
             set.map(|set| set.into_iter().collect::<Vec<_>>().join(" "))
         };
-        (list(serving.hosts), list(serving.origins))
+        (list(config.flags.host_whitelist.0), list(config.flags.cors.0))
     };
     assert_eq!(words(""), (None, None));
     assert_eq!(words("--host-whitelist=* --cors=*"), (None, None));

@@ -1,6 +1,6 @@
 //! The flags that the help leaves out, most of them kept for older releases of etcd.
 
-use super::{Flag, Group, Kind, Status};
+use super::{FLAG, Flag, Group, Kind, Status};
 
 const DOWNGRADE: &str = "nothing; the interval of this check is fixed";
 const FREELIST: &str = "nothing; free pages are always kept in ordered runs";
@@ -10,66 +10,22 @@ const V2V3: &str = "v2 has its own store here, and would not show the keys that 
 pub(super) static HIDDEN: &[Flag] = &[
     hidden("version", Kind::Bool, "false", Status::Supported),
     // Older names of supported flags.
-    hidden(
-        "experimental-snapshot-catchup-entries",
-        Kind::Unsigned,
-        "5000",
-        Status::OldNameOf("snapshot-catchup-entries"),
-    ),
-    hidden(
-        "experimental-watch-progress-notify-interval",
-        Kind::Duration,
-        "0s",
-        Status::OldNameOf("watch-progress-notify-interval"),
-    ),
-    hidden(
-        "experimental-compaction-batch-limit",
-        Kind::Signed,
-        "0",
-        Status::OldNameOf("compaction-batch-limit"),
-    ),
-    hidden(
-        "experimental-compaction-sleep-interval",
-        Kind::Duration,
-        "0s",
-        Status::OldNameOf("compaction-sleep-interval"),
-    ),
-    hidden(
-        "experimental-warning-apply-duration",
-        Kind::Duration,
-        "100ms",
-        Status::OldNameOf("warning-apply-duration"),
-    ),
-    hidden(
-        "experimental-warning-unary-request-duration",
-        Kind::Duration,
-        "300ms",
-        Status::OldNameOf("warning-unary-request-duration"),
-    ),
-    hidden("log-output", Kind::Text, "default", Status::OldNameOf("log-outputs")),
-    hidden(
+    old_name("experimental-snapshot-catchup-entries", &FLAG.snapshot_catchup_entries),
+    old_name("experimental-watch-progress-notify-interval", &FLAG.watch_progress_notify_interval),
+    old_name("experimental-compaction-batch-limit", &FLAG.compaction_batch_limit),
+    old_name("experimental-compaction-sleep-interval", &FLAG.compaction_sleep_interval),
+    old_name("experimental-warning-apply-duration", &FLAG.warning_apply_duration),
+    old_name("experimental-warning-unary-request-duration", &FLAG.warning_unary_request_duration),
+    old_name("log-output", &FLAG.log_outputs),
+    old_name(
         "experimental-bootstrap-defrag-threshold-megabytes",
-        Kind::Unsigned,
-        "0",
-        Status::OldNameOf("bootstrap-defrag-threshold-megabytes"),
+        &FLAG.bootstrap_defrag_threshold_megabytes,
     ),
-    hidden(
-        "experimental-compact-hash-check-time",
-        Kind::Duration,
-        "1m",
-        Status::OldNameOf("compact-hash-check-time"),
-    ),
-    hidden(
-        "experimental-corrupt-check-time",
-        Kind::Duration,
-        "0s",
-        Status::OldNameOf("corrupt-check-time"),
-    ),
-    hidden(
+    old_name("experimental-compact-hash-check-time", &FLAG.compact_hash_check_time),
+    old_name("experimental-corrupt-check-time", &FLAG.corrupt_check_time),
+    old_name(
         "experimental-peer-skip-client-san-verification",
-        Kind::Bool,
-        "false",
-        Status::OldNameOf("peer-skip-client-san-verification"),
+        &FLAG.peer_skip_client_san_verification,
     ),
     // Older names of feature gates.
     hidden("experimental-compact-hash-check-enabled", Kind::Bool, "false", Status::Gate),
@@ -95,35 +51,16 @@ pub(super) static HIDDEN: &[Flag] = &[
     no_effect("enable-pprof", Kind::Bool, "false", "/metrics, or a system profiler such as perf"),
     no_effect("debug", Kind::Bool, "false", "--log-level=debug"),
     no_effect("log-package-levels", Kind::Text, "", "--log-level"),
-    hidden(
-        "experimental-enable-distributed-tracing",
-        Kind::Bool,
-        "false",
-        Status::OldNameOf("enable-distributed-tracing"),
-    ),
-    hidden(
-        "experimental-distributed-tracing-address",
-        Kind::Text,
-        "localhost:4317",
-        Status::OldNameOf("distributed-tracing-address"),
-    ),
-    hidden(
-        "experimental-distributed-tracing-instance-id",
-        Kind::Text,
-        "",
-        Status::OldNameOf("distributed-tracing-instance-id"),
-    ),
-    hidden(
+    old_name("experimental-enable-distributed-tracing", &FLAG.enable_distributed_tracing),
+    old_name("experimental-distributed-tracing-address", &FLAG.distributed_tracing_address),
+    old_name("experimental-distributed-tracing-instance-id", &FLAG.distributed_tracing_instance_id),
+    old_name(
         "experimental-distributed-tracing-sampling-rate",
-        Kind::Signed,
-        "0",
-        Status::OldNameOf("distributed-tracing-sampling-rate"),
+        &FLAG.distributed_tracing_sampling_rate,
     ),
-    hidden(
+    old_name(
         "experimental-distributed-tracing-service-name",
-        Kind::Text,
-        "etcd",
-        Status::OldNameOf("distributed-tracing-service-name"),
+        &FLAG.distributed_tracing_service_name,
     ),
     // This flag is ignored together with its value, as in etcd 3.7.
     hidden(
@@ -158,6 +95,10 @@ pub(super) static HIDDEN: &[Flag] = &[
 
 const fn hidden(name: &'static str, kind: Kind, default: &'static str, status: Status) -> Flag {
     Flag { name, kind, default, status, group: Group::Hidden, help: "" }
+}
+
+const fn old_name(name: &'static str, newer: &Flag) -> Flag {
+    hidden(name, newer.kind, newer.default, Status::OldNameOf(newer.name))
 }
 
 const fn no_effect(

@@ -79,7 +79,7 @@ impl Automatic {
             self.identity(id),
             plan,
             self.listed.clone(),
-            self.config.learner_serves_clients,
+            self.config.flags.learner_serves_clients,
         );
         newcomer.has_archive = self.config.archive.is_some();
         newcomer.discarded = self.orders().set_aside;

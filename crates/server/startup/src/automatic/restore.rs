@@ -113,8 +113,8 @@ fn archived_state(config: &Config, all: &[History]) -> Result<RestorePoint> {
 /// Returns what all restores have in common. Fails if a flag asks for a state from which an
 /// archived cluster has already started, because the flag was then probably left set.
 fn restore_point(config: &Config, histories: &[History], origin: Label) -> Result<RestorePoint> {
-    let client_urls = texts(&config.advertise_client_urls);
-    let peer_urls = texts(&config.initial_advertise_peer_urls);
+    let client_urls = texts(&config.flags.advertise_client_urls);
+    let peer_urls = texts(&config.flags.initial_advertise_peer_urls);
     let is_own = |address| peer_urls.iter().any(|url| Label::address(url, &client_urls) == address);
     let is_drill = |it: &History| {
         archive::is_rejected(it, histories)
@@ -220,22 +220,22 @@ fn replay(config: &Config, point: &RestorePoint, file: &Path) -> Result<()> {
 
 /// Returns the last entry that a recovery from damaged data would have.
 pub(super) fn salvageable(config: &Config) -> Result<u64> {
-    Ok(Found::salvage(&(Arc::new(OsDisk) as _), &config.data_dir)?.last_index)
+    Ok(Found::salvage(&(Arc::new(OsDisk) as _), &config.flags.data_dir)?.last_index)
 }
 
 /// Copies the member's data into the data directory `staging`, as a cluster of one member.
 pub(super) fn from_survivor(config: &Config, staging: &Path, is_damaged: bool) -> Result<()> {
     let disk: Arc<dyn Disk> = Arc::new(OsDisk);
     let found = if is_damaged {
-        Found::salvage(&disk, &config.data_dir)?
+        Found::salvage(&disk, &config.flags.data_dir)?
     } else {
-        Found::read(&disk, &config.data_dir, None)?
+        Found::read(&disk, &config.flags.data_dir, None)?
     };
     let recovery = Recovery::begin(&disk, staging)?;
     recovery.write(
         &found,
-        &config.name,
-        &texts(&config.initial_advertise_peer_urls),
+        &config.flags.name,
+        &texts(&config.flags.initial_advertise_peer_urls),
         &mut |_, _| {},
     )?;
     let restored = recovery.raise(RAISE_DEFAULT, now_ms())?;

@@ -70,10 +70,10 @@ impl ServiceError {
 
     /// Logs advice for the operator on how to solve the problem behind this error.
     pub(crate) fn advise(&self, service: &V2Bootstrap, config: &Config) {
-        let (name, url) = (&config.name, &service.url);
+        let (name, url) = (&config.flags.name, &service.url);
         match self {
             Self::DuplicateId => {
-                let data_dir = config.data_dir.display();
+                let data_dir = config.flags.data_dir.display();
                 tracing::error!(
                     "member {name:?} has previously registered with discovery service token ({url})."
                 );

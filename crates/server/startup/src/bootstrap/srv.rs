@@ -44,15 +44,15 @@ async fn look_up(
     let urls = found.iter().map(|text| EndpointUrl::parse(&text.replace(".:", ":")));
     let urls = urls.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
     let mut names: Vec<String> = (0..urls.len()).map(|number| format!("srv-{number}")).collect();
-    if let Some(Config { name, initial_advertise_peer_urls: advertised, .. }) = local {
-        let own = own_places(&urls, advertised).await;
+    if let Some(Config { flags, .. }) = local {
+        let own = own_places(&urls, &flags.initial_advertise_peer_urls).await;
         if own.is_empty() {
             return Err(format!(
                 "cannot find local etcd member {name:?} in SRV records: none of {found:?} is in \
                  --initial-advertise-peer-urls"
             ));
         }
-        own.into_iter().for_each(|place| names[place].clone_from(name));
+        own.into_iter().for_each(|place| names[place].clone_from(&flags.name));
     }
     let pairs = names.iter().zip(&urls).map(|(name, url)| format!("{name}={url}"));
     Ok(pairs.collect::<Vec<_>>().join(","))

@@ -33,7 +33,7 @@ pub(crate) async fn join(
     config: &Config,
     attempt: Attempt,
 ) -> Result<String, ServiceError> {
-    let own = vec![(config.name.clone(), config.initial_advertise_peer_urls.clone())];
+    let own = vec![(config.flags.name.clone(), config.flags.initial_advertise_peer_urls.clone())];
     let local = own_id(&service.url, config)?;
     let mut search =
         Search { registry: Registry::new(service)?, local: Some(local), pause: Pause::default() };
@@ -78,8 +78,8 @@ pub(crate) async fn find_cluster(service: &V2Bootstrap) -> Result<String, Servic
 
 /// Computes the ID that this member will have in the new cluster.
 pub(super) fn own_id(token: &str, config: &Config) -> Result<NodeId, ServiceError> {
-    let urls = config.initial_advertise_peer_urls.iter().map(|url| url.as_str().to_owned());
-    let own = BTreeMap::from([(config.name.clone(), urls.collect())]);
+    let urls = config.flags.initial_advertise_peer_urls.iter().map(|url| url.as_str().to_owned());
+    let own = BTreeMap::from([(config.flags.name.clone(), urls.collect())]);
     let (members, _) = membership::bootstrap::initial_members(&own, token)?;
     members.first().map(|member| member.id).ok_or(ServiceError::InvalidUrl)
 }

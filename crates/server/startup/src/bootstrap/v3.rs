@@ -22,7 +22,7 @@ const RETRY: Duration = Duration::from_secs(2);
 /// Registers this member, waits for all others, and returns the initial cluster.
 pub(crate) async fn join(service: &V3Bootstrap, config: &Config) -> Result<String, ServiceError> {
     let directory = format!("/_etcd/registry/{}", service.token.trim_matches('/'));
-    let own = vec![(config.name.clone(), config.initial_advertise_peer_urls.clone())];
+    let own = vec![(config.flags.name.clone(), config.flags.initial_advertise_peer_urls.clone())];
     let key = format!("{directory}/members/{}", own_id(&service.token, config)?).into();
     let own = PutRequest { key, value: cluster_text(&own).into(), ..PutRequest::default() };
     let client = connect(service)?;

@@ -152,8 +152,9 @@ fn ask_go(directory: &TempDir, cases: &Value) -> Vec<Option<Values>> {
 
 fn ours(arguments: &[String], variables: &[(String, String)]) -> Result<Config, String> {
     match config::parse(arguments, variables, &|| None).map_err(|error| error.to_string())? {
-        // These two fields record how the settings were written.
-        Outcome::Run { config, .. } => {
+        // These three fields record how the settings were written.
+        Outcome::Run { mut config, .. } => {
+            config.flags.feature_gates.clear();
             Ok(Config { effective: Vec::new(), has_own_peer_urls: false, ..*config })
         }
         Outcome::Print { stdout, .. } => Err(stdout),
@@ -222,7 +223,9 @@ fn a_wrong_earlier_list_of_gates_is_skipped_with_a_warning() {
         let Ok(Outcome::Run { config, notes }) = config::parse(&line, &[], &|| None) else {
             panic!("{line:?} is refused");
         };
-        assert!(config.gates.is_on("InitialCorruptCheck") && !config.checkpoints_leases);
+        assert!(
+            config.gates.is_on("InitialCorruptCheck") && !config.gates.is_on("LeaseCheckpoint")
+        );
         assert_eq!(notes[0].fields[0].1, wrong);
         line.push("--feature-gates=Unknown=true".to_owned());
         assert!(ours(&line, &[]).is_err());
