@@ -2,41 +2,37 @@
 //!
 //! Source:     RFC 3986; the escapes of Go's `net/url`, as `--debug` shows them.
 
-/// Characters that Go does not escape in a path, besides letters and digits.
-const PLAIN_IN_PATH: &[u8] = b"-_.~$&+,/:;=@";
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
+
+/// Characters that Go escapes in a parameter.
+pub(crate) const IN_QUERY: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+/// Characters that Go escapes in a path.
+const IN_PATH: &AsciiSet = &IN_QUERY
+    .remove(b'$')
+    .remove(b'&')
+    .remove(b'+')
+    .remove(b',')
+    .remove(b'/')
+    .remove(b':')
+    .remove(b';')
+    .remove(b'=')
+    .remove(b'@');
 
 /// Escapes a path.
 pub(crate) fn path(bytes: &[u8]) -> String {
-    escape(bytes, PLAIN_IN_PATH)
-}
-
-/// Escapes all bytes except letters, digits and `plain`.
-pub(crate) fn escape(bytes: &[u8], plain: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
-    let mut out = String::with_capacity(bytes.len());
-    for &byte in bytes {
-        if byte.is_ascii_alphanumeric() || plain.contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            out.push('%');
-            out.push(char::from(DIGITS[usize::from(byte >> 4)]));
-            out.push(char::from(DIGITS[usize::from(byte & 15)]));
-        }
-    }
-    out
+    percent_encode(bytes, IN_PATH).collect()
 }
 
 /// Decodes the escapes in a part of a URL. `None` if an escape is malformed or the result is not valid UTF-8.
 #[must_use]
 #[cfg_attr(not(feature = "v2"), expect(unreachable_pub, reason = "only v2 exports it"))]
 pub fn unescape(path: &str) -> Option<String> {
-    let mut parts = path.split('%');
-    let mut bytes = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        let digits =
-            part.get(..2).filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()))?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend_from_slice(&part.as_bytes()[2..]);
+    // The library leaves a malformed escape as it is.
+    let begins_in_hex =
+        |part: &str| part.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !path.split('%').skip(1).all(begins_in_hex) {
+        return None;
     }
-    String::from_utf8(bytes).ok()
+    String::from_utf8(percent_decode_str(path).collect()).ok()
 }

@@ -2,16 +2,13 @@
 //!
 //! Never:      lets a key such as `../x` leave the prefix that is put before it.
 
-use crate::escape::escape;
+use percent_encoding::percent_encode;
 
-/// Characters that Go does not escape in a parameter, besides letters and digits.
-const PLAIN_IN_QUERY: &[u8] = b"-_.~";
+use crate::escape::IN_QUERY;
 
 /// Escapes a name or value of a query or form. A space becomes `+`.
 fn parameter(bytes: &[u8]) -> String {
-    let spaced: Vec<&[u8]> = bytes.split(|byte| *byte == b' ').collect();
-    let parts: Vec<String> = spaced.into_iter().map(|part| escape(part, PLAIN_IN_QUERY)).collect();
-    parts.join("+")
+    percent_encode(bytes, IN_QUERY).map(|part| if part == "%20" { "+" } else { part }).collect()
 }
 
 /// The parameters of a query or form. They are written in the order of their names.
@@ -99,5 +96,18 @@ mod tests {
         pairs.add("value", "a b+c&d=e/~*\n");
         pairs.add("ttl", "5");
         assert_eq!(pairs.encode(), "ttl=5&value=a+b%2Bc%26d%3De%2F~%2A%0A");
+    }
+
+    #[test]
+    fn every_byte_is_escaped_unless_go_keeps_it() {
+        for byte in 0..=u8::MAX {
+            let expected = |kept: &[u8]| match byte.is_ascii_alphanumeric() || kept.contains(&byte)
+            {
+                true => char::from(byte).to_string(),
+                false => format!("%{byte:02X}"),
+            };
+            assert_eq!(path(&[byte]), expected(b"-_.~$&+,/:;=@"));
+            assert_eq!(parameter(&[byte]), expected(b"-_.~ ").replace(' ', "+"));
+        }
     }
 }

@@ -17,7 +17,7 @@ pub(crate) fn escape(target: &[u8]) -> Option<Vec<u8>> {
     let mut escaped = Vec::with_capacity(target.len() + 32);
     for &byte in target {
         if must_change(byte) {
-            escaped.extend_from_slice(format!("%{byte:02X}").as_bytes());
+            escaped.extend_from_slice(percent_encoding::percent_encode_byte(byte).as_bytes());
         } else {
             escaped.push(byte);
         }

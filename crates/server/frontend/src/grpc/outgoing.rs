@@ -8,6 +8,7 @@ use ::http::{HeaderMap, HeaderValue};
 use api::{Error, Output};
 use bytes::Bytes;
 use http_body::{Body, Frame};
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode, percent_encode};
 use shares::Transfer;
 use tonic::{Code, Status};
 
@@ -96,21 +97,11 @@ impl Body for Outgoing {
 /// Percent-encodes the status message in the headers like grpc-go, which escapes more characters
 /// than tonic.
 pub(super) fn escape_like_go(headers: &mut HeaderMap) {
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
     let Some(message) = headers.get_mut("grpc-message") else { return };
-    let bytes = message.as_bytes();
-    let mut spelled = String::with_capacity(bytes.len());
-    let mut at = 0;
-    while let Some(byte) = bytes.get(at) {
-        let hex = bytes.get(at + 1..at + 3).filter(|_| *byte == b'%');
-        let hex = hex.and_then(|hex| std::str::from_utf8(hex).ok());
-        let decoded = hex.and_then(|hex| u8::from_str_radix(hex, 16).ok());
-        at += if decoded.is_some() { 3 } else { 1 };
-        match decoded.unwrap_or(*byte) {
-            plain @ b' '..=b'~' if plain != b'%' => spelled.push(char::from(plain)),
-            other => spelled.push_str(&format!("%{other:02X}")),
-        }
-    }
-    if let Ok(value) = HeaderValue::from_str(&spelled) {
+    let decoded: Vec<u8> = percent_decode(message.as_bytes()).collect();
+    let escaped: String = percent_encode(&decoded, ESCAPED).collect();
+    if let Ok(value) = HeaderValue::from_str(&escaped) {
         *message = value;
     }
 }
@@ -121,7 +112,7 @@ mod tests {
 
     #[test]
     fn texts_are_escaped_like_in_go() {
-        for (text, spelled) in [
+        for (text, escaped) in [
             ("etcdserver: key is not provided", "etcdserver: key is not provided"),
             ("a \"b\" <c> 100%", "a \"b\" <c> 100%25"),
             ("é\n", "%C3%A9%0A"),
@@ -131,7 +122,20 @@ mod tests {
             Status::unknown(text).add_header(&mut headers).unwrap();
             escape_like_go(&mut headers);
             let found = headers.get("grpc-message").map(|value| value.to_str().unwrap());
-            assert_eq!(found.unwrap_or_default(), spelled);
+            assert_eq!(found.unwrap_or_default(), escaped);
+        }
+    }
+
+    #[test]
+    fn only_printable_ascii_stays_unescaped() {
+        for byte in 0..=u8::MAX {
+            let escaped = format!("%{byte:02X}");
+            let mut headers = HeaderMap::new();
+            headers.insert("grpc-message", escaped.parse().unwrap());
+            escape_like_go(&mut headers);
+            let is_kept = matches!(byte, b' '..=b'~') && byte != b'%';
+            let expected = if is_kept { char::from(byte).to_string() } else { escaped };
+            assert_eq!(headers["grpc-message"], expected);
         }
     }
 }

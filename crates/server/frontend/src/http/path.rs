@@ -3,6 +3,24 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+
+/// The characters that Go escapes in a path.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~')
+    .remove(b'$')
+    .remove(b'&')
+    .remove(b'+')
+    .remove(b',')
+    .remove(b'/')
+    .remove(b':')
+    .remove(b';')
+    .remove(b'=')
+    .remove(b'@');
+
 /// Decodes the path of a request; invalid UTF-8 is replaced. Returns `None` for a malformed escape
 /// or a target that is not a path.
 pub(crate) fn decode(raw: &str) -> Option<String> {
@@ -23,20 +41,14 @@ pub(crate) fn clean(path: &str) -> Cow<'_, str> {
 /// Returns the redirect target for a valid path that is still percent-encoded: the clean path with
 /// the query of the request.
 pub(crate) fn location(raw: &str, query: Option<&str>) -> String {
-    let mut out = String::with_capacity(raw.len());
-    for byte in clean_bytes(raw) {
-        if is_path_byte(byte) {
-            out.push(char::from(byte));
-        } else {
-            push_escaped(&mut out, byte);
-        }
-    }
+    let mut out: String = percent_encode(&clean_bytes(raw), ESCAPED).collect();
     if let Some(query) = query.filter(|query| !query.is_empty()) {
         out.push('?');
         for &byte in query.as_bytes() {
             if byte.is_ascii() {
                 out.push(char::from(byte));
             } else {
+                // Here Go writes lower case, which the library cannot.
                 write!(out, "%{byte:x}").expect("writing to a String cannot fail");
             }
         }
@@ -72,19 +84,19 @@ pub(crate) fn unescape(raw: &[u8], plus: Plus) -> Result<Vec<u8>, &[u8]> {
     }
     let mut out = Vec::with_capacity(raw.len());
     let mut rest = raw;
-    while let Some((&byte, behind)) = rest.split_first() {
-        let (decoded, behind) = match byte {
+    while let Some((&byte, after)) = rest.split_first() {
+        let (decoded, after) = match byte {
             b'%' => {
                 let escape = || &rest[..rest.len().min(3)];
-                let digits = behind.first_chunk::<2>().ok_or_else(escape)?;
+                let digits = after.first_chunk::<2>().ok_or_else(escape)?;
                 let value = hex(digits).ok_or_else(escape)?;
-                (value, &behind[2..])
+                (value, &after[2..])
             }
-            b'+' if plus == Plus::Space => (b' ', behind),
-            _ => (byte, behind),
+            b'+' if plus == Plus::Space => (b' ', after),
+            _ => (byte, after),
         };
         out.push(decoded);
-        rest = behind;
+        rest = after;
     }
     Ok(out)
 }
@@ -101,15 +113,6 @@ fn hex(digits: &[u8; 2]) -> Option<u8> {
     let digit = |byte: u8| char::from(byte).to_digit(16);
     let value = digit(digits[0])? * 16 + digit(digits[1])?;
     u8::try_from(value).ok()
-}
-
-/// Whether Go leaves this byte unescaped in a path.
-fn is_path_byte(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || b"-_.~$&+,/:;=@".contains(&byte)
-}
-
-fn push_escaped(out: &mut String, byte: u8) {
-    write!(out, "%{byte:02X}").expect("writing to a String cannot fail");
 }
 
 #[cfg(test)]
@@ -164,5 +167,15 @@ mod tests {
         assert_eq!(unescape(b"a%20b+c", Plus::Space), Ok(b"a b c".to_vec()));
         assert_eq!(unescape(b"a%zz1", Plus::Space), Err(&b"%zz"[..]));
         assert_eq!(unescape(b"%41%4", Plus::Space), Err(&b"%4"[..]));
+    }
+
+    #[test]
+    fn redirects_escape_every_byte_that_go_escapes() {
+        for byte in 0..=u8::MAX {
+            let escaped = format!("/a%{byte:02X}");
+            let is_kept = byte.is_ascii_alphanumeric() || b"-_.~$&+,/:;=@".contains(&byte);
+            let found = location(&escaped, None);
+            assert_eq!(found, if is_kept { format!("/a{}", char::from(byte)) } else { escaped });
+        }
     }
 }

@@ -188,5 +188,5 @@ fn js_escape(text: &str) -> String {
 }
 
 fn percent_escape(bytes: &[u8]) -> Vec<u8> {
-    bytes.iter().flat_map(|byte| format!("%{byte:02X}").into_bytes()).collect()
+    bytes.iter().flat_map(|byte| percent_encoding::percent_encode_byte(*byte).bytes()).collect()
 }
