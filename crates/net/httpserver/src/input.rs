@@ -53,10 +53,6 @@ impl Input {
         self.request_hook.clone()
     }
 
-    pub(crate) fn is_http2(&self) -> bool {
-        matches!(self.version, Version::Http2(_))
-    }
-
     /// Passes all further bytes on unchanged, because an HTTP/1 connection has switched protocols.
     pub fn stop_checking(&mut self) {
         if let Version::Http1(input) = &mut self.version {

@@ -31,7 +31,7 @@ pub use authority::host_name;
 pub use client_stream::ClientStream;
 pub use drained_body::DrainedBody;
 pub use input::Input;
-pub use refusals::{note_http1_error, refused_requests};
+pub use refusals::refused_requests;
 pub use request_hook::RequestHook;
 pub use server::{
     Call, ClientProbe, Duplex, Handler, Limits, PendingRequest, Pings, RequestBody, ResponseBody,

@@ -24,7 +24,7 @@ pub fn refused_requests() -> u64 {
 }
 
 /// Counts the error with which hyper closed a connection, if it means that a request was rejected.
-pub fn note_http1_error(error: &hyper::Error, client: Option<SocketAddr>) {
+pub(crate) fn note_http1_error(error: &hyper::Error, client: Option<SocketAddr>) {
     if error.is_parse() {
         let remedy = "check that the client speaks HTTP, and uses the scheme of this port";
         report(error, remedy, client);

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, TryFutureExt as _};
-use http::Request;
+use http::{Request, Version};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -24,7 +24,8 @@ use tokio::sync::watch;
 
 use self::paced_body::PacedBody;
 use self::socket::Socket;
-use crate::{ConnectionSlot, Input, note_http1_error};
+use crate::refusals::note_http1_error;
+use crate::{ConnectionSlot, Input};
 
 pub use self::handler::{Call, Handler, ResponseBody, ResponseFuture};
 pub use self::pings::Pings;
@@ -88,24 +89,27 @@ impl Default for Limits {
 /// Serves a connection until it closes, until it is idle while too many connections are idle, or
 /// until `stop` becomes true. After `stop`, requests in progress are still finished, unless the
 /// client has stopped reading.
-pub async fn serve_connection<S>(
+pub async fn serve_connection<S, H: Handler>(
     mut stream: S,
-    handler: impl Handler,
+    handler: H,
     limits: Limits,
     slot: ConnectionSlot,
     mut stop: watch::Receiver<bool>,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let first = tokio::select! {
-        first = first_bytes(&mut stream, &slot, limits.start_timeout) => first,
-        () = wait_for_stop(&mut stop) => return,
+    let first = match handler.version() {
+        Some(_) => Ok(Vec::new()),
+        None => tokio::select! {
+            first = first_bytes(&mut stream, &slot, limits.start_timeout) => first,
+            () = wait_for_stop(&mut stop) => return,
+        },
     };
     let Ok(first) = first else { return };
     let activity = Arc::new(Activity { pending: 0.into(), written_bytes: handler.written_bytes() });
     let responding = Arc::clone(&activity);
     let remote = handler.client();
-    if first == PREFACE {
+    if first == PREFACE || handler.version() == Some(Version::HTTP_2) {
         let input = Input::http2(first, slot);
         let request_hook = input.request_hook();
         let pings = Pings::new(limits.limits_pings.then_some(limits.ping_min_time));
@@ -133,10 +137,7 @@ pub async fn serve_connection<S>(
     });
     let mut builder = http1::Builder::new();
     builder
-        // A client that has sent its request and closed its sending side still wants the response.
-        // Only calls that wait, such as watches, end when the client closes its sending side; they
-        // check this themselves (`socket::ClientProbe`).
-        .half_close(true)
+        .half_close(H::ALLOWS_HALF_CLOSE)
         // The socket enforces the time limit for request heads.
         .header_read_timeout(None)
         // Otherwise hyper copies each response into a buffer that never shrinks.

@@ -15,8 +15,7 @@ use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::{Either, Full};
-use httpserver::DrainedBody;
-use hyper::body::Incoming;
+use httpserver::{DrainedBody, RequestBody};
 use rand::rngs::SmallRng;
 use rand::{RngCore as _, SeedableRng as _};
 use tokio::sync::Semaphore;
@@ -66,7 +65,7 @@ impl Forwarder {
     pub(crate) async fn forward(
         &self,
         parts: Parts,
-        body: DrainedBody<Incoming>,
+        body: DrainedBody<RequestBody>,
         client: Option<IpAddr>,
     ) -> Reply {
         let started = Instant::now();

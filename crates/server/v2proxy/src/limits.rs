@@ -33,3 +33,21 @@ pub const LONG_INTERVAL: Duration = Duration::from_secs(30);
 pub const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for requests in progress when the proxy stops.
 pub const STOP_GRACE: Duration = Duration::from_secs(1);
+/// Number of concurrent requests on one HTTP/2 connection; further ones wait in the client.
+const STREAMS_MAX: u32 = 200;
+/// Unread bytes on one HTTP/2 connection; then the client must wait.
+const WINDOW_BYTES: u32 = 1 << 20;
+
+/// Returns the limits of a client connection. gRPC's rules for pings do not apply.
+pub(crate) fn of_connection() -> httpserver::Limits {
+    httpserver::Limits {
+        start_timeout: HEAD_TIMEOUT,
+        streams: STREAMS_MAX,
+        stream_window_bytes: WINDOW_BYTES,
+        connection_window_bytes: WINDOW_BYTES,
+        may_grow_window: |_| false,
+        limits_pings: false,
+        ping_interval: Duration::MAX,
+        ..httpserver::Limits::default()
+    }
+}

@@ -1,24 +1,21 @@
 //! The proxy as its clients see it: connections, and what it answers itself.
 //!
 //! Owns:       the task that keeps the list of members up to date.
-//! Uses:       `forward` for all requests that the proxy does not answer itself.
+//! Uses:       `httpserver` for connections; `forward` for the requests that go to members.
 //! Invariants: when a client disconnects, its request is dropped together with the resources that
 //!             it uses.
 //! Source:     etcd 3.4's v2 API.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use config::{ProxyMode, ProxySettings};
 use http::{Method, Request, StatusCode, Version, header};
 use http_body_util::Either;
-use httpserver::{ClientStream, ConnectionSlot, DrainedBody, Input};
-use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use hyper_util::server::conn::auto::Builder;
+use httpserver::{
+    ConnectionSlot, DrainedBody, Handler, PendingRequest, RequestBody, ResponseFuture,
+};
 use peers::Connector;
 use peers::client::Client;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -29,10 +26,10 @@ use crate::bodies::Bodies;
 use crate::cluster_file::ClusterFile;
 use crate::endpoints::Endpoints;
 use crate::forward::{self, Forwarder};
-use crate::limits::{FIRST_LOOK_TIMEOUT, HEAD_TIMEOUT, STOP_GRACE};
+use crate::limits::{self, FIRST_LOOK_TIMEOUT, STOP_GRACE};
 use crate::membership::Membership;
 use crate::metrics::{self, Metrics};
-use crate::reply::{self, Origins, Reply};
+use crate::reply::{self, Origins, Reply, ReplyBody};
 use crate::upstream::Upstream;
 
 /// Settings of a proxy.
@@ -113,52 +110,66 @@ impl Proxy {
     ) where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let is_http2 = version == Version::HTTP_2;
-        let input = match is_http2 {
-            true => Input::http2(Vec::new(), slot.clone()),
-            false => Input::http1(Vec::new(), slot.clone(), HEAD_TIMEOUT),
+        let connection =
+            Connection { front: Arc::clone(&self.front), version, client, slot: slot.clone() };
+        let served = httpserver::serve_connection(
+            stream,
+            connection,
+            limits::of_connection(),
+            slot,
+            stop.clone(),
+        );
+        let grace_ended = async {
+            // A dropped sender counts as a request to stop.
+            let _ = stop.wait_for(|stop| *stop).await.is_ok();
+            tokio::time::sleep(STOP_GRACE).await;
         };
-        let (front, request_hook) = (Arc::clone(&self.front), input.request_hook());
-        let stream = ClientStream::new(input, stream).with_client(client);
-        let service = service_fn(move |mut request: Request<Incoming>| {
-            request_hook.receive(&mut request);
-            let (front, busy) = (Arc::clone(&front), slot.busy());
-            async move {
-                let mut reply = front.respond(request, client).await;
-                if let Either::Right(response) = reply.body_mut() {
-                    response.busy = Some(busy);
-                }
-                Ok::<_, Infallible>(reply)
-            }
-        });
-        // Without half-close: as in etcd's proxy, a client that closes its sending side counts as
-        // disconnected, and hyper cancels its request.
-        let mut builder = Builder::new(TokioExecutor::new());
-        // The time limit of hyper for receiving headers is disabled, because `stream` already has
-        // one.
-        builder.http1().header_read_timeout(None).title_case_headers(true);
-        let builder = if is_http2 { builder.http2_only() } else { builder.http1_only() };
-        let connection = builder.serve_connection(TokioIo::new(stream), service);
-        let mut connection = std::pin::pin!(connection);
-        let ended = tokio::select! {
-            ended = connection.as_mut() => ended,
-            () = stop_requested(&mut stop) => {
-                connection.as_mut().graceful_shutdown();
-                tokio::time::timeout(STOP_GRACE, connection).await.unwrap_or(Ok(()))
-            }
-        };
-        if let Err(error) = ended {
-            if let Some(error) = error.downcast_ref() {
-                httpserver::note_http1_error(error, client);
-            }
-            tracing::debug!(%error, ?client, "client connection ended");
+        tokio::select! {
+            () = served => {}
+            () = grace_ended => {}
         }
     }
 }
 
-/// Waits until a stop is requested, or until the sender of that request is dropped.
-async fn stop_requested(stop: &mut watch::Receiver<bool>) {
-    let _ = stop.wait_for(|stop| *stop).await.is_ok();
+/// Handles the requests of one client connection.
+struct Connection {
+    front: Arc<Frontend>,
+    version: Version,
+    client: Option<SocketAddr>,
+    slot: ConnectionSlot,
+}
+
+impl Handler for Connection {
+    type Body = ReplyBody;
+    type Call = ResponseFuture<ReplyBody>;
+
+    /// As in etcd's proxy.
+    const ALLOWS_HALF_CLOSE: bool = false;
+
+    fn version(&self) -> Option<Version> {
+        Some(self.version)
+    }
+
+    fn client(&self) -> Option<SocketAddr> {
+        self.client
+    }
+
+    fn respond(&self, request: Request<RequestBody>, pending: PendingRequest) -> Self::Call {
+        let (front, client) = (Arc::clone(&self.front), self.client);
+        let busy = self.slot.busy();
+        Box::pin(async move {
+            let mut reply = front.respond(request, client).await;
+            drop(pending);
+            if let Either::Right(response) = reply.body_mut() {
+                response.busy = Some(busy);
+            }
+            Ok(reply.map(ReplyBody))
+        })
+    }
+
+    fn call(&self, request: Request<RequestBody>, pending: PendingRequest) -> Self::Call {
+        self.respond(request, pending)
+    }
 }
 
 struct Frontend {
@@ -168,7 +179,7 @@ struct Frontend {
 }
 
 impl Frontend {
-    async fn respond(&self, request: Request<Incoming>, client: Option<SocketAddr>) -> Reply {
+    async fn respond(&self, request: Request<RequestBody>, client: Option<SocketAddr>) -> Reply {
         let (parts, body) = request.into_parts();
         let body = DrainedBody::new(body, &parts.headers);
         if parts.uri.path() == "/metrics" {

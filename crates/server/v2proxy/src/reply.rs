@@ -3,15 +3,48 @@
 //! Source:     etcd 3.4's v2 API; Go's etcd (`cors`).
 
 use std::collections::BTreeSet;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
+use http_body::{Body, Frame, SizeHint};
 use http_body_util::{Either, Full};
 
 use crate::upstream::MemberBody;
 
 /// A response created by the proxy, or one of a member that is being forwarded.
 pub(crate) type Reply = Response<Either<Full<Bytes>, MemberBody>>;
+
+/// The body of a [`Reply`], as the server takes it.
+pub(crate) struct ReplyBody(pub(crate) Either<Full<Bytes>, MemberBody>);
+
+impl Body for ReplyBody {
+    type Data = Bytes;
+    type Error = Box<dyn std::error::Error + Send + Sync>;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        Pin::new(&mut self.0).poll_frame(context)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.0.is_end_stream()
+    }
+
+    /// Unknown without a body, so that HTTP/2 adds no `content-length: 0` to a response to HEAD.
+    fn size_hint(&self) -> SizeHint {
+        if self.is_end_stream() { SizeHint::default() } else { self.0.size_hint() }
+    }
+}
+
+impl httpserver::ResponseBody for ReplyBody {
+    fn is_grpc(&self) -> bool {
+        false
+    }
+}
 
 const CORS: [(HeaderName, &str); 3] = [
     (header::ACCESS_CONTROL_ALLOW_METHODS, "POST, GET, OPTIONS, PUT, DELETE"),

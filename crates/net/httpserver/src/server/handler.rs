@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use http::{Request, Response};
+use http::{Request, Response, Version};
 use http_body::Body;
 
 use super::{PendingRequest, RequestBody};
@@ -23,6 +23,16 @@ pub trait Handler: Unpin {
     type Body: ResponseBody;
     /// An HTTP/2 request that has no response yet.
     type Call: Call<Body = Self::Body>;
+
+    /// Whether an HTTP/1 client that has closed its sending side still gets its response. If so,
+    /// calls that wait, such as watches, must check the [`super::ClientProbe`] themselves. If not,
+    /// its request is dropped.
+    const ALLOWS_HALF_CLOSE: bool = true;
+
+    /// The only version that the client may use. With `None`, its first bytes decide.
+    fn version(&self) -> Option<Version> {
+        None
+    }
 
     /// The client's address for the log, or `None` for a client on a Unix socket.
     fn client(&self) -> Option<SocketAddr>;
