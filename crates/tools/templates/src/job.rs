@@ -13,7 +13,7 @@ use supervisor::Leftovers;
 
 use crate::catalog::Plan;
 use crate::destination::{Destination, Staged};
-use crate::grace::{Expiring, Grace};
+use crate::grace::{Expiring, Grace, drop_out_of_service};
 use crate::mark::Mark;
 use crate::resource::Resource;
 use crate::settings::{Output, Settings};
@@ -132,7 +132,7 @@ impl Job {
         let needs = needs(resource, &self.wanted, &self.settings);
         let mut found = self.store.read(&needs).await.map_err(Failure::Read)?;
         if let Some(grace) = &self.grace {
-            report.expiring.drop_out_of_service(&self.store.v3).await;
+            drop_out_of_service(&mut report.expiring, &self.store.v3).await;
             let count = grace.restore(&mut report.expiring, &needs, &mut found);
             if count > 0 {
                 let time = self.settings.outage_grace;

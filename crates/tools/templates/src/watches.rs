@@ -16,7 +16,7 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
 use crate::engine::Message;
-use crate::grace::Grace;
+use crate::grace::{Grace, Input};
 use crate::log::Log;
 use crate::schedule::retry_backoff;
 use crate::span::{Subtree, cover};
@@ -143,7 +143,7 @@ impl Reporter {
         loop {
             let response = watcher.next().await.map_err(|error| error.to_string())?;
             if response.is_history_changed() {
-                self.grace.iter().for_each(|grace| grace.forget_writes());
+                self.grace.iter().for_each(|grace| grace.handle(Input::Restored));
                 return Ok(());
             }
             if response.canceled && response.compact_revision == 0 {
@@ -156,7 +156,8 @@ impl Reporter {
             }
             if let Some(grace) = &self.grace {
                 let puts = response.events.iter().filter(|event| event.r#type() == EventType::Put);
-                puts.filter_map(|event| event.kv.as_ref()).for_each(|pair| grace.written(pair));
+                puts.filter_map(|event| event.kv.as_ref())
+                    .for_each(|pair| grace.handle(Input::Put(pair)));
             }
             let pairs = response.events.iter().filter_map(|event| event.kv.as_ref());
             let keys = pairs.map(|pair| String::from_utf8_lossy(&pair.key).into_owned());

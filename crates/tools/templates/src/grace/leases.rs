@@ -11,7 +11,6 @@ use bytes::Bytes;
 
 use crate::store::Expiry;
 
-pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// A longer gap between two responses is an outage.
 const GAP_MAX: Duration = Duration::from_millis(1500);
 

@@ -1,5 +1,8 @@
 //! Which watched write decides about a missing key.
 
+use bytes::Bytes;
+use client::v3::mvccpb::KeyValue;
+
 use super::*;
 use Step::{Absent, Present, Put, Restore};
 
@@ -19,31 +22,33 @@ enum Step {
 
 /// Whether the key is kept after these steps, which follow an outage of ten seconds.
 fn is_kept(steps: &[Step]) -> bool {
-    let mut leases = Leases::new(Duration::from_secs(20));
-    leases.contact(Duration::from_secs(10));
-    let grace = Grace { began: Instant::now(), leases: leases.into(), writes: Mutex::default() };
+    let mut machine = Machine::new(Duration::from_secs(20));
+    let now = Duration::from_secs(10);
+    machine.handle(now, Input::Contact);
     let (key, mut expiring) = (Bytes::from("key"), Expiring::default());
-    let mut read = |revision, lease| {
+    let mut read = |machine: &mut Machine, revision, lease| {
         let mut found = Found::default();
         found.revision = revision;
         if let Some(expiry) = Expiry::of_lease(lease) {
             found.restore(&key, &key);
             found.expiries.insert(key.clone(), expiry);
         }
-        grace.restore(&mut expiring, &Needs::default(), &mut found);
+        machine.read(now, &mut expiring, &mut found);
     };
     for step in steps {
         match *step {
-            Present(revision, lease) => read(revision, lease),
-            Absent(revision) => read(revision, 0),
+            Present(revision, lease) => read(&mut machine, revision, lease),
+            Absent(revision) => read(&mut machine, revision, 0),
             Put(mod_revision, lease) => {
                 let key = key.clone();
-                grace.written(&KeyValue { key, mod_revision, lease, ..KeyValue::default() });
+                let pair = KeyValue { key, mod_revision, lease, ..KeyValue::default() };
+                machine.handle(now, Input::Put(&pair));
             }
-            Restore => grace.forget_writes(),
+            Restore => machine.handle(now, Input::Restored),
         }
         for id in [SHORT, LONG] {
-            grace.leases().alive(id, Duration::from_secs(id.unsigned_abs()), Duration::ZERO);
+            let granted = Duration::from_secs(id.unsigned_abs());
+            machine.handle(now, Input::LeaseAlive { id, granted, valid_until: Duration::ZERO });
         }
     }
     expiring.held_for().is_some()
