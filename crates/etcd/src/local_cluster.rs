@@ -4,11 +4,11 @@
 //!
 //! Owns:       the processes, and the directory with their data and logs.
 //! Uses:       `cli` for the command line.
-//! Never:      answers clients.
+//! Never:      handles clients.
 //! Invariants: no member outlives this process, even if it is killed.
 
+mod addresses;
 mod member;
-mod places;
 mod readiness;
 
 use std::ffi::{OsStr, OsString};
@@ -20,9 +20,9 @@ use std::time::{Duration, Instant};
 use cli::{Call, Command, Flag, Kind, Stop, note, print};
 use signal_hook::consts::{SIGINT, SIGTERM};
 
+use addresses::MemberAddress;
 use member::Member;
 pub(crate) use member::end_with_parent;
-use places::Place;
 
 const NAME: &str = "local-cluster";
 
@@ -36,7 +36,7 @@ const FLAGS: &[Flag] = &[
     Flag::new(&["data-dir"], Kind::Path, "directory for data and logs").or("local-cluster.etcd"),
     Flag::new(&["host"], Kind::Text, "IP address of all members").or("127.0.0.1"),
     Flag::new(&["ports"], Kind::Text, "client port of each member; the next port is its peer port")
-        .or(places::PORTS),
+        .or(addresses::PORTS),
 ];
 
 pub(crate) const COMMAND: Command = Command::new(
@@ -54,19 +54,19 @@ pub(crate) const COMMAND: Command = Command::new(
 fn run(call: &Call) -> Result<(), Stop> {
     let (names, flags) = call.arguments.split_at(call.separator.unwrap_or(call.arguments.len()));
     let directory = PathBuf::from(call.flags.text("data-dir").unwrap_or_default());
-    let all = places::choose(&call.flags, &directory)?;
-    let chosen = places::select(&all, names)?;
-    for place in &chosen {
-        place.check_free()?;
+    let all = addresses::choose(&call.flags, &directory)?;
+    let chosen = addresses::select(&all, names)?;
+    for member in &chosen {
+        member.check_free()?;
     }
-    places::store(&all, &directory)?;
+    addresses::store(&all, &directory)?;
     let signal = Arc::new(AtomicUsize::new(0));
     for number in [SIGINT, SIGTERM] {
         let value = usize::try_from(number).unwrap_or(0);
         signal_hook::flag::register_usize(number, Arc::clone(&signal), value)
             .map_err(|error| Stop::plain(format_args!("cannot catch signals: {error}")))?;
     }
-    let start = |place: &Place| Member::start(place, &all, &directory, flags);
+    let start = |member: &MemberAddress| Member::start(member, &all, &directory, flags);
     let members = chosen.iter().map(start).collect::<Result<Vec<_>, _>>()?;
     Cluster { members, all: &all, directory: &directory, flags }.watch(&signal)
 }
@@ -74,7 +74,7 @@ fn run(call: &Call) -> Result<(), Stop> {
 struct Cluster<'a> {
     /// The members whose processes are running.
     members: Vec<Member>,
-    all: &'a [Place],
+    all: &'a [MemberAddress],
     directory: &'a Path,
     /// Flags that the user has given for each member.
     flags: &'a [OsString],
@@ -141,7 +141,7 @@ impl Cluster<'_> {
             .iter()
             .map(|member| format!("  {}  {}\n", member.name(), member.client_url()))
             .collect();
-        let urls: Vec<String> = self.all.iter().map(Place::client_url).collect();
+        let urls: Vec<String> = self.all.iter().map(MemberAddress::client_url).collect();
         format!(
             "These members run until ctrl-c, with data and logs in {}:\n\n{running}\n\
              To use them in another shell:\n\n  export ETCDCTL_ENDPOINTS={}\n  \
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_quoted_for_a_shell() {
+    fn arguments_are_quoted_for_a_shell() {
         for (arg, text) in
             [("a/b.c", "a/b.c"), ("", "''"), ("a b", "'a b'"), ("it's", r"'it'\''s'")]
         {

@@ -134,7 +134,7 @@ impl Sink {
     /// Logs a panic. The default hook writes directly to standard error, which may block.
     pub(crate) fn panicked(&self, panic: &PanicHookInfo<'_>) {
         let thread = std::thread::current();
-        let place = panic.location().map(ToString::to_string).unwrap_or_default();
+        let location = panic.location().map(ToString::to_string).unwrap_or_default();
         let message = format!("thread '{}' panicked", thread.name().unwrap_or("<unnamed>"));
         let payload = panic.payload();
         let text = payload.downcast_ref::<String>().map(String::as_str);
@@ -145,7 +145,7 @@ impl Sink {
             fields.push(("stacktrace", Value::from(backtrace.to_string())));
         }
         let level = LogLevel::Panic;
-        self.write(&Record { level, caller: &place, message: &message, fields: &fields });
+        self.write(&Record { level, caller: &location, message: &message, fields: &fields });
     }
 
     fn admits(&self, now: SystemTime, record: &Record<'_>) -> bool {

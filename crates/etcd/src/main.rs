@@ -118,12 +118,8 @@ fn serve(sink: &Sink, args: &[OsString], config: Config, notes: &[Note], format:
     let level = if matches!(format, Format::Readable) { LogLevel::Debug } else { LogLevel::Info };
     log(sink, level, line!(), "starting an etcd server", &settings);
     let audit = || {
-        config
-            .flags
-            .audit_log
-            .as_deref()
-            .map(|path| logging::AuditLog::open(path).map(Arc::new))
-            .transpose()
+        let path = config.flags.audit_log.as_deref();
+        path.map(|path| logging::AuditLog::open(path).map(Arc::new)).transpose()
     };
     let (owner, audit) = match look_into_data_dir(sink, &config).and_then(|it| Ok((it, audit()?))) {
         Ok(opened) => opened,

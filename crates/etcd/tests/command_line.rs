@@ -82,7 +82,7 @@ fn a_mistyped_flag_gets_a_suggestion() {
 }
 
 #[test]
-fn syntax_mistakes_exit_with_2_and_usage() {
+fn syntax_errors_exit_with_2_and_usage() {
     // [R] All rows of this table also pass with Go etcd 3.5.1.
     let rows: &[Row] = &[
         (&["--nope"], &[], 2, "flag provided but not defined: -nope\nUsage:\n\n  etcd [flags]\n"),
@@ -135,7 +135,7 @@ fn syntax_mistakes_exit_with_2_and_usage() {
 }
 
 #[test]
-fn leftover_words_exit_with_1() {
+fn leftover_arguments_exit_with_1() {
     // [R] All rows of this table also pass with Go etcd 3.5.1.
     let rows: &[Row] = &[
         (
@@ -209,7 +209,7 @@ fn settings_that_break_a_rule_exit_with_1_and_etcds_text() {
 }
 
 #[test]
-fn environment_mistakes_exit_with_1() {
+fn invalid_variables_exit_with_1() {
     const SHADOWED: &str = "conflicting environment variable is shadowed by corresponding \
                             command-line flag (either unset environment variable or disable \
                             flag))\",\"environment-variable\":\"ETCD_NAME\"";
@@ -281,7 +281,7 @@ fn help_goes_to_both_streams_and_exits_with_0() {
 }
 
 #[test]
-fn version_is_printed_before_settings_are_judged() {
+fn version_is_printed_before_settings_are_validated() {
     // [R] Go etcd 3.5.1 prints the same first four lines, and checks in the same order.
     let bad = [("ETCD_PRE_VOTE", "xx")];
     for arguments in [&["--version"][..], &["--version", "--heartbeat-interval=0"]] {
@@ -311,7 +311,7 @@ fn a_data_directory_of_two_kinds_is_refused() {
 fn directory_of_two_kinds(name: &str) -> String {
     let dir = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     for directory in ["member", "proxy"] {
-        std::fs::create_dir_all(dir.join(directory)).expect("create folders");
+        std::fs::create_dir_all(dir.join(directory)).expect("create directories");
     }
     dir.to_str().expect("text path").to_owned()
 }

@@ -13,7 +13,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getppid};
 use serde_json::Value;
 
-use super::places::Place;
+use super::addresses::MemberAddress;
 use super::readiness::Readiness;
 
 /// Environment variable with the process ID of the parent. The member must not outlive this parent.
@@ -37,7 +37,7 @@ pub(crate) fn end_with_parent() {
 
 /// A running member. Its process is killed when this value is dropped.
 pub(super) struct Member {
-    place: Place,
+    address: MemberAddress,
     process: Child,
     ready: Readiness,
     log: PathBuf,
@@ -48,17 +48,17 @@ pub(super) struct Member {
 impl Member {
     /// Starts a member; its log is appended to `NAME.log`.
     pub(super) fn start(
-        place: &Place,
-        all: &[Place],
+        member: &MemberAddress,
+        all: &[MemberAddress],
         directory: &Path,
         flags: &[OsString],
     ) -> Result<Self, Stop> {
-        let log = directory.join(format!("{}.log", place.name));
+        let log = directory.join(format!("{}.log", member.name));
         let start = || -> io::Result<(Child, Readiness, u64)> {
             let output = File::options().create(true).append(true).open(&log)?;
             let log_start = output.metadata()?.len();
-            let (ready, socket) = Readiness::listen(&place.name)?;
-            let process = command(place, all, directory)?
+            let (ready, socket) = Readiness::listen(&member.name)?;
+            let process = command(member, all, directory)?
                 .args(flags)
                 .env("NOTIFY_SOCKET", socket)
                 .env(PARENT, std::process::id().to_string())
@@ -72,16 +72,16 @@ impl Member {
             Ok((process, ready, log_start))
         };
         let (process, ready, log_start) =
-            start().map_err(|error| Stop::plain(format!("start {}: {error}", place.name)))?;
-        Ok(Self { place: place.clone(), process, ready, log, log_start })
+            start().map_err(|error| Stop::plain(format!("start {}: {error}", member.name)))?;
+        Ok(Self { address: member.clone(), process, ready, log, log_start })
     }
 
     pub(super) fn name(&self) -> &str {
-        &self.place.name
+        &self.address.name
     }
 
     pub(super) fn client_url(&self) -> String {
-        self.place.client_url()
+        self.address.client_url()
     }
 
     /// Returns whether the member has begun to serve clients.
@@ -92,7 +92,7 @@ impl Member {
     /// Returns how the member exited; `None` if it is still running.
     pub(super) fn end(&mut self) -> Option<String> {
         let status = self.process.try_wait().ok().flatten()?;
-        let name = &self.place.name;
+        let name = &self.address.name;
         if status.signal().is_some() {
             return Some(format!("{name} ended ({status})"));
         }
@@ -120,19 +120,19 @@ impl Drop for Member {
 
 /// Builds the command line of a member. Leaves out environment variables whose flags are on this
 /// command line, because a setting must not be given twice.
-fn command(place: &Place, all: &[Place], directory: &Path) -> io::Result<Command> {
+fn command(member: &MemberAddress, all: &[MemberAddress], directory: &Path) -> io::Result<Command> {
     let mut command = Command::new(std::env::current_exe()?);
     let mut data_dir = OsString::from("--data-dir=");
-    data_dir.push(directory.join(format!("{}.etcd", place.name)));
+    data_dir.push(directory.join(format!("{}.etcd", member.name)));
     command.arg(data_dir).env_remove("ETCD_DATA_DIR");
     let cluster: Vec<String> =
-        all.iter().map(|place| format!("{}={}", place.name, place.peer_url())).collect();
+        all.iter().map(|member| format!("{}={}", member.name, member.peer_url())).collect();
     for (flag, value) in [
-        ("name", place.name.clone()),
-        ("listen-client-urls", place.client_url()),
-        ("advertise-client-urls", place.client_url()),
-        ("listen-peer-urls", place.peer_url()),
-        ("initial-advertise-peer-urls", place.peer_url()),
+        ("name", member.name.clone()),
+        ("listen-client-urls", member.client_url()),
+        ("advertise-client-urls", member.client_url()),
+        ("listen-peer-urls", member.peer_url()),
+        ("initial-advertise-peer-urls", member.peer_url()),
         ("initial-cluster", cluster.join(",")),
         ("initial-cluster-token", "local-cluster".to_owned()),
         ("initial-cluster-state", "new".to_owned()),

@@ -17,7 +17,7 @@ pub struct Input {
     request_hook: RequestHook,
     version: Version,
     /// Keeps the connection's slot taken until the connection ends.
-    _place: ConnectionSlot,
+    _slot: ConnectionSlot,
 }
 
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl Input {
     pub fn http1(first: Vec<u8>, slot: ConnectionSlot, head_time: Duration) -> Self {
         let request_hook = RequestHook::default();
         let input = Http1Input::new(first, slot.clone(), request_hook.clone(), head_time);
-        Self { request_hook, version: Version::Http1(input), _place: slot }
+        Self { request_hook, version: Version::Http1(input), _slot: slot }
     }
 
     /// Continues reading an HTTP/2 connection; `first` has the bytes that have already been read
@@ -44,7 +44,7 @@ impl Input {
         let request_hook = RequestHook::default();
         slot.set_busy();
         let input = Http2Input::new(first, request_hook.clone());
-        Self { request_hook, version: Version::Http2(input), _place: slot }
+        Self { request_hook, version: Version::Http2(input), _slot: slot }
     }
 
     /// The hook to which the caller must pass every request of this connection.

@@ -4,7 +4,7 @@
 //!
 //! Owns:       connections with their time limits, pings and flow control; received bytes that
 //!             hyper may not read yet; the list of idle connections.
-//! Uses:       `hyper` for HTTP/1, `h2` for HTTP/2; a [`Handler`] for the answers.
+//! Uses:       `hyper` for HTTP/1, `h2` for HTTP/2; a [`Handler`] for the responses.
 //! Never:      buffers a whole request body; decides whether a request is permitted.
 //! Invariants: hyper and this crate agree where each request begins. hyper reports the length of
 //!             each body, and if it does not, the connection ends.

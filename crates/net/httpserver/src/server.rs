@@ -65,7 +65,7 @@ pub struct Limits {
     pub ping_min_time: Duration,
     /// Idle time before the server pings a client, `--grpc-keepalive-interval`.
     pub ping_interval: Duration,
-    /// Time for the client to answer a ping from the server, `--grpc-keepalive-timeout`.
+    /// Time for the client to acknowledge a ping from the server, `--grpc-keepalive-timeout`.
     pub ping_timeout: Duration,
 }
 

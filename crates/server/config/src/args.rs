@@ -9,7 +9,7 @@ pub(crate) struct CommandLine {
     /// The flags, in the order in which they were given.
     pub(crate) flags: Vec<(&'static Flag, String)>,
     /// The arguments after the flags.
-    pub(crate) words: Vec<String>,
+    pub(crate) operands: Vec<String>,
 }
 
 /// Why parsing stopped.
@@ -47,7 +47,7 @@ pub(crate) fn parse(arguments: &[String]) -> Result<CommandLine, Stop> {
     }
     match deferred.pop() {
         Some((_, error)) => Err(error),
-        None => Ok(CommandLine { flags, words: rest.to_vec() }),
+        None => Ok(CommandLine { flags, operands: rest.to_vec() }),
     }
 }
 
@@ -55,13 +55,16 @@ pub(crate) fn parse(arguments: &[String]) -> Result<CommandLine, Stop> {
 pub fn loggable(arguments: impl Iterator<Item = String>) -> Vec<String> {
     let named = |name: &str| find(name.strip_prefix('-')?.trim_start_matches('-'));
     let mut before: Option<&Flag> = None;
-    let hide = |word: String| {
+    let hide = |argument: String| {
         let joined =
-            word.split_once('=').and_then(|(name, value)| Some((name, named(name)?, value)));
-        match (std::mem::replace(&mut before, named(&word).filter(|it| !it.is_switch())), joined) {
-            (Some(flag), _) => flag.loggable(&word),
+            argument.split_once('=').and_then(|(name, value)| Some((name, named(name)?, value)));
+        match (
+            std::mem::replace(&mut before, named(&argument).filter(|it| !it.is_switch())),
+            joined,
+        ) {
+            (Some(flag), _) => flag.loggable(&argument),
             (None, Some((name, flag, value))) => format!("{name}={}", flag.loggable(value)),
-            (None, None) => word,
+            (None, None) => argument,
         }
     };
     arguments.map(hide).collect()
@@ -71,13 +74,13 @@ pub fn loggable(arguments: impl Iterator<Item = String>) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn words(line: &str) -> Vec<String> {
-        line.split(' ').filter(|word| !word.is_empty()).map(str::to_owned).collect()
+    fn split(line: &str) -> Vec<String> {
+        line.split(' ').filter(|argument| !argument.is_empty()).map(str::to_owned).collect()
     }
 
     #[test]
     fn flags_are_read_in_all_gos_spellings() {
-        let line = parse(&words("-name a --data-dir=d=e --pre-vote --max-wals 0x7 -pre-vote=f"));
+        let line = parse(&split("-name a --data-dir=d=e --pre-vote --max-wals 0x7 -pre-vote=f"));
         let line = line.unwrap();
         let flags: Vec<(&str, &str)> =
             line.flags.iter().map(|(flag, value)| (flag.name, value.as_str())).collect();
@@ -89,30 +92,30 @@ mod tests {
             ("pre-vote", "f"),
         ];
         assert_eq!(flags, expected);
-        assert!(line.words.is_empty());
+        assert!(line.operands.is_empty());
     }
 
     #[test]
     fn passwords_are_not_logged() {
         let line = "--pre-vote --discovery-user=a:b -discovery-password c=d --name e";
         let expected = "--pre-vote --discovery-user=... -discovery-password ... --name e";
-        assert_eq!(loggable(words(line).into_iter()), words(expected));
+        assert_eq!(loggable(split(line).into_iter()), split(expected));
     }
 
     #[test]
-    fn words_end_the_flags() {
+    fn the_first_operand_ends_the_flags() {
         for (line, left) in [
             ("--pre-vote false --name a", "false --name a"),
             ("-- --name", "--name"),
             ("- -x", "- -x"),
             ("gateway start", "gateway start"),
         ] {
-            assert_eq!(parse(&words(line)).unwrap().words, words(left), "{line}");
+            assert_eq!(parse(&split(line)).unwrap().operands, split(left), "{line}");
         }
     }
 
     #[test]
-    fn mistakes_carry_gos_text() {
+    fn syntax_errors_have_gos_messages() {
         let cases = [
             ("--nope", "flag provided but not defined: -nope"),
             ("---name", "bad flag syntax: ---name"),
@@ -130,11 +133,11 @@ mod tests {
         ];
         for (line, text) in cases {
             assert_eq!(
-                parse(&words(line)).unwrap_err(),
+                parse(&split(line)).unwrap_err(),
                 Stop::LineError(text.to_owned()),
                 "{line}"
             );
         }
-        assert_eq!(parse(&words("--name a -h --nope")).unwrap_err(), Stop::Help);
+        assert_eq!(parse(&split("--name a -h --nope")).unwrap_err(), Stop::Help);
     }
 }

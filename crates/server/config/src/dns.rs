@@ -88,8 +88,8 @@ impl Dns {
     }
 }
 
-fn addresses(words: &[String]) -> Result<Vec<SocketAddr>, String> {
-    let mut addresses = words.iter().map(|word| address(word)).collect::<Result<Vec<_>, _>>()?;
+fn addresses(items: &[String]) -> Result<Vec<SocketAddr>, String> {
+    let mut addresses = items.iter().map(|item| address(item)).collect::<Result<Vec<_>, _>>()?;
     addresses.sort_unstable();
     addresses.dedup();
     for all in addresses.iter().filter(|it| it.ip().is_unspecified()) {
@@ -105,15 +105,15 @@ fn addresses(words: &[String]) -> Result<Vec<SocketAddr>, String> {
     Ok(addresses)
 }
 
-fn address(word: &str) -> Result<SocketAddr, String> {
-    let parsed = match word.rsplit_once(':') {
+fn address(item: &str) -> Result<SocketAddr, String> {
+    let parsed = match item.rsplit_once(':') {
         Some(("", port)) => format!("0.0.0.0:{port}").parse(),
         Some(("localhost", port)) => format!("127.0.0.1:{port}").parse(),
-        _ => word.parse::<SocketAddr>(),
+        _ => item.parse::<SocketAddr>(),
     };
     parsed.ok().filter(|address| address.port() != 0).ok_or_else(|| {
         format!(
-            "invalid value {word:?} for --listen-dns: expected an IP address and a port from 1 to \
+            "invalid value {item:?} for --listen-dns: expected an IP address and a port from 1 to \
              65535, such as 127.0.0.1:8053 or [::1]:53"
         )
     })

@@ -138,7 +138,7 @@ fn check(flag: &Flag, key: &str, value: &str) -> Result<(), String> {
         (_, Kind::Unsigned) => "expected a whole number from 0, without a unit".to_owned(),
         (_, Kind::Unsigned32) => format!("expected a whole number from 0 to {}", u32::MAX),
         (_, Kind::Duration) => "expected a duration such as 500ms or 5m".to_owned(),
-        (_, Kind::Choice(words)) => format!("expected one of {}", words.join(", ")),
+        (_, Kind::Choice(choices)) => format!("expected one of {}", choices.join(", ")),
         (Err(why), Kind::Urls) => {
             format!("{why}; write each URL as http://HOST:PORT or https://HOST:PORT")
         }

@@ -55,7 +55,7 @@ pub enum Kind {
     Origins,
     /// Any text.
     Text,
-    /// One of the words in this list.
+    /// One of the choices in this list.
     Choice(&'static [&'static str]),
     /// A log level.
     Level,
@@ -185,7 +185,7 @@ impl Flag {
             Kind::Urls if value.is_empty() => Ok(()),
             Kind::Urls => EndpointUrl::parse_list(value).map(drop).map_err(|e| e.to_string()),
             Kind::Origins => crate::origins::parse(value).map(drop).map_err(|e| e.to_string()),
-            Kind::Choice(words) if words.contains(&value) => Ok(()),
+            Kind::Choice(choices) if choices.contains(&value) => Ok(()),
             Kind::Choice(_) => Err("invalid value".to_owned()),
             // For invalid log levels and formats, Go etcd panics and exits with 2; the text is the
             // first line of the panic.

@@ -201,8 +201,8 @@ pub fn parse(
         }
         Err(Stop::LineError(text)) => return Err(ConfigError::Syntax(text)),
     };
-    if let Some(word) = line.words.first() {
-        return Err(ConfigError::Verify(format!("'{word}' is not a valid flag")));
+    if let Some(operand) = line.operands.first() {
+        return Err(ConfigError::Verify(format!("'{operand}' is not a valid flag")));
     }
     let asks_version = line
         .flags

@@ -79,7 +79,7 @@ pub(crate) fn welcome(parts: &Parts) -> Option<Reply> {
     })
 }
 
-/// Answers a request for a file, and rejects an API request from another site. Returns `None` for
+/// Handles a request for a file, and rejects an API request from another site. Returns `None` for
 /// any other request under [`API`].
 #[must_use]
 pub fn screen(parts: &Parts) -> Option<Reply> {

@@ -1,7 +1,7 @@
 //! The JSON gateway under `/v3`: a second way into the API, for clients without gRPC.
 //!
 //! Owns:       paths, headers and HTTP statuses of the gateway.
-//! Uses:       `api::Api`, which answers the calls; the generated descriptors for all JSON.
+//! Uses:       `api::Api`, which handles the calls; the generated descriptors for all JSON.
 //! Never:      knows any specific message type.
 //! Invariants: each response of a stream is one line in an HTTP chunk of its own; a call that waits
 //!             ends when its client disconnects.
@@ -41,7 +41,7 @@ pub(crate) fn method_path(path: &str) -> Option<&str> {
     path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))
 }
 
-/// Answers a request whose path belongs to the gateway.
+/// Handles a request whose path belongs to the gateway.
 pub(crate) async fn respond(
     grpc: &Grpc,
     access: &Access,
@@ -88,7 +88,7 @@ fn route(grpc: &Grpc, mut caller: Caller, parts: &Parts, path: &str) -> Result<E
     Ok(Exchange { api: grpc.api.clone(), calls, observers, trace, index, caller, deadline })
 }
 
-/// Answers a POST. The HTTP status is that of the first response, so the headers wait for it.
+/// Handles a POST. The HTTP status is that of the first response, so the headers wait for it.
 async fn post(
     exchange: Exchange,
     client: Option<ClientProbe>,

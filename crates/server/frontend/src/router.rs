@@ -149,7 +149,7 @@ impl Call for Routed {
     }
 }
 
-/// Answers every request on a client port. Cloning is cheap.
+/// Handles every request on a client port. Cloning is cheap.
 #[derive(Clone)]
 pub struct Router {
     handle: Handle,

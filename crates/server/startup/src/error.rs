@@ -82,7 +82,7 @@ pub enum StartError {
         /// ID of the new cluster, computed from the settings.
         new: types::ClusterId,
     },
-    /// No member of the running cluster answered.
+    /// No member of the running cluster responded.
     #[error(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from \
          the given URLs"
@@ -129,7 +129,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Describes the error if the member's files are damaged.
+    /// Describes the error if the member's files are corrupt.
     pub(crate) fn damage(&self) -> Option<String> {
         match self {
             Self::Boot(error) => error.damage(),

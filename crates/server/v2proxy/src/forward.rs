@@ -24,7 +24,7 @@ use crate::bodies::{Bodies, BodyError};
 use crate::endpoints::Endpoints;
 use crate::metrics::{Dropped, Metrics};
 use crate::reply::{self, Reply};
-use crate::upstream::{Failure, Outgoing, Upstream};
+use crate::upstream::{Outgoing, SendError, Upstream};
 
 /// Headers that apply only to a single connection.
 const HOP_BY_HOP: [HeaderName; 9] = [
@@ -61,7 +61,7 @@ pub(crate) fn new_proxy_id() -> HeaderValue {
 }
 
 impl Forwarder {
-    /// Sends a request to the members until one answers, or returns an error.
+    /// Sends a request to the members until one responds, or returns an error.
     pub(crate) async fn forward(
         &self,
         parts: Parts,
@@ -107,19 +107,21 @@ impl Forwarder {
             let message = "zero endpoints currently available".to_owned();
             return Err((Dropped::NoEndpoints, message));
         }
-        let place = Arc::clone(&self.requests).acquire_owned().await.ok();
+        let permit = Arc::clone(&self.requests).acquire_owned().await.ok();
         let mut tried = 0;
         for endpoint in &endpoints {
             tried += 1;
             let failure = match self.upstream.send(endpoint, request).await {
-                Ok(response) if response.status() == StatusCode::LOOP_DETECTED => Failure::Unsent(
-                    "the URL leads to a proxy, which has returned the request to \
+                Ok(response) if response.status() == StatusCode::LOOP_DETECTED => {
+                    SendError::Unsent(
+                        "the URL leads to a proxy, which has returned the request to \
                         this one"
-                        .to_owned(),
-                ),
+                            .to_owned(),
+                    )
+                }
                 Ok(mut response) => {
                     drop_hop_by_hop(response.headers_mut());
-                    response.body_mut().place = place;
+                    response.body_mut().permit = permit;
                     return Ok(response.map(Either::Right));
                 }
                 Err(failure) => failure,
@@ -130,7 +132,7 @@ impl Forwarder {
             // etcd's proxy repeats writes that may already have been executed. Then a second POST
             // would create a second key, and a second compare-and-swap would fail. The client must
             // be told instead (decision 0033).
-            if matches!(failure, Failure::NoResponse(_)) && !request.method().is_safe() {
+            if matches!(failure, SendError::NoResponse(_)) && !request.method().is_safe() {
                 break;
             }
         }

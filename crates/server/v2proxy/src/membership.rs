@@ -59,7 +59,7 @@ impl Membership {
         }
     }
 
-    /// Returns the client URLs of all members, from the first member that answers.
+    /// Returns the client URLs of all members, from the first member that responds.
     async fn look(&mut self) -> Result<Vec<String>, ClientError> {
         let (_, members) = self.peers.get_members(&self.peer_urls, MEMBERS_TIMEOUT).await?;
         let peer_urls = sorted(members.iter().flat_map(|member| &member.peer_urls));

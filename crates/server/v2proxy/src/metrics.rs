@@ -21,9 +21,9 @@ const BOUNDS: (f64, f64, usize) = (0.0005, 2.0, 13);
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Dropped {
     NoEndpoints,
-    /// One endpoint did not answer.
+    /// One endpoint did not respond.
     NotSent,
-    /// None of the endpoints answered.
+    /// None of the endpoints responded.
     NoResponse,
 }
 

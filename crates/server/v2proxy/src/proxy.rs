@@ -1,4 +1,4 @@
-//! The proxy as its clients see it: connections, and what it answers itself.
+//! The proxy as its clients see it: connections, and what it handles itself.
 //!
 //! Owns:       the task that keeps the list of members up to date.
 //! Uses:       `httpserver` for connections; `forward` for the requests that go to members.

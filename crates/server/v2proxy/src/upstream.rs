@@ -36,9 +36,9 @@ pub(crate) struct Upstream {
     pub(crate) read_timeout: Option<Duration>,
 }
 
-/// Why a member did not answer.
+/// Why a member did not respond.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum SendError {
     /// The member did not receive the request.
     #[error("request not sent: {0}")]
     Unsent(String),
@@ -53,18 +53,18 @@ impl Upstream {
         &self,
         endpoint: &Arc<Endpoint>,
         request: &Outgoing,
-    ) -> Result<Response<MemberBody>, Failure> {
+    ) -> Result<Response<MemberBody>, SendError> {
         let may_repeat = request.method().is_safe();
         while let Some(mut connection) = endpoint.take_connection() {
             match connection.exchange(endpoint.url(), request).await {
                 Ok(response) => return Ok(MemberBody::begin(response, connection, endpoint)),
                 // The member closed an idle connection; that does not mean that it has failed.
-                Err(Broken::Unsent(_)) => {}
-                Err(Broken::Closed(_)) if may_repeat => {}
-                Err(broken) => return Err(broken.into()),
+                Err(ExchangeError::Unsent(_)) => {}
+                Err(ExchangeError::Closed(_)) if may_repeat => {}
+                Err(error) => return Err(error.into()),
             }
         }
-        let mut connection = self.connect(endpoint.url()).await.map_err(Failure::Unsent)?;
+        let mut connection = self.connect(endpoint.url()).await.map_err(SendError::Unsent)?;
         let response = connection.exchange(endpoint.url(), request).await?;
         Ok(MemberBody::begin(response, connection, endpoint))
     }
@@ -108,20 +108,22 @@ pub(crate) struct Connection {
 }
 
 /// Why a request on a connection failed.
-enum Broken {
+enum ExchangeError {
     /// Nothing of the request was sent.
     Unsent(String),
-    /// The member closed the connection before it answered.
+    /// The member closed the connection before it responded.
     Closed(String),
     /// The request failed for any other reason.
     Failed(String),
 }
 
-impl From<Broken> for Failure {
-    fn from(broken: Broken) -> Self {
-        match broken {
-            Broken::Unsent(reason) => Self::Unsent(reason),
-            Broken::Closed(reason) | Broken::Failed(reason) => Self::NoResponse(reason),
+impl From<ExchangeError> for SendError {
+    fn from(error: ExchangeError) -> Self {
+        match error {
+            ExchangeError::Unsent(reason) => Self::Unsent(reason),
+            ExchangeError::Closed(reason) | ExchangeError::Failed(reason) => {
+                Self::NoResponse(reason)
+            }
         }
     }
 }
@@ -131,9 +133,9 @@ impl Connection {
         &mut self,
         url: &PeerUrl,
         request: &Outgoing,
-    ) -> Result<Response<Incoming>, Broken> {
+    ) -> Result<Response<Incoming>, ExchangeError> {
         let ready = self.sender.ready().await;
-        ready.map_err(|error| Broken::Unsent(with_causes(&error)))?;
+        ready.map_err(|error| ExchangeError::Unsent(with_causes(&error)))?;
         let mut request = request.clone();
         request.headers_mut().entry(header::HOST).or_insert_with(|| host_of(url));
         self.sender.try_send_request(request).await.map_err(|mut error| {
@@ -141,9 +143,9 @@ impl Connection {
             let error = error.into_error();
             let reason = with_causes(&error);
             match was_sent {
-                false => Broken::Unsent(reason),
-                true if error.is_incomplete_message() => Broken::Closed(reason),
-                true => Broken::Failed(reason),
+                false => ExchangeError::Unsent(reason),
+                true if error.is_incomplete_message() => ExchangeError::Closed(reason),
+                true => ExchangeError::Failed(reason),
             }
         })
     }
@@ -163,7 +165,7 @@ pub(crate) struct MemberBody {
     connection: Option<Connection>,
     endpoint: Arc<Endpoint>,
     /// Counts the request towards the limit for concurrent requests until the body is dropped.
-    pub(crate) place: Option<OwnedSemaphorePermit>,
+    pub(crate) permit: Option<OwnedSemaphorePermit>,
     /// Marks the client connection as busy.
     pub(crate) busy: Option<Busy>,
 }
@@ -181,7 +183,7 @@ impl MemberBody {
             is_read: false,
             connection,
             endpoint,
-            place: None,
+            permit: None,
             busy: None,
         })
     }

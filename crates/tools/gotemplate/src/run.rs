@@ -18,7 +18,7 @@ use crate::syntax::show::Location;
 use crate::value::{Value, shown};
 
 /// An error quotes this much of the template, so that there is room for the reason.
-const PLACE_MAX_CHARS: usize = 300;
+const LOCATION_MAX_CHARS: usize = 300;
 
 /// The error is boxed to keep the frames of the recursion small.
 type Step<T> = Result<T, Box<Error>>;
@@ -40,7 +40,7 @@ struct Run<'t, 'c, 'd> {
     /// Its variables, the innermost last.
     variables: Vec<(&'t str, Value)>,
     /// The most recently evaluated node, for error messages.
-    place: Location<'t>,
+    location: Location<'t>,
     depth: usize,
     /// The error for the first key that consul-template would wait for.
     waiting: Option<Error>,
@@ -55,7 +55,7 @@ pub(crate) fn run(tree: &Tree, context: &mut Context, dot: &Value) -> Result<Vec
         out: Vec::new(),
         name: name.clone(),
         variables: vec![("$", dot.clone())],
-        place: Location::Text(0),
+        location: Location::Text(0),
         depth: 0,
         waiting: None,
     };
@@ -70,9 +70,10 @@ pub(crate) fn run(tree: &Tree, context: &mut Context, dot: &Value) -> Result<Vec
 
 impl<'t> Run<'t, '_, '_> {
     fn error(&self, reason: &str) -> Box<Error> {
-        let (name, place) = (gojson::quote(&self.name), self.place.show(self.tree));
-        let reason = format!("executing {name} at <{}>: {reason}", cut(&place, PLACE_MAX_CHARS));
-        Box::new(self.tree.error(self.place.offset(), &reason))
+        let (name, location) = (gojson::quote(&self.name), self.location.show(self.tree));
+        let reason =
+            format!("executing {name} at <{}>: {reason}", cut(&location, LOCATION_MAX_CHARS));
+        Box::new(self.tree.error(self.location.offset(), &reason))
     }
 
     fn placed(&self, result: Result<(), String>) -> Step<()> {
@@ -114,7 +115,7 @@ impl<'t> Run<'t, '_, '_> {
     }
 
     fn text(&mut self, at: usize) -> Step<Flow> {
-        self.place = Location::Text(at);
+        self.location = Location::Text(at);
         let written = append(&mut self.out, &self.tree.literal(at));
         self.placed(written).map(|()| Flow::Done)
     }
@@ -125,7 +126,7 @@ impl<'t> Run<'t, '_, '_> {
             Value::Absent => append(&mut self.out, format::NO_VALUE),
             value => format::write(&mut self.out, &value),
         };
-        self.place = Location::Pipeline(pipe);
+        self.location = Location::Pipeline(pipe);
         self.placed(written).map(|()| Flow::Done)
     }
 
@@ -172,7 +173,7 @@ impl<'t> Run<'t, '_, '_> {
     }
 
     fn begin_turn(&mut self, pipe: &'t PipeNode, index: Value, item: &Value) -> Step<()> {
-        self.place = Location::Pipeline(pipe);
+        self.location = Location::Pipeline(pipe);
         let counted = self.context.budget.step();
         self.placed(counted)?;
         if let [first, _] = &pipe.decl[..] {
@@ -185,7 +186,7 @@ impl<'t> Run<'t, '_, '_> {
     }
 
     fn template(&mut self, dot: &Value, node: &'t TemplateNode) -> Step<Flow> {
-        self.place = Location::Call(node);
+        self.location = Location::Call(node);
         let name = self.tree.literal(node.pos.offset);
         let Some(body) = self.tree.bodies.get(&name) else {
             return Err(self.error(&format!("template {} not defined", gojson::quote(&name))));

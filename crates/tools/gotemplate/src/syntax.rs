@@ -92,8 +92,8 @@ impl Tree {
             return (0, error.to_string());
         };
         // The masked source is a single line, and `gotmpl` counts columns in characters from 1.
-        let place = masked.char_indices().nth(col.saturating_sub(1));
-        let at = place.map_or(masked.len(), |(at, _)| at);
+        let position = masked.char_indices().nth(col.saturating_sub(1));
+        let at = position.map_or(masked.len(), |(at, _)| at);
         let reason = match message.as_str() {
             "empty command" => "missing value for command".to_owned(),
             it if it.starts_with("expected ") => {

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_plain_word_ends_the_flags() {
+    fn the_first_operand_ends_the_flags() {
         let (flags, caller) = parse("-table t --watch=false -onetime true -noop").unwrap();
         assert!(flags.is("onetime") && !flags.is("noop") && !flags.is("watch"));
         assert_eq!(caller, Caller::Confd);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_and_help_print_the_usage() {
+    fn errors_and_help_print_the_usage() {
         for (line, code, text) in [
             ("-bogus", 2, "flag provided but not defined: -bogus\nUsage of confd:\n"),
             ("-interval x", 2, "invalid value \"x\" for flag -interval: parse error\nUsage"),

@@ -37,7 +37,7 @@ pub(crate) struct Job {
 
 /// How a job has ended.
 pub(crate) struct Report {
-    pub(crate) result: Result<Done, Failure>,
+    pub(crate) result: Result<Done, JobError>,
     /// What the template has asked for, if it was rendered.
     pub(crate) wanted: Option<BTreeSet<Wanted>>,
     pub(crate) digest: Option<u64>,
@@ -56,8 +56,8 @@ pub(crate) enum Done {
 }
 
 /// Why a job has failed.
-pub(crate) enum Failure {
-    Read(store::Failure),
+pub(crate) enum JobError {
+    Read(store::ReadError),
     Template(String),
     /// consul-template's `key` has named this key, which does not exist.
     AbsentKey(String),
@@ -127,10 +127,10 @@ impl Job {
         report
     }
 
-    async fn attempt(self: &Arc<Self>, report: &mut Report) -> Result<Done, Failure> {
+    async fn attempt(self: &Arc<Self>, report: &mut Report) -> Result<Done, JobError> {
         let resource = &self.plan.resource;
         let needs = needs(resource, &self.wanted, &self.settings);
-        let mut found = self.store.read(&needs).await.map_err(Failure::Read)?;
+        let mut found = self.store.read(&needs).await.map_err(JobError::Read)?;
         if let Some(grace) = &self.grace {
             drop_out_of_service(&mut report.expiring, &self.store.v3).await;
             let count = grace.restore(&mut report.expiring, &needs, &mut found);
@@ -166,7 +166,7 @@ impl Job {
                 // name.
                 let error = error.replace(&*staged.path.to_string_lossy(), "{{.src}}");
                 let dest = resource.dest.display();
-                Failure::File(format!("Config check failed: {error} ({dest} is unchanged)"))
+                JobError::File(format!("Config check failed: {error} ({dest} is unchanged)"))
             })?;
             self.settings.log.debug(format_args!("Output: {output}"));
         }
@@ -180,14 +180,14 @@ impl Job {
     async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, JobError> {
         let job = Arc::clone(self);
         // The engine ends when no job holds the store any more, so the job is dropped last.
         let done = tokio::task::spawn_blocking(move || (work(&job), job)).await;
-        done.map(|(result, _)| result).map_err(|error| Failure::File(error.to_string()))
+        done.map(|(result, _)| result).map_err(|error| JobError::File(error.to_string()))
     }
 
-    fn render(&self, found: &Found) -> (BTreeSet<Wanted>, Result<Step, Failure>) {
+    fn render(&self, found: &Found) -> (BTreeSet<Wanted>, Result<Step, JobError>) {
         let data =
             Data { keys: Arc::new(self.keys(found)), services: Arc::new(self.services(found)) };
         let rendered = self.plan.template.render(&data);
@@ -195,10 +195,10 @@ impl Job {
             _ if !rendered.wanted.is_subset(&self.wanted) => Ok(Step::Done(Done::Incomplete)),
             Ok(text) => self.compare(text),
             Err(error) if error.absent_key().is_some() => {
-                Err(Failure::AbsentKey(error.to_string()))
+                Err(JobError::AbsentKey(error.to_string()))
             }
-            Err(error) if rendered.has_lookup_failed => Err(Failure::Lookup(error.to_string())),
-            Err(error) => Err(Failure::Template(error.to_string())),
+            Err(error) if rendered.has_lookup_failed => Err(JobError::Lookup(error.to_string())),
+            Err(error) => Err(JobError::Template(error.to_string())),
         };
         (rendered.wanted, step)
     }
@@ -251,20 +251,20 @@ impl Job {
         services
     }
 
-    fn compare(&self, text: Vec<u8>) -> Result<Step, Failure> {
+    fn compare(&self, text: Vec<u8>) -> Result<Step, JobError> {
         let (resource, log, output) =
             (&self.plan.resource, &self.settings.log, self.settings.output);
         let (dest, name) = (&resource.dest, resource.dest.display());
         let unwritable = |error| self.unwritable(&error);
         if output == Output::PrintText {
-            preview::print_text(dest, &text).map_err(Failure::File)?;
+            preview::print_text(dest, &text).map_err(JobError::File)?;
             return Ok(Step::Done(Done::Unchanged));
         }
         if let Some(directory) =
             dest.parent().filter(|it| resource.is_from_flag() && *it != "" && !it.exists())
         {
             if output == Output::PrintDifference {
-                preview::print_difference(dest, None, &text).map_err(Failure::File)?;
+                preview::print_difference(dest, None, &text).map_err(JobError::File)?;
                 return Ok(Step::Done(Done::Unchanged));
             }
             std::fs::create_dir_all(directory).map_err(unwritable)?;
@@ -297,7 +297,7 @@ impl Job {
         }
         if output == Output::PrintDifference {
             let (old, new) = destination.texts();
-            preview::print_difference(dest, old, new).map_err(Failure::File)?;
+            preview::print_difference(dest, old, new).map_err(JobError::File)?;
             log.warning(format_args!("Noop mode enabled. {name} will not be modified"));
             return Ok(Step::Done(Done::Unchanged));
         }
@@ -337,8 +337,8 @@ impl Job {
         Ok(Done::Written(mark))
     }
 
-    fn unwritable(&self, error: &io::Error) -> Failure {
-        Failure::File(format!(
+    fn unwritable(&self, error: &io::Error) -> JobError {
+        JobError::File(format!(
             "Cannot write {}: {}",
             self.plan.resource.dest.display(),
             io_text(error)

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_name_line_and_column() {
+    fn errors_name_line_and_column() {
         for (lines, expected) in [
             ("mode = \"rw\"", "line 4, column 8: mode: \"rw\" is not an octal mode"),
             ("mode = \"17777\"", "line 4, column 8: mode: "),

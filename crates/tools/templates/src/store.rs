@@ -117,12 +117,12 @@ impl Found {
         value: Bytes,
         version: u64,
         expiry: Option<Expiry>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ReadError> {
         (&key, &value, version).hash(&mut self.hasher);
         self.bytes += key.len() + value.len();
         if self.bytes > READ_MAX_BYTES {
             let text = format!("the keys exceed {} MiB; select fewer keys", READ_MAX_BYTES >> 20);
-            return Err(Failure::Refused(text));
+            return Err(ReadError::Refused(text));
         }
         self.expiries.extend(expiry.map(|expiry| (key.clone(), expiry)));
         self.values.entry(key).or_insert(value);
@@ -132,7 +132,7 @@ impl Found {
 
 /// Why a read has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Failure {
+pub(crate) enum ReadError {
     /// No member responds, which affects all templates.
     Outage(String),
     Refused(String),
@@ -143,7 +143,7 @@ pub(crate) struct Store {
     pub(crate) backend: Backend,
     pub(crate) v2: V2,
     pub(crate) v3: Client,
-    outage: Mutex<Option<(Instant, Failure)>>,
+    outage: Mutex<Option<(Instant, ReadError)>>,
     /// Whether v3 has ever returned a key. Once it has, a failed v3 read is an error.
     is_v3_used: AtomicBool,
     v3_closed_at: Mutex<Option<Instant>>,
@@ -186,13 +186,13 @@ impl Store {
     }
 
     /// Reads all keys of v3 at one revision, and all of v2 at one index.
-    pub(crate) async fn read(&self, needs: &Needs) -> Result<Found, Failure> {
+    pub(crate) async fn read(&self, needs: &Needs) -> Result<Found, ReadError> {
         let outage = || self.outage.lock();
         if let Some((_, failure)) = outage().as_ref().filter(|it| it.0.elapsed() < OUTAGE_MEMORY) {
             return Err(failure.clone());
         }
         let found = self.read_both(needs).await;
-        if let Err(failure @ Failure::Outage(_)) = &found {
+        if let Err(failure @ ReadError::Outage(_)) = &found {
             *outage() = Some((Instant::now(), failure.clone()));
         }
         found
@@ -203,7 +203,7 @@ impl Store {
         *self.outage.lock() = None;
     }
 
-    async fn read_both(&self, needs: &Needs) -> Result<Found, Failure> {
+    async fn read_both(&self, needs: &Needs) -> Result<Found, ReadError> {
         let (mut found, mut absent) = (Found::default(), BTreeMap::new());
         let mut for_v3 = outermost(&needs.keys);
         let mut in_v2 = BTreeSet::new();
@@ -225,7 +225,7 @@ impl Store {
         let mut denied = BTreeMap::new();
         for span in outermost(&for_v3) {
             match self.read_v3(&span, &mut found).await {
-                Err(Failure::Refused(error)) if is_denial(&error) => {
+                Err(ReadError::Refused(error)) if is_denial(&error) => {
                     denied.insert(span, error);
                 }
                 read => read?,
@@ -244,7 +244,7 @@ impl Store {
             let other = span.other_spelling();
             if !needs.keys.contains(&other) || denied.keys().any(|it| it.has(other.key.as_bytes()))
             {
-                return Err(Failure::Refused(error.clone()));
+                return Err(ReadError::Refused(error.clone()));
             }
         }
         // If v3 has never been written to, confd's rule for v2 applies.
@@ -252,7 +252,7 @@ impl Store {
             absent.into_values().flatten().next().filter(|_| needs.are_keys_required)
             && (self.backend == Backend::V2 || (found.revision == 1 && self.v2.has_keys().await?))
         {
-            return Err(Failure::Refused(error));
+            return Err(ReadError::Refused(error));
         }
         Ok(found)
     }
@@ -269,14 +269,14 @@ impl Store {
     }
 
     /// Reads a span that v2 has too. A user of v2 may have no access to v3, as behind a v2 proxy.
-    async fn read_v3_if_served(&self, span: &Subtree, found: &mut Found) -> Result<(), Failure> {
+    async fn read_v3_if_served(&self, span: &Subtree, found: &mut Found) -> Result<(), ReadError> {
         let closed_at = || self.v3_closed_at.lock();
         let may_close = !self.is_v3_used.load(Relaxed) && found.revision == 0;
         if may_close && closed_at().is_some_and(|at| at.elapsed() < CLOSED_MEMORY) {
             return Ok(());
         }
         match self.read_v3(span, found).await {
-            Err(Failure::Refused(error)) if is_denial(&error) => Ok(()),
+            Err(ReadError::Refused(error)) if is_denial(&error) => Ok(()),
             // If v2 still responds and v3 then fails again, v3 is not served, which is not an
             // outage.
             Err(_)
@@ -296,7 +296,7 @@ impl Store {
     }
 
     /// Reads at `found.revision`. If that is 0, reads at the current revision and stores it there.
-    async fn read_v3(&self, span: &Subtree, found: &mut Found) -> Result<(), Failure> {
+    async fn read_v3(&self, span: &Subtree, found: &mut Found) -> Result<(), ReadError> {
         let request = |(key, end): (String, String)| RangeRequest {
             key: key.into(),
             range_end: end.into(),
@@ -336,13 +336,13 @@ impl Store {
         }
     }
 
-    fn failure(&self, span: &Subtree, error: &Error) -> Failure {
+    fn failure(&self, span: &Subtree, error: &Error) -> ReadError {
         // The timeout can fire in the member or in the client; both get the same message.
         if error.is_passing() || error.to_string() == "context deadline exceeded" {
             let cause = error.connection_failure().unwrap_or_else(|| error.to_string());
             return outage(&self.v3.endpoints().join(", "), &cause);
         }
-        Failure::Refused(format!("Cannot read {:?}: {error}", span.key))
+        ReadError::Refused(format!("Cannot read {:?}: {error}", span.key))
     }
 }
 
@@ -351,10 +351,10 @@ pub(crate) fn is_denial(text: &str) -> bool {
     text.contains("etcdserver: permission denied")
 }
 
-fn outage(endpoints: &str, cause: &str) -> Failure {
+fn outage(endpoints: &str, cause: &str) -> ReadError {
     let remedy =
         cli::connection_hint(cause, TLS_FLAGS).map(|it| format!("; {it}")).unwrap_or_default();
-    Failure::Outage(format!(
+    ReadError::Outage(format!(
         "No response from {endpoints}, so files are unchanged: {cause}{remedy}"
     ))
 }

@@ -259,7 +259,7 @@ async fn ask(client: &mut DuplexStream) {
 
 #[tokio::test]
 async fn a_client_may_be_idle_but_must_complete_a_request_head() {
-    let (mut patient, seen) = serve(ConnectionSlot::unlimited());
+    let (mut idle, seen) = serve(ConnectionSlot::unlimited());
     let mut halting = Vec::new();
     for begun in ["GET", "GET / HTTP/1.1\r\n", "GET / HTTP/1.1\r\nHost: m\r\n\r"] {
         let (mut client, _) = serve(ConnectionSlot::unlimited());
@@ -272,10 +272,10 @@ async fn a_client_may_be_idle_but_must_complete_a_request_head() {
         ended(&mut client).await;
     }
     assert!(began.elapsed() >= HEAD_TIME / 2);
-    ask(&mut patient).await;
-    let early = tokio::time::timeout(HEAD_TIME + HEAD_TIME / 4, patient.read_u8()).await;
+    ask(&mut idle).await;
+    let early = tokio::time::timeout(HEAD_TIME + HEAD_TIME / 4, idle.read_u8()).await;
     assert!(early.is_err(), "{early:?} before there was a request");
-    ask(&mut patient).await;
+    ask(&mut idle).await;
     assert_eq!(seen.lock().len(), 2);
 }
 

@@ -17,7 +17,7 @@ use super::{PendingRequest, RequestBody};
 /// The future that produces a response. It cannot fail.
 pub type ResponseFuture<B> = Pin<Box<dyn Future<Output = Result<Response<B>, Infallible>> + Send>>;
 
-/// Answers the requests of one connection. It keeps `pending` until the response starts.
+/// Handles the requests of one connection. It keeps `pending` until the response starts.
 pub trait Handler: Unpin {
     /// The body of a response.
     type Body: ResponseBody;
@@ -42,7 +42,7 @@ pub trait Handler: Unpin {
         Arc::default()
     }
 
-    /// Answers an HTTP/1 request.
+    /// Handles an HTTP/1 request.
     fn respond(
         &self,
         request: Request<RequestBody>,

@@ -11,7 +11,7 @@
 //!
 //! Owns:       the connection, its flow-control windows and its pings; the calls, which all run in
 //!             the connection's task, so that one write sends all responses that are ready.
-//! Uses:       `h2`; the caller supplies the function that answers requests.
+//! Uses:       `h2`; the caller supplies the function that handles requests.
 //! Never:      closes a connection because the client has sent many well-formed frames.
 //! Invariants: streams and connections hold no more unread payload than their windows in [`Limits`].
 //! Source:     RFC 9113; docs/decisions/0041-http2-without-hyper.md.
@@ -45,7 +45,7 @@ use window::Growth;
 pub(crate) use body::Received;
 
 /// Size limit of the headers of one request, as `h2` counts it. A request with larger headers is
-/// answered with status 431.
+/// refused with status 431.
 const HEADERS_MAX_BYTES: u32 = 16 << 10;
 /// `h2` closes the connection when this many calls are cancelled before the server has accepted
 /// them. This limit is never reached: each such call takes two frames with at least 4 bytes of
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_neither_reads_nor_answers_pings_is_disconnected() {
+    async fn a_client_that_neither_reads_nor_acknowledges_pings_is_disconnected() {
         let (ours, mut theirs) = tokio::io::duplex(1024);
         let route = |_| -> ResponseFuture<Page> {
             let body = Full::new(vec![0; RESPONSE_BYTES].into()).map_err(Into::into).boxed();

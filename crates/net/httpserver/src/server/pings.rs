@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn pings_after_sent_data_and_ping_answers_are_allowed() {
+    fn pings_after_sent_data_and_ping_acks_are_allowed() {
         let mut pings = Pings::new(Some(Duration::from_secs(5)));
         let now = Instant::now();
         for _ in 0..20 {

@@ -22,7 +22,7 @@ use crate::Input;
 use crate::refusals::note_http2_error;
 
 /// How many bytes the server buffers from a client that sends ahead while its request is still
-/// being answered. A client that sends more is treated as disconnected: as long as unread data
+/// being served. A client that sends more is treated as disconnected: as long as unread data
 /// remains, the server cannot see whether the client has closed the connection.
 const AHEAD_MAX_BYTES: usize = 16 * 1024;
 /// Maximum number of written bytes that are held back until a flush. A write that would exceed
@@ -88,7 +88,7 @@ impl ClientProbe {
         self.0.poll_disconnected(context)
     }
 
-    /// Switches protocols. The caller must answer the current request with status 101.
+    /// Switches protocols. The caller must respond to the current request with status 101.
     pub fn upgrade(&self, upgrade: Upgrade) {
         self.0.upgrade(upgrade);
     }

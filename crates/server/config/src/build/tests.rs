@@ -7,7 +7,7 @@ use crate::load::{NoteLevel, Outcome, parse};
 
 fn run(line: &str, environment: &[(&str, &str)]) -> Result<(Config, Vec<Note>), ConfigError> {
     let arguments: Vec<String> =
-        line.split(' ').filter(|word| !word.is_empty()).map(str::to_owned).collect();
+        line.split(' ').filter(|argument| !argument.is_empty()).map(str::to_owned).collect();
     let environment: Vec<(String, String)> =
         environment.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
     let host = || Some(IpAddr::V4(Ipv4Addr::new(10, 9, 8, 7)));
@@ -136,7 +136,7 @@ fn unsupported_flags_and_variables_are_refused() {
             Kind::Bool if flag.default == "true" => "false",
             Kind::Bool => "true",
             Kind::Duration => "17s",
-            Kind::Choice(words) => words[words.len() - 1],
+            Kind::Choice(choices) => choices[choices.len() - 1],
             Kind::Urls => "http://127.0.0.1:1",
             _ => "17",
         };
@@ -320,19 +320,19 @@ fn compaction_and_warnings_have_defaults_and_older_names() {
 
 #[test]
 fn hosts_and_origins() {
-    let words = |line: &str| {
+    let allowed = |line: &str| {
         let config = config_of(line);
         let list = |set: Option<std::collections::BTreeSet<String>>| {
             set.map(|set| set.into_iter().collect::<Vec<_>>().join(" "))
         };
         (list(config.flags.host_whitelist.0), list(config.flags.cors.0))
     };
-    assert_eq!(words(""), (None, None));
-    assert_eq!(words("--host-whitelist=* --cors=*"), (None, None));
-    assert_eq!(words("--host-whitelist=b,a,*").0, None);
-    assert_eq!(words("--host-whitelist=b,a").0, Some("a b".to_owned()));
-    assert_eq!(words("--host-whitelist=").0, Some(String::new()));
-    assert_eq!(words("--cors=http://b:1,http://a:2").1, Some("http://a:2 http://b:1".to_owned()));
+    assert_eq!(allowed(""), (None, None));
+    assert_eq!(allowed("--host-whitelist=* --cors=*"), (None, None));
+    assert_eq!(allowed("--host-whitelist=b,a,*").0, None);
+    assert_eq!(allowed("--host-whitelist=b,a").0, Some("a b".to_owned()));
+    assert_eq!(allowed("--host-whitelist=").0, Some(String::new()));
+    assert_eq!(allowed("--cors=http://b:1,http://a:2").1, Some("http://a:2 http://b:1".to_owned()));
     for (value, reason) in [
         ("x", "URL scheme must be http, https, unix, or unixs: x"),
         ("http://a:1/b", "URL must not contain a path: http://a:1/b"),

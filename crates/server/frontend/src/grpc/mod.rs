@@ -1,7 +1,7 @@
 //! The gRPC transport for the API, with the error messages that grpc-go itself would send.
 //!
 //! Owns:       the headers and the framing of a call, and its counters.
-//! Uses:       `api::Api`, which answers the call.
+//! Uses:       `api::Api`, which handles the call.
 //! Never:      knows what a method does, or who may call it.
 //! Invariants: a message is never buffered beyond the receive limit; each call is counted once.
 //! Source:     etcd's v3 API; grpc-go 1.82.
@@ -47,7 +47,7 @@ pub struct GrpcOptions {
     pub warning_unary_request_duration: Duration,
 }
 
-/// Answers the gRPC calls of a member.
+/// Handles the gRPC calls of a member.
 pub struct Grpc {
     pub(crate) api: Arc<Api>,
     pub(crate) observers: Arc<Observers>,
@@ -143,7 +143,7 @@ impl Accepted {
     }
 }
 
-/// What the response needs besides the answer.
+/// What the response needs besides the result of the call.
 struct Reply {
     /// The call's metrics.
     account: Box<Account>,

@@ -64,7 +64,7 @@ impl Body for Outgoing {
             }
             Some(Output::Many(responses)) => ready!(responses.poll_batch(context)),
             Some(Output::Large(large)) => {
-                // The call counts as answered now, because how long the rest takes is up to the
+                // The call counts as served now, because how long the rest takes is up to the
                 // client.
                 if let Some(mut account) = account.take() {
                     *transfer = large.transfer();

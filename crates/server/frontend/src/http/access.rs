@@ -129,8 +129,8 @@ mod tests {
 
     use super::*;
 
-    fn set(words: &[&str]) -> Option<BTreeSet<String>> {
-        Some(words.iter().map(|word| (*word).to_owned()).collect())
+    fn set(names: &[&str]) -> Option<BTreeSet<String>> {
+        Some(names.iter().map(|name| (*name).to_owned()).collect())
     }
 
     fn refused(hosts: &[&str], host: &str) -> bool {

@@ -1,4 +1,4 @@
-//! Answers requests for `/health`, `/livez` and `/readyz`.
+//! Handles requests for `/health`, `/livez` and `/readyz`.
 
 use ::http::StatusCode;
 use ::http::request::Parts;
@@ -10,7 +10,7 @@ use super::member::Member;
 use super::metrics::Metrics;
 use super::reply::{self, Reply};
 
-/// Answers `/health`: checks for alarms, then for a leader, then reads one key. The first of these
+/// Handles `/health`: checks for alarms, then for a leader, then reads one key. The first of these
 /// checks that fails is the reason in the response.
 pub(crate) async fn health(member: &impl Member, metrics: &Metrics, parts: &Parts) -> Reply {
     let query = parts.uri.query();
@@ -131,7 +131,7 @@ impl Probe {
         Some(Self { kind, checks: &checks[at..=at], excludes: false })
     }
 
-    /// Runs the selected checks. Answers `ok`, or status 503 with one line per check.
+    /// Runs the selected checks. Responds with `ok`, or status 503 with one line per check.
     pub(crate) async fn respond(
         self,
         member: &impl Member,

@@ -95,7 +95,7 @@ impl HttpContext {
     }
 }
 
-/// Answers a request that is neither gRPC nor below `/v2`.
+/// Handles a request that is neither gRPC nor below `/v2`.
 pub async fn respond(handle: &Handle, context: &HttpContext, parts: Parts) -> Response<Bytes> {
     let reply = match preflight(&parts) {
         Preflight::Done(reply) => return reply,
@@ -125,15 +125,15 @@ pub(crate) fn refusal(parts: &Parts) -> Option<Reply> {
 pub(crate) enum Preflight {
     /// The request must be routed by this decoded, clean path.
     Route(String),
-    /// The request is already answered with this reply.
+    /// The request already has this reply.
     Done(Reply),
 }
 
-/// Answers the requests that Go's server and etcd's outer handler answer before routing: OPTIONS,
+/// Handles the requests that Go's server and etcd's outer handler handle before routing: OPTIONS,
 /// malformed paths and paths that must be cleaned.
 pub(crate) fn preflight(parts: &Parts) -> Preflight {
     if parts.method == Method::OPTIONS && parts.uri.path() == "*" {
-        // `OPTIONS *` asks about the whole server. Go's HTTP server answers it, and etcd's handlers
+        // `OPTIONS *` asks about the whole server. Go's HTTP server handles it, and etcd's handlers
         // never see it.
         return Preflight::Done(reply::empty(StatusCode::OK));
     }

@@ -6,7 +6,7 @@ use types::{EtcdError, NodeId};
 use super::member::fake::FakeMember;
 use super::*;
 
-/// Answers a request as [`respond`] does, but for a fake member and without `/metrics`.
+/// Handles a request as [`respond`] does, but for a fake member and without `/metrics`.
 pub(crate) async fn respond_as(member: &FakeMember, parts: &Parts) -> Reply {
     respond_with(member, &HttpContext::with_version("3.5.33".to_owned(), true), parts).await
 }

@@ -70,7 +70,7 @@ fn single(kind: &Kind, json: &Json) -> Result<Value, String> {
 
 fn enum_number(kind: &EnumDescriptor, json: &Json) -> Result<i32, String> {
     let number = match json {
-        Json::Text(word) => kind.get_value_by_name(word).map(|value| value.number()),
+        Json::Text(variant) => kind.get_value_by_name(variant).map(|value| value.number()),
         _ => integer(json),
     };
     number.ok_or_else(|| {

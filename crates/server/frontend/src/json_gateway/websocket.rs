@@ -30,7 +30,7 @@ pub(super) fn is_requested(parts: &Parts) -> bool {
     parts.method == Method::GET && protocol.is_some_and(|it| it.eq_ignore_ascii_case(b"websocket"))
 }
 
-/// Answers the handshake. The call starts when the reply has been sent.
+/// Handles the handshake. The call starts when the reply has been sent.
 pub(super) fn accept(mut exchange: Exchange, access: &Access, parts: &Parts) -> Reply {
     let text = |name| parts.headers.get(name).map(|value| value.to_str().unwrap_or_default());
     // Browsers do not apply CORS to WebSocket, so the server checks the origin.

@@ -10,7 +10,7 @@
 //! Source:     etcd 3.4's v2 API; docs/decisions/0030-v2-auth.md.
 
 mod access;
-mod failure;
+mod error;
 mod roles;
 mod switch;
 mod users;
@@ -27,7 +27,7 @@ use http_body::Body;
 use types::limits::V2_JSON_MAX_BYTES;
 use v2auth::AuthError;
 
-use self::failure::Failure;
+use self::error::AuthRequestError;
 use super::form;
 use super::set_cluster_id;
 use crate::http::member::Member;
@@ -89,7 +89,7 @@ impl<'a> AuthPath<'a> {
     }
 }
 
-/// Answers a request that reads or changes users, roles, or whether auth is enabled.
+/// Handles a request that reads or changes users, roles, or whether auth is enabled.
 pub(super) async fn respond<M, B>(
     member: &M,
     auth: &Auth,
@@ -102,7 +102,7 @@ where
     B: Body<Data = Bytes> + Unpin + Send,
 {
     if target == AuthPath::TooDeep {
-        return Failure::from(AuthError::InvalidPath).into_reply();
+        return AuthRequestError::from(AuthError::InvalidPath).into_reply();
     }
     let method = &parts.method;
     if !target.methods().split(',').any(|allowed| allowed == method.as_str()) {
@@ -133,7 +133,7 @@ where
         (_, AuthPath::Role(name)) => roles::get(member, name).await,
         (_, AuthPath::Enable | AuthPath::TooDeep) => Ok(switch::get(member)),
     };
-    let mut reply = outcome.unwrap_or_else(Failure::into_reply);
+    let mut reply = outcome.unwrap_or_else(AuthRequestError::into_reply);
     set_cluster_id(reply.headers_mut(), member.cluster_id());
     reply
 }
@@ -155,7 +155,7 @@ async fn read_text<B>(
     auth: &Auth,
     parts: &Parts,
     body: B,
-) -> Result<String, Failure>
+) -> Result<String, AuthRequestError>
 where
     B: Body<Data = Bytes> + Unpin + Send,
 {
@@ -166,8 +166,8 @@ where
             access::require_root(member, auth, parts).await?;
             Ok(path::text(bytes.into()))
         }
-        Err(form::BodyError::TooLarge) => Err(Failure::TooLarge),
-        Err(form::BodyError::Busy) => Err(Failure::Busy),
+        Err(form::BodyError::TooLarge) => Err(AuthRequestError::TooLarge),
+        Err(form::BodyError::Busy) => Err(AuthRequestError::Busy),
         Err(form::BodyError::Silent | form::BodyError::Broken) => {
             Err(AuthError::InvalidJson.into())
         }
@@ -176,9 +176,9 @@ where
 
 /// Refuses a malformed query in requests that read lists or single users, although these requests
 /// use no parameters. etcd parses the query late and reports an internal error.
-fn check_query(parts: &Parts) -> Result<(), Failure> {
+fn check_query(parts: &Parts) -> Result<(), AuthRequestError> {
     let query = parts.uri.query().unwrap_or_default();
-    crate::http::form::each(query.as_bytes(), |_, _| {}).map_err(Failure::Internal)
+    crate::http::form::each(query.as_bytes(), |_, _| {}).map_err(AuthRequestError::Internal)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Answers requests for `/v2/keys`: executes the request and formats the reply.
+//! Handles requests for `/v2/keys`: executes the request and formats the reply.
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -31,7 +31,7 @@ const METHODS: &str = "HEAD,GET,PUT,POST,DELETE";
 
 /// Why a request for a key failed.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(super) enum KeysError {
     /// The request is invalid or the v2 store refused it.
     Keys(V2Error),
     /// The cluster returned an error, or the result is unknown.
@@ -41,7 +41,7 @@ pub(super) enum Failure {
     TooNew(String),
 }
 
-impl Failure {
+impl KeysError {
     /// The HTTP status under which the metrics count this failure. As in etcd, all failures except
     /// errors of the v2 store count as 500.
     fn counted_as(&self) -> u16 {
@@ -52,19 +52,19 @@ impl Failure {
     }
 }
 
-impl From<V2Error> for Failure {
+impl From<V2Error> for KeysError {
     fn from(error: V2Error) -> Self {
         Self::Keys(error)
     }
 }
 
-impl From<EtcdError> for Failure {
+impl From<EtcdError> for KeysError {
     fn from(error: EtcdError) -> Self {
         Self::Cluster(error)
     }
 }
 
-/// Answers a request for a key. The key is the part of the path after `/v2/keys`.
+/// Handles a request for a key. The key is the part of the path after `/v2/keys`.
 pub(super) async fn respond<M, B>(
     member: &M,
     context: &HttpContext,
@@ -187,7 +187,7 @@ async fn execute(
     operation: Operation,
     request: &mut V2Request,
     author: &Author<'_>,
-) -> Result<Outcome, Failure> {
+) -> Result<Outcome, KeysError> {
     match operation {
         Operation::Write => {
             let event = write(member, std::mem::take(request), author).await?;
@@ -209,7 +209,7 @@ async fn execute(
     })
 }
 
-async fn watch(member: &impl Member, request: &V2Request) -> Result<Outcome, Failure> {
+async fn watch(member: &impl Member, request: &V2Request) -> Result<Outcome, KeysError> {
     let cost = limits::WATCH_STREAM_COST_BYTES + request.path.len();
     let memory =
         Client::current().map(|it| it.acquire_now(Resource::WatchMemory, cost)).transpose()?;
@@ -228,15 +228,15 @@ pub(super) async fn write(
     member: &impl Member,
     request: V2Request,
     author: &Author<'_>,
-) -> Result<Event, Failure> {
+) -> Result<Event, KeysError> {
     if let Some((other, release)) = member.member_without_v2() {
-        return Err(Failure::TooNew(format!(
+        return Err(KeysError::TooNew(format!(
             "v2 writes are refused, because member {} runs {release}, which cannot apply them",
             other.label()
         )));
     }
     if let Some(version) = member.cluster_version().filter(|version| !version.has_v2()) {
-        return Err(Failure::TooNew(format!(
+        return Err(KeysError::TooNew(format!(
             "v2 writes need a cluster version of at most 3.5.0, this cluster is at {version}"
         )));
     }
@@ -289,12 +289,12 @@ fn set_position(member: &impl Member, headers: &mut HeaderMap, index: u64) {
     set_number(headers, RAFT_TERM, position.term.0);
 }
 
-fn failure_reply(failure: Failure) -> Reply {
+fn failure_reply(failure: KeysError) -> Reply {
     let internal = |cause: String| error_reply(&V2Error::new(V2Code::RaftInternal, cause, 0));
     match failure {
-        Failure::Keys(error) => error_reply(&error),
-        Failure::Cluster(error) => internal(error.text().to_owned()),
-        Failure::TooNew(text) => internal(text),
+        KeysError::Keys(error) => error_reply(&error),
+        KeysError::Cluster(error) => internal(error.text().to_owned()),
+        KeysError::TooNew(text) => internal(text),
     }
 }
 

@@ -19,7 +19,7 @@ use crate::http::reply::{self, Reply};
 
 const MEMBERS_METHODS: &str = "GET,POST,DELETE,PUT";
 
-/// Answers requests for `/v2/members` and the paths under it. The caller has checked that the
+/// Handles requests for `/v2/members` and the paths under it. The caller has checked that the
 /// client may change members. This permission is checked again after the request body has arrived.
 pub(super) async fn members<M, B>(
     member: &M,
@@ -50,7 +50,7 @@ where
     reply
 }
 
-/// Answers `/v2/machines` with the client URLs of all members, sorted.
+/// Handles `/v2/machines` with the client URLs of all members, sorted.
 pub(super) fn machines(member: &impl Member, method: &Method) -> Reply {
     if !matches!(*method, Method::GET | Method::HEAD) {
         return reply::method_not_allowed(Some("GET,HEAD"));
@@ -61,7 +61,7 @@ pub(super) fn machines(member: &impl Member, method: &Method) -> Reply {
     reply::text(StatusCode::OK, urls.join(", "))
 }
 
-/// Answers `/v2/leader` with the peer URL of the leader. Only etcd 0.4 has this endpoint.
+/// Handles `/v2/leader` with the peer URL of the leader. Only etcd 0.4 has this endpoint.
 pub(super) async fn leader_url(member: &impl Member, method: &Method) -> Reply {
     if !matches!(*method, Method::GET | Method::HEAD) {
         return reply::not_found();

@@ -105,8 +105,8 @@ where
             }
         }
         Some(Resource::Machines) => members::machines(member, &parts.method).into(),
-        Some(Resource::Auth(place)) => {
-            Box::pin(auth::respond(member, &context.v2_auth, parts, place, body)).await.into()
+        Some(Resource::Auth(auth_path)) => {
+            Box::pin(auth::respond(member, &context.v2_auth, parts, auth_path, body)).await.into()
         }
         Some(Resource::Leader) => members::leader_url(member, &parts.method).await.into(),
         Some(Resource::Stats(stats)) => stats::respond(member, &parts.method, stats).await.into(),
@@ -157,8 +157,8 @@ impl<'a> Resource<'a> {
         if let Some(name) = below("/members") {
             return Some(Self::Members(name.strip_prefix('/').unwrap_or(name)));
         }
-        if let Some(place) = below("/auth") {
-            return auth::AuthPath::of(place).map(Self::Auth);
+        if let Some(auth_path) = below("/auth") {
+            return auth::AuthPath::of(auth_path).map(Self::Auth);
         }
         if let Some(name) = rest.strip_prefix("/stats/") {
             return stats::Stats::of(name).map(Self::Stats);

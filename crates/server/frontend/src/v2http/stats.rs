@@ -1,4 +1,4 @@
-//! Answers `/v2/stats/*`: the statistics of a member in etcd's format.
+//! Handles `/v2/stats/*`: the statistics of a member in etcd's format.
 //!
 //! Source:     Go's `time.Duration.String`.
 
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_have_the_shape_of_etcd() {
+    fn stats_have_etcds_format() {
         let at = |nanos| UNIX_EPOCH + Duration::from_nanos(nanos);
         let stats = OwnStats {
             name: "a".to_owned(),

@@ -141,7 +141,7 @@ async fn replies_equal_those_of_etcd() {
     for exchange in exchanges {
         let Exchange { line, method, target, headers, body, reply } = exchange;
         if target == "/v2/leader" {
-            // This server answers `/v2/leader` like etcd 0.4, not like the recorded etcd
+            // This server handles `/v2/leader` like etcd 0.4, not like the recorded etcd
             // (docs/decisions/0031).
             continue;
         }
@@ -163,7 +163,7 @@ async fn replies_equal_those_of_etcd() {
 }
 
 #[tokio::test]
-async fn options_is_answered_for_every_valid_path() {
+async fn options_is_served_for_every_valid_path() {
     let member = FakeMember::default();
     for (target, status, has_cors) in
         [("/v2/keys//a", 200, true), ("/v2/keys/%zz", 400, false), ("*", 200, false)]

@@ -1,5 +1,5 @@
 //! Tests of the console's guard and headers, and of the limits of `etch.Browse`. The tests in the
-//! repository's folder `console` cover what a browser does with them.
+//! repository's directory `console` cover what a browser does with them.
 
 use std::net::SocketAddr;
 
@@ -96,7 +96,7 @@ fn remote() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn without_auth_the_place_of_the_client_decides() {
+async fn without_auth_access_depends_on_the_clients_address() {
     const OWN: (&str, &str) = ("origin", "http://localhost:2379");
     let (all, reads, none) = ("rrw", "rr", "");
     // The expected powers are those without the flag, with `--console-write=true`, and with false.

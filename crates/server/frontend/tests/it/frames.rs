@@ -193,7 +193,7 @@ async fn unread_messages_block_only_their_own_stream() {
 
 /// A request that arrives with its headers takes a shorter path than one that follows them.
 #[tokio::test]
-async fn a_request_is_answered_however_its_frames_arrive() {
+async fn a_request_is_served_however_its_frames_arrive() {
     let member = Setup::new().start().await;
     let mut client = Client::open(&member).await;
     let message = raw::frame(&RangeRequest { key: "k".into(), ..RangeRequest::default() });
@@ -207,7 +207,7 @@ async fn a_request_is_answered_however_its_frames_arrive() {
                 frame(DATA, END_STREAM, stream, &message[cut..]),
             ];
             client.send(frames[..frames_at_once].concat());
-            // The answer to a later call shows that the server has read these frames.
+            // The response to a later call shows that the server has read these frames.
             let mut received = client.responded(streams.next().unwrap()).await;
             client.send(frames[frames_at_once..].concat());
             while !received.iter().any(|it| it.stream == stream && it.flags & END_STREAM != 0) {
@@ -239,7 +239,7 @@ async fn data_after_the_end_of_a_call_is_ignored() {
     for stream in &calls {
         client.call(*stream, "/etcdserverpb.KV/Unknown");
     }
-    // The server answers each call early, and then resets its stream because the rest of the
+    // The server handles each call early, and then resets its stream because the rest of the
     // request is not needed.
     let (mut ended, mut reset) = (0, 0);
     while ended < CALLS || reset < CALLS {
@@ -278,7 +278,7 @@ async fn too_long_headers_are_refused_without_closing_the_connection() {
     client.send(frame(HEADERS, 0, 1, &[call_headers(RANGE), field.repeat(100)].concat()));
     client.send(frame(CONTINUATION, END_HEADERS, 1, &field.repeat(100)));
     let others = client.responded(3).await;
-    let refused = others.iter().find(|frame| frame.stream == 1).expect("an answer");
+    let refused = others.iter().find(|frame| frame.stream == 1).expect("a response");
     assert_eq!((refused.kind, refused.flags & END_STREAM), (HEADERS, END_STREAM));
     member.node.stop().await;
 }

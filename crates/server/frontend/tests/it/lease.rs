@@ -44,7 +44,7 @@ async fn errors_of_invalid_messages_in_a_stream() {
         let response = call(&member, KEEP_ALIVE, &[], &body).await;
         assert_eq!(response.told(), (200, code, text), "{body:?}");
     }
-    // The server answers the messages before the invalid one.
+    // The server handles the messages before the invalid one.
     let good = frame(&LeaseKeepAliveRequest { id: 7 });
     let response = call(&member, KEEP_ALIVE, &[], &[good, framed(0, b"\x08")].concat()).await;
     assert_eq!((response.code, response.message.as_str()), (13, wire));
@@ -53,7 +53,7 @@ async fn errors_of_invalid_messages_in_a_stream() {
 }
 
 #[tokio::test]
-async fn answers_come_in_the_order_of_the_requests() {
+async fn responses_come_in_the_order_of_the_requests() {
     let member = Setup::new().start().await;
     let mut leases = client(&member).await;
     for (id, ttl) in [(1, 60), (2, 70)] {

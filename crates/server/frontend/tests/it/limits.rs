@@ -162,7 +162,7 @@ async fn a_client_that_pings_too_often_is_disconnected_with_a_reason() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_answer_pings_is_disconnected() {
+async fn a_client_that_does_not_acknowledge_pings_is_disconnected() {
     let mut setup = Setup::new();
     setup.limits.ping_interval = Duration::from_millis(50);
     setup.limits.ping_timeout = Duration::from_millis(50);

@@ -1,4 +1,4 @@
-//! Tests of requests whose client pauses or stops half-way, and of requests that the server answers
+//! Tests of requests whose client pauses or stops half-way, and of requests that the server handles
 //! before they are complete.
 
 use std::pin::Pin;
@@ -44,7 +44,7 @@ async fn an_early_response_over_http2_is_not_reset() {
     const PING: u8 = 6;
     const ACK: u8 = 1;
     let member = Setup::new().start().await;
-    // The server can answer both requests early: one has an unknown path, the other a method that
+    // The server can handle both requests early: one has an unknown path, the other a method that
     // the keys API does not support.
     for (method, path) in [(&b"\x83"[..], "/nosuch"), (b"\x02\x05PATCH", "/v2/keys/a")] {
         let mut stream = member.connect();

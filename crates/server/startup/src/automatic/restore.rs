@@ -218,7 +218,7 @@ fn replay(config: &Config, point: &RestorePoint, file: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns the last entry that a recovery from damaged data would have.
+/// Returns the last entry that a recovery from corrupt data would have.
 pub(super) fn salvageable(config: &Config) -> Result<u64> {
     Ok(Found::salvage(&(Arc::new(OsDisk) as _), &config.flags.data_dir)?.last_index)
 }

@@ -45,14 +45,14 @@ async fn look_up(
     let urls = urls.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
     let mut names: Vec<String> = (0..urls.len()).map(|number| format!("srv-{number}")).collect();
     if let Some(Config { flags, .. }) = local {
-        let own = own_places(&urls, &flags.initial_advertise_peer_urls).await;
+        let own = own_positions(&urls, &flags.initial_advertise_peer_urls).await;
         if own.is_empty() {
             return Err(format!(
                 "cannot find local etcd member {name:?} in SRV records: none of {found:?} is in \
                  --initial-advertise-peer-urls"
             ));
         }
-        own.into_iter().for_each(|place| names[place].clone_from(&flags.name));
+        own.into_iter().for_each(|position| names[position].clone_from(&flags.name));
     }
     let pairs = names.iter().zip(&urls).map(|(name, url)| format!("{name}={url}"));
     Ok(pairs.collect::<Vec<_>>().join(","))
@@ -60,16 +60,16 @@ async fn look_up(
 
 /// Returns the positions in `urls` of those that resolve to an advertised URL. Names are looked up
 /// only if the strings differ, and all at once, so that those of other members cause no delay.
-async fn own_places(urls: &[EndpointUrl], advertised: &[EndpointUrl]) -> Vec<usize> {
+async fn own_positions(urls: &[EndpointUrl], advertised: &[EndpointUrl]) -> Vec<usize> {
     let (mut own, mut comparisons) = (Vec::new(), JoinSet::new());
     for wanted in advertised {
-        if let Some(place) = urls.iter().position(|url| url == wanted) {
-            own.push(place);
+        if let Some(position) = urls.iter().position(|url| url == wanted) {
+            own.push(position);
             continue;
         }
-        for (place, url) in urls.iter().enumerate() {
+        for (position, url) in urls.iter().enumerate() {
             let same = is_same(url.clone(), wanted.clone());
-            comparisons.spawn(async move { same.await.then_some(place) });
+            comparisons.spawn(async move { same.await.then_some(position) });
         }
     }
     while own.len() < advertised.len()

@@ -200,8 +200,8 @@ fn classify(listing: Listing, local: Option<NodeId>) -> Seen {
     let Listing { size, mut nodes, index } = listing;
     nodes.sort_by_key(|node| node.created_index);
     let local = local.map(|local| local.to_string());
-    let place = nodes.iter().position(|node| Some(name_of(node)) == local.as_deref());
-    let is_full = nodes.len() >= size && place.is_none_or(|place| place >= size);
+    let position = nodes.iter().position(|node| Some(name_of(node)) == local.as_deref());
+    let is_full = nodes.len() >= size && position.is_none_or(|position| position >= size);
     nodes.truncate(size);
     Seen { size, nodes, index, is_full }
 }

@@ -35,11 +35,11 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 /// How a member treats requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Behaviour {
-    /// Answers 200 with its name, the method, the target and the body.
+    /// Responds with 200, its name, the method, the target and the body.
     Responds,
-    /// Answers 500.
+    /// Responds with 500.
     Fails,
-    /// Answers 508, like a URL that leads back to the proxy, which then finds its own ID in the
+    /// Responds with 508, like a URL that leads back to the proxy, which then finds its own ID in the
     /// request.
     LeadsBack,
     /// Refuses connections.
@@ -50,7 +50,7 @@ pub(crate) enum Behaviour {
     IsStuck,
     /// Reads the request, and closes the connection.
     HangsUp,
-    /// Reads the request, and never answers.
+    /// Reads the request, and never responds.
     IsSilent,
     /// Starts a response, which [`Cluster::event`] continues.
     Streams,

@@ -14,7 +14,7 @@ use crate::cluster::Behaviour::{
 use crate::cluster::{TIMEOUT, cluster, settings, start};
 
 #[tokio::test]
-async fn requests_arrive_whole_and_answers_too() {
+async fn requests_and_responses_are_forwarded_whole() {
     let cluster = cluster(&[Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     let response = proxy.told("PUT /v2/keys/a%2Fb?prevExist=false", "value=1").await;
@@ -87,7 +87,7 @@ async fn the_next_member_is_tried_and_the_failed_one_skipped() {
 }
 
 #[tokio::test]
-async fn without_an_answer_a_read_is_repeated_and_a_write_is_not() {
+async fn without_a_response_a_read_is_repeated_and_a_write_is_not() {
     for (method, attempts) in [("GET", 3), ("HEAD", 3), ("PUT", 1), ("POST", 1), ("DELETE", 1)] {
         let cluster = cluster(&[HangsUp, HangsUp, HangsUp]);
         let proxy = start(&cluster, settings(ProxyMode::On)).await;
@@ -113,7 +113,7 @@ async fn a_request_passes_a_proxy_once() {
 }
 
 #[tokio::test]
-async fn an_error_is_returned_when_no_member_answers() {
+async fn an_error_is_returned_when_no_member_responds() {
     let cluster = cluster(&[Responds, Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     cluster.is_now("a", Refuses);

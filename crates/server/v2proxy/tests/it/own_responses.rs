@@ -1,4 +1,4 @@
-//! Requests that the proxy answers itself.
+//! Requests that the proxy handles itself.
 
 use config::ProxyMode;
 
@@ -17,7 +17,7 @@ async fn a_readonly_proxy_lets_get_through_alone() {
 }
 
 #[tokio::test]
-async fn requests_answered_by_the_proxy() {
+async fn the_proxy_serves_its_own_routes() {
     let cluster = cluster(&[Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     let listed = proxy.ask("GET /v2/config/local/proxy", "").await;

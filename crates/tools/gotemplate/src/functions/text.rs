@@ -49,10 +49,10 @@ pub(super) fn replace(text: &[u8], old: &[u8], new: &[u8], count: i64) -> Outcom
         *end += bytes.len();
         Some(*end)
     }));
-    let places: &mut dyn Iterator<Item = usize> =
+    let positions: &mut dyn Iterator<Item = usize> =
         if old.is_empty() { &mut ends } else { &mut memmem::find_iter(text, old) };
     let (mut out, mut done) = (Vec::new(), 0);
-    for at in places.take(usize::try_from(count).unwrap_or(usize::MAX)) {
+    for at in positions.take(usize::try_from(count).unwrap_or(usize::MAX)) {
         append(&mut out, &text[done..at])?;
         append(&mut out, new)?;
         done = at + old.len();

@@ -18,7 +18,7 @@ const MONTHS: &str =
 const WEEKDAYS: &str = "Sunday Monday Tuesday Wednesday Thursday Friday Saturday";
 
 /// The tokens of a layout. Among those with a common prefix, longer ones come first.
-const WORDS: &str = "January Jan Monday Mon MST 002 01 02 03 04 05 06 15 1 2006 2 __2 _2 3 4 5 \
+const TOKENS: &str = "January Jan Monday Mon MST 002 01 02 03 04 05 06 15 1 2006 2 __2 _2 3 4 5 \
     PM pm -070000 -07:00:00 -0700 -07:00 -07 Z070000 Z07:00:00 Z0700 Z07:00 Z07";
 
 static LOCAL: LazyLock<TimeZone> = LazyLock::new(|| {
@@ -139,13 +139,13 @@ pub(super) fn json_text(time: &DateTime) -> Vec<u8> {
 fn format(time: &DateTime, mut layout: &[u8]) -> Result<Vec<u8>, String> {
     let mut out = Vec::new();
     while !layout.is_empty() {
-        let is_word = |word: &&str| match layout.strip_prefix(word.as_bytes()) {
+        let is_token = |token: &&str| match layout.strip_prefix(token.as_bytes()) {
             // "Month" and "Janet" are not layout tokens, and "_2006" is a year.
-            Some([b'a'..=b'z', ..]) if matches!(*word, "Jan" | "Mon") => false,
-            Some(rest) => !(*word == "_2" && rest.starts_with(b"006")),
+            Some([b'a'..=b'z', ..]) if matches!(*token, "Jan" | "Mon") => false,
+            Some(rest) => !(*token == "_2" && rest.starts_with(b"006")),
             None => false,
         };
-        let found = WORDS.split(' ').find(is_word).map(|word| (word.len(), part(time, word)));
+        let found = TOKENS.split(' ').find(is_token).map(|token| (token.len(), part(time, token)));
         let found = found.or_else(|| fraction(time, layout));
         let (length, text) = found.as_ref().map_or((1, &layout[..1]), |it| (it.0, it.1.as_bytes()));
         append(&mut out, text)?;
@@ -154,19 +154,19 @@ fn format(time: &DateTime, mut layout: &[u8]) -> Result<Vec<u8>, String> {
     Ok(out)
 }
 
-fn part(time: &DateTime, word: &str) -> String {
+fn part(time: &DateTime, token: &str) -> String {
     let month = || name(time.month().into(), Code::Month);
     let weekday = || name(time.week_day().into(), Code::Weekday);
     let zone = time.local_time_type();
-    let number = match word {
+    let number = match token {
         "January" => return month(),
         "Jan" => return month()[..3].to_owned(),
         "Monday" => return weekday(),
         "Mon" => return weekday()[..3].to_owned(),
         "MST" if zone.time_zone_designation().is_empty() => return "UTC".to_owned(),
         "MST" => return zone.time_zone_designation().to_owned(),
-        "PM" | "pm" if time.hour() >= 12 => return word.to_owned(),
-        "PM" | "pm" => return word.replace('P', "A").replace('p', "a"),
+        "PM" | "pm" if time.hour() >= 12 => return token.to_owned(),
+        "PM" | "pm" => return token.replace('P', "A").replace('p', "a"),
         "2006" if time.year() < 0 => return format!("{:05}", time.year()),
         "2006" => time.year(),
         "06" => time.year().max(0) % 100,
@@ -177,20 +177,20 @@ fn part(time: &DateTime, word: &str) -> String {
         "03" | "3" => i32::from(time.hour() + 11) % 12 + 1,
         "04" | "4" => time.minute().into(),
         "05" | "5" => time.second().into(),
-        _ => return offset(zone.ut_offset(), word),
+        _ => return offset(zone.ut_offset(), token),
     };
-    let width = word.len();
-    if word.starts_with('_') { format!("{number:width$}") } else { format!("{number:0width$}") }
+    let width = token.len();
+    if token.starts_with('_') { format!("{number:width$}") } else { format!("{number:0width$}") }
 }
 
-fn offset(seconds: i32, word: &str) -> String {
-    if seconds == 0 && word.starts_with('Z') {
+fn offset(seconds: i32, token: &str) -> String {
+    if seconds == 0 && token.starts_with('Z') {
         return "Z".to_owned();
     }
     let size = seconds.unsigned_abs();
     let parts = [size / 3600, size / 60 % 60, size % 60].map(|it| format!("{it:02}"));
-    let count = word.bytes().filter(u8::is_ascii_digit).count() / 2;
-    let digits = parts[..count].join(if word.contains(':') { ":" } else { "" });
+    let count = token.bytes().filter(u8::is_ascii_digit).count() / 2;
+    let digits = parts[..count].join(if token.contains(':') { ":" } else { "" });
     format!("{}{digits}", if seconds < 0 { '-' } else { '+' })
 }
 

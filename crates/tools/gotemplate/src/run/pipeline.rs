@@ -22,7 +22,7 @@ impl Given<'_, '_> {
 
 impl<'t> Run<'t, '_, '_> {
     pub(super) fn pipeline(&mut self, dot: &Value, pipe: &'t PipeNode) -> Step<Value> {
-        self.place = Location::Pipeline(pipe);
+        self.location = Location::Pipeline(pipe);
         self.descend()?;
         let mut last = None;
         for command in &pipe.commands {
@@ -52,7 +52,7 @@ impl<'t> Run<'t, '_, '_> {
         let (first, operands) = command.args.split_first().expect("a command has an operand");
         let given = Given { operands, piped };
         if !matches!(first, Expr::Pipe(..)) {
-            self.place = Location::Operand(first);
+            self.location = Location::Operand(first);
         }
         match first {
             Expr::Identifier(pos, _) => self.call(
@@ -114,14 +114,14 @@ impl<'t> Run<'t, '_, '_> {
     }
 
     /// Calls a function, or a method of `receiver`. An error from the function itself is reported
-    /// at `place`.
+    /// at `location`.
     fn call(
         &mut self,
         dot: &Value,
         function: &Function,
         receiver: Option<Value>,
         given: Given<'t, '_>,
-        place: Location<'t>,
+        location: Location<'t>,
     ) -> Step<Value> {
         self.placed(check_count(function, given))?;
         let mut args = Vec::from_iter(receiver);
@@ -136,27 +136,32 @@ impl<'t> Run<'t, '_, '_> {
             self.check_type(piped, function.parameter(given.operands.len()))?;
             args.push(piped.clone());
         }
-        self.invoke(function, &args, place)
+        self.invoke(function, &args, location)
     }
 
-    fn invoke(&mut self, function: &Function, args: &[Value], place: Location<'t>) -> Step<Value> {
+    fn invoke(
+        &mut self,
+        function: &Function,
+        args: &[Value],
+        location: Location<'t>,
+    ) -> Step<Value> {
         let outcome = (function.run)(self.context, Args(args));
         let outcome = outcome.and_then(|value| self.context.budget.check().map(|()| value));
         let absent = self.context.absent.take().filter(|_| self.waiting.is_none());
         let name = function.name;
         if let Some(key) = absent {
-            self.place = place;
+            self.location = location;
             let error = self.error(&format!("error calling {name}: key does not exist: {key}"));
             self.waiting = Some(error.waiting_for(key));
         }
         outcome.map_err(|reason| {
-            self.place = place;
+            self.location = location;
             self.error(&format!("error calling {name}: {reason}"))
         })
     }
 
     fn argument(&mut self, dot: &Value, operand: &'t Expr, wanted: Type) -> Step<Value> {
-        self.place = Location::Operand(operand);
+        self.location = Location::Operand(operand);
         if let Expr::Nil(_) | Expr::Bool(..) | Expr::Number(..) | Expr::String(..) = operand {
             return self.constant(operand, wanted);
         }

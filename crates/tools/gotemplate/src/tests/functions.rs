@@ -63,20 +63,20 @@ fn templates_read_the_machine() {
     let (directory, host) = (env!("CARGO_MANIFEST_DIR"), nix::unistd::gethostname().unwrap());
     let table = r#"
         {{getenv "CARGO_PKG_NAME" "x"}} {{getenv "NO_SUCH" "x"}} [{{getenv "a=\x00"}}] → gotemplate x []
-        {{fileExists "FOLDER"}} {{fileExists "FOLDER/no"}} {{hostname}} → true false HOST
+        {{fileExists "DIRECTORY"}} {{fileExists "DIRECTORY/no"}} {{hostname}} → true false HOST
         {{lookupIP "127.0.0.1"}} {{lookupIPV6 "127.0.0.1"}} {{lookupIPV6 "::1"}} {{lookupIP ""}} → [127.0.0.1] [] [::1] []
         {{lookupIfaceIPV4 "lo"}} [{{lookupIfaceIPV6 "no such"}}] → 127.0.0.1 []
         {{lookupIPV4 "localhost"}} {{lookupSRV "a" "tcp" "no..name"}} → [127.0.0.1] []
         "#;
-    check(Confd, &table.replace("FOLDER", directory).replace("HOST", &host.to_string_lossy()));
+    check(Confd, &table.replace("DIRECTORY", directory).replace("HOST", &host.to_string_lossy()));
     let table = r#"
         {{env "CARGO_PKG_NAME"}} {{envOrDefault "NO_SUCH" "x"}} [{{env "NO_SUCH"}}] → gotemplate x []
         {{mustEnv "NO_SUCH"}} ✗ required environment variable NO_SUCH is empty
-        {{slice (file "FOLDER/Cargo.toml") 0 9}} → [package]
-        {{file "FOLDER"}} ✗ not a regular file
+        {{slice (file "DIRECTORY/Cargo.toml") 0 9}} → [package]
+        {{file "DIRECTORY"}} ✗ not a regular file
         {{len timestamp}} {{len (timestamp "unix")}} {{timestamp "MST"}} → 20 10 UTC
         "#;
-    check(Consul, &table.replace("FOLDER", directory));
+    check(Consul, &table.replace("DIRECTORY", directory));
 }
 
 #[test]

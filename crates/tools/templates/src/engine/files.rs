@@ -11,7 +11,7 @@ use tokio::task::AbortHandle;
 use super::{Engine, Flow, Message};
 use crate::catalog::{Listing, Plan};
 use crate::grace::{Expiring, PROBE_INTERVAL};
-use crate::job::{self, Done, Failure, Job, Report};
+use crate::job::{self, Done, Job, JobError, Report};
 use crate::log::Level;
 use crate::mark::Mark;
 use crate::schedule::{FileId, Outcome, Reload};
@@ -65,7 +65,7 @@ impl File {
     }
 
     /// Notes what the template has asked for. Returns whether that differs from before.
-    fn want(&mut self, mut wanted: BTreeSet<Wanted>, result: &mut Result<Done, Failure>) -> bool {
+    fn want(&mut self, mut wanted: BTreeSet<Wanted>, result: &mut Result<Done, JobError>) -> bool {
         self.rounds += 1;
         if !matches!(result, Ok(Done::Incomplete)) {
             self.rounds = 0;
@@ -73,7 +73,7 @@ impl File {
             let text = format!(
                 "the template asks for more than {WANTED_MAX} keys, or follows more than {ROUNDS_MAX} in a row"
             );
-            (*result, self.rounds) = (Err(Failure::Template(text)), 0);
+            (*result, self.rounds) = (Err(JobError::Template(text)), 0);
             wanted.clear();
         } else {
             // Keep the earlier dependencies, or a template could alternate between two sets of
@@ -196,28 +196,30 @@ impl Engine {
         Continue(())
     }
 
-    fn failed(&mut self, id: FileId, plan: &Plan, failure: Failure) -> Flow {
+    fn failed(&mut self, id: FileId, plan: &Plan, failure: JobError) -> Flow {
         let (settings, resource) = (&self.settings, &plan.resource);
         let Some(file) = self.files.get_mut(&id) else { return Continue(()) };
         let is_repeated = settings.mode != Mode::Once;
         let about = |error| format!("{error} ({} is unchanged)", resource.dest.display());
         self.has_failed = true;
         let (level, text, last) = match failure {
-            Failure::Template(error)
+            JobError::Template(error)
                 if is_repeated && settings.is_error_fatal && resource.is_from_flag() =>
             {
                 let remedy = "use -template-error-fatal=false to continue";
                 return Break(Err(settings.log.fatal(format!("{}; {remedy}", about(error)))));
             }
-            Failure::Read(store::Failure::Outage(error)) => (Level::Error, error, &mut self.outage),
-            Failure::AbsentKey(error) if is_repeated => {
+            JobError::Read(store::ReadError::Outage(error)) => {
+                (Level::Error, error, &mut self.outage)
+            }
+            JobError::AbsentKey(error) if is_repeated => {
                 (Level::Warning, format!("Waiting for a key: {}", about(error)), &mut file.error)
             }
-            Failure::Read(store::Failure::Refused(error))
-            | Failure::Template(error)
-            | Failure::Lookup(error)
-            | Failure::AbsentKey(error) => (Level::Error, about(error), &mut file.error),
-            Failure::File(error) => (Level::Error, error, &mut file.error),
+            JobError::Read(store::ReadError::Refused(error))
+            | JobError::Template(error)
+            | JobError::Lookup(error)
+            | JobError::AbsentKey(error) => (Level::Error, about(error), &mut file.error),
+            JobError::File(error) => (Level::Error, error, &mut file.error),
         };
         settings.log.write(if last.as_ref() == Some(&text) { Level::Debug } else { level }, &text);
         *last = Some(text);

@@ -59,7 +59,7 @@ fn users_and_srv_records() {
 }
 
 #[test]
-fn mistakes_name_their_place() {
+fn errors_name_their_source() {
     for (line, file, expected) in [
         ("-backend consul", "", "-backend: Invalid backend \"consul\""),
         ("vault", "", "-backend: Invalid backend \"vault\""),

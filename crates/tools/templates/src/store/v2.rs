@@ -8,7 +8,7 @@ use client::v3::{self, User};
 use client::{Client, Config, Credentials, Error, Get, Keys, Node};
 use parking_lot::Mutex;
 
-use super::{Backend, CLOSED_MEMORY, Expiry, Failure, Found, outage};
+use super::{Backend, CLOSED_MEMORY, Expiry, Found, ReadError, outage};
 use crate::span::Subtree;
 
 /// Maximum number of attempts to read several keys at one index. If they keep changing, the last
@@ -67,7 +67,7 @@ impl V2 {
         spans: &[Subtree],
         backend: Backend,
         found: &mut Found,
-    ) -> Result<Option<BTreeMap<Subtree, Option<String>>>, Failure> {
+    ) -> Result<Option<BTreeMap<Subtree, Option<String>>>, ReadError> {
         let may_close = backend == Backend::Either && !self.is_used();
         let closed_at = || self.closed_at.lock();
         if may_close && closed_at().is_some_and(|at| at.elapsed() < CLOSED_MEMORY) {
@@ -102,7 +102,7 @@ impl V2 {
     }
 
     /// Whether v2 has any key.
-    pub(super) async fn has_keys(&self) -> Result<bool, Failure> {
+    pub(super) async fn has_keys(&self) -> Result<bool, ReadError> {
         let root = self.get("/", Get::default()).await.map_err(|error| self.failure(&error))?;
         Ok(root.node.is_ok_and(|root| !is_empty(&root)))
     }
@@ -187,7 +187,7 @@ impl V2 {
         }
     }
 
-    fn failure(&self, error: &Error) -> Failure {
+    fn failure(&self, error: &Error) -> ReadError {
         let cause = match error {
             Error::Unavailable(all) if !all.0.is_empty() => {
                 return outage(&self.endpoints, &all.0[0].to_string());
@@ -195,7 +195,7 @@ impl V2 {
             Error::InvalidJson => "the endpoint does not serve v2".to_owned(),
             _ => error.to_string(),
         };
-        Failure::Refused(format!("Cannot read from v2: {cause}; -backend etcdv3 reads only v3"))
+        ReadError::Refused(format!("Cannot read from v2: {cause}; -backend etcdv3 reads only v3"))
     }
 }
 
@@ -203,7 +203,7 @@ fn is_empty(directory: &Node) -> bool {
     directory.nodes.as_ref().is_none_or(Vec::is_empty)
 }
 
-fn add(root: Node, span: &Subtree, found: &mut Found) -> Result<(), Failure> {
+fn add(root: Node, span: &Subtree, found: &mut Found) -> Result<(), ReadError> {
     let mut nodes = vec![root];
     while let Some(node) = nodes.pop() {
         nodes.extend(node.nodes.into_iter().flatten());

@@ -11,14 +11,14 @@ use tokio::time::{Instant, Sleep};
 /// adding them to a time cannot overflow.
 const LONGEST: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
-/// Pings the client of one connection, to detect that it no longer answers.
+/// Pings the client of one connection, to detect that it no longer responds.
 pub(super) struct KeepAlive {
     interval: Duration,
     timeout: Duration,
     pings: Option<PingPong>,
-    /// Runs until the next ping is due, or until the time to answer the last ping is over.
+    /// Runs until the next ping is due, or until the time to acknowledge the last ping is over.
     timer: Pin<Box<Sleep>>,
-    /// The time at which the last ping was sent, or `None` if no answer is awaited.
+    /// The time at which the last ping was sent, or `None` if no response is awaited.
     pinged_at: Option<Instant>,
 }
 
@@ -36,7 +36,7 @@ impl KeepAlive {
         self.pings = pings;
     }
 
-    /// Ready when the client has not answered a ping in time. `last_received` is the time at which
+    /// Ready when the client has not acknowledged a ping in time. `last_received` is the time at which
     /// data last arrived from the client.
     pub(super) fn poll_dead(
         &mut self,
@@ -64,14 +64,14 @@ impl KeepAlive {
 
     fn ask(&mut self) {
         if let Some(pings) = &mut self.pings {
-            // Sending fails if an earlier ping is still unanswered. The answer to the earlier ping
+            // Sending fails if an earlier ping is still unacknowledged. The response to the earlier ping
             // then serves the same purpose.
             drop(pings.send_ping(Ping::opaque()));
         }
         self.pinged_at = Some(Instant::now());
     }
 
-    /// Takes the answer to the last ping from `h2`, so that the next ping can be sent.
+    /// Takes the response to the last ping from `h2`, so that the next ping can be sent.
     fn take_pong(&mut self, context: &mut Context<'_>) {
         if let Some(pings) = &mut self.pings {
             drop(pings.poll_pong(context));

@@ -57,7 +57,7 @@ pub(super) fn parse(text: &str) -> Result<Document, LineError> {
             anchors: BTreeMap::new(),
             has_ended: false,
         };
-        let Failure { line, column, why } = match reader.document() {
+        let SyntaxError { line, column, why } = match reader.document() {
             Ok(document) => return Ok(document),
             Err(failure) => failure,
         };
@@ -102,15 +102,15 @@ fn repair(lines: &mut [String], line: usize, column: usize, why: &str) -> Option
     Some(())
 }
 
-struct Failure {
+struct SyntaxError {
     line: usize,
     /// Counted in characters, from 0.
     column: usize,
     why: String,
 }
 
-fn failure(line: usize, why: &str) -> Failure {
-    Failure { line, column: 0, why: why.to_owned() }
+fn failure(line: usize, why: &str) -> SyntaxError {
+    SyntaxError { line, column: 0, why: why.to_owned() }
 }
 
 struct Reader<'a> {
@@ -121,7 +121,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn document(&mut self) -> Result<Document, Failure> {
+    fn document(&mut self) -> Result<Document, SyntaxError> {
         let first = self.next_document()?;
         let further = match self.next_document() {
             Ok(node) => node.map(|node| node.line),
@@ -131,7 +131,7 @@ impl Reader<'_> {
         Ok((first, further))
     }
 
-    fn next_document(&mut self) -> Result<Option<Rc<Node>>, Failure> {
+    fn next_document(&mut self) -> Result<Option<Rc<Node>>, SyntaxError> {
         loop {
             match self.node(0)? {
                 Some(node) if node.is_empty() => {}
@@ -141,9 +141,9 @@ impl Reader<'_> {
     }
 
     /// Reads the next node; `None` at the end of a list, a map or the file.
-    fn node(&mut self, depth: usize) -> Result<Option<Rc<Node>>, Failure> {
+    fn node(&mut self, depth: usize) -> Result<Option<Rc<Node>>, SyntaxError> {
         let Some(next) = self.parser.next() else { return Ok(None) };
-        let (event, span) = next.map_err(|it| Failure {
+        let (event, span) = next.map_err(|it| SyntaxError {
             line: it.marker().line(),
             column: it.marker().col(),
             why: it.info().to_owned(),
@@ -175,12 +175,12 @@ impl Reader<'_> {
         Ok(Some(node))
     }
 
-    fn list(&mut self, depth: usize) -> Result<Value, Failure> {
+    fn list(&mut self, depth: usize) -> Result<Value, SyntaxError> {
         let items = std::iter::from_fn(|| self.node(depth).transpose());
         items.collect::<Result<_, _>>().map(Value::List)
     }
 
-    fn map(&mut self, depth: usize) -> Result<Value, Failure> {
+    fn map(&mut self, depth: usize) -> Result<Value, SyntaxError> {
         let mut entries = Vec::new();
         while let Some(key) = self.node(depth)? {
             let Value::Scalar(name) = &key.value else {
@@ -194,7 +194,7 @@ impl Reader<'_> {
 }
 
 /// Makes a node, unless it is too large.
-fn measured(line: usize, value: Value) -> Result<Node, Failure> {
+fn measured(line: usize, value: Value) -> Result<Node, SyntaxError> {
     let (mut bytes, mut height) = (size_of::<Node>(), 0);
     let mut add = |key: &str, node: &Node| {
         bytes = bytes.saturating_add(key.len() + node.bytes);

@@ -7,7 +7,7 @@ use api::{V2Admission, credentials, v2_users};
 use types::{EtcdError, V2Code, V2Error};
 use v2auth::{AuthError, GUEST, KeyAccess, User};
 
-use super::failure::Failure;
+use super::error::AuthRequestError;
 use super::{Auth, ClientAddress};
 use crate::ClientNames;
 use crate::http::member::Member;
@@ -66,15 +66,15 @@ pub(crate) async fn check_root(
     auth: &Auth,
     parts: &Parts,
 ) -> Result<(), Reply> {
-    require_root(member, auth, parts).await.map_err(Failure::into_reply)
+    require_root(member, auth, parts).await.map_err(AuthRequestError::into_reply)
 }
 
-/// Requires the role `root` like [`check_root`], but returns the error as a [`Failure`].
+/// Requires the role `root` like [`check_root`], but returns the error as an [`AuthRequestError`].
 pub(super) async fn require_root(
     member: &impl Member,
     auth: &Auth,
     parts: &Parts,
-) -> Result<(), Failure> {
+) -> Result<(), AuthRequestError> {
     match caller(member, auth, parts).await? {
         Caller::Unrestricted => Ok(()),
         Caller::User(user) if user.is_root() => Ok(()),

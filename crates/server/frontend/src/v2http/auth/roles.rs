@@ -1,4 +1,4 @@
-//! Answers requests for `/v2/auth/roles`.
+//! Handles requests for `/v2/auth/roles`.
 
 use ::http::StatusCode;
 use ::http::request::Parts;
@@ -8,13 +8,13 @@ use http_body::Body;
 use v2auth::paths::{ROLES, entry};
 use v2auth::{AuthError, ROOT, Role};
 
-use super::failure::Failure;
+use super::error::AuthRequestError;
 use super::{Auth, check_query, done, json_line, read_text, writes};
 use crate::http::member::Member;
 use crate::http::reply::Reply;
 
 /// Lists all roles, including `root`.
-pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure> {
+pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, AuthRequestError> {
     let mut roles = vec![Role::root()];
     for content in v2_users::contents(member, ROLES).await? {
         roles.push(Role::parse(&content)?);
@@ -29,7 +29,7 @@ pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, F
 }
 
 /// Returns one role.
-pub(super) async fn get(member: &impl Member, name: &str) -> Result<Reply, Failure> {
+pub(super) async fn get(member: &impl Member, name: &str) -> Result<Reply, AuthRequestError> {
     let role =
         v2_users::role(member, name).await?.ok_or_else(|| AuthError::NoRole(name.to_owned()))?;
     Ok(json_line(StatusCode::OK, role.to_json()))
@@ -42,7 +42,7 @@ pub(super) async fn put<B>(
     parts: &Parts,
     name: &str,
     body: B,
-) -> Result<Reply, Failure>
+) -> Result<Reply, AuthRequestError>
 where
     B: Body<Data = Bytes> + Unpin + Send,
 {
@@ -58,7 +58,7 @@ pub(super) async fn write(
     member: &impl Member,
     auth: &Auth,
     request: &Role,
-) -> Result<v2auth::RoleChange, Failure> {
+) -> Result<v2auth::RoleChange, AuthRequestError> {
     let path = entry(ROLES, &request.name).ok_or(AuthError::InvalidPath)?;
     let change = writes::rewrite(member, auth, &path, |old| {
         let old = old.map(Role::parse).transpose()?;
@@ -73,7 +73,7 @@ pub(super) async fn delete(
     member: &impl Member,
     auth: &Auth,
     name: &str,
-) -> Result<Reply, Failure> {
+) -> Result<Reply, AuthRequestError> {
     if name == ROOT {
         return Err(AuthError::RootRole.into());
     }

@@ -1,10 +1,10 @@
-//! Answers requests for `/v2/auth/enable`.
+//! Handles requests for `/v2/auth/enable`.
 
 use ::http::StatusCode;
 use api::v2_users;
 use v2auth::{AuthError, GUEST, ROOT, Role};
 
-use super::failure::Failure;
+use super::error::AuthRequestError;
 use super::{Auth, done, json_line, roles, writes};
 use crate::http::member::Member;
 use crate::http::reply::Reply;
@@ -20,7 +20,7 @@ pub(super) fn get(member: &impl Member) -> Reply {
 
 /// Enables auth. Clients without credentials may still do everything until the role for guests is
 /// changed.
-pub(super) async fn enable(member: &impl Member, auth: &Auth) -> Result<Reply, Failure> {
+pub(super) async fn enable(member: &impl Member, auth: &Auth) -> Result<Reply, AuthRequestError> {
     member.linearize().await?;
     if member.is_v2_auth_on() {
         return Err(AuthError::AlreadyEnabled.into());
@@ -31,7 +31,7 @@ pub(super) async fn enable(member: &impl Member, auth: &Auth) -> Result<Reply, F
     if v2_users::role(member, GUEST).await?.is_none() {
         match roles::write(member, auth, &Role::guest()).await {
             // Another client may have created the role for guests in the meantime.
-            Ok(_) | Err(Failure::Refused(AuthError::RoleExists(_))) => {}
+            Ok(_) | Err(AuthRequestError::Refused(AuthError::RoleExists(_))) => {}
             Err(failure) => return Err(failure),
         }
     }
@@ -41,7 +41,7 @@ pub(super) async fn enable(member: &impl Member, auth: &Auth) -> Result<Reply, F
 }
 
 /// Disables auth. Users and roles are kept.
-pub(super) async fn disable(member: &impl Member, auth: &Auth) -> Result<Reply, Failure> {
+pub(super) async fn disable(member: &impl Member, auth: &Auth) -> Result<Reply, AuthRequestError> {
     member.linearize().await?;
     if !member.is_v2_auth_on() {
         return Err(AuthError::AlreadyDisabled.into());

@@ -1,4 +1,4 @@
-//! Answers requests for `/v2/auth/users`.
+//! Handles requests for `/v2/auth/users`.
 
 use ::http::StatusCode;
 use ::http::request::Parts;
@@ -8,14 +8,14 @@ use http_body::Body;
 use v2auth::paths::{USERS, entry};
 use v2auth::{AuthError, ROOT, Role, User, UserRequest};
 
-use super::failure::Failure;
+use super::error::AuthRequestError;
 use super::{Auth, ClientAddress, check_query, done, json_line, read_text, writes};
 use crate::http::member::Member;
 use crate::http::reply::Reply;
 use crate::v2http::counted::with_subjects;
 
 /// Lists all users. Roles that a user has but that do not exist are left out.
-pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, Failure> {
+pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, AuthRequestError> {
     check_query(parts)?;
     let mut users = Vec::new();
     for content in v2_users::contents(member, USERS).await? {
@@ -37,7 +37,11 @@ pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, F
 
 /// Returns one user. If the user has a role that does not exist, this is an error, unlike in the
 /// list of all users.
-pub(super) async fn get(member: &impl Member, parts: &Parts, name: &str) -> Result<Reply, Failure> {
+pub(super) async fn get(
+    member: &impl Member,
+    parts: &Parts,
+    name: &str,
+) -> Result<Reply, AuthRequestError> {
     let user =
         v2_users::user(member, name).await?.ok_or_else(|| AuthError::NoUser(name.to_owned()))?;
     check_query(parts)?;
@@ -58,7 +62,7 @@ pub(super) async fn put<B>(
     parts: &Parts,
     name: &str,
     body: B,
-) -> Result<Reply, Failure>
+) -> Result<Reply, AuthRequestError>
 where
     B: Body<Data = Bytes> + Unpin + Send,
 {
@@ -87,7 +91,7 @@ pub(super) async fn delete(
     member: &impl Member,
     auth: &Auth,
     name: &str,
-) -> Result<Reply, Failure> {
+) -> Result<Reply, AuthRequestError> {
     if name == ROOT && member.is_v2_auth_on() {
         return Err(AuthError::RootUserNeeded.into());
     }

@@ -11,7 +11,7 @@ use v2auth::AuthError;
 use v2auth::paths::{ENABLED, ROLES, SPACE, USERS};
 
 use super::Auth;
-use super::failure::Failure;
+use super::error::AuthRequestError;
 use crate::http::member::Member;
 use crate::v2http::keys;
 
@@ -27,8 +27,8 @@ pub(super) async fn rewrite<T: Send>(
     member: &impl Member,
     auth: &Auth,
     path: &str,
-    decide: impl Fn(Option<&str>) -> Result<(String, T), Failure> + Send + Sync,
-) -> Result<T, Failure> {
+    decide: impl Fn(Option<&str>) -> Result<(String, T), AuthRequestError> + Send + Sync,
+) -> Result<T, AuthRequestError> {
     for _ in 0..ATTEMPTS_MAX {
         member.linearize().await?;
         let old = v2_users::file(member, path).await?;
@@ -38,11 +38,13 @@ pub(super) async fn rewrite<T: Send>(
             .await
         {
             Ok(_) => return Ok(outcome),
-            Err(keys::Failure::Keys(error)) if is_overtaken(error.code) => {}
+            Err(keys::KeysError::Keys(error)) if is_overtaken(error.code) => {}
             Err(failure) => return Err(failure.into()),
         }
     }
-    Err(Failure::Internal(format!("{path} was modified concurrently {ATTEMPTS_MAX} times")))
+    Err(AuthRequestError::Internal(format!(
+        "{path} was modified concurrently {ATTEMPTS_MAX} times"
+    )))
 }
 
 /// Deletes a file of the v2 store, or returns the error `missing` if the file does not exist.
@@ -51,18 +53,24 @@ pub(super) async fn delete(
     auth: &Auth,
     path: &str,
     missing: AuthError,
-) -> Result<(), Failure> {
+) -> Result<(), AuthRequestError> {
     create_directories(member, auth).await?;
     let request = V2Request { prev_exist: Some(true), ..request("DELETE", path) };
     match keys::write(member, request, &Author::default()).await {
         Ok(_) => Ok(()),
-        Err(keys::Failure::Keys(error)) if error.code == V2Code::KeyNotFound => Err(missing.into()),
+        Err(keys::KeysError::Keys(error)) if error.code == V2Code::KeyNotFound => {
+            Err(missing.into())
+        }
         Err(failure) => Err(failure.into()),
     }
 }
 
 /// Enables or disables auth.
-pub(super) async fn switch(member: &impl Member, auth: &Auth, is_on: bool) -> Result<(), Failure> {
+pub(super) async fn switch(
+    member: &impl Member,
+    auth: &Auth,
+    is_on: bool,
+) -> Result<(), AuthRequestError> {
     create_directories(member, auth).await?;
     let val = is_on.to_string();
     let request = V2Request { val, prev_exist: Some(true), ..request("PUT", ENABLED) };
@@ -73,7 +81,7 @@ pub(super) async fn switch(member: &impl Member, auth: &Auth, is_on: bool) -> Re
 /// Creates the directories for users and roles in the v2 store. As in Go's etcd, every member tries
 /// this once after its start without checking whether they exist. These attempts raise the index of
 /// the v2 store by four.
-async fn create_directories(member: &impl Member, auth: &Auth) -> Result<(), Failure> {
+async fn create_directories(member: &impl Member, auth: &Auth) -> Result<(), AuthRequestError> {
     if auth.has_directories.load(Ordering::Relaxed) {
         return Ok(());
     }
@@ -85,7 +93,7 @@ async fn create_directories(member: &impl Member, auth: &Auth) -> Result<(), Fai
         };
         match keys::write(member, new, &Author::default()).await {
             Ok(_) => {}
-            Err(keys::Failure::Keys(error)) if error.code == V2Code::KeyExists => {}
+            Err(keys::KeysError::Keys(error)) if error.code == V2Code::KeyExists => {}
             Err(failure) => return Err(failure.into()),
         }
     }

@@ -11,7 +11,7 @@ use crate::v2http::keys;
 
 /// Why a request for `/v2/auth` failed.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(super) enum AuthRequestError {
     /// A rule of the auth API forbids the request.
     Refused(AuthError),
     /// The v2 store refused the request. The client gets the same reply as from the keys API.
@@ -27,7 +27,7 @@ pub(super) enum Failure {
     Busy,
 }
 
-impl Failure {
+impl AuthRequestError {
     pub(super) fn into_reply(self) -> Reply {
         let internal = |text: &str| reply::message(StatusCode::INTERNAL_SERVER_ERROR, text);
         match self {
@@ -52,25 +52,25 @@ impl Failure {
     }
 }
 
-impl From<AuthError> for Failure {
+impl From<AuthError> for AuthRequestError {
     fn from(error: AuthError) -> Self {
         Self::Refused(error)
     }
 }
 
-impl From<Busy> for Failure {
+impl From<Busy> for AuthRequestError {
     fn from(_: Busy) -> Self {
         Self::Busy
     }
 }
 
-impl From<MalformedError> for Failure {
+impl From<MalformedError> for AuthRequestError {
     fn from(error: MalformedError) -> Self {
         Self::Internal(error.to_string())
     }
 }
 
-impl From<LookupError> for Failure {
+impl From<LookupError> for AuthRequestError {
     fn from(error: LookupError) -> Self {
         match error {
             LookupError::Store(error) => Self::Store(error),
@@ -79,18 +79,18 @@ impl From<LookupError> for Failure {
     }
 }
 
-impl From<EtcdError> for Failure {
+impl From<EtcdError> for AuthRequestError {
     fn from(error: EtcdError) -> Self {
         Self::Internal(error.text().to_owned())
     }
 }
 
-impl From<keys::Failure> for Failure {
-    fn from(failure: keys::Failure) -> Self {
+impl From<keys::KeysError> for AuthRequestError {
+    fn from(failure: keys::KeysError) -> Self {
         match failure {
-            keys::Failure::Keys(error) => Self::Store(error),
-            keys::Failure::Cluster(error) => error.into(),
-            keys::Failure::TooNew(text) => Self::Told(text),
+            keys::KeysError::Keys(error) => Self::Store(error),
+            keys::KeysError::Cluster(error) => error.into(),
+            keys::KeysError::TooNew(text) => Self::Told(text),
         }
     }
 }

@@ -16,13 +16,13 @@ const FILE: &str = "members";
 
 /// The name and the address of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct MemberAddress {
     pub(super) name: String,
     /// The member's address for clients.
     client: SocketAddr,
 }
 
-impl Place {
+impl MemberAddress {
     /// The address for the other members: the port after the one for clients. [`check`] ensures
     /// that this port exists.
     fn peer(&self) -> SocketAddr {
@@ -55,16 +55,16 @@ impl Place {
 
 /// Returns the members that are stored in the directory. If there are none, returns those of a new
 /// cluster.
-pub(super) fn choose(flags: &Flags, directory: &Path) -> Result<Vec<Place>, Stop> {
+pub(super) fn choose(flags: &Flags, directory: &Path) -> Result<Vec<MemberAddress>, Stop> {
     let file = directory.join(FILE);
     let text = match std::fs::read_to_string(&file) {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound => return wanted(flags),
         Err(error) => return Err(Stop::plain(format_args!("read {}: {error}", file.display()))),
     };
-    let stored: Option<Vec<Place>> = text.lines().map(parse).collect();
+    let stored: Option<Vec<MemberAddress>> = text.lines().map(parse).collect();
     let stored = stored
-        .filter(|places| check(places).is_ok())
+        .filter(|addresses| check(addresses).is_ok())
         .ok_or_else(|| Stop::plain(format_args!("{} is not a list of members", file.display())))?;
     let is_changed = ["members", "host", "ports"].iter().any(|flag| flags.is_given(flag));
     if is_changed && wanted(flags)? != stored {
@@ -78,7 +78,7 @@ pub(super) fn choose(flags: &Flags, directory: &Path) -> Result<Vec<Place>, Stop
 }
 
 /// Returns the members of a new cluster that the flags describe.
-fn wanted(flags: &Flags) -> Result<Vec<Place>, Stop> {
+fn wanted(flags: &Flags) -> Result<Vec<MemberAddress>, Stop> {
     let host = flags.string("host");
     let host: IpAddr = host
         .parse()
@@ -97,47 +97,51 @@ fn wanted(flags: &Flags) -> Result<Vec<Place>, Stop> {
             "--members must be from 1 to {most}; for more, give a port for each with --ports"
         )));
     }
-    let place = |(number, port): (usize, &u16)| Place {
+    let member = |(number, port): (usize, &u16)| MemberAddress {
         name: format!("m{}", number + 1),
         client: SocketAddr::new(host, *port),
     };
-    let places: Vec<Place> = ports.iter().take(count).enumerate().map(place).collect();
-    check(&places).map(|()| places)
+    let addresses: Vec<MemberAddress> = ports.iter().take(count).enumerate().map(member).collect();
+    check(&addresses).map(|()| addresses)
 }
 
 /// Checks that each member has two ports of its own.
-fn check(places: &[Place]) -> Result<(), Stop> {
-    let all = places.iter().flat_map(|place| [place.client, place.peer()]);
+fn check(addresses: &[MemberAddress]) -> Result<(), Stop> {
+    let all = addresses.iter().flat_map(|member| [member.client, member.peer()]);
     let different: BTreeSet<SocketAddr> = all.filter(|address| address.port() > 0).collect();
-    if different.len() == 2 * places.len() {
+    if different.len() == 2 * addresses.len() {
         return Ok(());
     }
     Err(Stop::plain("each member needs two ports: the one in --ports and the next one"))
 }
 
-fn parse(line: &str) -> Option<Place> {
+fn parse(line: &str) -> Option<MemberAddress> {
     let (name, client) = line.split_once(' ')?;
-    Some(Place { name: name.to_owned(), client: client.parse().ok()? })
+    Some(MemberAddress { name: name.to_owned(), client: client.parse().ok()? })
 }
 
 /// Returns the members with these names, or all members if no names are given.
-pub(super) fn select(all: &[Place], names: &[OsString]) -> Result<Vec<Place>, Stop> {
+pub(super) fn select(
+    all: &[MemberAddress],
+    names: &[OsString],
+) -> Result<Vec<MemberAddress>, Stop> {
     for name in names {
-        if !all.iter().any(|place| *name == *place.name) {
-            let known: Vec<&str> = all.iter().map(|place| place.name.as_str()).collect();
+        if !all.iter().any(|member| *name == *member.name) {
+            let known: Vec<&str> = all.iter().map(|member| member.name.as_str()).collect();
             let known = known.join(", ");
             return Err(Stop::plain(format_args!("no member {name:?}; the members are {known}")));
         }
     }
-    let is_chosen = |place: &&Place| names.is_empty() || names.iter().any(|n| *n == *place.name);
+    let is_chosen =
+        |member: &&MemberAddress| names.is_empty() || names.iter().any(|n| *n == *member.name);
     Ok(all.iter().filter(is_chosen).cloned().collect())
 }
 
 /// Creates the directory and writes the names and addresses of the members to it, so that later
 /// starts use the same addresses.
-pub(super) fn store(all: &[Place], directory: &Path) -> Result<(), Stop> {
+pub(super) fn store(all: &[MemberAddress], directory: &Path) -> Result<(), Stop> {
     let text: String =
-        all.iter().map(|place| format!("{} {}\n", place.name, place.client)).collect();
+        all.iter().map(|member| format!("{} {}\n", member.name, member.client)).collect();
     std::fs::create_dir_all(directory)
         .and_then(|()| std::fs::write(directory.join(FILE), text))
         .map_err(|error| Stop::plain(format_args!("write to {}: {error}", directory.display())))
@@ -152,10 +156,11 @@ mod tests {
         crate::commands::PROGRAM.commands[0].parse(&args).expect("valid flags").flags
     }
 
-    fn listed(places: Result<Vec<Place>, Stop>) -> String {
-        let line = |place: &Place| format!("{}={} {}", place.name, place.client, place.peer());
-        match places {
-            Ok(places) => places.iter().map(line).collect::<Vec<_>>().join(", "),
+    fn listed(addresses: Result<Vec<MemberAddress>, Stop>) -> String {
+        let line =
+            |member: &MemberAddress| format!("{}={} {}", member.name, member.client, member.peer());
+        match addresses {
+            Ok(addresses) => addresses.iter().map(line).collect::<Vec<_>>().join(", "),
             Err(stop) => stop.text().trim_end().to_owned(),
         }
     }
@@ -186,7 +191,7 @@ mod tests {
 
     #[test]
     fn a_directory_keeps_its_members() {
-        let directory = std::env::temp_dir().join(format!("places-{}", std::process::id()));
+        let directory = std::env::temp_dir().join(format!("addresses-{}", std::process::id()));
         let first = choose(&flags("--ports 5000,6000"), &directory).expect("new");
         store(&first, &directory).expect("write");
         for line in ["", "--ports 5000,6000", "--members 2 --ports 5000,6000"] {
