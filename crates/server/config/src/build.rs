@@ -162,7 +162,7 @@ fn log_outputs(
     // The log output for systemd's journal. Usually systemd sends standard error to the journal
     // anyway.
     const JOURNAL: &str = "systemd/journal";
-    let mut names: Vec<&str> = flags.log_outputs.split(',').collect();
+    let mut names: Vec<&str> = flags.log_outputs.iter().map(String::as_str).collect();
     if names.contains(&JOURNAL) {
         notes.push(without_effect(as_written(settings, &FLAG.log_outputs, JOURNAL), "stderr"));
         names.retain(|name| *name != JOURNAL);

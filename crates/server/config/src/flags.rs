@@ -14,7 +14,7 @@ mod value;
 pub(crate) use self::table::FLAG;
 pub use self::table::Flags;
 pub(crate) use self::value::Value;
-pub use self::value::{DurationOrDefault, Hosts, Origins};
+pub use self::value::{DurationOrDefault, Hosts, Origins, PeerTimeout};
 use crate::duration;
 use crate::settings::{LogFormat, LogLevel};
 use crate::url::EndpointUrl;

@@ -1,4 +1,4 @@
-//! Settings for serving clients and peers.
+//! Settings for serving clients over gRPC and HTTP.
 //!
 //! Owns:       the meaning of each value, such as which numbers stand for a default or disable a
 //!             feature.
@@ -24,9 +24,6 @@ const KEEPALIVE_DEFAULT: (Duration, Duration) =
     (Duration::from_secs(2 * 3600), Duration::from_secs(20));
 /// Minimum of `--grpc-keepalive-interval`.
 const KEEPALIVE_INTERVAL_MIN: Duration = Duration::from_secs(1);
-
-/// Minimum timeout for streams between members, which send heartbeats more often than this.
-const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
 impl Config {
     /// Returns `--watch-progress-notify-interval`: at least 100 ms.
@@ -65,13 +62,6 @@ impl Config {
     #[must_use]
     pub fn has_extensive_metrics(&self) -> bool {
         self.flags.metrics == "extensive"
-    }
-
-    /// Returns `--raft-read-timeout` and `--raft-write-timeout`: at least 5 s.
-    #[must_use]
-    pub fn peer_timeouts(&self) -> [Duration; 2] {
-        [self.flags.raft_read_timeout, self.flags.raft_write_timeout]
-            .map(|given| given.max(PEER_TIMEOUT_MIN))
     }
 }
 

@@ -187,7 +187,8 @@ async fn open_checked(
 }
 
 fn network_of(config: &Config, options: &Options, ports: usize) -> Result<Network, StartError> {
-    let [read_timeout, write_timeout] = config.peer_timeouts();
+    let read_timeout = config.flags.raft_read_timeout.0;
+    let write_timeout = config.flags.raft_write_timeout.0;
     let detects_lost_host = config.flags.detect_lost_host;
     Ok(Network {
         connector: Arc::new(Dialer::to_peers(config)?),

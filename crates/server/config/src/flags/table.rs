@@ -1,15 +1,16 @@
 //! The declarations of all flags that the help lists.
 //!
 //! A row has the help, the name with `_` for `-`, the [type](super::value), the default and the
-//! section of the help. A `pub` flag is used as it is. The others are inputs to a field or method of
-//! [`crate::Config`], which checks or combines them.
+//! section of the help. A `pub(crate)` flag must not be used as it is: a field or method of
+//! [`crate::Config`] checks it or combines it with others.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use super::declare::flags;
-use super::value::{Color, DurationOrDefault, Hosts, Nanos, Origins, Urls, Value};
+use super::value::{Color, DurationOrDefault, Hosts, Nanos, Origins, PeerTimeout, Urls, Value};
 use super::{Flag, Group, Status};
 use crate::automatic::ArchiveRestore;
 use crate::load::Settings;
@@ -170,7 +171,7 @@ flags! {
     pub(crate) discovery: Option<String> = "", Discovery;
     /// What to do when the cluster found by discovery is full: 'proxy' (run as a proxy for it) or
     /// 'exit'.
-    pub(crate) discovery_fallback: Fallback = "proxy", Discovery;
+    pub discovery_fallback: Fallback = "proxy", Discovery;
     /// HTTP proxy for requests to the discovery URL.
     pub(crate) discovery_proxy: Option<String> = "", Discovery;
     /// Domain whose SRV records list the members; replaces --initial-cluster.
@@ -219,9 +220,9 @@ flags! {
     /// While this member leads, promote learners that have caught up.
     pub auto_promote: bool = "false", Clustering;
     /// Time without data after which a stream from a member is closed (at least 5s).
-    pub(crate) raft_read_timeout: Duration = "5s", Clustering;
+    pub raft_read_timeout: PeerTimeout = "5s", Clustering;
     /// Time for which a write to a member may be blocked (at least 5s).
-    pub(crate) raft_write_timeout: Duration = "5s", Clustering;
+    pub raft_write_timeout: PeerTimeout = "5s", Clustering;
 
     /// 'on' or 'readonly' to run as a v2 proxy for the initial cluster instead of as a member.
     pub(crate) proxy: ProxyMode = "off", Proxy;
@@ -240,7 +241,7 @@ flags! {
     pub(crate) logger: String = "zap", Logging;
     /// Log outputs, separated by commas: 'default' (standard error), 'stderr', 'stdout' or file
     /// names.
-    pub(crate) log_outputs: String = "default", Logging;
+    pub(crate) log_outputs: BTreeSet<String> = "default", Logging;
     /// Minimum log level: debug, info, warn, error, panic or fatal.
     pub log_level: LogLevel = "info", Logging;
     /// Log format: 'json' or 'console'.

@@ -11,6 +11,9 @@ use crate::duration::{parse_nanos, positive};
 use crate::{ClusterState, EndpointUrl, Fallback, LogFormat, LogLevel, ProxyMode, QuotaAlarm};
 use crate::{console, origins};
 
+/// Minimum timeout for streams between members, which send heartbeats more often than this.
+const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+
 /// The type of a flag.
 pub(crate) trait Value: Sized {
     /// The syntax, which is checked when the flag is given.
@@ -26,6 +29,10 @@ pub(crate) type Urls = Vec<EndpointUrl>;
 /// A duration for which 0 stands for the flag's default. A negative one counts as no time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DurationOrDefault(pub Duration);
+
+/// A timeout for streams between members: at least 5 s.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PeerTimeout(pub Duration);
 
 /// A duration that may be negative.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,19 +92,24 @@ value!(DurationOrDefault, Kind::Duration, |text| match parse_nanos(text)? {
     0 => None,
     _ => Duration::parse(text).map(Self),
 });
+value!(PeerTimeout, Kind::Duration, |text| {
+    Duration::parse(text).map(|given| Self(given.max(PEER_TIMEOUT_MIN)))
+});
 value!(Nanos, Kind::Duration, |text| parse_nanos(text).map(Self));
 
 value!(Vec<String>, Kind::Text, |text| {
     let items = text.split(',').map(str::trim);
     Some(items.filter(|item| !item.is_empty()).map(str::to_owned).collect())
 });
+// Unlike a list, a set keeps spaces and empty items.
+value!(BTreeSet<String>, Kind::Text, |text| Some(text.split(',').map(str::to_owned).collect()));
 value!(Urls, Kind::Urls, |text| match text {
     "" => Some(Vec::new()),
     _ => EndpointUrl::parse_list(text).ok(),
 });
 value!(Origins, Kind::Origins, |text| origins::parse(text).ok().map(Self));
 value!(Hosts, Kind::Text, |text| {
-    let hosts: BTreeSet<String> = text.split(',').map(str::to_owned).collect();
+    let hosts = BTreeSet::parse(text)?;
     Some(Self((!hosts.contains(origins::ANY)).then_some(hosts)))
 });
 

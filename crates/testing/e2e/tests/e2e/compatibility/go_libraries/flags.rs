@@ -152,9 +152,10 @@ fn ask_go(directory: &TempDir, cases: &Value) -> Vec<Option<Values>> {
 
 fn ours(arguments: &[String], variables: &[(String, String)]) -> Result<Config, String> {
     match config::parse(arguments, variables, &|| None).map_err(|error| error.to_string())? {
-        // These three fields record how the settings were written.
+        // These fields record how the settings were written. Their effect is in other fields.
         Outcome::Run { mut config, .. } => {
             config.flags.feature_gates.clear();
+            config.flags.discovery_fallback = config::Fallback::Proxy;
             Ok(Config { effective: Vec::new(), has_own_peer_urls: false, ..*config })
         }
         Outcome::Print { stdout, .. } => Err(stdout),
