@@ -79,16 +79,16 @@ impl FromStr for Identities {
 
 /// Why a file cannot be decrypted.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum DecryptError {
     /// It is not encrypted to any of the keys.
     WrongIdentity,
     /// It is malformed, or fails authentication.
-    Damaged,
+    Corrupt,
 }
 
-impl From<Unspecified> for Refusal {
+impl From<Unspecified> for DecryptError {
     fn from(_: Unspecified) -> Self {
-        Self::Damaged
+        Self::Corrupt
     }
 }
 
@@ -102,18 +102,19 @@ impl Identities {
     /// Decrypts a file in the binary format of `age`.
     ///
     /// # Errors
-    /// See [`Refusal`].
-    pub fn decrypt(&self, file: &[u8]) -> Result<Vec<u8>, Refusal> {
-        let end = file.windows(5).position(|bytes| bytes == b"\n--- ").ok_or(Refusal::Damaged)?;
+    /// See [`DecryptError`].
+    pub fn decrypt(&self, file: &[u8]) -> Result<Vec<u8>, DecryptError> {
+        let end =
+            file.windows(5).position(|bytes| bytes == b"\n--- ").ok_or(DecryptError::Corrupt)?;
         let (header, rest) = file.split_at(end + "\n---".len());
-        let (mac, rest) = rest[1..].split_at_checked(43).ok_or(Refusal::Damaged)?;
+        let (mac, rest) = rest[1..].split_at_checked(43).ok_or(DecryptError::Corrupt)?;
         let rest = rest.strip_prefix(b"\n").and_then(|rest| rest.split_first_chunk::<16>());
-        let (nonce, payload) = rest.filter(|it| !it.1.is_empty()).ok_or(Refusal::Damaged)?;
+        let (nonce, payload) = rest.filter(|it| !it.1.is_empty()).ok_or(DecryptError::Corrupt)?;
         let stanzas = str::from_utf8(header).ok().and_then(|text| text.strip_prefix(VERSION_LINE));
-        let lines: Vec<&str> = stanzas.ok_or(Refusal::Damaged)?.lines().collect();
+        let lines: Vec<&str> = stanzas.ok_or(DecryptError::Corrupt)?.lines().collect();
         let file_key = lines.windows(2).find_map(|stanza| self.unwrap(stanza[0], stanza[1]));
-        let file_key = file_key.ok_or(Refusal::WrongIdentity)?;
-        let mac = BASE64.decode(mac).map_err(|_| Refusal::Damaged)?;
+        let file_key = file_key.ok_or(DecryptError::WrongIdentity)?;
+        let mac = BASE64.decode(mac).map_err(|_| DecryptError::Corrupt)?;
         hmac::verify(&header_key(&file_key)?, header, &mac)?;
 
         let (key, count) =
@@ -220,8 +221,9 @@ fn bech32(text: &str, prefix: &str) -> Option<Key> {
             let terms = (25..).zip(GENERATOR).filter(|(bit, _)| (sum >> bit) & 1 == 1);
             terms.fold(((sum & 0x1ff_ffff) << 5) ^ u32::from(digit), |sum, (_, term)| sum ^ term)
         });
-    let bit = |place: usize| (digits[place / 5] >> (4 - place % 5)) & 1;
-    let byte = |number: usize| (0..8).fold(0, |byte, place| (byte << 1) | bit(8 * number + place));
+    let bit = |position: usize| (digits[position / 5] >> (4 - position % 5)) & 1;
+    let byte =
+        |number: usize| (0..8).fold(0, |byte, position| (byte << 1) | bit(8 * number + position));
     (checksum == 1).then(|| std::array::from_fn(byte))
 }
 
@@ -239,12 +241,12 @@ mod tests {
             let plain = vec![7; length];
             let file = encrypt(&[PUBLIC.parse().unwrap()], &plain).unwrap();
             assert_eq!(identities.decrypt(&file), Ok(plain));
-            assert_eq!(other.decrypt(&file), Err(Refusal::WrongIdentity));
-            for place in (0..200).chain([file.len() - 1, file.len().saturating_sub(17)]) {
+            assert_eq!(other.decrypt(&file), Err(DecryptError::WrongIdentity));
+            for position in (0..200).chain([file.len() - 1, file.len().saturating_sub(17)]) {
                 let mut changed = file.clone();
-                changed[place] ^= 1;
-                assert!(identities.decrypt(&changed).is_err(), "{length} {place}");
-                assert!(identities.decrypt(&file[..place]).is_err(), "{length} {place}");
+                changed[position] ^= 1;
+                assert!(identities.decrypt(&changed).is_err(), "{length} {position}");
+                assert!(identities.decrypt(&file[..position]).is_err(), "{length} {position}");
             }
         }
     }

@@ -46,10 +46,10 @@ fn marks(store: &dyn Store, history: &HistoryId) -> Result<Vec<Mark>, StoreError
 
 pub(crate) fn list<T: Ord>(
     store: &dyn Store,
-    folder: &str,
+    dir: &str,
     parse: impl Fn(&str) -> Option<T>,
 ) -> Result<Vec<T>, StoreError> {
-    let mut found: Vec<T> = store.list(folder)?.iter().filter_map(|name| parse(name)).collect();
+    let mut found: Vec<T> = store.list(dir)?.iter().filter_map(|name| parse(name)).collect();
     found.sort_unstable();
     Ok(found)
 }

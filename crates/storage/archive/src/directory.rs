@@ -27,11 +27,11 @@ impl DirectoryStore {
     }
 
     fn write(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        let (disk, folder) = (self.disk.as_ref(), path.parent().unwrap_or(&self.root));
+        let (disk, dir) = (self.disk.as_ref(), path.parent().unwrap_or(&self.root));
         // An earlier attempt may have created the directories but failed to sync them.
-        if self.list_path(folder)?.is_empty() {
-            disk.create_dir_all(folder)?;
-            disk::sync_names_above(disk, folder, usize::MAX)?;
+        if self.list_path(dir)?.is_empty() {
+            disk.create_dir_all(dir)?;
+            disk::sync_names_above(disk, dir, usize::MAX)?;
         }
         // Two writers of the same name write the same bytes, so they may share this file.
         let unfinished =
@@ -42,23 +42,23 @@ impl DirectoryStore {
             disk.rename(&unfinished, path)
         });
         written.inspect_err(|_| drop(disk.remove_file(&unfinished)))?;
-        disk.sync_dir(folder)
+        disk.sync_dir(dir)
     }
 
-    fn list_path(&self, folder: &Path) -> io::Result<Vec<String>> {
-        match self.disk.list(folder) {
+    fn list_path(&self, dir: &Path) -> io::Result<Vec<String>> {
+        match self.disk.list(dir) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
             listed => listed,
         }
     }
 
     /// Removes a directory and its parents, stopping at the first that is not empty.
-    fn remove_if_empty(&self, folder: &Path) -> io::Result<()> {
-        for folder in folder.ancestors().take_while(|folder| *folder != self.root) {
-            if !self.list_path(folder)?.iter().all(|name| name.ends_with(UNFINISHED)) {
-                return self.disk.sync_dir(folder);
+    fn remove_if_empty(&self, dir: &Path) -> io::Result<()> {
+        for dir in dir.ancestors().take_while(|dir| *dir != self.root) {
+            if !self.list_path(dir)?.iter().all(|name| name.ends_with(UNFINISHED)) {
+                return self.disk.sync_dir(dir);
             }
-            ignore_missing(self.disk.remove_dir_all(folder))?;
+            ignore_missing(self.disk.remove_dir_all(dir))?;
         }
         Ok(())
     }
@@ -81,8 +81,8 @@ impl Store for DirectoryStore {
         read.map_err(failed("read", &path))
     }
 
-    fn list(&self, folder: &str) -> Result<Vec<String>, StoreError> {
-        let path = self.root.join(folder);
+    fn list(&self, dir: &str) -> Result<Vec<String>, StoreError> {
+        let path = self.root.join(dir);
         self.list_path(&path).map_err(failed("list", &path))
     }
 
@@ -90,9 +90,9 @@ impl Store for DirectoryStore {
         let mut paths = names.iter().map(|name| self.root.join(name)).peekable();
         while let Some(path) = paths.next() {
             ignore_missing(self.disk.remove_file(&path)).map_err(failed("delete", &path))?;
-            let folder = path.parent().unwrap_or(&self.root);
-            if paths.peek().is_none_or(|next| next.parent() != Some(folder)) {
-                self.remove_if_empty(folder).map_err(failed("delete", folder))?;
+            let dir = path.parent().unwrap_or(&self.root);
+            if paths.peek().is_none_or(|next| next.parent() != Some(dir)) {
+                self.remove_if_empty(dir).map_err(failed("delete", dir))?;
             }
         }
         Ok(())

@@ -10,7 +10,7 @@ pub enum Error {
     Store(#[from] StoreError),
     /// An object's content does not match its name.
     #[error("{object} is corrupt: {reason}")]
-    Damaged {
+    Corrupt {
         /// The name of the object.
         object: String,
         /// What is wrong with it.
@@ -37,7 +37,7 @@ pub enum Error {
 }
 
 impl Error {
-    pub(crate) fn damaged(object: &str, reason: impl ToString) -> Self {
-        Self::Damaged { object: object.to_owned(), reason: reason.to_string() }
+    pub(crate) fn corrupt(object: &str, reason: impl ToString) -> Self {
+        Self::Corrupt { object: object.to_owned(), reason: reason.to_string() }
     }
 }

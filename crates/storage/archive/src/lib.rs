@@ -36,7 +36,7 @@ mod verify;
 #[cfg(test)]
 mod tests;
 
-pub use age::{Identities, Recipient, Refusal};
+pub use age::{DecryptError, Identities, Recipient};
 pub use catalog::{Base, History, RestorableRange, Tail, bases, histories};
 pub use chain::{Break, Chain, Scan, Scanned};
 pub use content::{ArchivedEntry, Head, Part, Row, Seen, Segment, Skew};

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls() {
+    fn locations_are_parsed_from_urls() {
         for (url, expected) in [
             ("file:///var/my backups", Some("file:///var/my backups")),
             ("s3://backups/prod/", Some("s3://backups/prod")),

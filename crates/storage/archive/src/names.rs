@@ -165,8 +165,8 @@ pub(crate) fn counter(text: &str) -> Option<u64> {
 }
 
 pub(crate) fn numbers<const N: usize>(name: &str, radixes: [u32; N]) -> Option<[u64; N]> {
-    let number = |(word, radix)| {
-        u64::from_str_radix(word, radix).ok().filter(|number| radix == 16 || *number <= NUMBER_MAX)
+    let number = |(field, radix)| {
+        u64::from_str_radix(field, radix).ok().filter(|number| radix == 16 || *number <= NUMBER_MAX)
     };
     name.split('-').zip(radixes).map(number).collect::<Option<Vec<_>>>()?.try_into().ok()
 }

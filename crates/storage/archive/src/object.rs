@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 
-use crate::age::{self, Identities, Recipient, Refusal};
+use crate::age::{self, DecryptError, Identities, Recipient};
 use crate::content::{Head, Part, Segment};
 use crate::digest::Digest;
 use crate::error::Error;
@@ -123,7 +123,7 @@ impl Object {
         let split =
             Seal::split(&self.name).filter(|it| it.1.checksum == crc32c::crc32c(&self.content));
         split
-            .ok_or_else(|| Error::damaged(&self.name, "it does not match the checksum in its name"))
+            .ok_or_else(|| Error::corrupt(&self.name, "it does not match the checksum in its name"))
     }
 
     pub(crate) fn open<M: prost::Message + Default>(
@@ -136,24 +136,24 @@ impl Object {
             true if identities.is_empty() => return Err(Error::NoIdentity),
             true => {
                 identities.decrypt(&self.content).map(Bytes::from).map_err(|why| match why {
-                    Refusal::WrongIdentity => Error::WrongIdentity(name.clone()),
-                    Refusal::Damaged => Error::damaged(name, "it cannot be decrypted"),
+                    DecryptError::WrongIdentity => Error::WrongIdentity(name.clone()),
+                    DecryptError::Corrupt => Error::corrupt(name, "it cannot be decrypted"),
                 })?
             }
         };
         let size = zstd::zstd_safe::get_frame_content_size(&compressed).ok().flatten();
         let size = size.filter(|size| *size <= OBJECT_MAX_BYTES).and_then(|it| it.try_into().ok());
-        let size = size.ok_or_else(|| Error::damaged(name, "its size is missing or invalid"))?;
+        let size = size.ok_or_else(|| Error::corrupt(name, "its size is missing or invalid"))?;
         let plain = zstd::bulk::decompress(&compressed, size);
-        let plain = Bytes::from(plain.map_err(|error| Error::damaged(name, error))?);
+        let plain = Bytes::from(plain.map_err(|error| Error::corrupt(name, error))?);
         let Some(rest) = plain.strip_prefix(FORMAT_LINE.as_bytes()) else {
-            return Err(Error::damaged(
+            return Err(Error::corrupt(
                 name,
                 "its format is unknown, possibly from a newer version of etch",
             ));
         };
         let body = rest.strip_prefix(stem.as_bytes()).and_then(|rest| rest.strip_prefix(b"\n"));
-        let body = body.ok_or_else(|| Error::damaged(name, "it was written under another name"))?;
-        M::decode(plain.slice_ref(body)).map_err(|error| Error::damaged(name, error))
+        let body = body.ok_or_else(|| Error::corrupt(name, "it was written under another name"))?;
+        M::decode(plain.slice_ref(body)).map_err(|error| Error::corrupt(name, error))
     }
 }

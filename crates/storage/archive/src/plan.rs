@@ -154,8 +154,8 @@ impl<'a> Plan<'a> {
     pub fn avoid(&mut self, error: &Error) -> bool {
         let object = match error {
             // Without that segment, the restore would silently follow one side of the fork.
-            Error::Damaged { reason, .. } if reason == FORKED => return false,
-            Error::Damaged { object, .. } | Error::WrongIdentity(object) => object,
+            Error::Corrupt { reason, .. } if reason == FORKED => return false,
+            Error::Corrupt { object, .. } | Error::WrongIdentity(object) => object,
             _ => return false,
         };
         self.history.to_mut().forget(object);
@@ -230,7 +230,7 @@ impl<'a> Plan<'a> {
             let object = object?;
             let segment = self.reader.segment(&object, &id)?;
             if before.replace(id).is_some_and(|before| !segment.follows(id.first, &before)) {
-                return Err(Error::damaged(&object.name, FORKED).into());
+                return Err(Error::corrupt(&object.name, FORKED).into());
             }
             let wanted = std::mem::replace(&mut reached, id.end.index) + 1..=self.last;
             let entries =

@@ -89,7 +89,7 @@ impl Reader {
         let segment: Segment = object.open(&self.identities)?;
         let link = segment.entries.last().map(|last| last.link(id.end.index));
         if segment.entries.len() as u64 != id.end.index + 1 - id.first || link != Some(id.link) {
-            return Err(Error::damaged(&object.name, "its entries do not match its name"));
+            return Err(Error::corrupt(&object.name, "its entries do not match its name"));
         }
         Ok(segment)
     }
@@ -98,10 +98,10 @@ impl Reader {
 impl Segment {
     /// Whether this segment, which begins at the index `first`, continues the log that `before` ends.
     pub(crate) fn follows(&self, first: u64, before: &SegmentId) -> bool {
-        let Some(place) = before.end.index.checked_sub(first) else {
+        let Some(position) = before.end.index.checked_sub(first) else {
             return self.previous == before.link;
         };
-        let shared = usize::try_from(place).ok().and_then(|place| self.entries.get(place));
+        let shared = usize::try_from(position).ok().and_then(|position| self.entries.get(position));
         shared.is_some_and(|entry| entry.link(before.end.index) == before.link)
     }
 }

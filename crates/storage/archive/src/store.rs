@@ -25,7 +25,7 @@ pub trait Store: Send + Sync {
     ///
     /// # Errors
     /// The store is unreachable or rejects the request.
-    fn list(&self, folder: &str) -> Result<Vec<String>, StoreError>;
+    fn list(&self, dir: &str) -> Result<Vec<String>, StoreError>;
 
     /// Deletes objects, in any order. A missing one counts as deleted.
     ///

@@ -41,9 +41,9 @@ impl Store for Memory {
         self.objects.lock().unwrap().get(name).cloned().ok_or(StoreError(name.into()))
     }
 
-    fn list(&self, folder: &str) -> Result<Vec<String>, StoreError> {
-        let folder = if folder.is_empty() { String::new() } else { format!("{folder}/") };
-        let below = |name: &String| Some(name.strip_prefix(&folder)?.split('/').next()?.to_owned());
+    fn list(&self, dir: &str) -> Result<Vec<String>, StoreError> {
+        let dir = if dir.is_empty() { String::new() } else { format!("{dir}/") };
+        let below = |name: &String| Some(name.strip_prefix(&dir)?.split('/').next()?.to_owned());
         let mut names = Vec::from_iter(self.names().iter().rev().filter_map(below));
         names.dedup();
         Ok(names)
@@ -432,7 +432,7 @@ fn each_missing_cut_changed_or_swapped_object_is_named_even_without_the_key() {
             problems.iter().zip(expected).all(|(found, it)| found.contains(it)),
             "{problems:#?}"
         );
-        assert!(matches!(archive.restore(Target::End), Err(Error::Damaged { .. })));
+        assert!(matches!(archive.restore(Target::End), Err(Error::Corrupt { .. })));
     }
 }
 
@@ -510,7 +510,7 @@ fn a_login_is_archived_without_its_secrets() {
 }
 
 #[test]
-fn a_directory_keeps_what_was_put_through_a_power_loss_and_drops_empty_folders() {
+fn a_directory_store_survives_power_loss_and_removes_empty_directories() {
     for seed in 0..20 {
         let disk = SimDisk::new(seed);
         let store = DirectoryStore::new(disk.disk(), "/backups/etcd".into());

@@ -105,7 +105,7 @@ fn check(
     }
     match before.replace(id) {
         Some(before) if id.first <= before.end.index + 1 && !segment.follows(id.first, &before) => {
-            Err(Error::damaged(&object.name, FORKED))
+            Err(Error::corrupt(&object.name, FORKED))
         }
         _ => Ok(()),
     }

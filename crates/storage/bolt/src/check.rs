@@ -74,22 +74,22 @@ pub fn check(disk: &dyn Disk, path: &Path) -> Result<CheckReport, BoltError> {
 fn check_freelist(store: &Store, meta: &Meta, walk: &mut Walk<'_>) -> Result<(), BoltError> {
     let (count, ids) = store.freelist(meta.freelist, meta.high_water)?;
     walk.enter(meta.freelist, count)?;
-    let damage = |found: String| {
+    let corrupt = |found: String| {
         store.corrupt(store.offset(meta.freelist), "the free pages, ascending", found)
     };
     let mut last: Option<PageId> = None;
     for id in &ids {
         if *id < FIRST_PAGE || *id >= meta.high_water || walk.seen.contains(*id) {
-            return Err(damage(format!("page {id}, which is in use")));
+            return Err(corrupt(format!("page {id}, which is in use")));
         }
         if last.is_some_and(|last| last >= *id) {
-            return Err(damage(format!("page {id} out of order")));
+            return Err(corrupt(format!("page {id} out of order")));
         }
         last = Some(*id);
     }
     let unreached = meta.high_water - walk.seen.len();
     if unreached != ids.len() as u64 {
-        return Err(damage(format!("{} of {unreached} pages", ids.len())));
+        return Err(corrupt(format!("{} of {unreached} pages", ids.len())));
     }
     Ok(())
 }

@@ -22,7 +22,7 @@ use crate::meta::{Meta, NO_FREELIST};
 use crate::node::Node;
 use crate::page::{ITEM_BUCKET, PageId, is_page_size};
 use crate::pageset::PageSet;
-use crate::space::{DoubleFree, Space};
+use crate::space::{DoubleFreeError, Space};
 use crate::store::{FIRST_PAGE, Store};
 use crate::view::View;
 use crate::walk::Walk;
@@ -283,7 +283,7 @@ impl Bolt {
 
     pub(crate) fn begin(&mut self) -> Result<(), BoltError> {
         let result = self.space.begin(self.older_txid, &self.store.pins());
-        result.map_err(|DoubleFree(page)| double_free(&self.store, page))
+        result.map_err(|DoubleFreeError(page)| double_free(&self.store, page))
     }
 
     /// Builds the pages that a batch of changes needs.
@@ -446,7 +446,7 @@ fn free_space(
     let is_held = |page| held.is_some_and(|held| held.contains(page));
     let free = |page| page >= FIRST_PAGE && !used.contains(page) && !is_held(page);
     for (start, count) in PageSet::runs(meta.high_water, free) {
-        space.add_free(start, count).map_err(|DoubleFree(page)| double_free(store, page))?;
+        space.add_free(start, count).map_err(|DoubleFreeError(page)| double_free(store, page))?;
     }
     let waiting = |page| page >= FIRST_PAGE && !used.contains(page) && is_held(page);
     for (start, count) in PageSet::runs(meta.high_water, waiting) {

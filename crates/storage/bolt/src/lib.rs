@@ -10,7 +10,7 @@
 //!
 //! Reading order: `page`, `checksum` and `meta` (byte layout), `node` (items in memory), `store` (file access),
 //! `walk` (validation), `freeset` and `space` (free pages), `merge` (applies a sorted batch to a
-//! tree), `engine` (commit), `shrink`, `pack` and `defragment` (giving space back), `view`, `onlooker`, `bulk`.
+//! tree), `engine` (commit), `shrink`, `pack` and `defragment` (giving space back), `view`, `unlocked`, `bulk`.
 
 mod batch;
 pub mod bulk;
@@ -24,7 +24,6 @@ mod freeset;
 mod merge;
 mod meta;
 mod node;
-mod onlooker;
 mod pack;
 mod page;
 mod pageset;
@@ -33,6 +32,7 @@ mod scrub;
 mod shrink;
 mod space;
 mod store;
+mod unlocked;
 mod view;
 mod walk;
 
@@ -41,6 +41,6 @@ pub use crate::check::{CheckReport, check};
 pub use crate::defragment::{Defragmenter, Progress};
 pub use crate::engine::{Bolt, Options, Sizes, Unchecked};
 pub use crate::error::BoltError;
-pub use crate::onlooker::UnlockedReader;
 pub use crate::scrub::Scrubber;
+pub use crate::unlocked::UnlockedReader;
 pub use crate::view::View;

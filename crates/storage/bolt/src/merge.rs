@@ -110,7 +110,7 @@ impl Tx<'_> {
         ops: &[Op],
     ) -> Result<Option<Bytes>, BoltError> {
         let old = old.map(BucketRoot::parse).transpose();
-        let old = old.map_err(|fault| self.store.fault(home, fault))?;
+        let old = old.map_err(|error| self.store.corrupt_page(home, error))?;
         let sequence = old.as_ref().map_or(0, BucketRoot::sequence);
         let nodes = match old {
             None => Some(self.cut_leaf(merge_items(None, ops, 0), home, true)?),
@@ -169,36 +169,36 @@ impl Tx<'_> {
     /// unchanged.
     fn merge(
         &mut self,
-        spot: Position,
+        position: Position,
         ops: &[Op],
         flags: u32,
     ) -> Result<Option<Vec<Node>>, BoltError> {
-        if spot.depth >= DEPTH_MAX {
-            return Err(self.store.too_deep(spot.page));
+        if position.depth >= DEPTH_MAX {
+            return Err(self.store.too_deep(position.page));
         }
-        let page = self.store.page(spot.page, self.limit)?;
+        let page = self.store.page(position.page, self.limit)?;
         match page.kind {
-            Kind::Leaf => self.merge_leaf(&page, spot, ops, flags),
-            Kind::Branch => self.merge_branch(&page, spot, ops, flags),
+            Kind::Leaf => self.merge_leaf(&page, position, ops, flags),
+            Kind::Branch => self.merge_branch(&page, position, ops, flags),
         }
     }
 
     fn merge_leaf(
         &mut self,
         page: &Page,
-        spot: Position,
+        position: Position,
         ops: &[Op],
         flags: u32,
     ) -> Result<Option<Vec<Node>>, BoltError> {
         let merged = merge_items(Some(page), ops, flags);
         let unchanged = merged.as_ref().is_ok_and(|merged| !merged.changed);
-        if unchanged && !self.must_move(spot.page) {
+        if unchanged && !self.must_move(position.page) {
             return Ok(None);
         }
         let nodes = match merged {
             // A move must not undo a packing.
             Ok(merged) if unchanged => moved_leaf(merged.items, self.store.page_size),
-            merged => self.cut_leaf(merged, spot.page, spot.rightmost)?,
+            merged => self.cut_leaf(merged, position.page, position.rightmost)?,
         };
         self.free(page);
         Ok(Some(nodes))
@@ -210,7 +210,7 @@ impl Tx<'_> {
         page: PageId,
         rightmost: bool,
     ) -> Result<Vec<Node>, BoltError> {
-        let merged = merged.map_err(|fault| self.store.fault(page, fault))?;
+        let merged = merged.map_err(|error| self.store.corrupt_page(page, error))?;
         let fill = if rightmost && merged.appended { Fill::Append } else { Fill::Even };
         let mut parts = cut(merged.items, self.store.page_size, fill);
         // Rows that change in place stay in separate leaves, because each change rewrites its whole
@@ -225,7 +225,7 @@ impl Tx<'_> {
     fn merge_branch(
         &mut self,
         page: &Page,
-        spot: Position,
+        position: Position,
         ops: &[Op],
         flags: u32,
     ) -> Result<Option<Vec<Node>>, BoltError> {
@@ -234,13 +234,13 @@ impl Tx<'_> {
         let mut rest = ops;
         let (mut first_change, mut lost) = (None, false);
         for index in 0..count {
-            let child =
-                child_at(page, index).map_err(|fault| self.store.fault(spot.page, fault))?;
+            let child = child_at(page, index)
+                .map_err(|error| self.store.corrupt_page(position.page, error))?;
             let mine;
-            (mine, rest) = self.share(page, spot.page, index, rest)?;
+            (mine, rest) = self.share(page, position.page, index, rest)?;
             let idle = mine.is_empty() && !self.must_move(child.page);
-            let rightmost = spot.rightmost && index + 1 == count;
-            let below = Position { page: child.page, rightmost, depth: spot.depth + 1 };
+            let rightmost = position.rightmost && index + 1 == count;
+            let below = Position { page: child.page, rightmost, depth: position.depth + 1 };
             match if idle { None } else { self.merge(below, mine, flags)? } {
                 None => slots.push(Slot::Kept(child)),
                 Some(nodes) => {
@@ -250,7 +250,7 @@ impl Tx<'_> {
                 }
             }
         }
-        if first_change.is_none() && !self.must_move(spot.page) {
+        if first_change.is_none() && !self.must_move(position.page) {
             return Ok(None);
         }
         if self.moves.is_some_and(|moves| moves.packs) {
@@ -260,7 +260,7 @@ impl Tx<'_> {
         lost |= self.join_sparse(&mut slots)?;
         let children: Vec<Child> = slots.into_iter().map(|slot| self.settle(slot)).collect();
         self.free(page);
-        let at_edge = spot.rightmost && first_change == Some(count - 1);
+        let at_edge = position.rightmost && first_change == Some(count - 1);
         let fill = if at_edge { Fill::Append } else { Fill::Even };
         let parts = cut(children, self.store.page_size, fill);
         let shrunk = lost && parts.len() == 1;
@@ -279,7 +279,7 @@ impl Tx<'_> {
         if ops.is_empty() || index + 1 == page.count() {
             return Ok((ops, &[]));
         }
-        let next = page.key(index + 1).map_err(|fault| self.store.fault(id, fault))?;
+        let next = page.key(index + 1).map_err(|error| self.store.corrupt_page(id, error))?;
         Ok(ops.split_at(ops.partition_point(|(key, _)| key.as_ref() < next)))
     }
 
@@ -334,7 +334,7 @@ impl Tx<'_> {
         if (page.run_len() > 1 && !must) || page.kind != wanted {
             return Ok(false);
         }
-        let node = Node::of_page(&page).map_err(|fault| self.store.fault(child, fault))?;
+        let node = Node::of_page(&page).map_err(|error| self.store.corrupt_page(child, error))?;
         self.free(&page);
         *slot = Slot::New(node);
         Ok(true)
@@ -384,7 +384,7 @@ impl Tx<'_> {
                 return Ok(id);
             }
             self.free(&page);
-            id = page.child(0).map_err(|fault| self.store.fault(id, fault))?;
+            id = page.child(0).map_err(|error| self.store.corrupt_page(id, error))?;
         }
     }
 

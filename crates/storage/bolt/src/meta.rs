@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn golden_bytes() {
+    fn a_meta_page_of_go_round_trips() {
         // A Go server wrote this meta.
         let words: [u64; 8] = [
             0x0000_0002_ed0c_daed,
@@ -150,9 +150,9 @@ mod tests {
         };
         let page = meta.encode(1);
         for bit in 0..META_BYTES * 8 {
-            let mut damaged = page;
-            damaged[HEADER_BYTES + bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(Meta::decode(&damaged), None, "bit {bit}");
+            let mut corrupt = page;
+            corrupt[HEADER_BYTES + bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(Meta::decode(&corrupt), None, "bit {bit}");
         }
         assert_eq!(Meta::decode(&page[..META_PAGE_BYTES - 1]), None);
     }

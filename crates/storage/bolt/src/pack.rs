@@ -70,17 +70,17 @@ impl Surveyor<'_> {
         if depth >= DEPTH_MAX {
             return Err(store.too_deep(id));
         }
-        let fault = |fault| store.fault(id, fault);
+        let corrupt = |error| store.corrupt_page(id, error);
         let (mut leaves, mut ahead, mut marked) = (Leaves::default(), ReadAhead::default(), false);
-        for index in branch.child_index(self.from).map_err(fault)?..branch.count() {
+        for index in branch.child_index(self.from).map_err(corrupt)?..branch.count() {
             if self.survey.pages >= self.pages_max {
-                let key = branch.key_bytes(index).map_err(fault)?;
+                let key = branch.key_bytes(index).map_err(corrupt)?;
                 self.survey.next.get_or_insert(key);
                 break;
             }
             store.read_ahead(branch, index, self.limit, &mut ahead)?;
             let child =
-                store.page_behind(branch.child(index).map_err(fault)?, self.limit, &ahead)?;
+                store.page_buffered(branch.child(index).map_err(corrupt)?, self.limit, &ahead)?;
             if child.kind == Kind::Branch {
                 marked |= self.branch(&child, depth + 1)?;
             } else {
@@ -102,7 +102,7 @@ impl Leaves {
     fn add(&mut self, store: &Store, leaf: &Page) -> Result<(), BoltError> {
         self.ids.push(leaf.header.id);
         self.pages += leaf.run_len();
-        for item in leaf_items(leaf).map_err(|fault| store.fault(leaf.header.id, fault))? {
+        for item in leaf_items(leaf).map_err(|error| store.corrupt_page(leaf.header.id, error))? {
             let before = self.last;
             if self.last.add(item.bytes(), store.page_size) {
                 self.packed_pages += before.pages(store.page_size);

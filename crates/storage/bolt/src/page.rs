@@ -180,7 +180,7 @@ impl Page {
             let expected = format!("an element within {} bytes", self.bytes.len());
             return Err(PageError::new(at, expected, format!("one that ends at {end}")));
         }
-        let narrow = |place: u64| usize::try_from(place).unwrap_or(usize::MAX);
+        let narrow = |position: u64| usize::try_from(position).unwrap_or(usize::MAX);
         let (start, middle, end) = (narrow(start), narrow(middle), narrow(end));
         Ok((flags, EntryOffsets { key: start..middle, value: middle..end }))
     }

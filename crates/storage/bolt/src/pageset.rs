@@ -22,19 +22,19 @@ impl PageSet {
         PageSet { words: vec![0; words], bound, count: 0 }
     }
 
-    fn place(page: PageId) -> (usize, u64) {
+    fn position(page: PageId) -> (usize, u64) {
         (usize::try_from(page / 64).unwrap_or(usize::MAX), 1 << (page % 64))
     }
 
     pub(crate) fn contains(&self, page: PageId) -> bool {
-        let (word, bit) = PageSet::place(page);
+        let (word, bit) = PageSet::position(page);
         self.words.get(word).is_some_and(|bits| bits & bit != 0)
     }
 
     /// Adds a page to the set. Returns `false` if the set already contains the page, or if the page
     /// is not below the bound.
     pub(crate) fn insert(&mut self, page: PageId) -> bool {
-        let (word, bit) = PageSet::place(page);
+        let (word, bit) = PageSet::position(page);
         let Some(bits) = self.words.get_mut(word) else { return false };
         let new = page < self.bound && *bits & bit == 0;
         if new {

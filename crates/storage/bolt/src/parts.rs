@@ -101,6 +101,6 @@ impl View {
             Ok(Subtree { root: page.child(index)?, from: key(index)?, to })
         };
         let children: Result<_, PageError> = (0..count).map(child).collect();
-        children.map_err(|fault| store.fault(parent.root, fault))
+        children.map_err(|error| store.corrupt_page(parent.root, error))
     }
 }

@@ -196,19 +196,19 @@ impl Marker<'_> {
             return Err(self.store.too_deep(id));
         }
         let page = self.store.page(id, self.limit)?;
-        let fault = |fault| self.store.fault(id, fault);
+        let corrupt = |error| self.store.corrupt_page(id, error);
         let mut marked = self.region.range.contains(&id);
         for index in 0..page.count() {
             if page.kind == Kind::Branch {
-                let child = page.child(index).map_err(fault)?;
+                let child = page.child(index).map_err(corrupt)?;
                 marked |= self.root_tree(child, depth + 1)?;
                 continue;
             }
-            let (flags, name, value) = page.leaf_bytes(index).map_err(fault)?;
+            let (flags, name, value) = page.leaf_bytes(index).map_err(corrupt)?;
             if flags != ITEM_BUCKET {
                 continue;
             }
-            if let BucketRoot::Tree { root, .. } = BucketRoot::parse(&value).map_err(fault)?
+            if let BucketRoot::Tree { root, .. } = BucketRoot::parse(&value).map_err(corrupt)?
                 && self.bucket_tree(root)?
             {
                 self.region.buckets.push((name, Vec::new()));
@@ -231,7 +231,7 @@ impl Marker<'_> {
             if page.kind == Kind::Leaf {
                 return Ok(level);
             }
-            next = page.child(0).map_err(|fault| self.store.fault(next, fault))?;
+            next = page.child(0).map_err(|error| self.store.corrupt_page(next, error))?;
         }
         Err(self.store.too_deep(root))
     }
@@ -248,7 +248,8 @@ impl Marker<'_> {
         let page = self.store.page(id, self.limit)?;
         if page.kind == Kind::Branch {
             for index in 0..page.count() {
-                let child = page.child(index).map_err(|fault| self.store.fault(id, fault))?;
+                let child =
+                    page.child(index).map_err(|error| self.store.corrupt_page(id, error))?;
                 marked |= self.subtree(child, levels - 1)?;
             }
         }

@@ -45,7 +45,7 @@ pub(crate) struct Space {
 
 /// A page was freed twice. This means that two positions in the tree refer to the page.
 #[derive(Debug)]
-pub(crate) struct DoubleFree(pub(crate) PageId);
+pub(crate) struct DoubleFreeError(pub(crate) PageId);
 
 impl Space {
     pub(crate) fn new(high_water: PageId) -> Space {
@@ -94,8 +94,8 @@ impl Space {
     }
 
     /// Adds free pages that may be written at once. Used when a file is opened.
-    pub(crate) fn add_free(&mut self, start: PageId, count: u64) -> Result<(), DoubleFree> {
-        if self.free.insert(start, count) { Ok(()) } else { Err(DoubleFree(start)) }
+    pub(crate) fn add_free(&mut self, start: PageId, count: u64) -> Result<(), DoubleFreeError> {
+        if self.free.insert(start, count) { Ok(()) } else { Err(DoubleFreeError(start)) }
     }
 
     /// Frees pages that transaction `txid` and later ones no longer use.
@@ -108,7 +108,7 @@ impl Space {
     /// Prepares the free space for a transaction. Freed pages that no earlier state needs become
     /// available, and free pages at the end are removed from the database. `older_txid` is the
     /// transaction number of the older meta page in the file.
-    pub(crate) fn begin(&mut self, older_txid: u64, pins: &Pins) -> Result<(), DoubleFree> {
+    pub(crate) fn begin(&mut self, older_txid: u64, pins: &Pins) -> Result<(), DoubleFreeError> {
         if pins.is_empty() {
             self.written_by.clear();
         }

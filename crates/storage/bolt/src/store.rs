@@ -81,9 +81,9 @@ impl Store {
     }
 
     /// Creates the error for corruption in a page.
-    pub(crate) fn fault(&self, page: PageId, fault: PageError) -> BoltError {
-        let offset = self.offset(page).saturating_add(fault.at as u64);
-        self.corrupt(offset, fault.expected, fault.found)
+    pub(crate) fn corrupt_page(&self, page: PageId, error: PageError) -> BoltError {
+        let offset = self.offset(page).saturating_add(error.at as u64);
+        self.corrupt(offset, error.expected, error.found)
     }
 
     pub(crate) fn offset(&self, page: PageId) -> u64 {
@@ -122,16 +122,17 @@ impl Store {
             return Err(self.corrupt(self.offset(page), expected, page));
         }
         let first = self.pages(page, 1, ahead)?;
-        let fault =
-            |at, expected: &str, found| self.fault(page, PageError::new(at, expected, found));
+        let corrupt = |at, expected: &str, found| {
+            self.corrupt_page(page, PageError::new(at, expected, found))
+        };
         let header = Header::decode(&first)
-            .ok_or_else(|| fault(0, "a page header", self.page_size as u64))?;
+            .ok_or_else(|| corrupt(0, "a page header", self.page_size as u64))?;
         if header.id != page {
-            return Err(fault(0, &format!("page id {page}"), header.id));
+            return Err(corrupt(0, &format!("page id {page}"), header.id));
         }
         let count = u64::from(header.overflow) + 1;
         if count > limit - page {
-            return Err(fault(12, "overflow below the high-water mark", count - 1));
+            return Err(corrupt(12, "overflow below the high-water mark", count - 1));
         }
         if count == 1 {
             return Ok((header, first));
@@ -149,12 +150,12 @@ impl Store {
 
     /// Reads a leaf or branch page with its overflow pages.
     pub(crate) fn page(&self, page: PageId, limit: PageId) -> Result<Page, BoltError> {
-        self.page_behind(page, limit, &ReadAhead::default())
+        self.page_buffered(page, limit, &ReadAhead::default())
     }
 
     /// Reads a leaf or branch page with its overflow pages. Data that was read ahead is used if
     /// possible.
-    pub(crate) fn page_behind(
+    pub(crate) fn page_buffered(
         &self,
         page: PageId,
         limit: PageId,
@@ -162,7 +163,7 @@ impl Store {
     ) -> Result<Page, BoltError> {
         let (_, bytes) = self.run(page, limit, ahead)?;
         let parsed = Page::parse(bytes).and_then(|it| checksum::verify(it.bytes()).map(|()| it));
-        parsed.map_err(|fault| self.fault(page, fault))
+        parsed.map_err(|error| self.corrupt_page(page, error))
     }
 
     /// Reads child `index` of a branch together with the following children that are near it in the
@@ -203,10 +204,11 @@ impl Store {
         limit: PageId,
     ) -> Result<(u64, Vec<PageId>), BoltError> {
         let (header, bytes) = self.run(page, limit, &ReadAhead::default())?;
-        let fault =
-            |at, expected: &str, found| self.fault(page, PageError::new(at, expected, found));
+        let corrupt = |at, expected: &str, found| {
+            self.corrupt_page(page, PageError::new(at, expected, found))
+        };
         if header.flags != FLAG_FREELIST {
-            return Err(fault(8, "a freelist page", u64::from(header.flags)));
+            return Err(corrupt(8, "a freelist page", u64::from(header.flags)));
         }
         let mut words = bytes[HEADER_BYTES..]
             .chunks_exact(8)
@@ -217,7 +219,7 @@ impl Store {
         };
         let ids: Vec<PageId> = words.take(usize::try_from(count).unwrap_or(usize::MAX)).collect();
         if ids.len() as u64 != count {
-            return Err(fault(10, "as many ids as the freelist says", count));
+            return Err(corrupt(10, "as many ids as the freelist says", count));
         }
         Ok((u64::from(header.overflow) + 1, ids))
     }
@@ -236,11 +238,11 @@ impl Store {
             let page = self.page(id, limit)?;
             let step = match page.kind {
                 Kind::Leaf => {
-                    return find_in_leaf(&page, key).map_err(|fault| self.fault(id, fault));
+                    return find_in_leaf(&page, key).map_err(|error| self.corrupt_page(id, error));
                 }
                 Kind::Branch => page.child_index(key).and_then(|index| page.child(index)),
             };
-            next = step.map_err(|fault| self.fault(id, fault))?;
+            next = step.map_err(|error| self.corrupt_page(id, error))?;
         }
         Err(self.too_deep(next))
     }

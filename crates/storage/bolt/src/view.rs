@@ -82,7 +82,7 @@ impl View {
             None => None,
             Some(BucketRoot::Tree { root, .. }) => store.find(root, meta.high_water, key)?,
             Some(BucketRoot::Inline { page, .. }) => {
-                find_in_leaf(&page, key).map_err(|fault| store.fault(meta.root, fault))?
+                find_in_leaf(&page, key).map_err(|error| store.corrupt_page(meta.root, error))?
             }
         };
         Ok(item.filter(|(flags, _)| flags & ITEM_BUCKET == 0).map(|(_, value)| value))
@@ -193,7 +193,7 @@ impl View {
         }
         let (store, meta) = self.parts();
         let mut buckets = Buckets::new();
-        let mut fault = None;
+        let mut error = None;
         let mut collect = |flags: u32, name: &[u8], value: &[u8]| {
             if flags & ITEM_BUCKET == 0 {
                 return ControlFlow::Continue(());
@@ -205,14 +205,14 @@ impl View {
                     ControlFlow::Continue(())
                 }
                 Err(found) => {
-                    fault = Some(found);
+                    error = Some(found);
                     ControlFlow::Break(())
                 }
             }
         };
         let _stopped = self.visit_tree(meta.root, &mut self.visiting(&[], &mut collect))?;
-        if let Some(fault) = fault {
-            return Err(store.fault(meta.root, fault));
+        if let Some(error) = error {
+            return Err(store.corrupt_page(meta.root, error));
         }
         // If two threads read the buckets at the same time, both have the same result, and one of
         // them is kept.
@@ -263,15 +263,15 @@ impl View {
         visiting: &mut Visiting<'_, '_>,
     ) -> Result<ControlFlow<()>, BoltError> {
         let (store, meta) = self.parts();
-        let fault = |fault| store.fault(id, fault);
+        let corrupt = |error| store.corrupt_page(id, error);
         let mut ahead = ReadAhead::default();
         let mut above_leaves = false;
-        for index in page.child_index(visiting.from).map_err(fault)?..page.count() {
+        for index in page.child_index(visiting.from).map_err(corrupt)?..page.count() {
             if above_leaves {
                 store.read_ahead(page, index, meta.high_water, &mut ahead)?;
             }
-            let child = page.child(index).map_err(fault)?;
-            let below = store.page_behind(child, meta.high_water, &ahead)?;
+            let child = page.child(index).map_err(corrupt)?;
+            let below = store.page_buffered(child, meta.high_water, &ahead)?;
             above_leaves = below.kind == Kind::Leaf;
             if self.visit_page(&below, child, visiting)?.is_break() {
                 return Ok(ControlFlow::Break(()));
@@ -286,9 +286,9 @@ impl View {
         id: PageId,
         visiting: &mut Visiting<'_, '_>,
     ) -> Result<ControlFlow<()>, BoltError> {
-        let fault = |fault| self.pinned.store.fault(id, fault);
-        for index in page.lower_bound(visiting.from).map_err(fault)?..page.count() {
-            let item = page.leaf(index).map_err(fault)?;
+        let corrupt = |error| self.pinned.store.corrupt_page(id, error);
+        for index in page.lower_bound(visiting.from).map_err(corrupt)?..page.count() {
+            let item = page.leaf(index).map_err(corrupt)?;
             if (visiting.visit)(item.flags, item.key, item.value).is_break() {
                 return Ok(ControlFlow::Break(()));
             }

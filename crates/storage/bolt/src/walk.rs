@@ -141,7 +141,7 @@ impl<'a> Walk<'a> {
     fn check_order(&self, page: &Page, id: PageId, bounds: Bounds<'_>) -> Result<(), BoltError> {
         let mut last: Option<&[u8]> = None;
         for index in 0..page.count() {
-            let key = page.key(index).map_err(|fault| self.store.fault(id, fault))?;
+            let key = page.key(index).map_err(|error| self.store.corrupt_page(id, error))?;
             let too_low = match last {
                 Some(last) => last >= key,
                 None => bounds.from.is_some_and(|from| key < from),
@@ -163,25 +163,25 @@ impl<'a> Walk<'a> {
         depth: usize,
     ) -> Result<(), BoltError> {
         let store = self.store;
-        let fault = |fault| store.fault(id, fault);
+        let corrupt = |error| store.corrupt_page(id, error);
         self.lone_branches += u64::from(page.count() < 2);
         let mut ahead = ReadAhead::default();
         let mut above_leaves = false;
         for index in 0..page.count() {
-            let from = page.key(index).map_err(fault)?;
+            let from = page.key(index).map_err(corrupt)?;
             let to = if index + 1 < page.count() {
-                Some(page.key(index + 1).map_err(fault)?)
+                Some(page.key(index + 1).map_err(corrupt)?)
             } else {
                 bounds.to
             };
-            let child = page.child(index).map_err(fault)?;
+            let child = page.child(index).map_err(corrupt)?;
             if self.passes_over(child) {
                 continue;
             }
             if above_leaves {
                 store.read_ahead(page, index, self.limit, &mut ahead)?;
             }
-            let below = store.page_behind(child, self.limit, &ahead)?;
+            let below = store.page_buffered(child, self.limit, &ahead)?;
             above_leaves = below.kind == Kind::Leaf && self.skip.is_none();
             self.page(&below, child, Bounds { from: Some(from), to }, depth + 1)?;
         }
@@ -191,15 +191,15 @@ impl<'a> Walk<'a> {
     fn leaf(&mut self, page: &Page, id: PageId, depth: usize) -> Result<(), BoltError> {
         let mut bucket_bytes = 0;
         for index in 0..page.count() {
-            let fault = |fault| self.store.fault(id, fault);
-            let item = page.leaf(index).map_err(fault)?;
+            let corrupt = |error| self.store.corrupt_page(id, error);
+            let item = page.leaf(index).map_err(corrupt)?;
             match item.flags {
                 0 => {
                     self.rows += 1;
                     self.visit.iter_mut().for_each(|visit| visit(item.key, item.value));
                 }
                 ITEM_BUCKET => {
-                    let (_, _, value) = page.leaf_bytes(index).map_err(fault)?;
+                    let (_, _, value) = page.leaf_bytes(index).map_err(corrupt)?;
                     // Inline buckets that share their bytes would double the work at each level.
                     bucket_bytes += value.len();
                     if bucket_bytes > page.bytes().len() {
@@ -224,7 +224,7 @@ impl<'a> Walk<'a> {
             return Err(self.store.too_deep(home));
         }
         self.buckets += 1;
-        match BucketRoot::parse(value).map_err(|fault| self.store.fault(home, fault))? {
+        match BucketRoot::parse(value).map_err(|error| self.store.corrupt_page(home, error))? {
             BucketRoot::Tree { root, .. } => self.subtree(root, Bounds::default(), depth),
             BucketRoot::Inline { page, .. } => {
                 self.check_order(&page, home, Bounds::default())?;

@@ -24,7 +24,7 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for the next commit of the member's database, so that the copy can start right
 /// after it.
 const COMMIT_TIMEOUT: Duration = Duration::from_millis(200);
-const COMMIT_PAUSE: Duration = Duration::from_millis(1);
+const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Size of one read and of one write.
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -35,9 +35,9 @@ const OF_CLUSTER: [Bucket; 3] = [Bucket::Cluster, Bucket::Members, Bucket::Membe
 pub(crate) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), BackupError> {
     let deadline = Instant::now() + COPY_TIMEOUT;
     loop {
-        let onlooker = UnlockedReader::open(disk, from)?;
-        let copied = try_copy(disk, &onlooker, to);
-        if onlooker.is_current()? {
+        let reader = UnlockedReader::open(disk, from)?;
+        let copied = try_copy(disk, &reader, to);
+        if reader.is_current()? {
             return copied;
         }
         if Instant::now() >= deadline {
@@ -49,11 +49,11 @@ pub(crate) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), Backup
     }
 }
 
-fn try_copy(disk: &dyn Disk, onlooker: &UnlockedReader, to: &Path) -> Result<(), BackupError> {
+fn try_copy(disk: &dyn Disk, reader: &UnlockedReader, to: &Path) -> Result<(), BackupError> {
     let failed = || BackupError::io("write", to);
     let copy = disk.open(to, OpenMode::CreateOrOpen).map_err(BackupError::io("open", to))?;
     copy.set_len(0).map_err(failed())?;
-    let view = onlooker.view();
+    let view = reader.view();
     let mut chunk = vec![0; CHUNK_BYTES];
     let mut done = 0;
     while done < view.len() {
@@ -64,17 +64,17 @@ fn try_copy(disk: &dyn Disk, onlooker: &UnlockedReader, to: &Path) -> Result<(),
     Ok(())
 }
 
-fn wait_for_commit(onlooker: &UnlockedReader) -> Result<(), BoltError> {
+fn wait_for_commit(reader: &UnlockedReader) -> Result<(), BoltError> {
     let deadline = Instant::now() + COMMIT_TIMEOUT;
-    while onlooker.is_current()? && Instant::now() < deadline {
-        std::thread::sleep(COMMIT_PAUSE);
+    while reader.is_current()? && Instant::now() < deadline {
+        std::thread::sleep(COMMIT_POLL_INTERVAL);
     }
     Ok(())
 }
 
 /// Replaces the log position in a database, and all rows that name the old cluster, by those of a new cluster. Creates
 /// the database if it is missing.
-pub(crate) fn refound(
+pub(crate) fn assign_to_new_cluster(
     disk: &dyn Disk,
     path: &Path,
     (index, term): (u64, u64),

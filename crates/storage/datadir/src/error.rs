@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_system_speaks_like_go() {
+    fn file_system_errors_are_formatted_like_go() {
         let error = io::Error::from_raw_os_error(2);
         let error = BackupError::io("open", Path::new("nope/member/snap"))(error);
         assert_eq!(error.to_string(), "open nope/member/snap: no such file or directory");

@@ -9,7 +9,7 @@
 //! Source:     etcdctl 3.4; internals/disk-formats.md; decision 0035.
 //!
 //! Reading order: `rows` (reads a database), `past` (reads snapshot and log), `tree` (builds the v2 tree from either),
-//! `place` (writes a new directory), `owner`; then the commands `restore`, `v2` (backup), `recover`, `defrag`,
+//! `staging` (writes a new directory), `owner`; then the commands `restore`, `v2` (backup), `recover`, `defrag`,
 //! `storage_version`, `inspect`, `from_archive`, `saved`, `lag`.
 
 mod database;
@@ -20,13 +20,13 @@ mod inspect;
 mod lag;
 mod owner;
 mod past;
-mod place;
 pub mod recover;
 mod replay;
 pub mod restore;
 mod rows;
 mod saved;
 mod snapshot_file;
+mod staging;
 pub mod storage_version;
 mod tree;
 pub mod v2;

@@ -4,7 +4,7 @@
 //! Uses:       `wal`.
 //! Never:      locks, repairs or renames a file.
 //! Invariants: the entries follow the snapshot without a gap. They include every entry that was acknowledged. The last
-//!             entries may not have reached a quorum, so their clients may not have an answer yet.
+//!             entries may not have reached a quorum, so their clients may not have a response yet.
 //! Source:     internals/disk-formats.md; etcdctl 3.4.
 
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ use crate::BackupError;
 /// deletes old files, or because it is in the middle of writing a record.
 const ATTEMPTS: usize = 8;
 /// Interval between attempts.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The directories of a member.
 #[derive(Clone)]
@@ -68,7 +68,7 @@ impl Source {
                 Err(BackupError::Wal(_)) if attempt < ATTEMPTS => attempt += 1,
                 result => return result,
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(RETRY_INTERVAL);
         }
     }
 
@@ -145,7 +145,7 @@ impl Past {
         if index == start {
             return Some(term);
         }
-        let place = usize::try_from(index.checked_sub(start)?.checked_sub(1)?).ok()?;
-        self.entries.get(place).map(|entry| entry.term)
+        let position = usize::try_from(index.checked_sub(start)?.checked_sub(1)?).ok()?;
+        self.entries.get(position).map(|entry| entry.term)
     }
 }

@@ -7,7 +7,7 @@
 //! Owns:       the new directory.
 //! Uses:       the code of `backup` and `snapshot restore`.
 //! Never:      changes a source. Each source directory is locked, so that its member cannot start meanwhile.
-//! Invariants: those of the module `place`: a server never starts from an incomplete directory.
+//! Invariants: those of the module `staging`: a server never starts from an incomplete directory.
 //! Source:     raft thesis 3.6.1 (which of two logs is more up to date); decision 0043.
 
 use std::path::{Path, PathBuf};
@@ -19,9 +19,9 @@ use types::Revision;
 use wal::Metadata;
 
 use crate::past::Source;
-use crate::place::StagedDirectory;
 use crate::restore::{self, Restored, has_hash};
 use crate::rows::Rows;
+use crate::staging::StagedDirectory;
 use crate::v2::{Backup, NewCluster, draw_identity, is_v3};
 use crate::{BackupError, V2State, database, replay};
 
@@ -154,10 +154,10 @@ fn read_database(disk: &dyn Disk, path: &Path) -> Result<(u64, u64, Revision, us
 #[must_use]
 pub fn longest(found: &[Found]) -> Option<usize> {
     let highest = found.iter().map(|it| it.term).max()?;
-    let rank = |place: &usize| {
-        let it = &found[*place];
+    let rank = |position: &usize| {
+        let it = &found[*position];
         let term = if it.term == 0 { highest } else { it.term };
-        (term, it.last_index, it.member.is_some(), std::cmp::Reverse(*place))
+        (term, it.last_index, it.member.is_some(), std::cmp::Reverse(*position))
     };
     (0..found.len()).max_by_key(rank)
 }
@@ -165,7 +165,7 @@ pub fn longest(found: &[Found]) -> Option<usize> {
 /// A new data directory that is being written. Dropping it before [`Recovery::finish`] deletes the directory.
 pub struct Recovery {
     disk: Arc<dyn Disk>,
-    place: StagedDirectory,
+    staged: StagedDirectory,
     is_finished: bool,
     /// The IDs of the new member and cluster. They begin as random ones.
     pub identity: Metadata,
@@ -177,8 +177,8 @@ impl Recovery {
     /// # Errors
     /// Fails if the directory is not empty or cannot be created.
     pub fn begin(disk: &Arc<dyn Disk>, data_dir: &Path) -> Result<Self, BackupError> {
-        let place = StagedDirectory::begin(disk, data_dir, None)?;
-        Ok(Self { disk: Arc::clone(disk), place, is_finished: false, identity: draw_identity() })
+        let staged = StagedDirectory::begin(disk, data_dir, None)?;
+        Ok(Self { disk: Arc::clone(disk), staged, is_finished: false, identity: draw_identity() })
     }
 
     /// Copies a source into the directory, for a cluster whose only member has these peer URLs.
@@ -197,7 +197,7 @@ impl Recovery {
             let source = source_at(&self.disk, &from.path, from.wal_dir.as_deref());
             let backup = Backup {
                 disk: &self.disk,
-                place: &self.place.unfinished,
+                paths: &self.staged.unfinished,
                 cluster,
                 keeps_whole_log: true,
             };
@@ -213,8 +213,8 @@ impl Recovery {
             raise_by: 0,
             unix_ms: 0,
         };
-        let (place, initial_members) = (&self.place.unfinished, cluster.initial_members());
-        restore::restore(&self.disk, place, &options, &initial_members, progress).map(drop)
+        let (paths, initial_members) = (&self.staged.unfinished, cluster.initial_members());
+        restore::restore(&self.disk, paths, &options, &initial_members, progress).map(drop)
     }
 
     /// Raises the revision, and records `unix_ms` as its time. Log entries that are missing in the
@@ -223,8 +223,8 @@ impl Recovery {
     /// # Errors
     /// Fails if the revision would exceed the maximum, or if the database cannot be changed.
     pub fn raise(&self, by: i64, unix_ms: u64) -> Result<Restored, BackupError> {
-        replay::catch_up(&self.disk, &self.place.unfinished)?;
-        let db = self.place.unfinished.db();
+        replay::catch_up(&self.disk, &self.staged.unfinished)?;
+        let db = self.staged.unfinished.db();
         let mut database = Bolt::create_or_open(self.disk.as_ref(), &db, bolt::Options::default())?;
         let rows = Rows(database.view());
         let revision = rows.revision()?;
@@ -239,7 +239,7 @@ impl Recovery {
     /// # Errors
     /// Returns the file system error.
     pub fn finish(mut self) -> Result<(), BackupError> {
-        self.place.finish()?;
+        self.staged.finish()?;
         self.is_finished = true;
         Ok(())
     }
@@ -248,7 +248,7 @@ impl Recovery {
 impl Drop for Recovery {
     fn drop(&mut self) {
         if !self.is_finished {
-            self.place.discard();
+            self.staged.discard();
         }
     }
 }

@@ -8,7 +8,7 @@
 //!
 //! Owns:       the new data directory.
 //! Never:      reads the saved database twice to check it: the checksum is computed while copying.
-//! Invariants: those of the module `place`: a server never starts from an incomplete directory.
+//! Invariants: those of the module `staging`: a server never starts from an incomplete directory.
 //! Source:     internals/disk-formats.md; decision 0043.
 
 use std::path::{Path, PathBuf};
@@ -27,8 +27,8 @@ use v2store::Store;
 use wal::snap::SnapStore;
 use wal::{Metadata, Wal, WalSnapshot};
 
-use crate::place::StagedDirectory;
 use crate::rows::{CONSISTENT_INDEX, REVISION_MAX, Rows, TERM};
+use crate::staging::StagedDirectory;
 use crate::{BackupError, database, disk_for_copy, tree};
 
 /// Default for how much the revision is raised. It has to be more than the number of writes between the snapshot and
@@ -104,21 +104,21 @@ pub fn run_on(
     initial_members: &InitialMembers,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Restored, BackupError> {
-    let place = StagedDirectory::begin(disk, &options.data_dir, options.wal_dir.as_deref())?;
-    let restored = restore(disk, &place.unfinished, options, initial_members, progress)
-        .and_then(|restored| place.finish().map(|()| restored));
-    restored.inspect_err(|_| place.discard())
+    let staged = StagedDirectory::begin(disk, &options.data_dir, options.wal_dir.as_deref())?;
+    let restored = restore(disk, &staged.unfinished, options, initial_members, progress)
+        .and_then(|restored| staged.finish().map(|()| restored));
+    restored.inspect_err(|_| staged.discard())
 }
 
-/// Writes the files of the member into `place`, instead of the directories that `options` name.
+/// Writes the files of the member into `paths`, instead of the directories that `options` name.
 pub(crate) fn restore(
     disk: &Arc<dyn Disk>,
-    place: &Paths,
+    paths: &Paths,
     options: &Options,
     initial_members: &InitialMembers,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Restored, BackupError> {
-    let db = place.db();
+    let db = paths.db();
     let is_summed = copy(disk.as_ref(), options, &db, progress)?;
     let (entries, hard_state) = new_cluster(&initial_members.members);
     let mut voters: Vec<u64> = initial_members.members.iter().map(|member| member.id.0).collect();
@@ -154,10 +154,10 @@ pub(crate) fn restore(
 
     let data = Bytes::from(tree.to_json());
     let snapshot = Snapshot { data, metadata };
-    SnapStore::new(Arc::clone(disk), &place.snap).save(&snapshot)?;
+    SnapStore::new(Arc::clone(disk), &paths.snap).save(&snapshot)?;
     let identity =
         Metadata { node_id: initial_members.local, cluster_id: initial_members.cluster_id };
-    let mut log = Wal::create(Arc::clone(disk), &place.wal, identity, wal::Options::default())?;
+    let mut log = Wal::create(Arc::clone(disk), &paths.wal, identity, wal::Options::default())?;
     log.append(&entries, Some(&hard_state))?;
     let SnapshotMetadata { conf_state, index, term } = snapshot.metadata;
     log.save_snapshot(&WalSnapshot { index, term, conf_state: Some(conf_state) })?;

@@ -12,7 +12,7 @@
 //! members. These entries increase the v2 index, and the names of in-order keys come from that index.
 //!
 //! Owns:       the backup directory.
-//! Uses:       `past`, `tree`, `database`, `place`.
+//! Uses:       `past`, `tree`, `database`, `staging`.
 //! Never:      prints. What etcd's tool logs is passed to the caller as a [`Note`].
 //! Invariants: the backup gets its final name only when it is complete and durable.
 //! Source:     etcdctl 3.4; decision 0035.
@@ -37,9 +37,9 @@ use wal::{CleanStop, Metadata, Wal, WalSnapshot};
 
 use crate::error::reason_of;
 use crate::past::{Past, Source};
-use crate::place::StagedDirectory;
 use crate::restore::InitialMembers;
 use crate::rows::Rows;
+use crate::staging::StagedDirectory;
 use crate::{BackupError, database, disk_for_copy, tree};
 
 /// Name of the only member in a backup. This member does not exist: `--force-new-cluster` replaces it by a real one.
@@ -119,11 +119,11 @@ pub fn run_on(
     options: &Options,
     note: &mut dyn FnMut(&Note),
 ) -> Result<u64, BackupError> {
-    let place = prepare(disk, options)?;
+    let staged = prepare(disk, options)?;
     let source = Source::new(Arc::clone(disk), &options.data_dir, options.wal_dir.as_deref());
     let backup = Backup {
         disk,
-        place: &place.unfinished,
+        paths: &staged.unfinished,
         cluster: NewCluster::of_placeholder(),
         keeps_whole_log: false,
     };
@@ -134,17 +134,18 @@ pub fn run_on(
             drop(disk.list(&source.wal).map_err(BackupError::io("open", &source.wal))?);
         }
         let index = backup.make(&source, options.with_v3, note)?;
-        place.finish().map(|()| index)
+        staged.finish().map(|()| index)
     };
-    make().inspect_err(|_| place.discard())
+    make().inspect_err(|_| staged.discard())
 }
 
 /// Creates the destination of a backup. Unlike that of a restore, it may contain other files.
 fn prepare(disk: &Arc<dyn Disk>, options: &Options) -> Result<StagedDirectory, BackupError> {
-    let place = StagedDirectory::plan(disk, &options.backup_dir, options.backup_wal_dir.as_deref());
-    let Paths { snap, wal } = &place.finished;
+    let staged =
+        StagedDirectory::plan(disk, &options.backup_dir, options.backup_wal_dir.as_deref());
+    let Paths { snap, wal } = &staged.finished;
     let failed = |reason| BackupError::Destination { path: snap.clone(), reason };
-    let names = place.contents(snap).unwrap_or_default();
+    let names = staged.contents(snap).unwrap_or_default();
     if !names.is_empty() {
         let names: Vec<String> = names.iter().map(|name| format!("{name:?}")).collect();
         let found = names.join(" ");
@@ -154,16 +155,16 @@ fn prepare(disk: &Arc<dyn Disk>, options: &Options) -> Result<StagedDirectory, B
         return Err(BackupError::LogExists);
     }
     let missing = first_missing(disk.as_ref(), &options.backup_dir);
-    let created = place.create();
+    let created = staged.create();
     created
         .map_err(|error| failed(format!("mkdir {}: {}", missing.display(), reason_of(&error))))?;
-    Ok(place)
+    Ok(staged)
 }
 
 /// Copies the data of a member into the directories of a new cluster's member.
 pub(crate) struct Backup<'a> {
     pub(crate) disk: &'a Arc<dyn Disk>,
-    pub(crate) place: &'a Paths,
+    pub(crate) paths: &'a Paths,
     pub(crate) cluster: NewCluster,
     /// Whether to keep even the entries that `--force-new-cluster` drops after a clean stop.
     pub(crate) keeps_whole_log: bool,
@@ -177,7 +178,7 @@ impl Backup<'_> {
         with_v3: bool,
         note: &mut dyn FnMut(&Note),
     ) -> Result<u64, BackupError> {
-        let db = self.place.db();
+        let db = self.paths.db();
         let mut copied = None;
         if with_v3 {
             let disk = self.disk.as_ref();
@@ -205,12 +206,12 @@ impl Backup<'_> {
             return Err(BackupError::NothingLogged { path: source.wal.clone() });
         }
         past.entries.iter().filter_map(|entry| left_out(entry, with_v3)).for_each(|it| note(&it));
-        let place = match copied {
+        let start = match copied {
             Some(index) => start_after(&past, index)?,
             None => (past.last_index(), past.last_term()),
         };
         let state = tree::end_state(&past)?;
-        self.write(&past, state, place, &db)?;
+        self.write(&past, state, start, &db)?;
         Ok(past.last_index())
     }
 
@@ -218,14 +219,14 @@ impl Backup<'_> {
         &self,
         past: &Past,
         mut state: Frozen,
-        place: (u64, u64),
+        start: (u64, u64),
         db: &Path,
     ) -> Result<(), BackupError> {
         let mut rows = self.cluster.rows();
         rows.extend(state.membership.version.map(rows::version_row));
-        let snapshot = self.cluster.snapshot(place, &mut state.v2);
-        SnapStore::new(Arc::clone(self.disk), &self.place.snap).save(&snapshot)?;
-        database::refound(self.disk.as_ref(), db, place, |old| {
+        let snapshot = self.cluster.snapshot(start, &mut state.v2);
+        SnapStore::new(Arc::clone(self.disk), &self.paths.snap).save(&snapshot)?;
+        database::assign_to_new_cluster(self.disk.as_ref(), db, start, |old| {
             let cluster = self.cluster.identity.cluster_id;
             if self.keeps_whole_log {
                 let source = past.metadata.cluster_id.0;
@@ -241,7 +242,7 @@ impl Backup<'_> {
             }
             if self.keeps_whole_log && old.v2_position()?.is_some() {
                 rows.extend(tree::history_rows(old, past)?);
-                rows.extend(tree::adopt(old, &state.v2, cluster, place)?);
+                rows.extend(tree::adopt(old, &state.v2, cluster, start)?);
             } else {
                 // The server rebuilds these from the snapshot and the log.
                 rows.extend(old.deletions(&[Bucket::V2, Bucket::V2Events])?);
@@ -255,7 +256,7 @@ impl Backup<'_> {
     fn write_log(&self, past: &Past, start: &SnapshotMetadata) -> Result<(), BackupError> {
         let options = wal::Options { segment_bytes: SEGMENT_BYTES, no_sync: false };
         let identity = self.cluster.identity;
-        let mut log = Wal::create(Arc::clone(self.disk), &self.place.wal, identity, options)?;
+        let mut log = Wal::create(Arc::clone(self.disk), &self.paths.wal, identity, options)?;
         let committed = |commit| HardState { term: past.term, vote: 0, commit };
         log.append(&[], Some(&committed(start.index)))?;
         log.save_snapshot(&WalSnapshot {

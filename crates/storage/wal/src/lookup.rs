@@ -166,7 +166,7 @@ impl Lookup {
     ) -> Result<(), WalError> {
         let (first, last) = wanted.into_inner();
         let after = self.marks.partition_point(|(index, _)| *index <= first);
-        let mark = after.checked_sub(1).map(|place| self.marks[place]);
+        let mark = after.checked_sub(1).map(|position| self.marks[position]);
         let (marked, at) = mark.ok_or_else(|| files.lacks(first))?;
         let last = self.marks.get(after).map_or(last, |(next, _)| last.min(next - 1));
         let segment = files.open(at.sequence, first)?;

@@ -127,7 +127,7 @@ impl<'a> RecordReader<'a> {
             // Appending after an incomplete segment header would create a segment that cannot be
             // read on its own.
             return Err(
-                self.damage("checksum and metadata records", "zeros or the end of the file")
+                self.corrupt("checksum and metadata records", "zeros or the end of the file")
             );
         }
         Ok(if rest.iter().all(|byte| *byte == 0) { Next::End } else { Next::EndWithRest })
@@ -150,7 +150,7 @@ impl<'a> RecordReader<'a> {
         let (len, padding) = record::split_length_field(field);
         if !record::is_exact_length_field(field) {
             return Err(
-                self.damage("a length field with matching padding", format!("{field:016x}"))
+                self.corrupt("a length field with matching padding", format!("{field:016x}"))
             );
         }
         let left = self.chunk.len - self.offset - HEADER_LEN;
@@ -229,7 +229,7 @@ impl<'a> RecordReader<'a> {
         if torn && agrees {
             self.torn_or(expected, found)
         } else {
-            Err(self.damage(expected, found))
+            Err(self.corrupt(expected, found))
         }
     }
 
@@ -241,10 +241,10 @@ impl<'a> RecordReader<'a> {
         // The header of a segment is durable before the segment gets its name, so it cannot be
         // torn.
         let possible = self.is_last() && self.head_read;
-        if possible { Ok(Next::Torn) } else { Err(self.damage(expected, found)) }
+        if possible { Ok(Next::Torn) } else { Err(self.corrupt(expected, found)) }
     }
 
-    fn damage(&self, expected: impl Into<String>, found: impl Into<String>) -> WalError {
+    fn corrupt(&self, expected: impl Into<String>, found: impl Into<String>) -> WalError {
         WalError::corrupt(self.path(), self.offset, expected, found)
     }
 }

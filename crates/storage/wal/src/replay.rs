@@ -154,7 +154,7 @@ fn replay(
     };
     let State { found, metadata, last_index, mut replay, .. } = state;
     let Some(metadata) = metadata else {
-        return Err(damage(&reader, 0, "a metadata record", "none"));
+        return Err(corrupt(&reader, 0, "a metadata record", "none"));
     };
     let not_found = || WalError::SnapshotNotFound { dir: dir.into(), index: start.index };
     replay.snapshot = found.ok_or_else(not_found)?;
@@ -245,19 +245,20 @@ impl State<'_> {
     /// it: the new entry replaces it and all entries after it.
     fn entry(&mut self, reader: &RecordReader<'_>, entry: Entry, at: u64) -> Result<(), WalError> {
         self.last_index = entry.index;
-        let Some(place) = entry.index.checked_sub(self.start.index).and_then(|n| n.checked_sub(1))
+        let Some(position) =
+            entry.index.checked_sub(self.start.index).and_then(|n| n.checked_sub(1))
         else {
             // The snapshot covers this entry, but the entry still replaces all later ones.
             self.replay.entries.clear();
             return Ok(());
         };
         let entries = &mut self.replay.entries;
-        match usize::try_from(place) {
-            Ok(place) if place <= entries.len() => entries.truncate(place),
+        match usize::try_from(position) {
+            Ok(position) if position <= entries.len() => entries.truncate(position),
             _ => {
                 let next = self.start.index + entries.len() as u64 + 1;
                 let expected = format!("an entry with index {next} or lower");
-                return Err(damage(reader, at, expected, format!("index {}", entry.index)));
+                return Err(corrupt(reader, at, expected, format!("index {}", entry.index)));
             }
         }
         entries.push(entry);
@@ -285,7 +286,7 @@ impl State<'_> {
 
 fn check_index(reader: &RecordReader<'_>, at: u64, index: u64) -> Result<(), WalError> {
     if index > INDEX_MAX {
-        return Err(damage(reader, at, format!("an index up to {INDEX_MAX}"), index.to_string()));
+        return Err(corrupt(reader, at, format!("an index up to {INDEX_MAX}"), index.to_string()));
     }
     Ok(())
 }
@@ -296,8 +297,9 @@ pub(crate) fn kind_of(
     at: u64,
 ) -> Result<Kind, WalError> {
     let found = || format!("type {}", record.kind);
-    checked_kind(record, at)
-        .ok_or_else(|| damage(reader, at, "a record of type 1 to 5 that fits its content", found()))
+    checked_kind(record, at).ok_or_else(|| {
+        corrupt(reader, at, "a record of type 1 to 5 that fits its content", found())
+    })
 }
 
 /// Returns the kind of the record at offset `at`. The checksum does not cover the kind, so this
@@ -322,10 +324,10 @@ pub(crate) fn decoded<T>(
     at: u64,
     result: Result<T, DecodeError>,
 ) -> Result<T, WalError> {
-    result.map_err(|error| damage(reader, at, "a raft message", error.to_string()))
+    result.map_err(|error| corrupt(reader, at, "a raft message", error.to_string()))
 }
 
-fn damage(
+fn corrupt(
     reader: &RecordReader<'_>,
     at: u64,
     expected: impl Into<String>,

@@ -180,7 +180,7 @@ impl Archive {
             Error::NotCovered => stop.with_hints(self.describe()).with_hint("without a time or revision, `etcdutl archive restore` takes the newest state"),
             Error::Ambiguous => stop.with_hints(self.describe()).with_hint("choose one with --history; `etcdutl archive choose` records the choice"),
             Error::UnclearTime(..) => stop.with_hint("choose a revision instead; `etcdctl history --from` shows the changes in their true order. `etcdutl archive restore` takes --to-revision, or an entry with --to-index"),
-            Error::Damaged { .. } => stop.with_hint("`etcdutl archive verify` lists all such objects; states before them, and from the next base on, can still be restored"),
+            Error::Corrupt { .. } => stop.with_hint("`etcdutl archive verify` lists all such objects; states before them, and from the next base on, can still be restored"),
             Error::Store(_) => stop.with_hint("check the store; if retention deleted the object in the meantime, run the command again"),
         }
     }

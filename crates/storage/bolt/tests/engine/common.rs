@@ -168,7 +168,7 @@ pub(crate) fn assert_checked(disk: &Arc<dyn Disk>, model: &Model, what: &str) {
 pub(crate) fn sizes_after_parts(disk: &Arc<dyn Disk>) -> Result<bolt::Sizes, bolt::BoltError> {
     let database = bolt::Unchecked::create_or_open(&**disk, db_path(), Options::default())?;
     for part in [(0, 2), (0, 3), (1, 3), (1, 2), (1, 2)] {
-        // The check must find the damage that has ended a scan.
+        // The check must find the corruption that has ended a scan.
         drop(database.view().scan_part(b"key", part, &mut |_, _| {}));
     }
     Ok(database.check()?.sizes())

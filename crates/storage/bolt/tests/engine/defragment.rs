@@ -88,7 +88,7 @@ fn rows_of_a_little_more_than_a_page_share_pages() {
 }
 
 #[test]
-fn it_ends_although_each_step_is_followed_by_a_commit() {
+fn defragmentation_ends_despite_concurrent_commits() {
     for appended_bytes in [100, 100_000] {
         let sim = SimDisk::new(1);
         let (mut bolt, mut model) = half_empty(&sim, &[500; 4000]);
@@ -115,7 +115,7 @@ fn shrinking_uses_what_the_last_commit_has_freed() {
 }
 
 #[test]
-fn a_view_holds_it_up_instead_of_letting_the_file_grow() {
+fn defragmentation_waits_for_a_view_instead_of_growing_the_file() {
     let (mut bolt, model) = half_empty(&SimDisk::new(1), &[500; 8000]);
     let (view, before) = (bolt.view(), bolt.sizes());
     let mut position = Defragmenter::new(STEP_BYTES);

@@ -48,7 +48,7 @@ fn disk_with(bytes: &[u8]) -> Arc<dyn Disk> {
 
 /// Go's pages have no checksums, so only the structure shows that a page is used twice or misplaced.
 #[test]
-fn reading_parts_first_changes_no_verdict() {
+fn scanning_parts_first_does_not_change_the_check_result() {
     let file = load(FILES[0].0).open(db_path(), OpenMode::Read).unwrap();
     let mut whole = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
     file.read_exact_at(0, &mut whole).unwrap();

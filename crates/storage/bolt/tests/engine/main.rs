@@ -4,8 +4,8 @@
 
 mod bulk;
 mod common;
+mod corruption;
 mod crash;
-mod damage;
 mod defragment;
 mod go_files;
 mod large_rows;

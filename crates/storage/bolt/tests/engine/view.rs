@@ -211,17 +211,17 @@ fn a_reader_without_a_lock_detects_later_commits() {
         let batch = random_batch(&mut rng, &model, shape);
         bolt.commit(&batch).unwrap();
         apply(&mut model, &batch);
-        let onlooker = UnlockedReader::open(&*disk, db_path()).unwrap();
+        let reader = UnlockedReader::open(&*disk, db_path()).unwrap();
         let before = sim.snapshot_files();
-        assert_same(&onlooker.view(), &model, &format!("commit {commit}"));
-        assert!(onlooker.is_current().unwrap());
+        assert_same(&reader.view(), &model, &format!("commit {commit}"));
+        assert!(reader.is_current().unwrap());
         assert_eq!(sim.snapshot_files(), before);
         let next = random_batch(&mut rng, &model, shape);
         bolt.commit(&next).unwrap();
         let mut after = model.clone();
         apply(&mut after, &next);
-        assert_same(&onlooker.view(), &model, &format!("after commit {commit}"));
-        assert!(!onlooker.is_current().unwrap() || after == model);
+        assert_same(&reader.view(), &model, &format!("after commit {commit}"));
+        assert!(!reader.is_current().unwrap() || after == model);
         model = after;
     }
 }

@@ -53,7 +53,7 @@ fn a_member_that_runs_is_refused() {
 }
 
 #[test]
-fn everything_is_there_in_a_new_cluster() {
+fn a_recovered_cluster_has_all_data() {
     for is_flushed in [false, true] {
         let mut member = Running::start();
         member.v3_put();

@@ -94,7 +94,7 @@ fn a_member_starts_with_the_old_keys_and_the_new_members() {
 }
 
 #[test]
-fn what_is_there_is_left_alone() {
+fn a_restore_does_not_overwrite_existing_files() {
     let sim = with_file();
     let _ = restored(&sim, &options(0)).unwrap();
     let before = sim.snapshot_files();
@@ -146,7 +146,7 @@ fn any_directory_of_the_member_may_be_a_volume() {
 }
 
 #[test]
-fn damage_is_found_by_the_checksum() {
+fn the_checksum_detects_corruption() {
     let sim = with_file();
     let disk = sim.disk();
     let file = disk.open(Path::new(FILE), OpenMode::ReadWrite).unwrap();
@@ -169,7 +169,7 @@ fn damage_is_found_by_the_checksum() {
 }
 
 #[test]
-fn a_full_disk_is_as_empty_as_before() {
+fn a_restore_on_a_full_disk_leaves_no_files() {
     let sim = with_file();
     let before = sim.snapshot_files();
     let used: usize = before.values().map(Vec::len).sum();
@@ -188,7 +188,7 @@ fn a_full_disk_is_as_empty_as_before() {
 /// After a power loss at any time, there is either no member or a complete one. The remains of an incomplete one do not
 /// disturb the next restore.
 #[test]
-fn a_power_loss_leaves_nothing_that_starts_half() {
+fn a_power_loss_leaves_no_partial_directory_that_can_start() {
     let volumes = ["/new/m/member/snap", "/fast/log"];
     let elsewhere = || Some("/fast/log".into());
     for (volumes, wal_dir) in [(&[][..], None), (&[], elsewhere()), (&volumes, elsewhere())] {

@@ -163,7 +163,7 @@ fn a_running_member_is_left_alone() {
 }
 
 #[test]
-fn a_torn_end_does_not_count() {
+fn a_backup_ignores_a_torn_log_tail() {
     let mut member = Running::start();
     member.v2_put("/1/whole", "1");
     let wal = PathBuf::from("/d/member/wal/0000000000000000-0000000000000000.wal");
@@ -181,7 +181,7 @@ fn a_torn_end_does_not_count() {
 }
 
 #[test]
-fn v3_data_comes_with_the_log_behind_it() {
+fn a_v3_backup_includes_the_log_after_the_database() {
     let mut member = Running::start();
     member.v3_put();
     member.flush();
@@ -209,7 +209,7 @@ fn v3_data_comes_with_the_log_behind_it() {
 }
 
 #[test]
-fn v2_keys_are_the_same_wherever_the_database_stands() {
+fn v2_keys_do_not_depend_on_the_database_index() {
     // Entries that change the v2 index but do not belong in a backup, each followed by an in-order key.
     let other =
         Member { id: NodeId(8), peer_urls: vec!["http://o:2380".into()], ..Member::default() };
@@ -252,7 +252,7 @@ fn a_database_without_any_entry_is_enough() {
 }
 
 #[test]
-fn a_backup_is_whole_or_not_there() {
+fn a_backup_is_complete_or_absent() {
     let mut member = Running::start();
     member.v2_put("/1/k", "v");
     backed_up(&member.sim, &to("/b", false)).unwrap();
@@ -273,7 +273,7 @@ fn a_backup_is_whole_or_not_there() {
 }
 
 #[test]
-fn the_log_has_a_place_of_its_own_and_touches_nothing_else_there() {
+fn a_separate_wal_directory_keeps_its_other_files() {
     let member = Running::start();
     let disk = member.sim.disk();
     let with_log =
@@ -301,7 +301,7 @@ fn the_log_has_a_place_of_its_own_and_touches_nothing_else_there() {
 }
 
 #[test]
-fn a_member_starts_from_it_with_the_flag() {
+fn a_member_starts_from_a_backup_with_force_new_cluster() {
     let mut member = Running::start();
     member.v2_put("/1/k", "v");
     backed_up(&member.sim, &to("/b", false)).unwrap();

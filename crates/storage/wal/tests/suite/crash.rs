@@ -240,7 +240,7 @@ fn every_boundary_of_a_script_is_survived() {
 }
 
 /// Two unsynced writes share a sector, and a power loss may keep the second without the first. The
-/// log must not look damaged then, wherever in the sector the first write ends.
+/// log must not look corrupt then, wherever in the sector the first write ends.
 #[test]
 fn two_unsynced_writes_to_one_sector_are_survived() {
     use Step::{Append, Flush};

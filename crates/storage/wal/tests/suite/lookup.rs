@@ -82,7 +82,7 @@ fn a_lookup_follows_the_writer() {
 }
 
 #[test]
-fn entries_that_are_purged_damaged_or_skipped_are_errors() {
+fn entries_that_are_purged_corrupt_or_skipped_are_errors() {
     let (sim, mut lookup) = (fresh(1), Lookup::default());
     let (mut wal, disk) = (create(&sim, SMALL), sim.disk());
     write(&mut wal, &[(1, 1, 30)], 200);

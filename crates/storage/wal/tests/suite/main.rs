@@ -3,8 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "in tests a failed step may panic")]
 
 mod appends;
+mod corruption;
 mod crash;
-mod damage;
 mod format;
 mod lifecycle;
 mod lookup;

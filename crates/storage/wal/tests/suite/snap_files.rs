@@ -144,7 +144,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_files_never_panic(at in any::<prop::sample::Index>(), value in any::<u8>()) {
+    fn corrupt_files_never_panic(at in any::<prop::sample::Index>(), value in any::<u8>()) {
         let (sim, store) = fresh(1);
         let mut bytes = encode_file(&snapshot(1, 1));
         let at = at.index(bytes.len());

@@ -1,4 +1,4 @@
-//! Damaged files lead to an error with the position of the damage, or the damaged end of the log is
+//! Corrupt files lead to an error with the position of the corruption, or the corrupt end of the log is
 //! repaired.
 
 use std::collections::BTreeMap;
@@ -115,7 +115,7 @@ fn torn_record_before_the_last_segment_is_fatal() {
 }
 
 #[test]
-fn damaged_length_in_the_last_segment_cuts_nothing_off() {
+fn corrupt_length_in_the_last_segment_cuts_nothing_off() {
     let sim = log(ONE_SEGMENT);
     let path = segment(0, 0);
     let at = from_end(&content(&sim, &path), 7);
@@ -152,7 +152,7 @@ fn a_changed_byte_cuts_no_records_off_wherever_sectors_end() {
 }
 
 #[test]
-fn records_behind_a_lost_length_are_kept_aside() {
+fn records_after_a_lost_length_are_kept_aside() {
     let sim = log(ONE_SEGMENT);
     let path = segment(0, 0);
     let at = from_end(&content(&sim, &path), 4);
@@ -243,7 +243,7 @@ proptest! {
 
     /// A changed byte is detected or harmless, or the lost records are kept in a `.broken` file.
     #[test]
-    fn no_synced_record_is_lost_in_silence(
+    fn no_synced_record_is_lost_silently(
         small in any::<bool>(),
         which in any::<prop::sample::Index>(),
         at in any::<prop::sample::Index>(),

@@ -87,15 +87,15 @@ impl StagedDirectory {
         data_dir: &Path,
         wal_dir: Option<&Path>,
     ) -> Result<Self, BackupError> {
-        let place = Self::plan(disk, data_dir, wal_dir);
-        if !place.is_empty(&place.data_dir) {
-            return Err(BackupError::NotEmpty { path: place.data_dir });
+        let staged = Self::plan(disk, data_dir, wal_dir);
+        if !staged.is_empty(&staged.data_dir) {
+            return Err(BackupError::NotEmpty { path: staged.data_dir });
         }
-        if !place.is_empty(&place.finished.wal) {
-            return Err(BackupError::WalDirExists { path: place.finished.wal });
+        if !staged.is_empty(&staged.finished.wal) {
+            return Err(BackupError::WalDirExists { path: staged.finished.wal });
         }
-        place.create().map_err(BackupError::io("mkdir", &place.parts[0].unfinished))?;
-        Ok(place)
+        staged.create().map_err(BackupError::io("mkdir", &staged.parts[0].unfinished))?;
+        Ok(staged)
     }
 
     /// Creates the directory for the database, after removing what an interrupted command has left.

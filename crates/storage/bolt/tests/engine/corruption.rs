@@ -1,4 +1,4 @@
-//! Tests that damaged database files cause errors and never panics.
+//! Tests that corrupt database files cause errors and never panics.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -125,10 +125,10 @@ fn a_lost_write_is_found_although_the_old_page_is_valid() {
     assert_eq!(rows(&[&files[9][..metas], &files[8][metas..]].concat()), None);
 }
 
-/// Changes each byte of page headers and elements to several values, because damage to these bytes
+/// Changes each byte of page headers and elements to several values, because corruption to these bytes
 /// matters most.
 #[test]
-fn flipped_headers_and_elements() {
+fn corrupt_headers_and_elements_never_panic() {
     let shape = Shape::small();
     let whole = database(2, shape);
     for page in 0..(whole.len() / shape.page_size).min(24) {
@@ -146,7 +146,7 @@ fn flipped_headers_and_elements() {
 }
 
 #[test]
-fn truncated_files() {
+fn truncated_files_never_panic() {
     let shape = Shape::small();
     let whole = database(3, shape);
     for len in (1..whole.len()).step_by(331) {
@@ -158,7 +158,7 @@ fn truncated_files() {
 }
 
 #[test]
-fn garbage_files() {
+fn garbage_files_never_panic() {
     let mut rng = StdRng::seed_from_u64(4);
     for len in [1, 80, 1024, 4096, 100_000] {
         let bytes: Vec<u8> = (0..len).map(|_| rng.random()).collect();
@@ -166,9 +166,9 @@ fn garbage_files() {
     }
 }
 
-/// If the newest meta page is damaged, only the last commit is lost.
+/// If the newest meta page is corrupt, only the last commit is lost.
 #[test]
-fn one_damaged_meta_falls_back_to_the_other() {
+fn one_corrupt_meta_falls_back_to_the_other() {
     let shape = Shape::small();
     for seed in 0..8 {
         let whole = database(seed, shape);
