@@ -6,8 +6,6 @@
 //! Invariants: the file appears only when it is complete and durable.
 //! Source:     docs/decisions/0069-archive.md.
 
-mod replay;
-
 use std::ffi::OsString;
 use std::io::{self, ErrorKind};
 use std::ops::ControlFlow;
@@ -17,40 +15,17 @@ use apply::{Settings, SnapshotBase};
 use archive::{Digest, Head, Plan, Row};
 use bolt::Bolt;
 use disk::{Disk, LockKind, OpenMode};
-use membership::Member;
-use proto::etcdserverpb::AlarmMember;
 use proto::raftpb::ConfState;
-use types::{Bucket, LogIndex, NodeId, Op, Revision, Term};
+use types::{Bucket, LogIndex, NodeId, Op, Term};
 use v2store::HistoryLimits;
 
+use crate::replay::Replay;
+pub use crate::replay::{Compacted, Outcome};
 use crate::rows::{REVISION_SEEN, Rows};
 use crate::{BackupError, database, defrag, snapshot_file, tree};
-use replay::Replay;
 
 /// Limit for the values that a replay keeps in memory. It reads the others from the file.
 const VALUE_MEMORY_BYTES: usize = 16 << 20;
-
-/// What becomes of the revisions that the cluster has compacted since the base.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Compacted {
-    /// They are gone, as in the cluster.
-    Removed,
-    /// They can be read in the file, which grows with each of them.
-    Kept,
-}
-
-/// The state in a restored file.
-#[derive(Clone, Debug)]
-pub struct Outcome {
-    /// The index of its last entry.
-    pub index: LogIndex,
-    /// Its revision.
-    pub revision: Revision,
-    /// The members of the cluster at that moment.
-    pub members: Vec<Member>,
-    /// The alarms that were active then. A restored cluster inherits them.
-    pub alarms: Vec<AlarmMember>,
-}
 
 /// How to write the file.
 #[derive(Clone, Copy, Debug)]
@@ -157,15 +132,10 @@ fn replay(
     let seen = Op::put(Bucket::V2Meta, REVISION_SEEN, revision_seen.to_be_bytes().to_vec());
     file.commit(&database::batch(vec![seen]))?;
     let (settings, base) = start(plan, head);
-    let mut replay = Replay::begin(file, settings, base, (plan.revision, compacted))?;
+    let mut replay = Replay::begin(file, settings, base, plan.revision, compacted)?;
     plan.entries(|entries| {
         count();
-        for entry in entries {
-            if replay.apply(&entry)?.is_break() {
-                return Ok(ControlFlow::Break(()));
-            }
-        }
-        Ok::<_, BackupError>(ControlFlow::Continue(()))
+        replay.apply_all(entries)
     })?;
     replay.finish()
 }

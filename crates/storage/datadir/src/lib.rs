@@ -8,9 +8,9 @@
 //!             complete, so that a server never starts from a half-written one.
 //! Source:     etcdctl 3.4; internals/disk-formats.md; decision 0035.
 //!
-//! Reading order: `rows` (reads a database), `past` (reads snapshot and log), `tree` (builds the v2 tree from either),
-//! `staging` (writes a new directory), `owner`; then the commands `restore`, `v2` (backup), `recover`, `defrag`,
-//! `storage_version`, `inspect`, `from_archive`, `saved`, `lag`.
+//! Reading order: `rows` (reads a database), `past` (reads snapshot and log), `replay` (applies entries), `tree` (builds
+//! the v2 tree), `staging` (writes a new directory), `owner`; then the commands `restore`, `v2` (backup), `recover`,
+//! `defrag`, `storage_version`, `inspect`, `from_archive`, `saved`, `lag`.
 
 mod database;
 pub mod defrag;

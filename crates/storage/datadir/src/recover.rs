@@ -14,16 +14,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bolt::Bolt;
-use disk::{BlockFile, Disk, LockKind, OpenMode};
+use disk::{BlockFile, Disk, LockKind, OpenMode, Paths};
 use types::Revision;
 use wal::Metadata;
 
 use crate::past::Source;
+use crate::replay::{Compacted, Replay};
 use crate::restore::{self, Restored, has_hash};
 use crate::rows::Rows;
 use crate::staging::StagedDirectory;
 use crate::v2::{Backup, NewCluster, draw_identity, is_v3};
-use crate::{BackupError, V2State, database, replay};
+use crate::{BackupError, V2State, database, tree};
 
 /// What a data directory or a saved database contains.
 pub struct Found {
@@ -223,7 +224,7 @@ impl Recovery {
     /// # Errors
     /// Fails if the revision would exceed the maximum, or if the database cannot be changed.
     pub fn raise(&self, by: i64, unix_ms: u64) -> Result<Restored, BackupError> {
-        replay::catch_up(&self.disk, &self.staged.unfinished)?;
+        self.catch_up()?;
         let db = self.staged.unfinished.db();
         let mut database = Bolt::create_or_open(self.disk.as_ref(), &db, bolt::Options::default())?;
         let rows = Rows(database.view());
@@ -232,6 +233,24 @@ impl Recovery {
         drop(rows);
         database.commit(&database::batch(changes))?;
         Ok(Restored { revision, raised })
+    }
+
+    /// Applies the log entries that the database lacks, as a server does when it starts. The
+    /// changes are durable once the database is opened again.
+    fn catch_up(&self) -> Result<(), BackupError> {
+        let Paths { snap, wal } = self.staged.unfinished.clone();
+        let past = Source { disk: Arc::clone(&self.disk), snap, wal }.read(None)?;
+        let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
+        let file = Bolt::create_or_open(self.disk.as_ref(), &self.staged.unfinished.db(), options)?;
+        let settings = tree::settings(past.metadata.node_id, past.metadata.cluster_id);
+        let mut replay =
+            Replay::begin(file, settings, tree::base(&past)?, None, Compacted::Pending)?;
+        if !past.entries.is_empty() {
+            let flow = replay.apply_all(past.entries)?;
+            assert!(flow.is_continue(), "a replay without a last revision ended early");
+            replay.finish()?;
+        }
+        Ok(())
     }
 
     /// Renames the directory to its final name.

@@ -1,39 +1,258 @@
-//! Applies the log entries of a stopped member that its database does not contain yet, as the server does when it
-//! starts.
+//! Applies log entries without a server, whether they come from a WAL or from an archive.
 //!
 //! Uses:       `apply`, with the same rules as a member.
-//! Never:      handles conf changes. The logs that it replays contain none.
-//! Source:     docs/format/engine-rows.md.
+//! Invariants: memory use grows with the store's keys and revisions, not with the number of
+//!             entries.
 
-use std::sync::Arc;
+use std::ops::ControlFlow;
 
-use apply::Machine;
+use apply::{Applied, FatalError, Machine, Settings, SnapshotBase, StampRows};
+use authors::Pruner;
+use backend::Overlay;
 use bolt::Bolt;
-use disk::{Disk, Paths};
+use bytes::Bytes;
+use membership::Member;
+use mvcc::{History, HistoryError};
+use proto::etcdserverpb::AlarmMember;
+use proto::raftpb::{ConfChangeType, Entry, EntryType};
+use types::{Bucket, LogIndex, Op, RevKey, Revision};
 
-use crate::past::Source;
-use crate::rows::Rows;
-use crate::{BackupError, database, tree};
+use crate::BackupError;
+use crate::rows::{Rows, SCHEDULED_COMPACT};
 
-/// Applies all remaining log entries to the database in a data directory. The changes are durable once the database is
-/// opened again.
-pub(crate) fn catch_up(disk: &Arc<dyn Disk>, paths: &Paths) -> Result<(), BackupError> {
-    let Paths { snap, wal } = paths.clone();
-    let past = Source { disk: Arc::clone(disk), snap, wal }.read(None)?;
-    let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
-    let db = paths.db();
-    let mut database = Bolt::create_or_open(disk.as_ref(), &db, options)?;
-    let wal::Metadata { node_id, cluster_id } = past.metadata;
-    let settings = tree::settings(node_id, cluster_id);
-    let (mut machine, restored) =
-        Machine::restore(&Rows(database.view()), settings, tree::base(&past)?)?;
-    let mut changes = restored.ops;
-    for entry in &past.entries {
-        // A request may read what the previous request has written, so the changes of each entry
-        // are committed to the database before the next entry is applied.
-        changes.extend(machine.apply(entry, &Rows(database.view()))?.ops);
-        changes.extend(machine.meta_ops());
-        database.commit(&database::batch(std::mem::take(&mut changes)))?;
+/// Pending changes are committed when they reach this many rows, or [`BATCH_BYTES`].
+const BATCH_ROWS: usize = 20_000;
+const BATCH_BYTES: usize = 16 << 20;
+/// Deleting compacted rows reads all keys, so it is done rarely: after this many revisions (or one
+/// per key, if that is more), or after [`SWEEP_BYTES`] were committed.
+const SWEEP_REVISIONS: i64 = 50_000;
+const SWEEP_BYTES: u64 = 1 << 30;
+
+/// What becomes of the revisions that the cluster has compacted since the base.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Compacted {
+    /// They are gone, as in the cluster.
+    Removed,
+    /// They can be read in the file, which grows with each of them.
+    Kept,
+    /// They cannot be read, but their rows stay until a server starts from the file.
+    Pending,
+}
+
+/// The state in a restored file.
+#[derive(Clone, Debug)]
+pub struct Outcome {
+    /// The index of its last entry.
+    pub index: LogIndex,
+    /// Its revision.
+    pub revision: Revision,
+    /// The members of the cluster at that moment.
+    pub members: Vec<Member>,
+    /// The alarms that were active then. A restored cluster inherits them.
+    pub alarms: Vec<AlarmMember>,
+}
+
+/// Applies entries to a database, and commits their changes in batches.
+pub(crate) struct Replay {
+    file: Bolt,
+    machine: Machine,
+    changes: Changes,
+    /// No entry is applied that would exceed this revision.
+    last_revision: Option<Revision>,
+    /// The state before the entry that exceeded `last_revision`, and the rows that complete that
+    /// state.
+    end: Option<(Vec<Op>, Outcome)>,
+    compacted: Compacted,
+    /// If compacted revisions are kept, the row of the base that names its last compaction.
+    first_compaction: Option<Op>,
+    /// The revision at the last deletion of compacted rows, and the bytes committed since.
+    swept: (Revision, u64),
+}
+
+/// The database with the changes that are not committed yet.
+struct Changes {
+    overlay: Overlay,
+    committed: Rows,
+}
+
+impl Replay {
+    pub(crate) fn begin(
+        file: Bolt,
+        settings: Settings,
+        base: SnapshotBase,
+        last_revision: Option<u64>,
+        compacted: Compacted,
+    ) -> Result<Self, BackupError> {
+        let mut changes = Changes { overlay: Overlay::new(), committed: Rows(file.view()) };
+        let (machine, restored) = Machine::restore(&changes.committed, settings, base)?;
+        changes.overlay.extend(restored.ops);
+        let value = changes.committed.0.get(Bucket::Meta.name(), SCHEDULED_COMPACT)?;
+        let compaction =
+            Op { bucket: Bucket::Meta, key: Bytes::from_static(SCHEDULED_COMPACT), value };
+        Ok(Self {
+            file,
+            swept: (machine.store().current_revision(), 0),
+            machine,
+            changes,
+            last_revision: last_revision.map(|revision| Revision(revision.cast_signed())),
+            end: None,
+            compacted,
+            first_compaction: (compacted == Compacted::Kept).then_some(compaction),
+        })
     }
-    Ok(())
+
+    /// Applies consecutive entries. Breaks at the first one that would exceed the last revision.
+    pub(crate) fn apply_all(
+        &mut self,
+        entries: impl IntoIterator<Item = Entry>,
+    ) -> Result<ControlFlow<()>, BackupError> {
+        for entry in entries {
+            if self.apply(&entry)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn apply(&mut self, entry: &Entry) -> Result<ControlFlow<()>, BackupError> {
+        let may_end = Some(self.machine.store().current_revision()) == self.last_revision;
+        let before = may_end.then(|| (self.machine.meta_ops(), self.outcome()));
+        let applied = apply_entry(&mut self.machine, entry, &self.changes)?;
+        if may_end && Some(applied.revision) > self.last_revision {
+            self.end = before;
+            return Ok(ControlFlow::Break(()));
+        }
+        self.changes.overlay.extend(applied.ops);
+        let waiting = self.changes.overlay.active();
+        if waiting.ops() >= BATCH_ROWS || waiting.bytes() >= BATCH_BYTES {
+            self.commit()?;
+            if self.is_sweep_due() {
+                self.sweep()?;
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Commits the rest. Returns the state, and the database.
+    pub(crate) fn finish(mut self) -> Result<(Outcome, Bolt), BackupError> {
+        let (ops, outcome) =
+            self.end.take().unwrap_or_else(|| (self.machine.meta_ops(), self.outcome()));
+        self.changes.overlay.extend(ops.into_iter().chain(self.first_compaction.clone()));
+        self.commit()?;
+        self.sweep()?;
+        Ok((outcome, self.file))
+    }
+
+    fn outcome(&self) -> Outcome {
+        Outcome {
+            index: self.machine.consistent_index(),
+            revision: self.machine.store().current_revision(),
+            members: self.machine.membership().members.values().cloned().collect(),
+            alarms: self.machine.alarms(),
+        }
+    }
+
+    fn commit(&mut self) -> Result<(), BackupError> {
+        let waiting = std::mem::take(&mut self.changes.overlay);
+        self.swept.1 += waiting.active().bytes() as u64;
+        self.file.commit(&waiting.active().to_first_batch())?;
+        self.changes.committed = Rows(self.file.view());
+        Ok(())
+    }
+
+    fn is_sweep_due(&self) -> bool {
+        let store = self.machine.store();
+        let keys = store.key_count().try_into().unwrap_or(i64::MAX);
+        store.current_revision().0 - self.swept.0.0 >= SWEEP_REVISIONS.max(keys)
+            || self.swept.1 >= SWEEP_BYTES
+    }
+
+    /// Deletes the rows and stamps of the last compaction. All changes must be committed.
+    fn sweep(&mut self) -> Result<(), BackupError> {
+        let pending = self.machine.store().pending_compaction();
+        let Some(at) = pending.filter(|_| self.compacted == Compacted::Removed) else {
+            return Ok(());
+        };
+        let mut pruner = Pruner::default();
+        let mut from = Some(RevKey::default());
+        while let Some(start) = from.take() {
+            let mut rows = Vec::new();
+            let scanned =
+                self.changes.committed.scan(start, &mut |revision, is_tombstone, value| {
+                    if revision.main > at || rows.len() == BATCH_ROWS {
+                        from = Some(revision).filter(|revision| revision.main <= at);
+                        return ControlFlow::Break(());
+                    }
+                    // A slice would keep the whole value in memory.
+                    let key = mvcc::kv::key_of(value).map(|key| Bytes::copy_from_slice(&key));
+                    rows.extend(key.map(|key| (revision, is_tombstone, key)));
+                    ControlFlow::Continue(())
+                });
+            scanned.map_err(FatalError::from)?;
+            for (revision, _, key) in &rows {
+                if self.machine.store().compaction_keeps(key, *revision, at) {
+                    pruner.keep(revision.main.0.cast_unsigned());
+                }
+            }
+            let passed = from.map_or(at, |next| next.main).0.cast_unsigned();
+            let stamps = pruner.prune_before(passed, &StampRows(&self.changes.committed));
+            self.changes.overlay.extend(stamps.map_err(FatalError::from)?);
+            self.changes.overlay.extend(self.machine.compact_step(&rows, at));
+            self.commit()?;
+        }
+        self.changes.overlay.extend(self.machine.compact_finish(at));
+        self.swept = (self.machine.store().current_revision(), 0);
+        self.commit()
+    }
+}
+
+/// Applies an entry of any type, and writes nothing.
+pub(crate) fn apply_entry(
+    machine: &mut Machine,
+    entry: &Entry,
+    history: &dyn History,
+) -> Result<Applied, FatalError> {
+    match entry.entry_type {
+        EntryType::Normal => machine.apply(entry, history),
+        EntryType::ConfChange | EntryType::ConfChangeV2 => change_members(machine, entry),
+    }
+}
+
+/// Applies a membership change, with the same result as in raft.
+fn change_members(machine: &mut Machine, entry: &Entry) -> Result<Applied, FatalError> {
+    let decision = machine.check_conf_change(entry)?;
+    let mut changed = machine.conf_state().clone();
+    if let Some(change) =
+        decision.change.as_ref().filter(|it| it.change_type != ConfChangeType::UpdateNode)
+    {
+        for (ids, added_by) in [
+            (&mut changed.voters, ConfChangeType::AddNode),
+            (&mut changed.learners, ConfChangeType::AddLearnerNode),
+        ] {
+            ids.retain(|id| *id != change.node_id);
+            ids.extend((change.change_type == added_by).then_some(change.node_id));
+            ids.sort_unstable();
+        }
+    }
+    if changed.voters.is_empty() {
+        changed.clone_from(machine.conf_state());
+    }
+    machine.apply_conf_change(entry, decision, &changed)
+}
+
+impl History for Changes {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
+        match self.overlay.get(Bucket::Key, &revision.to_live()) {
+            Some(change) => Ok(change.clone()),
+            None => self.committed.value(revision),
+        }
+    }
+
+    fn scan(
+        &self,
+        _: RevKey,
+        _: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+    ) -> Result<(), HistoryError> {
+        Err(HistoryError("no entry scans the history".to_owned()))
+    }
 }

@@ -1,7 +1,7 @@
 //! Builds the v2 tree of a member, from its snapshot and log or from its database.
 //!
 //! Owns:       nothing.
-//! Uses:       `apply`, with the same rules as a member.
+//! Uses:       `replay`.
 //! Never:      applies v3 requests. `apply` is told that the database already contains their
 //!             effects.
 //! Invariants: the tree equals the member's own tree at the same index, including its event history and indexes.
@@ -12,13 +12,14 @@ use std::ops::ControlFlow;
 use apply::{FatalError, Frozen, Machine, Settings, SnapshotBase, V2Position};
 use bytes::Bytes;
 use membership::{ClusterVersion, Member, Membership};
-use mvcc::HistoryError;
-use proto::raftpb::{ConfState, Entry, EntryType};
+use mvcc::{HistoryError, NoHistory};
+use proto::raftpb::Entry;
 use types::{Bucket, ClusterId, LogIndex, NodeId, Op, Term};
 use v2store::HistoryLimits;
 
 use crate::BackupError;
 use crate::past::Past;
+use crate::replay::apply_entry;
 use crate::rows::{CONSISTENT_INDEX, Rows, TERM};
 use crate::v2::{PLACEHOLDER_NAME, is_v3};
 
@@ -97,18 +98,9 @@ pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
     let (mut machine, _) =
         Machine::restore(&Position { index, term }, settings(local, cluster_id), base(past)?)?;
     for entry in &past.entries {
-        apply(&mut machine, entry)?;
+        apply_entry(&mut machine, entry, &NoHistory)?;
     }
     machine.freeze().ok_or_else(|| past.apart_from(index))
-}
-
-fn apply(machine: &mut Machine, entry: &Entry) -> Result<Vec<Op>, FatalError> {
-    if entry.entry_type == EntryType::Normal {
-        return Ok(machine.apply(entry, &mvcc::NoHistory)?.ops);
-    }
-    let decision = machine.check_conf_change(entry)?;
-    // The raft configuration in the log does not matter, because the copy gets its own.
-    Ok(machine.apply_conf_change(entry, decision, &ConfState::default())?.ops)
 }
 
 /// Returns the changes that bring the v2 events and authors in a database to the end of the log.
@@ -119,7 +111,7 @@ pub(crate) fn history_rows(rows: &Rows, past: &Past) -> Result<Vec<Op>, BackupEr
     let mut ops = restored.ops;
     for entry in &past.entries {
         let data = if is_v3(entry) { Bytes::new() } else { entry.data.clone() };
-        ops.extend(apply(&mut machine, &Entry { data, ..entry.clone() })?);
+        ops.extend(apply_entry(&mut machine, &Entry { data, ..entry.clone() }, &NoHistory)?.ops);
     }
     ops.extend(machine.meta_ops());
     ops.retain(|op| matches!(op.bucket, Bucket::V2Events | Bucket::V2Meta | Bucket::Authors));
