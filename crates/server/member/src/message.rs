@@ -12,7 +12,7 @@
 //!
 //! Invariants: the queues need no limits of their own. Raft limits uncommitted and unapplied
 //!             entries, watchers are counted, and each other message responds to an earlier one or
-//!             belongs to a waiting client.
+//!             belongs to a waiting client or to a finished request to the archive's store.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -60,11 +60,10 @@ pub enum Message {
     V2Search(ToV2Search),
     /// To [`Scrub`](crate::steps::Scrub): the response to [`ToLog::Scrub`].
     Scrub(ToScrub),
-    /// To [`Archive`](crate::steps::Archive): entries are pending, a response has arrived, or the
-    /// leader has changed.
-    Archive,
-    /// To [`Bases`](crate::steps::Bases): a base may be due, or a commit is captured.
-    Bases,
+    /// To [`Archive`](crate::steps::Archive).
+    Archive(ToArchive),
+    /// To [`Bases`](crate::steps::Bases).
+    Bases(ToBases),
     /// To the transport.
     Peers(ToPeers),
     /// To the driver, for the `Duties` step.
@@ -232,6 +231,42 @@ pub enum ToDuties {
     /// Compare this member's data with its peers' data. The member stops if there is a mismatch and
     /// no majority agrees with it. Otherwise the sender is notified.
     CheckHashes(oneshot::Sender<()>),
+}
+
+/// A message to the step that archives entries.
+pub enum ToArchive {
+    /// Entries are pending, a response has arrived, or the leader has changed.
+    Wake,
+    /// This member has completed another base.
+    BaseWritten,
+}
+
+/// A message to the step that archives copies of the database.
+pub enum ToBases {
+    /// A client has requested a base, or a commit is captured.
+    Wake,
+    /// The writer's chain has changed.
+    Chain(ChainReport),
+    /// The writer has stored a segment or opened a history. This does not wake the step, so its
+    /// poll interval limits how often load causes a base.
+    Appended {
+        /// The last index that the segments cover.
+        index: u64,
+        /// The size of the new entries before compression.
+        entry_bytes: u64,
+    },
+}
+
+/// What the archive's writer knows about the chain from a base to its newest entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ChainReport {
+    /// The history that this member writes.
+    pub(crate) history: Option<archive::HistoryId>,
+    /// The base with which the checked chain begins.
+    pub(crate) base: Option<archive::BaseId>,
+    /// The chain needs a base until this many [`ToArchive::BaseWritten`] have been sent. A flag
+    /// could cross that message, and cause a second base.
+    pub(crate) bases_needed: u64,
 }
 
 /// A query that would block a step. The driver passes the response to the sender, or drops the

@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker};
 use backend::View;
 use consensus::Driver;
 use member::boot::Booted;
-use member::message::{Message, ToRaft};
+use member::message::{Message, ToBases, ToRaft};
 use member::shared::state::Published;
 use member::steps::{FatalError, Next, Setup, Step as _, Steps};
 use parking_lot::RwLockReadGuard;
@@ -121,8 +121,14 @@ impl Process {
             Message::CatchUp => (Task::CatchUp, steps.catch_up.receive(())),
             Message::V2Search(message) => (Task::V2Search, steps.v2_search.receive(message)),
             Message::Scrub(message) => (Task::Scrub, steps.scrub.receive(message)),
-            Message::Archive => (Task::Archive, steps.archive.as_mut()?.0.receive(())),
-            Message::Bases => (Task::Bases, steps.archive.as_mut()?.1.receive(())),
+            Message::Archive(message) => {
+                (Task::Archive, steps.archive.as_mut()?.0.receive(message))
+            }
+            Message::Bases(message @ ToBases::Appended { .. }) => {
+                steps.archive.as_mut()?.1.receive(message);
+                return None;
+            }
+            Message::Bases(message) => (Task::Bases, steps.archive.as_mut()?.1.receive(message)),
             Message::Peers(_) | Message::Ask(_) | Message::Removed | Message::Damaged => {
                 return None;
             }

@@ -1,4 +1,6 @@
-//! What the steps of the archive share with `Apply`, with each other, and with requests.
+//! The archive's status, and the bounded queues through which its steps get entries and requests.
+//!
+//! Never:      carries data between `Archive` and `Bases`; they exchange messages.
 
 mod queue;
 
@@ -6,10 +8,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use archive::{BaseId, Break, HistoryId, Mark, StoreError};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::clock::{Clock, millis};
+use crate::message::ChainReport;
 use crate::options::archive::ArchivePace;
 use queue::Queue;
 
@@ -27,32 +30,27 @@ pub struct Archiving {
     pace: ArchivePace,
     clock: Arc<dyn Clock>,
     pub(crate) queue: Queue,
-    progress: Mutex<Progress>,
+    status: Mutex<Status>,
+    /// Locked after `status`, if both are needed.
+    base_requests: Mutex<Vec<BaseRequest>>,
 }
 
-/// The progress of the two archive steps.
+/// What the steps have reported. The store is never called while this is locked.
 #[derive(Default)]
-pub(crate) struct Progress {
+struct Status {
     /// When this member became the writer, or last stored an object; `None` if it is not the writer.
     worked_at: Option<Instant>,
-    pub(crate) history: Option<HistoryId>,
+    history: Option<HistoryId>,
     /// The base with which the checked chain begins.
-    pub(crate) base: Option<BaseId>,
-    /// The last index covered by the segments.
-    pub(crate) written: u64,
+    base: Option<BaseId>,
+    needs_base: bool,
     /// The newest restorable state, and when a quorum was asked to confirm it.
-    pub(crate) safe: Option<(Mark, Instant)>,
+    safe: Option<(Mark, Instant)>,
     /// The break in the archive's chain, from its discovery until a state is restorable again.
-    pub(crate) broken: Option<Break>,
+    broken: Option<Break>,
     /// The histories that keep a restore from taking this one.
-    pub(crate) rivals: Vec<HistoryId>,
-    /// The chain needs a new base while this equals `bases_written`.
-    pub(crate) lacks_base_at: Option<u64>,
-    pub(crate) bases_written: u64,
-    pub(crate) base_requests: Vec<BaseRequest>,
-    /// The size of all archived entries before compression, and the size of all objects.
-    pub(crate) entry_bytes: u64,
-    pub(crate) stored_bytes: u64,
+    rivals: Vec<HistoryId>,
+    stored_bytes: u64,
     errors: [Option<StoreError>; 3],
     failures: u64,
 }
@@ -98,41 +96,47 @@ pub(crate) enum Work {
 
 impl Archiving {
     pub(crate) fn new(pace: ArchivePace, clock: Arc<dyn Clock>) -> Self {
-        Self { pace, clock, queue: Queue::new(pace), progress: Mutex::default() }
+        Self {
+            pace,
+            clock,
+            queue: Queue::new(pace),
+            status: Mutex::default(),
+            base_requests: Mutex::default(),
+        }
     }
 
     /// Returns this member's archiving status.
     pub fn status(&self) -> ArchiveStatus {
-        let progress = self.progress();
+        let status = self.status.lock();
         let now = self.clock.now();
         let unix_ms = self.clock.unix_ms();
-        let safe = progress.safe.map(|(mark, at)| {
+        let safe = status.safe.map(|(mark, at)| {
             let until_ms = unix_ms.saturating_sub(millis(now - at));
             let has_jumped = until_ms.abs_diff(mark.until_ms) > CLOCK_JUMP_MS;
             if has_jumped { Mark { until_ms, ..mark } } else { mark }
         });
-        let [entries_error, bases_error, _] = &progress.errors;
-        let hangs = progress.worked_at.is_some_and(|at| now - at > self.pace.lag_max() / 2);
-        let broken = progress.broken.iter().map(|why| {
+        let [entries_error, bases_error, _] = &status.errors;
+        let hangs = status.worked_at.is_some_and(|at| now - at > self.pace.lag_max() / 2);
+        let broken = status.broken.iter().map(|why| {
             format!("the archive cannot restore the newest state, because {why}; repairing it")
         });
-        let failure = progress.errors.iter().flatten().next().map(ToString::to_string);
-        let errors = broken.chain(failure).chain(progress.ambiguity());
+        let failure = status.errors.iter().flatten().next().map(ToString::to_string);
+        let errors = broken.chain(failure).chain(status.ambiguity());
         ArchiveStatus {
-            is_writer: progress.worked_at.is_some(),
+            is_writer: status.worked_at.is_some(),
             is_failing: hangs
                 || entries_error.is_some()
-                || (bases_error.is_some() && progress.needs_base()),
-            is_broken: progress.broken.is_some() || !progress.rivals.is_empty(),
-            history: progress.history,
-            base: progress.base,
+                || (bases_error.is_some() && status.needs_base),
+            is_broken: status.broken.is_some() || !status.rivals.is_empty(),
+            history: status.history,
+            base: status.base,
             safe: safe.unwrap_or_default(),
-            lag: progress.safe.map(|(_, at)| now - at),
+            lag: status.safe.map(|(_, at)| now - at),
             lag_max: self.pace.lag_max(),
             unix_ms,
             error: errors.collect::<Vec<_>>().join(": "),
-            failures: progress.failures,
-            stored_bytes: progress.stored_bytes,
+            failures: status.failures,
+            stored_bytes: status.stored_bytes,
         }
     }
 
@@ -142,9 +146,9 @@ impl Archiving {
     /// # Errors
     /// The store failed.
     pub fn check_rivals(&self, store: &dyn archive::Store) -> Result<(), StoreError> {
-        let Some(own) = self.progress().history else { return Ok(()) };
+        let Some(own) = self.status.lock().history else { return Ok(()) };
         let rivals = archive::rivals(store, own)?;
-        self.progress().note_rivals(own, rivals);
+        self.note_rivals(own, rivals);
         Ok(())
     }
 
@@ -156,71 +160,106 @@ impl Archiving {
     pub fn request_base(
         &self,
     ) -> Result<oneshot::Receiver<Result<BaseId, StoreError>>, &'static str> {
-        let mut progress = self.progress();
-        progress.history.ok_or("this member is not writing an archive")?;
-        progress.base_requests.retain(|request| !request.is_closed());
-        if progress.base_requests.len() >= BASE_REQUESTS_MAX {
+        let status = self.status.lock();
+        status.history.ok_or("this member is not writing an archive")?;
+        let mut requests = self.base_requests.lock();
+        requests.retain(|request| !request.is_closed());
+        if requests.len() >= BASE_REQUESTS_MAX {
             return Err("too many clients are waiting for a base snapshot");
         }
         let (sender, receiver) = oneshot::channel();
-        progress.base_requests.push(sender);
+        requests.push(sender);
         Ok(receiver)
     }
 
-    /// Locks the progress. Never call the store while holding it.
-    pub(crate) fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock()
+    pub(crate) fn take_base_requests(&self) -> Vec<BaseRequest> {
+        std::mem::take(&mut self.base_requests.lock())
     }
 
     pub(crate) fn set_writer(&self, is_writer: bool) {
         self.queue.reset(is_writer);
-        let progress = &mut *self.progress();
-        *progress = Progress {
+        let status = &mut *self.status.lock();
+        *status = Status {
             worked_at: is_writer.then(|| self.clock.now()),
-            safe: progress.safe,
-            bases_written: progress.bases_written,
-            entry_bytes: progress.entry_bytes,
-            stored_bytes: progress.stored_bytes,
-            failures: progress.failures,
-            ..Progress::default()
+            safe: status.safe,
+
+            stored_bytes: status.stored_bytes,
+            failures: status.failures,
+            ..Status::default()
         };
+        self.base_requests.lock().clear();
     }
 
     /// Records the outcome of work on the store. Only the first failure and the recovery are
     /// logged.
     pub(crate) fn report(&self, work: Work, error: Option<StoreError>) {
-        let progress = &mut *self.progress();
-        let Some(worked_at) = &mut progress.worked_at else { return };
+        let status = &mut *self.status.lock();
+        let Some(worked_at) = &mut status.worked_at else { return };
         if let (Work::Entries, None) = (work, &error) {
             *worked_at = self.clock.now();
         }
-        progress.failures += u64::from(error.is_some());
-        match (&progress.errors[work as usize], &error) {
+        status.failures += u64::from(error.is_some());
+        match (&status.errors[work as usize], &error) {
             (None, Some(error)) => {
                 tracing::warn!(%error, "failed to write the archive; trying again")
             }
             (Some(_), None) => tracing::info!("the archive works again"),
             _ => {}
         }
-        progress.errors[work as usize] = error;
-    }
-}
-
-impl Progress {
-    pub(crate) fn needs_base(&self) -> bool {
-        self.lacks_base_at == Some(self.bases_written)
+        status.errors[work as usize] = error;
     }
 
-    pub(crate) fn note_rivals(&mut self, history: HistoryId, rivals: Vec<HistoryId>) {
-        if self.history == Some(history) && self.rivals != rivals {
-            self.rivals = rivals;
-            match self.ambiguity() {
+    pub(crate) fn note_stored(&self, bytes: usize) {
+        self.status.lock().stored_bytes += bytes as u64;
+    }
+
+    pub(crate) fn note_chain(&self, chain: &ChainReport, bases_written: u64) {
+        let mut status = self.status.lock();
+        status.history = chain.history;
+        status.base = chain.base;
+        status.needs_base = bases_written < chain.bases_needed;
+    }
+
+    /// Records the newest restorable state, and when a quorum was asked to confirm it.
+    pub(crate) fn note_safe(&self, mark: Mark, asked_at: Instant) {
+        let mut status = self.status.lock();
+        status.safe = Some((mark, asked_at));
+        if status.broken.take().is_some() {
+            tracing::info!("the archive is repaired");
+        }
+    }
+
+    /// Records a break in the chain. No state is reported as restorable any more.
+    pub(crate) fn note_break(&self, why: Break) {
+        let mut status = self.status.lock();
+        if status.broken.is_none() {
+            tracing::warn!(cause = %why, "the archive cannot restore the newest state; repairing it. \
+                Make sure that its mount is stable, and that nothing else deletes objects there");
+            status.failures += 1;
+        }
+        status.broken = Some(why);
+        status.base = None;
+        status.safe = None;
+    }
+
+    pub(crate) fn note_rivals(&self, history: HistoryId, rivals: Vec<HistoryId>) {
+        let mut status = self.status.lock();
+        if status.history == Some(history) && status.rivals != rivals {
+            status.rivals = rivals;
+            match status.ambiguity() {
                 Some(message) => tracing::warn!("{message}"),
                 None => tracing::info!(%history, "a restore takes this cluster's history"),
             }
         }
     }
 
+    /// Whether the last check, by the `Bases` step or by a request, has found rivals.
+    pub(crate) fn has_rivals(&self) -> bool {
+        !self.status.lock().rivals.is_empty()
+    }
+}
+
+impl Status {
     /// The crate `diagnosis` recognises this message by its start.
     fn ambiguity(&self) -> Option<String> {
         let (own, rival) = self.history.zip(self.rivals.last())?;
@@ -228,17 +267,5 @@ impl Progress {
             "several histories compete, so a restore would not take this cluster's; another is {rival}. \
              Unless this cluster is a drill, run `etcdutl archive choose URL --history {own}`"
         ))
-    }
-
-    /// Records a break in the chain. No state is reported as restorable any more.
-    pub(crate) fn note_break(&mut self, why: Break) {
-        if self.broken.is_none() {
-            tracing::warn!(cause = %why, "the archive cannot restore the newest state; repairing it. \
-                Make sure that its mount is stable, and that nothing else deletes objects there");
-            self.failures += 1;
-        }
-        self.broken = Some(why);
-        self.base = None;
-        self.safe = None;
     }
 }

@@ -23,7 +23,9 @@ use types::{LogIndex, Op, Revision};
 
 use super::{FatalError, Next, Step};
 use crate::host::{Host, Observed};
-use crate::message::{ApplyJob, Generation, HistoryRows, Message, ToApply, ToCompact, ToFlush};
+use crate::message::{
+    ApplyJob, Generation, HistoryRows, Message, ToApply, ToArchive, ToCompact, ToFlush,
+};
 use crate::receipt::Receipt;
 use crate::shared::history::OverlayHistory;
 use crate::shared::state::Published;
@@ -271,7 +273,7 @@ impl Apply {
             it.kind == Some(apply::RequestKind::V2Sync) && it.v2_events.is_empty()
         };
         if self.shared.archiving.queue.push(entries, || !results.iter().all(is_idle)) {
-            host.send(Message::Archive);
+            host.send(Message::Archive(ToArchive::Wake));
         }
     }
 

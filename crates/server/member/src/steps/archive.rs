@@ -13,6 +13,7 @@ mod bookmark;
 mod choice;
 mod clocks;
 mod log;
+mod reporter;
 mod role;
 mod writer;
 
@@ -28,7 +29,7 @@ use types::EtcdError;
 use super::asker::{Asked, Asker};
 use super::{FatalError, Next, Step};
 use crate::host::Host;
-use crate::message::Message;
+use crate::message::{Message, ToArchive};
 use crate::options::archive::{ArchiveOptions, ArchivePace};
 use crate::shared::archiving::Work;
 use crate::steps::handles::ArchiveHandles;
@@ -74,9 +75,9 @@ impl Archive {
         Self {
             shared: shared.clone(),
             pace: options.pace,
-            asker: Asker::new(Arc::clone(host), || Message::Archive),
+            asker: Asker::new(Arc::clone(host), || Message::Archive(ToArchive::Wake)),
             role: Role::default(),
-            writer: Writer::new(shared, options),
+            writer: Writer::new(shared, options, host),
             round: Round::Due,
             failure: None,
         }
@@ -111,7 +112,7 @@ impl Archive {
                 let check_due = self.writer.check_due(now);
                 if check_due.is_some_and(|due| due <= now) && (now < round_due || !has_checked) {
                     self.round = Round::Over { began, had_quorum, has_checked: true };
-                    if self.writer.check(host)? == Then::NewRound {
+                    if self.writer.check()? == Then::NewRound {
                         self.round = Round::Due;
                     }
                 } else if round_due <= now {
@@ -183,9 +184,14 @@ impl Archive {
 }
 
 impl Step for Archive {
-    type Message = ();
+    type Message = ToArchive;
 
-    fn receive(&mut self, (): ()) {}
+    fn receive(&mut self, message: ToArchive) {
+        match message {
+            ToArchive::Wake => {}
+            ToArchive::BaseWritten => self.writer.reporter.base_written(),
+        }
+    }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let was_writer = self.role.is_writer;
@@ -194,10 +200,9 @@ impl Step for Archive {
             self.writer.chooser.remember(history);
         }
         if self.role.is_writer != was_writer {
-            self.shared.archiving.set_writer(self.role.is_writer);
+            self.writer.reporter.set_writer(self.role.is_writer);
             self.writer.log = Log::new(&self.shared, self.pace);
             self.start_over();
-            host.send(Message::Bases);
         }
         if !self.role.is_writer {
             return Ok(Next::At(decide_at));

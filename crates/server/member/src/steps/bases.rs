@@ -18,7 +18,7 @@ use super::asker::{Asked, Asker};
 use super::{FatalError, Next, Step};
 use crate::clock::{Stopwatch, millis};
 use crate::host::Host;
-use crate::message::{CaptureFor, Captured, Message};
+use crate::message::{CaptureFor, Captured, ChainReport, Message, ToArchive, ToBases};
 use crate::options::archive::ArchiveOptions;
 use crate::shared::archiving::{BaseRequest, Work};
 use crate::steps::handles::BasesHandles;
@@ -42,6 +42,12 @@ pub struct Bases {
     requests: Vec<BaseRequest>,
     schedule: Option<Schedule>,
     retry_at: Instant,
+    chain: ChainReport,
+    /// The last index that the segments cover.
+    appended: u64,
+    /// The size of all entries archived since the start, before compression.
+    entry_bytes: u64,
+    bases_written: u64,
 }
 
 enum Stage {
@@ -74,12 +80,16 @@ impl Bases {
         Self {
             shared: shared.clone(),
             options: options.clone(),
-            asker: Asker::new(Arc::clone(host), || Message::Bases),
+            asker: Asker::new(Arc::clone(host), || Message::Bases(ToBases::Wake)),
             stopwatch: Stopwatch::start(Arc::clone(&shared.clock)),
             stage: Stage::Idle,
             requests: Vec::new(),
             schedule: None,
             retry_at: shared.clock.now(),
+            chain: ChainReport::default(),
+            appended: 0,
+            entry_bytes: 0,
+            bases_written: 0,
         }
     }
 
@@ -98,7 +108,7 @@ impl Bases {
 
     fn next_base_bytes(&self) -> u64 {
         let bytes = ENTRIES_PER_BASE * self.shared.state.sizes().in_use_bytes;
-        self.shared.archiving.progress().entry_bytes + bytes.max(self.options.pace.base_bytes)
+        self.entry_bytes + bytes.max(self.options.pace.base_bytes)
     }
 
     fn next_digest_time(&self) -> Instant {
@@ -110,7 +120,7 @@ impl Bases {
         match &mut self.stage {
             Stage::Idle => {
                 self.requests.retain(|request| !request.is_closed());
-                self.requests.append(&mut self.shared.archiving.progress().base_requests);
+                self.requests.extend(self.shared.archiving.take_base_requests());
                 schedule.rivals.run(&self.shared.archiving, &self.options, self.shared.clock.now());
                 // Under constant load a base may always be due, and a store may forbid deletes.
                 // Neither job may starve the other.
@@ -148,22 +158,19 @@ impl Bases {
     }
 
     fn due(&self, schedule: &Schedule) -> Option<Content> {
-        let progress = self.shared.archiving.progress();
-        if progress.needs_base() || !self.requests.is_empty() {
+        if self.bases_written < self.chain.bases_needed || !self.requests.is_empty() {
             return Some(Content::Base);
         }
-        let base = schedule.own_base.into_iter().fold(progress.base?, BaseId::max);
+        let base = schedule.own_base.into_iter().fold(self.chain.base?, BaseId::max);
         let period =
             self.options.retention.into_iter().fold(self.options.pace.base_period, Duration::min);
         // A wrong clock only makes a base come early.
         let is_old = self.shared.clock.unix_ms().abs_diff(base.unix_ms) >= millis(period);
-        if base.index < progress.written
-            && (is_old || progress.entry_bytes >= schedule.base_at_bytes)
-        {
+        if base.index < self.appended && (is_old || self.entry_bytes >= schedule.base_at_bytes) {
             return Some(Content::Base);
         }
-        let is_due = schedule.digest_index < progress.written
-            && schedule.digest_at <= self.shared.clock.now();
+        let is_due =
+            schedule.digest_index < self.appended && schedule.digest_at <= self.shared.clock.now();
         is_due.then_some(Content::DigestOnly)
     }
 
@@ -180,11 +187,11 @@ impl Bases {
             let now = self.shared.clock.now();
             schedule.rivals = RivalCheck::new(history, now);
             schedule.rivals.run(&self.shared.archiving, &self.options, now);
-            self.shared.archiving.progress().bases_written += 1;
+            self.bases_written += 1;
             self.respond(&Ok(id));
-            host.send(Message::Archive);
+            host.send(Message::Archive(ToArchive::BaseWritten));
         }
-        let base = self.shared.archiving.progress().base.max(schedule.own_base);
+        let base = self.chain.base.max(schedule.own_base);
         // A store may forbid deletes. Retention then reports that, and old digests do no harm.
         drop(archive::delete_old_digests(
             self.options.store.as_ref(),
@@ -201,8 +208,7 @@ impl Bases {
     fn expire(&self, schedule: &mut Schedule) -> Result<Next, StoreError> {
         let clock = &self.shared.clock;
         let poll_at = schedule.rivals.due.min(clock.now() + self.options.pace.poll_interval);
-        let base = self.shared.archiving.progress().base;
-        let (Some(retention), Some(base)) = (&mut schedule.retention, base) else {
+        let (Some(retention), Some(base)) = (&mut schedule.retention, self.chain.base) else {
             return Ok(Next::At(poll_at));
         };
         if schedule.expiry_at <= clock.now() {
@@ -234,12 +240,21 @@ impl Bases {
 }
 
 impl Step for Bases {
-    type Message = ();
+    type Message = ToBases;
 
-    fn receive(&mut self, (): ()) {}
+    fn receive(&mut self, message: ToBases) {
+        match message {
+            ToBases::Wake => {}
+            ToBases::Chain(chain) => self.chain = chain,
+            ToBases::Appended { index, entry_bytes } => {
+                self.appended = index;
+                self.entry_bytes += entry_bytes;
+            }
+        }
+    }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
-        let history = self.shared.archiving.progress().history;
+        let history = self.chain.history;
         if self.schedule.as_ref().map(|it| it.history) != history {
             self.stage = Stage::Idle;
             self.requests.clear();

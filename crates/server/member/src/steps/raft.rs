@@ -19,7 +19,7 @@ use super::{FatalError, Next, Step};
 use crate::boot::lost_log;
 use crate::host::{Host, Observed};
 use crate::message::{
-    ApplyJob, CaptureFor, LogWrite, Message, ToApply, ToDuties, ToLog, ToPeers, ToRaft,
+    ApplyJob, CaptureFor, LogWrite, Message, ToApply, ToArchive, ToDuties, ToLog, ToPeers, ToRaft,
 };
 use crate::receipt::Receipt;
 use crate::shared::raft_state::RaftView;
@@ -333,7 +333,7 @@ impl Raft {
                     self.role_changed(RaftView { term, leader, is_leader }, lost_leader);
                     host.send(Message::Duties(ToDuties::RoleChanged));
                     if self.shared.options.archive.is_some() {
-                        host.send(Message::Archive);
+                        host.send(Message::Archive(ToArchive::Wake));
                     }
                 }
                 Effect::Fetch(fetch) => host.send(Message::Fetch(fetch)),

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use authors::{Authorship, Reader, Selection, Series};
+use member::message::{Message, ToBases};
 use member::requests::events::{self, Touched};
 use member::v2_watch::changes as v2_changes;
 use proto::etch::{
@@ -151,7 +152,7 @@ impl Handle {
     /// This member is not the writer or ceases to be, or the store has failed.
     pub async fn write_archive_base(&self) -> Result<archive::BaseId, String> {
         let written = self.inner().shared.archiving.request_base()?;
-        self.send(member::message::Message::Bases);
+        self.send(Message::Bases(ToBases::Wake));
         let result = tokio::select! {
             result = written => result.ok(),
             () = self.streams_closing() => None,

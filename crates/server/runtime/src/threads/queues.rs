@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::task::{Poll, Waker};
 
 use member::message::{
-    ToApply, ToCompact, ToDuties, ToFlush, ToLog, ToScrub, ToSnapshots, ToV2Search,
+    ToApply, ToArchive, ToBases, ToCompact, ToDuties, ToFlush, ToLog, ToScrub, ToSnapshots,
+    ToV2Search,
 };
 
 use crate::threads::inbox::Inbox;
@@ -24,8 +25,8 @@ pub(crate) struct Queues {
     pub(crate) catch_up: Queue<()>,
     pub(crate) v2_search: Queue<ToV2Search>,
     pub(crate) scrub: Queue<ToScrub>,
-    pub(crate) archive: Queue<()>,
-    pub(crate) bases: Queue<()>,
+    pub(crate) archive: Queue<ToArchive>,
+    pub(crate) bases: Queue<ToBases>,
 }
 
 impl Queues {
@@ -55,6 +56,14 @@ struct Waiting<M> {
     is_open: bool,
 }
 
+impl<M> Waiting<M> {
+    fn push(&mut self, message: M) {
+        if self.is_open {
+            self.messages.push_back(message);
+        }
+    }
+}
+
 impl<M> Default for Waiting<M> {
     fn default() -> Self {
         Self { messages: VecDeque::new(), is_open: true }
@@ -69,11 +78,12 @@ impl<M> Default for Queue<M> {
 
 impl<M> Queue<M> {
     pub(crate) fn push(&self, message: M) {
-        self.0.put(|waiting| {
-            if waiting.is_open {
-                waiting.messages.push_back(message);
-            }
-        });
+        self.0.put(|waiting| waiting.push(message));
+    }
+
+    /// Adds a message without waking the step.
+    pub(crate) fn leave(&self, message: M) {
+        self.0.leave(|waiting| waiting.push(message));
     }
 
     /// Swaps the messages with the empty `taken`, and returns whether the queue is open. Pending

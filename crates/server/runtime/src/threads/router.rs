@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use executor::Executor;
-use member::message::{Message, Query, ToPeers};
+use member::message::{Message, Query, ToBases, ToPeers};
 use member::{Host, Shared};
 use peers::Transport;
 use shares::Shares;
@@ -47,8 +47,9 @@ impl Host for Router {
             Message::CatchUp => queues.catch_up.push(()),
             Message::V2Search(message) => queues.v2_search.push(message),
             Message::Scrub(message) => queues.scrub.push(message),
-            Message::Archive => queues.archive.push(()),
-            Message::Bases => queues.bases.push(()),
+            Message::Archive(message) => queues.archive.push(message),
+            Message::Bases(message @ ToBases::Appended { .. }) => queues.bases.leave(message),
+            Message::Bases(message) => queues.bases.push(message),
             Message::Damaged => self.damage_found.notify_one(),
             Message::Peers(message) => self.send_to_peers(message),
             Message::Ask(query) => drop(self.queries.send(query)),

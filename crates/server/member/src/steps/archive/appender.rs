@@ -20,7 +20,11 @@ const EMPTY_ENTRIES_MAX: usize = 10_000;
 
 /// The result of one step towards a goal.
 pub(super) enum Appended {
-    Partly,
+    /// Entries were only taken from the log.
+    Nothing,
+    /// A segment was stored, whose entries have this size before compression.
+    Segment { entry_bytes: u64 },
+    /// The goal is reached.
     Fully,
     /// The log no longer has the entry with this index, so the history ends.
     Lost(u64),
@@ -68,17 +72,16 @@ impl Appender {
     /// Writes at most one object. After an error, the same step can be repeated.
     pub(super) fn step(&mut self, log: &mut Log, goal: &Goal) -> Result<Appended, StoreError> {
         if self.in_doubt.is_some() {
-            self.store_segment()?;
+            self.store_segment()
         } else if let Some(count) = self.segment_len() {
             self.in_doubt = Some(self.seal(count, log, goal)?);
-            self.store_segment()?;
+            self.store_segment()
         } else if self.taken() < goal.index {
-            return Ok(self.take(log, goal));
+            Ok(self.take(log, goal))
         } else {
             self.store_mark(goal)?;
-            return Ok(Appended::Fully);
+            Ok(Appended::Fully)
         }
-        Ok(Appended::Partly)
     }
 
     /// Goes back to the entry with this index and link, to rewrite everything after it.
@@ -102,7 +105,7 @@ impl Appender {
                     assert_eq!(entry.index, self.taken() + 1, "entries are consecutive");
                     self.entries.push(ArchivedEntry::of(entry));
                 }
-                Appended::Partly
+                Appended::Nothing
             }
             Err(error) => {
                 tracing::warn!(history = %self.history, index, error = with_causes(&error), "the \
@@ -144,18 +147,17 @@ impl Appender {
         Ok((self.options.sealer.segment(&self.history, &id, &segment)?, id))
     }
 
-    fn store_segment(&mut self) -> Result<(), StoreError> {
+    fn store_segment(&mut self) -> Result<Appended, StoreError> {
         let (object, id) = self.in_doubt.clone().expect("a segment is sealed");
         assert_eq!(id.first, self.end.index + 1, "segments are consecutive");
         self.put(&object.name, object.content, id.end)?;
         let count = self.segment_len().expect("its entries wait until it is stored");
         let bytes: usize = self.entries.drain(..count).map(|entry| entry.data.len()).sum();
-        self.archiving.progress().entry_bytes += bytes as u64;
         self.group_len = if id.group == self.group { self.group_len + 1 } else { 1 };
         self.group = id.group;
         self.link = id.link;
         self.in_doubt = None;
-        Ok(())
+        Ok(Appended::Segment { entry_bytes: bytes as u64 })
     }
 
     /// Stores a mark with the goal's time, unless that time is already recorded, and deletes the
@@ -174,16 +176,14 @@ impl Appender {
     }
 
     fn put(&mut self, name: &str, content: Bytes, end: Mark) -> Result<(), StoreError> {
-        let bytes = content.len() as u64;
+        let bytes = content.len();
         let stored = self.options.store.put(name, content);
         if !Bug::FailedSegmentSkipped.is_on() {
             stored?;
         }
         self.end = end;
         self.archiving.report(Work::Entries, None);
-        let mut progress = self.archiving.progress();
-        progress.written = end.index;
-        progress.stored_bytes += bytes;
+        self.archiving.note_stored(bytes);
         Ok(())
     }
 }

@@ -12,6 +12,7 @@
 //!
 //! Invariants: a state is called safe only after a confirmed round with an intact chain.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use archive::{Break, Chain, Scan, Scanned, StoreError};
@@ -20,8 +21,8 @@ use bytes::Bytes;
 use super::appender::{Appended, Appender};
 use super::choice::{Candidate, Choice, Chooser};
 use super::log::{Goal, Log};
+use super::reporter::Reporter;
 use crate::host::Host;
-use crate::message::Message;
 use crate::options::archive::ArchiveOptions;
 use crate::steps::handles::ArchiveHandles;
 
@@ -30,6 +31,7 @@ pub(super) struct Writer {
     options: ArchiveOptions,
     pub(super) log: Log,
     pub(super) chooser: Chooser,
+    pub(super) reporter: Reporter,
     state: State,
 }
 
@@ -81,12 +83,17 @@ pub(super) enum Then {
 }
 
 impl Writer {
-    pub(super) fn new(shared: &ArchiveHandles, options: &ArchiveOptions) -> Self {
+    pub(super) fn new(
+        shared: &ArchiveHandles,
+        options: &ArchiveOptions,
+        host: &Arc<dyn Host>,
+    ) -> Self {
         Self {
             shared: shared.clone(),
             options: options.clone(),
             log: Log::new(shared, options.pace),
             chooser: Chooser::new(shared, options),
+            reporter: Reporter::new(Arc::clone(&shared.archiving), Arc::clone(host)),
             state: State::Surveying,
         }
     }
@@ -124,11 +131,16 @@ impl Writer {
                 }
                 self.chooser.remember(choice.id);
                 self.chooser.own = Some((choice.id, choice.labels.clone()));
-                self.state =
-                    State::Appending(Open::new(&self.shared, &self.options, choice).into());
+                self.reporter.opened(choice.id, choice.end.index);
+                let open =
+                    Open::new(&self.shared, &self.options, choice, self.reporter.bases_written);
+                self.state = State::Appending(open.into());
             }
             State::Appending(open) => match open.appender.step(&mut self.log, goal)? {
-                Appended::Partly => {}
+                Appended::Nothing => {}
+                Appended::Segment { entry_bytes } => {
+                    self.reporter.appended(open.appender.end.index, entry_bytes);
+                }
                 Appended::Fully => {
                     self.chooser.store_addresses(store)?;
                     open.claim_safe(&self.shared, goal);
@@ -147,7 +159,7 @@ impl Writer {
     pub(super) fn check_due(&self, now: Instant) -> Option<Instant> {
         let State::Appending(open) = &self.state else { return None };
         match open.chain {
-            _ if open.bases_written < self.shared.archiving.progress().bases_written => Some(now),
+            _ if open.bases_written < self.reporter.bases_written => Some(now),
             ChainState::Scanning(_) | ChainState::Refilling => Some(now),
             ChainState::Intact { check_at, .. } => Some(check_at),
             ChainState::NeedsBase => None,
@@ -155,14 +167,13 @@ impl Writer {
     }
 
     /// Runs one step of checking the chain. Call it only between rounds, when no write is in doubt.
-    pub(super) fn check(&mut self, host: &dyn Host) -> Result<Then, StoreError> {
+    pub(super) fn check(&mut self) -> Result<Then, StoreError> {
         let State::Appending(open) = &mut self.state else { unreachable!("no check is due") };
         let store = self.options.store.as_ref();
-        let archiving = &self.shared.archiving;
         let now = self.shared.clock.now();
         let next_check = now + self.options.pace.idle_interval();
         let end = (open.appender.end.index, open.appender.group);
-        let bases_written = archiving.progress().bases_written;
+        let bases_written = self.reporter.bases_written;
         if open.bases_written < bases_written || matches!(open.chain, ChainState::Refilling) {
             open.bases_written = bases_written;
             open.chain =
@@ -172,18 +183,16 @@ impl Writer {
             ChainState::Scanning(scan) => match scan.step(store)? {
                 Scanned::Pending => {}
                 Scanned::Intact(chain) => {
-                    archiving.progress().base = Some(chain.base);
+                    self.reporter.intact(chain.base);
                     open.chain = ChainState::Intact { chain, check_at: next_check };
-                    host.send(Message::Bases);
                     return Ok(Then::NewRound);
                 }
                 Scanned::Broken(why) => {
                     if open.refill(&mut self.log, &why) {
-                        archiving.progress().note_break(why);
+                        self.reporter.broken(why);
                         return Ok(Then::NewRound);
                     }
-                    open.ask_for_base(&self.shared, why);
-                    host.send(Message::Bases);
+                    open.ask_for_base(&mut self.reporter, why);
                 }
             },
             ChainState::Intact { chain, check_at } => match chain.check(store, end)? {
@@ -199,7 +208,7 @@ impl Writer {
                 }
                 // The store may have been replaced, or the log may still have what is missing.
                 Err(why) => {
-                    archiving.progress().note_break(why);
+                    self.reporter.broken(why);
                     return Ok(self.start_over());
                 }
             },
@@ -210,23 +219,22 @@ impl Writer {
 }
 
 impl Open {
-    fn new(shared: &ArchiveHandles, options: &ArchiveOptions, choice: &Choice) -> Self {
+    fn new(
+        shared: &ArchiveHandles,
+        options: &ArchiveOptions,
+        choice: &Choice,
+        bases_written: u64,
+    ) -> Self {
         assert!(choice.new_labels.is_empty(), "labels are stored first");
         let (_, base_index_min) = choice.labels.keys().expect("each choice names its keys");
         let appender = Appender::new(&shared.archiving, options, choice);
         let scan = Scan::new(choice.id, base_index_min, (choice.end.index, appender.group));
-        let mut progress = shared.archiving.progress();
-        if progress.history.replace(choice.id) != Some(choice.id) {
-            progress.base = None;
-        }
-        progress.written = choice.end.index;
-        progress.lacks_base_at = None;
         Self {
             appender,
             chain: ChainState::Scanning(scan),
             base_index_min,
             has_refilled: false,
-            bases_written: progress.bases_written,
+            bases_written,
             survey_at: choice
                 .tail
                 .last
@@ -238,11 +246,7 @@ impl Open {
     fn claim_safe(&self, shared: &ArchiveHandles, goal: &Goal) {
         let (ChainState::Intact { .. }, Some(time)) = (&self.chain, goal.confirmed) else { return };
         assert_eq!(self.appender.end.until_ms, time.unix_ms, "an object names the goal's time");
-        let mut progress = shared.archiving.progress();
-        progress.safe = Some((self.appender.end, time.instant));
-        if progress.broken.take().is_some() {
-            tracing::info!("the archive is repaired");
-        }
+        shared.archiving.note_safe(self.appender.end, time.instant);
     }
 
     /// Starts to repair a break from the log, which leaves no gap. Returns whether it can.
@@ -255,15 +259,14 @@ impl Open {
         true
     }
 
-    fn ask_for_base(&mut self, shared: &ArchiveHandles, why: Break) {
+    fn ask_for_base(&mut self, reporter: &mut Reporter, why: Break) {
         self.chain = ChainState::NeedsBase;
-        let mut progress = shared.archiving.progress();
-        progress.lacks_base_at = Some(self.bases_written);
         // A missing base is not a break if the history is new, or if its encryption keys were only
         // just recorded.
         let is_first = self.survey_at.is_some() || self.base_index_min > 0;
-        if why != Break::NoBase || !is_first || progress.base.is_some() {
-            progress.note_break(why);
+        if why != Break::NoBase || !is_first || reporter.has_base() {
+            reporter.broken(why);
         }
+        reporter.request_base();
     }
 }

@@ -42,7 +42,7 @@ impl RivalCheck {
     ) -> Result<(), StoreError> {
         let store = options.store.as_ref();
         let listed = archive::histories(store)?;
-        if listed != self.listed || !archiving.progress().rivals.is_empty() {
+        if listed != self.listed || archiving.has_rivals() {
             self.listed = listed;
             self.changed_at = now;
         }
@@ -50,7 +50,7 @@ impl RivalCheck {
         if now < self.changed_at + period || self.compared_at + period <= now {
             let rivals =
                 if self.listed.len() > 1 { archive::rivals(store, self.own)? } else { Vec::new() };
-            archiving.progress().note_rivals(self.own, rivals);
+            archiving.note_rivals(self.own, rivals);
             self.compared_at = now;
         }
         Ok(())

@@ -108,7 +108,7 @@ impl Upload {
         }
         if let Some(object) = &self.in_doubt {
             options.store.put(&object.name, object.content.clone())?;
-            shared.archiving.progress().stored_bytes += object.content.len() as u64;
+            shared.archiving.note_stored(object.content.len());
         }
         self.in_doubt = None;
         self.failures = 0;

@@ -1,0 +1,67 @@
+//! Reports the writer's progress to the status and to the `Bases` step.
+
+use std::sync::Arc;
+
+use archive::{BaseId, Break, HistoryId};
+
+use crate::host::Host;
+use crate::message::{ChainReport, Message, ToBases};
+use crate::shared::archiving::Archiving;
+
+pub(super) struct Reporter {
+    archiving: Arc<Archiving>,
+    host: Arc<dyn Host>,
+    chain: ChainReport,
+    /// How many bases the `Bases` step has reported since the start.
+    pub(super) bases_written: u64,
+}
+
+impl Reporter {
+    pub(super) fn new(archiving: Arc<Archiving>, host: Arc<dyn Host>) -> Self {
+        Self { archiving, host, chain: ChainReport::default(), bases_written: 0 }
+    }
+
+    pub(super) fn has_base(&self) -> bool {
+        self.chain.base.is_some()
+    }
+
+    pub(super) fn set_writer(&mut self, is_writer: bool) {
+        self.archiving.set_writer(is_writer);
+        self.publish(ChainReport::default());
+    }
+
+    pub(super) fn opened(&mut self, history: HistoryId, end: u64) {
+        self.appended(end, 0);
+        let base = self.chain.base.filter(|_| self.chain.history == Some(history));
+        self.publish(ChainReport { history: Some(history), base, bases_needed: 0 });
+    }
+
+    pub(super) fn appended(&self, index: u64, entry_bytes: u64) {
+        self.host.send(Message::Bases(ToBases::Appended { index, entry_bytes }));
+    }
+
+    pub(super) fn intact(&mut self, base: BaseId) {
+        self.publish(ChainReport { base: Some(base), ..self.chain });
+    }
+
+    pub(super) fn broken(&mut self, why: Break) {
+        self.archiving.note_break(why);
+        self.publish(ChainReport { base: None, ..self.chain });
+    }
+
+    pub(super) fn request_base(&mut self) {
+        self.publish(ChainReport { bases_needed: self.bases_written + 1, ..self.chain });
+    }
+
+    pub(super) fn base_written(&mut self) {
+        self.bases_written += 1;
+        self.archiving.note_chain(&self.chain, self.bases_written);
+    }
+
+    fn publish(&mut self, chain: ChainReport) {
+        self.chain = chain;
+        // The status comes first, because it accepts rivals only for the history that it names.
+        self.archiving.note_chain(&chain, self.bases_written);
+        self.host.send(Message::Bases(ToBases::Chain(chain)));
+    }
+}
