@@ -207,12 +207,14 @@ impl Bolt {
         // The kernel's read-ahead doubles the disk reads for a large value. Scans do their own.
         store.file.disable_read_ahead();
         let meta = metas.newest;
+        // Only the newest meta page was checked against the length of the file.
+        let file_pages = file_bytes.div_ceil(store.page_size as u64);
         Bolt {
             store,
             meta,
             slot: metas.slot,
             older_txid: metas.older.map_or(meta.txid, |older| older.txid),
-            older_high_water: metas.older.map_or(0, |older| older.high_water),
+            older_high_water: metas.older.map_or(0, |older| older.high_water.min(file_pages)),
             space,
             stored_freelist,
             file_bytes,

@@ -266,3 +266,24 @@ impl Marker<'_> {
         marked
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::engine::Options;
+    use crate::meta::Meta;
+
+    #[test]
+    fn a_huge_page_count_in_the_older_meta_page_does_not_truncate_the_file() {
+        let disk = simdisk::SimDisk::new(1).disk();
+        let open = || Bolt::create_or_open(&*disk, Path::new("/db"), Options::default()).unwrap();
+        let bolt = open();
+        let older = Meta { txid: 0, high_water: u64::MAX, ..bolt.meta };
+        bolt.store.file.write_at(0, &older.encode(0)).unwrap();
+        drop(bolt);
+        open().shrink_step(1).unwrap();
+        open();
+    }
+}

@@ -95,7 +95,9 @@ impl Space {
 
     /// Adds free pages that may be written at once. Used when a file is opened.
     pub(crate) fn add_free(&mut self, start: PageId, count: u64) -> Result<(), DoubleFreeError> {
-        if self.free.insert(start, count) { Ok(()) } else { Err(DoubleFreeError(start)) }
+        // Pages from the high-water mark on are free already. Only a corrupt tree refers to one.
+        let is_new = start + count <= self.high_water && self.free.insert(start, count);
+        if is_new { Ok(()) } else { Err(DoubleFreeError(start)) }
     }
 
     /// Frees pages that transaction `txid` and later ones no longer use.
@@ -205,6 +207,13 @@ mod tests {
         assert_eq!(space.high_water, 11);
         space.begin(9, &pins(&[7])).unwrap();
         assert_eq!(space.high_water, 10);
+    }
+
+    #[test]
+    fn freeing_a_page_beyond_the_high_water_mark_is_an_error() {
+        let mut space = Space::new(10);
+        space.release_after(9, 2, 2);
+        assert!(space.begin(2, &pins(&[])).is_err());
     }
 
     #[test]
