@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -45,6 +45,13 @@ impl DirectoryStore {
         disk.sync_dir(dir)
     }
 
+    /// Names are formatted from numbers, and never copied from a listing.
+    fn path_to_change(&self, name: &str) -> PathBuf {
+        let is_inside = Path::new(name).components().all(|it| matches!(it, Component::Normal(_)));
+        assert!(is_inside, "object {name} is outside the archive");
+        self.root.join(name)
+    }
+
     fn list_path(&self, dir: &Path) -> io::Result<Vec<String>> {
         match self.disk.list(dir) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
@@ -66,7 +73,7 @@ impl DirectoryStore {
 
 impl Store for DirectoryStore {
     fn put(&self, name: &str, content: Bytes) -> Result<(), StoreError> {
-        let path = self.root.join(name);
+        let path = self.path_to_change(name);
         self.write(&path, &content).map_err(failed("write", &path))
     }
 
@@ -87,7 +94,7 @@ impl Store for DirectoryStore {
     }
 
     fn delete(&self, names: &[String]) -> Result<(), StoreError> {
-        let mut paths = names.iter().map(|name| self.root.join(name)).peekable();
+        let mut paths = names.iter().map(|name| self.path_to_change(name)).peekable();
         while let Some(path) = paths.next() {
             ignore_missing(self.disk.remove_file(&path)).map_err(failed("delete", &path))?;
             let dir = path.parent().unwrap_or(&self.root);

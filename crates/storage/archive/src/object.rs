@@ -64,12 +64,22 @@ impl Sealer {
     ///
     /// # Errors
     /// The system is out of memory or cannot provide random numbers.
+    ///
+    /// # Panics
+    /// The entries do not match `id`, or their times do not cover them.
     pub fn segment(
         &self,
         history: &HistoryId,
         id: &SegmentId,
         segment: &Segment,
     ) -> Result<Object, StoreError> {
+        let Segment { entries, seen, .. } = segment;
+        let last = id.end.index;
+        assert!(id.first <= last, "segment {id} is empty");
+        assert_eq!(entries.len() as u64, last + 1 - id.first, "wrong entry count in {id}");
+        debug_assert_eq!(entries.last().map(|it| it.link(last)), Some(id.link), "wrong link");
+        assert!(seen.is_sorted_by_key(|it| it.index), "the times in {id} are out of order");
+        assert!(seen.last().is_some_and(|it| it.index >= last), "entry {last} has no time");
         self.seal(&history.segment(id), segment)
     }
 
@@ -113,7 +123,9 @@ impl Sealer {
             content = encrypted.map_err(|error| StoreError(format!("encrypt {stem}: {error}")))?;
         }
         let seal = Seal { checksum: crc32c::crc32c(&content), is_encrypted };
-        Ok(Object { name: format!("{stem}{seal}"), content: content.into() })
+        let name = format!("{stem}{seal}");
+        assert_eq!(Seal::split(&name), Some((stem, seal)), "a listing would skip {name}");
+        Ok(Object { name, content: content.into() })
     }
 }
 

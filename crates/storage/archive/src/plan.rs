@@ -232,6 +232,7 @@ impl<'a> Plan<'a> {
             if before.replace(id).is_some_and(|before| !segment.follows(id.first, &before)) {
                 return Err(Error::corrupt(&object.name, FORKED).into());
             }
+            assert!(id.first <= reached + 1, "segment {id} leaves a gap after entry {reached}");
             let wanted = std::mem::replace(&mut reached, id.end.index) + 1..=self.last;
             let entries =
                 (id.first..).zip(segment.entries).filter(|(index, _)| wanted.contains(index));

@@ -83,6 +83,7 @@ impl Retention {
         let mut obsolete = Vec::new();
         for relative in &family {
             if covered_from >= Some(relative.tail.index()) {
+                assert_ne!(relative.id, self.history, "the current history is never obsolete");
                 obsolete.push(relative);
                 continue;
             }
@@ -113,6 +114,7 @@ impl Retention {
             }
         }
         let tick = Tick { running_ms, base_index: base.index };
+        assert!(last < Some(tick), "tick {tick} is not after {last:?}");
         store.put(&tick.name(&self.history), Bytes::new())?;
         self.anchor = Some((tick, now_ms));
         Ok(running_ms)

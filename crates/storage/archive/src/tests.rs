@@ -2,10 +2,11 @@ mod choices;
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalAuthenticateRequest, InternalRaftRequest};
 use proto::raftpb::Entry;
@@ -33,12 +34,12 @@ struct Memory {
 
 impl Store for Memory {
     fn put(&self, name: &str, content: Bytes) -> Result<(), StoreError> {
-        self.objects.lock().unwrap().insert(name.into(), content);
+        self.objects.lock().insert(name.into(), content);
         Ok(())
     }
 
     fn get(&self, name: &str, _: u64) -> Result<Bytes, StoreError> {
-        self.objects.lock().unwrap().get(name).cloned().ok_or(StoreError(name.into()))
+        self.objects.lock().get(name).cloned().ok_or(StoreError(name.into()))
     }
 
     fn list(&self, dir: &str) -> Result<Vec<String>, StoreError> {
@@ -54,7 +55,7 @@ impl Store for Memory {
             if self.deletes_left.fetch_sub(1, Ordering::Relaxed) <= 0 {
                 return Err(StoreError("killed".into()));
             }
-            self.objects.lock().unwrap().remove(name);
+            self.objects.lock().remove(name);
         }
         Ok(())
     }
@@ -62,7 +63,7 @@ impl Store for Memory {
 
 impl Memory {
     fn names(&self) -> Vec<String> {
-        self.objects.lock().unwrap().keys().cloned().collect()
+        self.objects.lock().keys().cloned().collect()
     }
 
     fn name(&self, part: &str) -> String {
@@ -376,7 +377,7 @@ fn the_writers_checks_find_each_loss_that_breaks_a_restore() {
                 .find(|it| !matches!(it, Scanned::Pending))
         };
         let Some(Scanned::Intact(mut chain)) = scan() else { panic!("nothing is lost yet") };
-        archive.store.objects.lock().unwrap().remove(&lost);
+        archive.store.objects.lock().remove(&lost);
         let restored = archive.restore(Target::Index(50));
         assert_eq!(
             chain.check(&*archive.store, (50, 2)).unwrap().is_ok(),
@@ -391,7 +392,7 @@ fn the_writers_checks_find_each_loss_that_breaks_a_restore() {
 fn a_moment_in_a_gap_or_in_two_histories_is_refused() {
     let archive = Archive::default().usual();
     let lost = archive.store.name("/000000000021-");
-    archive.store.objects.lock().unwrap().remove(&lost);
+    archive.store.objects.lock().remove(&lost);
     let restored = [20_000, 21_000, 30_000].map(|unix_ms| archive.restore(Target::Time(unix_ms)));
     assert_eq!(restored, [Ok((10, 20)), Err(Error::NotCovered), Ok((30, 30))]);
     let second = HistoryId { random: 2, ..HISTORY };
@@ -417,7 +418,7 @@ fn each_missing_cut_changed_or_swapped_object_is_named_even_without_the_key() {
         ];
         let [part, missing, cut, changed, one, other] = parts.map(|it| archive.store.name(it));
         {
-            let objects = &mut *archive.store.objects.lock().unwrap();
+            let objects = &mut *archive.store.objects.lock();
             objects.retain(|name, _| ![&part, &missing].contains(&name));
             objects.get_mut(&cut).unwrap().truncate(30);
             objects.insert(changed.clone(), [&[1][..], &objects[&changed][1..]].concat().into());
@@ -448,7 +449,7 @@ fn a_renamed_object_a_fork_and_a_wrong_key_are_refused() {
     };
     fork.segment(&HISTORY, 51..=55);
     let name = archive.store.name("/000000000011-");
-    let content = archive.store.objects.lock().unwrap().remove(&name).unwrap();
+    let content = archive.store.objects.lock().remove(&name).unwrap();
     archive.store.put(&name.replace("-15500-", "-15999-"), content).unwrap();
     let problems = archive.problems(SECRET).unwrap();
     assert!(

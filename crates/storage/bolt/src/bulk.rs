@@ -254,6 +254,9 @@ struct Output {
 impl Output {
     fn write(&mut self, node: &Node) -> Result<PageId, BoltError> {
         let page = self.next_page;
+        assert!(!node.is_lone(), "branch {page} has a single child");
+        let offset = self.buffer_offset + self.buffer.len() as u64;
+        assert_eq!(offset, page * self.page_size as u64, "page {page} is at the wrong offset");
         self.next_page += node.run_len(self.page_size);
         self.buffer.extend_from_slice(&node.encode(page, self.page_size));
         if self.buffer.len() >= BUFFER_BYTES {
@@ -275,6 +278,8 @@ impl Output {
         self.flush()?;
         self.io(self.file.sync_data())?;
         let high_water = self.next_page;
+        assert!((FIRST_PAGE..high_water).contains(&root), "root {root} was not written");
+        assert_eq!(self.buffer_offset, high_water * self.page_size as u64, "pages are missing");
         let mut head = Vec::with_capacity(2 * self.page_size);
         for txid in 0..FIRST_PAGE {
             let page_size = self.page_size;

@@ -319,6 +319,7 @@ impl Bolt {
     /// Makes a new state durable: writes its pages, syncs, writes the meta page that refers to
     /// them, and syncs again.
     pub(crate) fn publish(&mut self, root: PageId, writes: PageWrites) -> Result<(), BoltError> {
+        assert!(!self.failed, "a commit follows a failed one");
         let txid = self.next_txid();
         // The next start would refuse the file.
         if txid > TXID_MAX {
@@ -345,6 +346,7 @@ impl Bolt {
         assert_eq!(txid % 2, slot, "bbolt finds the meta of {txid} by its number");
         let mut page = meta.encode(slot).to_vec();
         page.resize(self.store.page_size, 0);
+        assert_eq!(Meta::decode(&page), Some(meta), "the meta page cannot be read back");
         self.store.io(self.store.file.write_at(self.store.offset(slot), &page))?;
         self.sync()?;
         self.older_txid = self.meta.txid;
@@ -372,12 +374,16 @@ impl Bolt {
 
     /// Encodes and writes pages. Returns their checksums, combined by XOR.
     fn write_pages(&mut self, mut writes: Vec<(PageId, Node)>) -> Result<u32, BoltError> {
+        assert!(self.chunk.is_empty(), "pages of an earlier commit are still buffered");
         writes.sort_unstable_by_key(|(page, _)| *page);
         let (mut offset, mut unsynced, mut sum) = (0, 0, 0);
         for (page, node) in writes {
             assert!(page >= FIRST_PAGE, "page {page} is a meta");
             let start = self.store.offset(page);
-            if offset + self.chunk.len() as u64 != start || self.chunk.len() >= WRITE_BYTES {
+            assert_eq!(self.space.free().skip_free(page), page, "a written page is still free");
+            let end = offset + self.chunk.len() as u64;
+            assert!(end <= start, "page {page} overlaps the page before it");
+            if end != start || self.chunk.len() >= WRITE_BYTES {
                 unsynced += self.chunk.len();
                 self.write_chunk(offset)?;
                 if unsynced >= SYNC_BYTES {
@@ -395,6 +401,10 @@ impl Bolt {
 
     fn write_chunk(&mut self, offset: u64) -> Result<(), BoltError> {
         if !self.chunk.is_empty() {
+            let end = offset + self.chunk.len() as u64;
+            let limit = self.store.offset(self.space.high_water);
+            assert!(end <= limit, "a write ends at {end}, after the database's end at {limit}");
+            assert!(end <= self.file_bytes, "a write ends at {end}, after the file's end");
             self.store.io(self.store.file.write_at(offset, &self.chunk))?;
             self.chunk.clear();
         }

@@ -124,8 +124,8 @@ impl FreeSet {
     }
 
     fn remove_run(&mut self, start: PageId, len: u64) {
-        self.by_start.remove(&start);
-        self.by_len.remove(&(len, start));
+        let removed = (self.by_start.remove(&start), self.by_len.remove(&(len, start)));
+        assert_eq!(removed, (Some(len), true), "the two indexes disagree about run {start}");
         self.pages -= len;
     }
 }

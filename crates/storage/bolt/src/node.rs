@@ -287,7 +287,9 @@ impl Node {
 
     /// Like [`Node::encode`], but appends to `out`. Returns the checksum of the page.
     pub(crate) fn encode_into(&self, id: PageId, page_size: usize, out: &mut Vec<u8>) -> u32 {
-        let (start, len) = (out.len(), self.bytes().next_multiple_of(page_size));
+        let start = out.len();
+        let bytes = self.bytes();
+        let len = bytes.next_multiple_of(page_size);
         let (flags, count) = match &self.body {
             Body::Leaf(items) => (FLAG_LEAF, items.len()),
             Body::Branch(children) => (FLAG_BRANCH, children.len()),
@@ -301,6 +303,7 @@ impl Node {
             Body::Leaf(items) => encode_items(items, GAP_BYTES, out),
             Body::Branch(children) => encode_children(children, out),
         }
+        assert_eq!(out.len() - start, bytes, "page {id} was allocated for another size");
         out.resize(start + len, 0);
         checksum::seal(&mut out[start..]);
         checksum::stored(&out[start..])
@@ -354,6 +357,7 @@ fn encode_items(items: &[Item], gap_bytes: usize, out: &mut Vec<u8>) {
 }
 
 fn encode_children(children: &[Child], out: &mut Vec<u8>) {
+    assert!(!children.is_empty(), "a branch has no children");
     let mut data_bytes = GAP_BYTES;
     for (index, child) in children.iter().enumerate() {
         out.extend_from_slice(&position(children.len(), index, data_bytes).to_le_bytes());

@@ -99,6 +99,8 @@ impl Bolt {
         if bytes >= self.file_bytes {
             return Ok(0);
         }
+        let needed = self.store.offset(self.meta.high_water);
+        assert!(bytes >= needed, "truncating to {bytes} bytes cuts a database of {needed}");
         let cut = (self.file_bytes - bytes) / self.store.page_size as u64;
         while self.file_bytes > bytes {
             self.file_bytes = self.file_bytes.saturating_sub(disk::TRUNCATE_STEP_BYTES).max(bytes);

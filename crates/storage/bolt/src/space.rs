@@ -124,6 +124,8 @@ impl Space {
                 self.add_free(freed.start, freed.count)?;
             }
         }
+        let pages: u64 = waiting.iter().map(|freed| freed.count).sum();
+        assert_eq!(pages, self.pending_pages, "pending pages are miscounted");
         self.pending = waiting;
         while let Some(start) = self.free.take_tail(self.high_water) {
             self.high_water = start;
@@ -139,6 +141,7 @@ impl Space {
             self.high_water += count;
             start
         });
+        assert!(start + count <= self.high_water, "page {start} is outside the database");
         if pinned {
             self.written_by.insert(start, txid);
         }

@@ -115,6 +115,7 @@ impl Replay {
     }
 
     fn apply(&mut self, entry: &Entry) -> Result<ControlFlow<()>, BackupError> {
+        assert!(self.end.is_none(), "entry {} follows the end of the replay", entry.index);
         let may_end = Some(self.machine.store().current_revision()) == self.last_revision;
         let before = may_end.then(|| (self.machine.meta_ops(), self.outcome()));
         let applied = apply_entry(&mut self.machine, entry, &self.changes)?;
@@ -169,6 +170,7 @@ impl Replay {
 
     /// Deletes the rows and stamps of the last compaction. All changes must be committed.
     fn sweep(&mut self) -> Result<(), BackupError> {
+        assert_eq!(self.changes.overlay.active().ops(), 0, "a sweep would miss uncommitted rows");
         let pending = self.machine.store().pending_compaction();
         let Some(at) = pending.filter(|_| self.compacted == Compacted::Removed) else {
             return Ok(());

@@ -121,6 +121,7 @@ pub(crate) fn restore(
     let db = paths.db();
     let is_summed = copy(disk.as_ref(), options, &db, progress)?;
     let (entries, hard_state) = new_cluster(&initial_members.members);
+    assert_eq!(hard_state.commit, entries.len() as u64, "the snapshot must cover the whole log");
     let mut voters: Vec<u64> = initial_members.members.iter().map(|member| member.id.0).collect();
     voters.sort_unstable();
     let conf_state = ConfState { voters, ..ConfState::default() };

@@ -19,6 +19,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 /// Turns a file whose first `length` bytes are a database into a durable snapshot file.
 pub(crate) fn append_hash(disk: &dyn Disk, path: &Path, length: u64) -> Result<(), BackupError> {
+    assert!(crate::restore::has_hash(length + 32), "no reader would find a checksum at {length}");
     let written = disk.open(path, OpenMode::ReadWrite).and_then(|file| {
         file.set_len(length)?;
         file.write_at(length, &hash(file.as_ref(), length)?)?;

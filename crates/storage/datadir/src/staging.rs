@@ -169,6 +169,8 @@ impl StagedDirectory {
 
     fn remove_unfinished(&self) {
         for part in &self.parts {
+            let path = part.unfinished.to_string_lossy();
+            assert!(path.ends_with(UNFINISHED), "{path} is not a staging directory");
             let _ = self.disk.remove_dir_all(&part.unfinished);
         }
     }

@@ -155,6 +155,7 @@ fn hide_harmful_entries(
     }
     let term = past.term_at(applied).ok_or_else(|| past.apart_from(applied))?;
     past.entries.retain(|entry| entry.index <= applied);
+    assert_eq!(past.last_index(), applied, "the snapshot would have the tree of another index");
     let state = tree::end_state(&past)?;
     let conf_state = state.membership.conf_state();
     let (start_index, start_term) = past.start();

@@ -222,6 +222,7 @@ impl Backup<'_> {
         start: (u64, u64),
         db: &Path,
     ) -> Result<(), BackupError> {
+        assert_eq!(past.term_at(start.0), Some(start.1), "the backup starts outside the log");
         let mut rows = self.cluster.rows();
         rows.extend(state.membership.version.map(rows::version_row));
         let snapshot = self.cluster.snapshot(start, &mut state.v2);
@@ -312,6 +313,7 @@ fn start_after(past: &Past, index: u64) -> Result<(u64, u64), BackupError> {
     past.term_at(index).ok_or_else(|| past.apart_from(index))?;
     let missing = past.entries.iter().find(|entry| entry.index > index && is_v3(entry));
     let start = missing.map_or(past.last_index(), |entry| entry.index - 1);
+    assert!(start >= index, "entries after {start} would be applied twice, up to {index}");
     Ok((start, past.term_at(start).unwrap_or_default()))
 }
 
