@@ -11,6 +11,7 @@ use datadir::recover::{Found, Recovery, longest};
 use datadir::restore::Restored;
 use disk::Disk;
 use osdisk::OsDisk;
+use types::Term;
 
 pub(crate) const COMMAND: Command = Command::new(
     "recover",
@@ -102,7 +103,7 @@ fn overview(found: &[Found]) -> String {
         // The log contains writes that are not in the database yet, so the real revision and number
         // of keys may be higher.
         let more = if it.is_behind { "+" } else { "" };
-        let term = if it.term == 0 { "unknown".to_owned() } else { it.term.to_string() };
+        let term = if it.term == Term(0) { "unknown".to_owned() } else { it.term.to_string() };
         vec![
             it.path.display().to_string(),
             it.member.clone().unwrap_or_else(|| "saved database".to_owned()),
@@ -139,7 +140,7 @@ fn doubts(best: &Found) -> Vec<String> {
         lines.push(format!(
             "entries {} to {last_index} were not known to be committed; they are kept, though their clients may have \
              been told that they failed",
-            commit_index + 1
+            commit_index.next()
         ));
     }
     lines

@@ -6,6 +6,7 @@ use archive::Target;
 use cli::{Call, Clock, Command, Flag, Kind, Stop, note, print};
 use datadir::from_archive::Compacted;
 use offline::archive::{Archive, HISTORY, IDENTITY};
+use types::LogIndex;
 
 use super::start_commands;
 
@@ -80,7 +81,7 @@ fn target(call: &Call, clock: &Clock) -> Result<Target, Stop> {
             Ok(Target::Time(unix_ms.cast_unsigned()))
         }
         [false, true, false] => number("to-revision").map(Target::Revision),
-        [false, false, true] => number("to-index").map(Target::Index),
+        [false, false, true] => number("to-index").map(LogIndex).map(Target::Index),
         _ => Err(Stop::error(1, "give only one of --to-time, --to-revision and --to-index")),
     }
 }

@@ -320,7 +320,7 @@ fn catch_up_database(
     if snapshot <= consistent {
         return Ok(database);
     }
-    let received = snaps.db_snapshot_path(snapshot.0);
+    let received = snaps.db_snapshot_path(snapshot);
     let disk = options.disk.as_ref();
     if !disk.exists(&received).map_err(io("look for received database"))? {
         let why =
@@ -456,8 +456,12 @@ fn force_new_cluster(
     consistent: LogIndex,
 ) -> Result<(), BootError> {
     let commit = replay.hard_state.commit.max(consistent.0);
-    let tail =
-        CleanStop::split_off_unacknowledged(&**disk, &paths.wal, &mut replay.entries, commit);
+    let tail = CleanStop::split_off_unacknowledged(
+        &**disk,
+        &paths.wal,
+        &mut replay.entries,
+        LogIndex(commit),
+    );
     if let Some(requests) = apply::summarize_requests(&tail) {
         tracing::info!(requests, "discarding uncommitted WAL entries");
     }

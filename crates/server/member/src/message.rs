@@ -251,7 +251,7 @@ pub enum ToBases {
     /// poll interval limits how often load causes a base.
     Appended {
         /// The last index that the segments cover.
-        index: u64,
+        index: LogIndex,
         /// The size of the new entries before compression.
         entry_bytes: u64,
     },

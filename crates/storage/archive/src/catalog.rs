@@ -1,5 +1,7 @@
 //! The contents of an archive, as derived from its object names.
 
+use types::LogIndex;
+
 use crate::digest::digests;
 use crate::label::Labels;
 use crate::names::{BaseId, HistoryId, Mark, Seal, SegmentId, counter};
@@ -143,9 +145,9 @@ impl Tail {
 
     /// Returns the index of the newest entry that a segment or a mark names.
     #[must_use]
-    pub fn index(&self) -> u64 {
+    pub fn index(&self) -> LogIndex {
         let ends = self.last.iter().map(|last| &last.end).chain(&self.marks);
-        ends.map(|mark| mark.index).max().unwrap_or(0)
+        ends.map(|mark| mark.index).max().unwrap_or_default()
     }
 }
 
@@ -158,7 +160,7 @@ pub struct History {
     pub labels: Labels,
     /// The newest state that a segment or mark names, whether or not that can be restored.
     pub end: Mark,
-    pub(crate) digests: Vec<(u64, String)>,
+    pub(crate) digests: Vec<(LogIndex, String)>,
     pub(crate) bases: Vec<Base>,
     /// The segments, sorted by their first index.
     pub(crate) segments: Vec<(SegmentId, Seal)>,
@@ -198,7 +200,7 @@ impl History {
                     break;
                 }
             }
-            let end = last_mark(tail.last.iter(), &tail.marks, u64::MAX);
+            let end = last_mark(tail.last.iter(), &tail.marks, LogIndex(u64::MAX));
             let labels = Labels::of(store, &id)?;
             Ok(Self {
                 id,
@@ -229,11 +231,11 @@ impl History {
             segments: all,
             marks,
         };
-        history.end = history.mark_at(u64::MAX);
+        history.end = history.mark_at(LogIndex(u64::MAX));
         Ok(history)
     }
 
-    fn mark_at(&self, index: u64) -> Mark {
+    fn mark_at(&self, index: LogIndex) -> Mark {
         last_mark(self.segments.iter().map(|(segment, _)| segment), &self.marks, index)
     }
 
@@ -275,15 +277,15 @@ impl History {
     /// Returns the history's newest known state, if that state cannot be restored.
     #[must_use]
     pub fn out_of_reach(&self) -> Option<Mark> {
-        let reached = self.spans().last().map_or(0, |span| span.end.index);
+        let reached = self.spans().last().map_or(LogIndex(0), |span| span.end.index);
         Some(self.end).filter(|end| end.index > reached)
     }
 
     /// Returns the segments with the entries after an index, up to the first gap. Each segment adds
     /// at least one new entry.
-    pub(crate) fn after(&self, mut index: u64) -> impl Iterator<Item = &(SegmentId, Seal)> {
+    pub(crate) fn after(&self, mut index: LogIndex) -> impl Iterator<Item = &(SegmentId, Seal)> {
         self.segments.iter().filter(move |(segment, _)| {
-            let continues = segment.first <= index + 1 && index < segment.end.index;
+            let continues = segment.first <= index.next() && index < segment.end.index;
             index = if continues { segment.end.index } else { index };
             continues
         })
@@ -299,7 +301,7 @@ impl History {
 fn last_mark<'a>(
     segments: impl Iterator<Item = &'a SegmentId> + Clone,
     marks: &[Mark],
-    index: u64,
+    index: LogIndex,
 ) -> Mark {
     let ends = segments.map(|segment| (segment.end, false));
     let all = ends.chain(marks.iter().map(|mark| (*mark, true))).filter(|it| it.0.index <= index);

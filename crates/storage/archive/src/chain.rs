@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use planted::Bug;
+use types::LogIndex;
 
 use crate::catalog::{Base, base_ids, groups, segments};
 use crate::names::{BaseId, HistoryId};
@@ -25,7 +26,7 @@ pub enum Break {
     NoBase,
     /// No segment has the entry with this index.
     #[error("entry {0} is missing")]
-    Missing(u64),
+    Missing(LogIndex),
 }
 
 /// A base, and the entries that the store had when their groups were last listed.
@@ -35,7 +36,7 @@ pub struct Chain {
     /// The base that the chain begins with.
     pub base: BaseId,
     /// For each group, its runs of consecutive entries.
-    runs: BTreeMap<u64, Vec<RangeInclusive<u64>>>,
+    runs: BTreeMap<u64, Vec<RangeInclusive<LogIndex>>>,
     /// The group that was being filled at the last check.
     open_group: u64,
     /// The older group that was last listed.
@@ -47,9 +48,9 @@ pub struct Chain {
 pub struct Scan {
     history: HistoryId,
     /// Bases before this index are encrypted to unknown keys.
-    base_index_min: u64,
+    base_index_min: LogIndex,
     /// The index and the group of the newest entry.
-    end: (u64, u64),
+    end: (LogIndex, u64),
     /// The chain so far, and the groups that are not listed yet.
     found: Option<(Chain, Vec<u64>)>,
 }
@@ -68,7 +69,7 @@ pub enum Scanned {
 impl Scan {
     /// Starts a scan up to the entry whose index and group are `end`.
     #[must_use]
-    pub fn new(history: HistoryId, base_index_min: u64, end: (u64, u64)) -> Self {
+    pub fn new(history: HistoryId, base_index_min: LogIndex, end: (LogIndex, u64)) -> Self {
         Self { history, base_index_min, end, found: None }
     }
 
@@ -123,7 +124,7 @@ impl Chain {
     pub fn check(
         &mut self,
         store: &dyn Store,
-        (end, open_group): (u64, u64),
+        (end, open_group): (LogIndex, u64),
     ) -> Result<Result<usize, Break>, StoreError> {
         if !Base::of(store, &self.history, self.base)?.is_complete() {
             return Ok(Err(Break::NoBase));
@@ -150,18 +151,18 @@ impl Chain {
         Ok(listed.len())
     }
 
-    fn find_break(&self, end: u64) -> Option<Break> {
-        let runs = self.runs.values().flatten().cloned().chain([0..=self.base.index]);
+    fn find_break(&self, end: LogIndex) -> Option<Break> {
+        let runs = self.runs.values().flatten().cloned().chain([LogIndex(0)..=self.base.index]);
         let reached = *merge(runs.collect())[0].end();
-        (reached < end && !Bug::UncheckedChain.is_on()).then_some(Break::Missing(reached + 1))
+        (reached < end && !Bug::UncheckedChain.is_on()).then_some(Break::Missing(reached.next()))
     }
 }
 
 /// Joins the ranges that overlap or touch.
-fn merge(mut ranges: Vec<RangeInclusive<u64>>) -> Vec<RangeInclusive<u64>> {
+fn merge(mut ranges: Vec<RangeInclusive<LogIndex>>) -> Vec<RangeInclusive<LogIndex>> {
     ranges.sort_unstable_by_key(|range| *range.start());
     ranges.dedup_by(|next, run| {
-        let touches = *next.start() <= run.end() + 1;
+        let touches = *next.start() <= run.end().next();
         if touches {
             *run = *run.start()..=*run.end().max(next.end());
         }

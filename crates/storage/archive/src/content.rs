@@ -7,6 +7,7 @@ use proto::entry::{EntryPayload, decode_payload, delimited_fields};
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::raftpb::{Entry, EntryType};
 use proto::stamp::{self, Author, Stamp};
+use types::LogIndex;
 
 /// The field of an `InternalRaftRequest` that holds a login request.
 const LOGIN_FIELD: u32 = 1012;
@@ -83,18 +84,18 @@ impl ArchivedEntry {
 
     /// Converts this back to a log entry at `index`.
     #[must_use]
-    pub fn at(self, index: u64) -> Entry {
+    pub fn at(self, index: LogIndex) -> Entry {
         let entry_type =
             if self.is_conf_change { EntryType::ConfChange } else { EntryType::Normal };
-        Entry { term: self.term, index, entry_type, data: self.data }
+        Entry { term: self.term, index: index.0, entry_type, data: self.data }
     }
 
     /// Returns a hash of the entry at this index. Requests have unique IDs, so if a non-empty entry
     /// has the same hash in two logs, the logs are equal up to that entry.
     #[must_use]
-    pub fn link(&self, index: u64) -> u64 {
+    pub fn link(&self, index: LogIndex) -> u64 {
         let mut hash = Context::new(&SHA256);
-        for bytes in [&index.to_be_bytes(), &self.term.to_be_bytes(), &self.data[..]] {
+        for bytes in [&index.0.to_be_bytes(), &self.term.to_be_bytes(), &self.data[..]] {
             hash.update(bytes);
         }
         hash.finish().as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))

@@ -1,6 +1,6 @@
 //! Hashes of the cluster's state, with which a restore drill checks its result.
 
-use types::Bucket;
+use types::{Bucket, LogIndex};
 
 use crate::catalog::list;
 use crate::names::{HistoryId, Seal, counter};
@@ -38,10 +38,10 @@ impl Digest {
 pub(crate) fn digests(
     store: &dyn Store,
     history: &HistoryId,
-) -> Result<Vec<(u64, String)>, StoreError> {
+) -> Result<Vec<(LogIndex, String)>, StoreError> {
     list(store, &format!("{history}/digests"), |name| {
         let (stem, seal) = Seal::split(name)?;
-        counter(stem).map(|index| (index, format!("{}{seal}", history.digest(index))))
+        counter(stem).map(LogIndex).map(|index| (index, format!("{}{seal}", history.digest(index))))
     })
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn digests(
 pub fn delete_old_digests(
     store: &dyn Store,
     history: &HistoryId,
-    base_index: u64,
+    base_index: LogIndex,
 ) -> Result<(), StoreError> {
     let old = digests(store, history)?.into_iter().rev().skip(KEPT);
     let old = old.filter(|(index, _)| *index != base_index).map(|(_, name)| name);

@@ -1,5 +1,7 @@
 //! Why an archive cannot be read.
 
+use types::LogIndex;
+
 use crate::store::StoreError;
 
 /// Why an archive cannot satisfy a request.
@@ -33,7 +35,7 @@ pub enum Error {
     Ambiguous,
     /// A clock has jumped, so the time may mean either of these two entries.
     #[error("a member's clock was wrong, so that time may mean entry {0} or entry {1}")]
-    UnclearTime(u64, u64),
+    UnclearTime(LogIndex, LogIndex),
 }
 
 impl Error {

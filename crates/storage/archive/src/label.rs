@@ -6,7 +6,7 @@
 use std::fmt;
 
 use prost::Message as _;
-use types::{Bucket, ClusterId, Op};
+use types::{Bucket, ClusterId, LogIndex, Op};
 
 use crate::catalog::list;
 use crate::names::{HistoryId, exact, numbers};
@@ -21,15 +21,15 @@ pub enum Label {
     /// It began at this revision.
     Began(u64),
     /// It has the same log as another history, at least up to this index.
-    Follows(HistoryId, u64),
+    Follows(HistoryId, LogIndex),
     /// Its cluster was restored from a snapshot of another cluster at this index.
-    Restored(ClusterId, u64),
+    Restored(ClusterId, LogIndex),
     /// Its cluster was recovered from a member of another cluster at this index, or has moved to
     /// other addresses.
-    Recovered(ClusterId, u64),
+    Recovered(ClusterId, LogIndex),
     /// It is encrypted to the keys with this [fingerprint](crate::Sealer::fingerprint), from this
     /// index on.
-    Keys(u64, u64),
+    Keys(u64, LogIndex),
     /// A member of its cluster runs at [this address](Self::address), which was vacated this many
     /// times before.
     Address(u64, u64),
@@ -89,11 +89,11 @@ impl Label {
             "began" => Self::Began(numbers(rest, [10])?[0]),
             "follows" => {
                 let (history, index) = rest.rsplit_once('-')?;
-                Self::Follows(HistoryId::parse(history)?, numbers(index, [10])?[0])
+                Self::Follows(HistoryId::parse(history)?, LogIndex(numbers(index, [10])?[0]))
             }
-            "restored" => Self::Restored(ClusterId(pair?[0]), pair?[1]),
-            "recovered" => Self::Recovered(ClusterId(pair?[0]), pair?[1]),
-            "keys" => Self::Keys(pair?[0], pair?[1]),
+            "restored" => Self::Restored(ClusterId(pair?[0]), LogIndex(pair?[1])),
+            "recovered" => Self::Recovered(ClusterId(pair?[0]), LogIndex(pair?[1])),
+            "keys" => Self::Keys(pair?[0], LogIndex(pair?[1])),
             "address" => Self::Address(pair?[0], pair?[1]),
             "vacated" => Self::Vacated(pair?[0], pair?[1]),
             "superseded" => {
@@ -137,7 +137,7 @@ impl Labels {
 
     /// Returns the fingerprint of the current keys, and the index from which they are used.
     #[must_use]
-    pub fn keys(&self) -> Option<(u64, u64)> {
+    pub fn keys(&self) -> Option<(u64, LogIndex)> {
         let keys = self.0.iter().filter_map(|label| match *label {
             Label::Keys(fingerprint, index) => Some((fingerprint, index)),
             _ => None,
@@ -147,7 +147,7 @@ impl Labels {
 
     /// Returns the histories with the same log, each with the index up to which the logs are known
     /// to match.
-    pub fn followed(&self) -> impl Iterator<Item = (HistoryId, u64)> {
+    pub fn followed(&self) -> impl Iterator<Item = (HistoryId, LogIndex)> {
         self.0.iter().filter_map(|label| match *label {
             Label::Follows(history, index) => Some((history, index)),
             _ => None,
@@ -156,7 +156,7 @@ impl Labels {
 
     /// Whether this history continues the log of `other`, which ends at `end`.
     #[must_use]
-    pub fn follows(&self, other: HistoryId, end: u64) -> bool {
+    pub fn follows(&self, other: HistoryId, end: LogIndex) -> bool {
         self.followed().any(|(history, index)| history == other && end <= index)
     }
 
@@ -249,6 +249,6 @@ impl Origin {
     #[must_use]
     pub fn label(self) -> Label {
         let label = if self.is_recovered { Label::Recovered } else { Label::Restored };
-        label(ClusterId(self.source), self.index)
+        label(ClusterId(self.source), LogIndex(self.index))
     }
 }

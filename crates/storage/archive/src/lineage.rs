@@ -10,6 +10,7 @@ use std::time::Duration;
 use authors::CLOCK_SKEW_MS;
 use bytes::Bytes;
 use planted::Bug;
+use types::LogIndex;
 
 use crate::catalog::History;
 use crate::label::Label;
@@ -161,8 +162,8 @@ pub fn began_beside_another(history: &History, histories: &[History]) -> bool {
     })
 }
 
-fn restorable_index(history: &History) -> u64 {
-    history.spans().last().map_or(0, |span| span.end.index)
+fn restorable_index(history: &History) -> LogIndex {
+    history.spans().last().map_or(LogIndex(0), |span| span.end.index)
 }
 
 fn closure<'a>(

@@ -9,6 +9,7 @@
 use std::ops::{ControlFlow, Range};
 
 use authors::{CLOCK_SKEW_MS, TimeSearch};
+use types::LogIndex;
 
 use crate::catalog::{History, RestorableRange};
 use crate::content::{ArchivedEntry, Seen, Segment};
@@ -23,7 +24,7 @@ const PRECISION_MS: u64 = 2_000;
 
 /// The entry that was the newest at a time.
 pub(crate) struct Moment {
-    pub(crate) index: u64,
+    pub(crate) index: LogIndex,
     /// How many nearby times may come from a wrong clock.
     pub(crate) wrong_times: u64,
 }
@@ -33,16 +34,16 @@ struct Window {
     search: TimeSearch,
     unix_ms: u64,
     /// The index before its first entry, and that of its last one.
-    start: u64,
-    reached: u64,
+    start: LogIndex,
+    reached: LogIndex,
     /// The last entry whose time is after the target time.
-    last_late: u64,
+    last_late: LogIndex,
     ignored_stamps: u64,
     /// The first entry that is stamped before the target time, but that the writer saw long after
     /// that time.
-    first_disputed: Option<u64>,
+    first_disputed: Option<LogIndex>,
     /// The first and last entry that only half of the clocks put before the target time.
-    undecided: Option<(u64, u64)>,
+    undecided: Option<(LogIndex, LogIndex)>,
     has_skew: bool,
     /// By how much the writer's clock was behind at the last entry.
     behind_last_ms: i64,
@@ -59,14 +60,14 @@ pub(crate) fn find(
     unix_ms: u64,
 ) -> Result<Moment, Error> {
     let chain: Vec<_> = history.after(span.base.index).collect();
-    let position = |index: u64| chain.partition_point(|(id, _)| id.end.index <= index);
+    let position = |index: LogIndex| chain.partition_point(|(id, _)| id.end.index <= index);
     let around = |at: usize, margin: usize| at.saturating_sub(margin)..chain.len().min(at + margin);
     let join = |a: Range<usize>, b: Range<usize>| a.start.min(b.start)..a.end.max(b.end);
 
     let mut names = TimeSearch::new(unix_ms);
     let ends = chain.iter().map(|(id, _)| id.end).filter(|end| end.until_ms > 0);
-    ends.for_each(|end| names.add(end.index, end.until_ms));
-    let guess = |index| around(position(index), 2 * MARGIN);
+    ends.for_each(|end| names.add(end.index.0, end.until_ms));
+    let guess = |index| around(position(LogIndex(index)), 2 * MARGIN);
     let mut range = join(guess(names.best()), guess(names.rival().unwrap_or(names.best())));
     loop {
         let start = chain[..range.start].last().map_or(span.base.index, |(id, _)| id.end.index);
@@ -77,7 +78,7 @@ pub(crate) fn find(
         // The last mark may be the only sign that the clock has jumped back.
         if range.end == chain.len() && history.marks.iter().any(|it| it.index == span.end.index) {
             let until_ms = span.end.until_ms.saturating_add_signed(window.behind_last_ms.max(0));
-            window.search.add(span.end.index + 1, until_ms.max(unix_ms + 1));
+            window.search.add(span.end.index.next().0, until_ms.max(unix_ms + 1));
         }
         let at = position(window.best());
         if join(range.clone(), around(at, MARGIN)) == range {
@@ -114,7 +115,7 @@ impl Window {
         reader: &Reader,
         history: &History,
         segments: &[&(SegmentId, Seal)],
-        start: u64,
+        start: LogIndex,
         unix_ms: u64,
     ) -> Result<Self, Error> {
         let mut window = Self {
@@ -122,7 +123,7 @@ impl Window {
             unix_ms,
             start,
             reached: start,
-            last_late: 0,
+            last_late: LogIndex(0),
             ignored_stamps: 0,
             first_disputed: None,
             undecided: None,
@@ -143,11 +144,13 @@ impl Window {
     }
 
     /// An entry without a credible stamp counts if the writer had seen it by the target time.
-    fn add(&mut self, first: u64, segment: &Segment) {
+    fn add(&mut self, first: LogIndex, segment: &Segment) {
         let never = Seen { unix_ms: u64::MAX, ..Seen::default() };
         let mut seen = segment.seen.iter().peekable();
-        for (index, entry) in (first..).zip(&segment.entries).filter(|it| it.0 > self.reached) {
-            while seen.next_if(|seen| seen.index < index).is_some() {}
+        for (index, entry) in
+            (first.0..).map(LogIndex).zip(&segment.entries).filter(|it| it.0 > self.reached)
+        {
+            while seen.next_if(|seen| seen.index < index.0).is_some() {}
             let seen = seen.peek().copied().unwrap_or(&never);
             self.behind_last_ms = seen.behind_ms.unwrap_or(0);
             self.behind_max_ms =
@@ -173,28 +176,28 @@ impl Window {
             // The writer may see an entry long after it was made, so a late sighting does not prove
             // that the entry is after the target time.
             if stamp.is_some() || unix_ms <= self.unix_ms {
-                self.search.add(index, unix_ms);
+                self.search.add(index.0, unix_ms);
             }
         }
     }
 
-    fn best(&self) -> u64 {
-        self.search.best().max(self.start)
+    fn best(&self) -> LogIndex {
+        LogIndex(self.search.best()).max(self.start)
     }
 
     fn decide(self, span: &RestorableRange, wrong_names: u64) -> Result<Moment, Error> {
         let index = self.best();
         let may_have_more = |id: &SegmentId| {
-            id.end.index > index && (id.first <= index + 1 || id.end.until_ms <= self.unix_ms)
+            id.end.index > index && (id.first <= index.next() || id.end.until_ms <= self.unix_ms)
         };
         if let Some((_, error)) = self.unreadable.iter().find(|(id, _)| may_have_more(id)) {
             return Err(error.clone());
         }
-        if let Some(rival) = self.search.rival() {
+        if let Some(rival) = self.search.rival().map(LogIndex) {
             return Err(Error::UnclearTime(index.min(rival), index.max(rival)));
         }
         if let Some((first, last)) = self.undecided {
-            return Err(Error::UnclearTime(first - 1, last));
+            return Err(Error::UnclearTime(LogIndex(first.0 - 1), last));
         }
         let until_ms = span.end.until_ms.saturating_add_signed(self.behind_last_ms);
         let base_ms = span.base.unix_ms.saturating_add(self.behind_max_ms);

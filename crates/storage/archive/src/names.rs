@@ -14,7 +14,7 @@
 
 use std::fmt;
 
-use types::ClusterId;
+use types::{ClusterId, LogIndex};
 
 use crate::label::Label;
 
@@ -36,7 +36,7 @@ pub struct HistoryId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BaseId {
     /// The index of the last entry in it.
-    pub index: u64,
+    pub index: LogIndex,
     /// Its revision.
     pub revision: u64,
     /// A time by which that entry was applied.
@@ -49,7 +49,7 @@ pub struct BaseId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SegmentId {
     /// The index of its first entry.
-    pub first: u64,
+    pub first: LogIndex,
     /// The index, time and revision at the segment's last entry.
     pub end: Mark,
     /// [`crate::ArchivedEntry::link`] of its last entry.
@@ -62,7 +62,7 @@ pub struct SegmentId {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Mark {
     /// The index.
-    pub index: u64,
+    pub index: LogIndex,
     /// The time, by the clock of the writer.
     pub until_ms: u64,
     /// The revision at that index, or an earlier one.
@@ -109,8 +109,8 @@ impl HistoryId {
     }
 
     /// Returns the name of the digest of the state at an index, without its seal.
-    pub(crate) fn digest(&self, index: u64) -> String {
-        format!("{self}/digests/{index:06}")
+    pub(crate) fn digest(&self, index: LogIndex) -> String {
+        format!("{self}/digests/{:06}", index.0)
     }
 
     /// Returns the name of a label. That object is empty.
@@ -129,14 +129,15 @@ impl HistoryId {
 impl BaseId {
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let [index, revision, unix_ms, writer] = numbers(name, [10, 10, 10, 16])?;
-        exact(name, Self { index, revision, unix_ms, writer })
+        exact(name, Self { index: LogIndex(index), revision, unix_ms, writer })
     }
 }
 
 impl SegmentId {
     pub(crate) fn parse(name: &str, group: u64) -> Option<Self> {
         let [first, index, revision, until_ms, link] = numbers(name, [10, 10, 10, 10, 16])?;
-        let id = Self { first, end: Mark { index, until_ms, revision }, link, group };
+        let end = Mark { index: LogIndex(index), until_ms, revision };
+        let id = Self { first: LogIndex(first), end, link, group };
         exact(name, id).filter(|_| (1..=index).contains(&first))
     }
 }
@@ -144,7 +145,7 @@ impl SegmentId {
 impl Mark {
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let [index, revision, until_ms] = numbers(name, [10; 3])?;
-        exact(name, Self { index, until_ms, revision })
+        exact(name, Self { index: LogIndex(index), until_ms, revision })
     }
 }
 
@@ -183,19 +184,19 @@ impl fmt::Display for HistoryId {
 
 impl fmt::Display for BaseId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:012}-{}-{}-{:x}", self.index, self.revision, self.unix_ms, self.writer)
+        write!(f, "{:012}-{}-{}-{:x}", self.index.0, self.revision, self.unix_ms, self.writer)
     }
 }
 
 impl fmt::Display for SegmentId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:012}-{}-{:016x}", self.first, self.end, self.link)
+        write!(f, "{:012}-{}-{:016x}", self.first.0, self.end, self.link)
     }
 }
 
 impl fmt::Display for Mark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:012}-{}-{}", self.index, self.revision, self.until_ms)
+        write!(f, "{:012}-{}-{}", self.index.0, self.revision, self.until_ms)
     }
 }
 

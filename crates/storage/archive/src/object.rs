@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
+use types::LogIndex;
 
 use crate::age::{self, DecryptError, Identities, Recipient};
 use crate::content::{Head, Part, Segment};
@@ -54,7 +55,7 @@ impl Sealer {
     pub fn digest(
         &self,
         history: &HistoryId,
-        index: u64,
+        index: LogIndex,
         digest: Digest,
     ) -> Result<Object, StoreError> {
         self.seal(&history.digest(index), &digest)
@@ -76,10 +77,10 @@ impl Sealer {
         let Segment { entries, seen, .. } = segment;
         let last = id.end.index;
         assert!(id.first <= last, "segment {id} is empty");
-        assert_eq!(entries.len() as u64, last + 1 - id.first, "wrong entry count in {id}");
+        assert_eq!(entries.len() as u64, last.0 + 1 - id.first.0, "wrong entry count in {id}");
         debug_assert_eq!(entries.last().map(|it| it.link(last)), Some(id.link), "wrong link");
         assert!(seen.is_sorted_by_key(|it| it.index), "the times in {id} are out of order");
-        assert!(seen.last().is_some_and(|it| it.index >= last), "entry {last} has no time");
+        assert!(seen.last().is_some_and(|it| it.index >= last.0), "entry {last} has no time");
         self.seal(&history.segment(id), segment)
     }
 

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 
 use authors::CLOCK_SKEW_MS;
 use proto::raftpb::Entry;
+use types::LogIndex;
 
 use crate::catalog::{Base, History, RestorableRange};
 use crate::content::{Head, Part};
@@ -25,7 +26,7 @@ pub enum Target {
     /// The last one with this revision.
     Revision(u64),
     /// The one after the entry with this index.
-    Index(u64),
+    Index(LogIndex),
 }
 
 impl Target {
@@ -90,7 +91,7 @@ pub struct Plan<'a> {
     /// The span that has the state.
     pub span: RestorableRange,
     /// The index of the last entry to apply, unless the replay reaches `revision` first.
-    pub last: u64,
+    pub last: LogIndex,
     /// The highest revision that the replay may reach.
     pub revision: Option<u64>,
     /// How many timestamps near the target come from a wrong clock.
@@ -167,7 +168,7 @@ impl<'a> Plan<'a> {
     ///
     /// # Errors
     /// The object cannot be fetched or opened.
-    pub fn digest(&self) -> Result<Option<(u64, Digest)>, Error> {
+    pub fn digest(&self) -> Result<Option<(LogIndex, Digest)>, Error> {
         let reachable = self.span.base.index..=self.last;
         let newest = self.history.digests.iter().rfind(|(index, _)| reachable.contains(index));
         let Some((index, name)) = newest else { return Ok(None) };
@@ -232,10 +233,12 @@ impl<'a> Plan<'a> {
             if before.replace(id).is_some_and(|before| !segment.follows(id.first, &before)) {
                 return Err(Error::corrupt(&object.name, FORKED).into());
             }
-            assert!(id.first <= reached + 1, "segment {id} leaves a gap after entry {reached}");
-            let wanted = std::mem::replace(&mut reached, id.end.index) + 1..=self.last;
-            let entries =
-                (id.first..).zip(segment.entries).filter(|(index, _)| wanted.contains(index));
+            assert!(id.first <= reached.next(), "segment {id} leaves a gap after entry {reached}");
+            let wanted = std::mem::replace(&mut reached, id.end.index).next()..=self.last;
+            let entries = (id.first.0..)
+                .map(LogIndex)
+                .zip(segment.entries)
+                .filter(|(index, _)| wanted.contains(index));
             visit(&mut entries.map(|(index, entry)| entry.at(index)))
         })
     }

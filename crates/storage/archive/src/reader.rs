@@ -5,6 +5,8 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, mpsc};
 use std::thread::Scope;
 
+use types::LogIndex;
+
 use crate::age::Identities;
 use crate::content::Segment;
 use crate::error::Error;
@@ -88,7 +90,8 @@ impl Reader {
     pub(crate) fn segment(&self, object: &Object, id: &SegmentId) -> Result<Segment, Error> {
         let segment: Segment = object.open(&self.identities)?;
         let link = segment.entries.last().map(|last| last.link(id.end.index));
-        if segment.entries.len() as u64 != id.end.index + 1 - id.first || link != Some(id.link) {
+        if segment.entries.len() as u64 != id.end.index.0 + 1 - id.first.0 || link != Some(id.link)
+        {
             return Err(Error::corrupt(&object.name, "its entries do not match its name"));
         }
         Ok(segment)
@@ -97,8 +100,8 @@ impl Reader {
 
 impl Segment {
     /// Whether this segment, which begins at the index `first`, continues the log that `before` ends.
-    pub(crate) fn follows(&self, first: u64, before: &SegmentId) -> bool {
-        let Some(position) = before.end.index.checked_sub(first) else {
+    pub(crate) fn follows(&self, first: LogIndex, before: &SegmentId) -> bool {
+        let Some(position) = before.end.index.0.checked_sub(first.0) else {
             return self.previous == before.link;
         };
         let shared = usize::try_from(position).ok().and_then(|position| self.entries.get(position));

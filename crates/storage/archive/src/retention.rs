@@ -12,6 +12,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use planted::Bug;
+use types::LogIndex;
 
 use crate::catalog::{Base, Tail, bases, groups, histories, list, segments};
 use crate::digest::digests;
@@ -35,7 +36,7 @@ pub struct Retention {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Tick {
     running_ms: u64,
-    base_index: u64,
+    base_index: LogIndex,
 }
 
 /// The current history, or an earlier one of the same log.
@@ -124,7 +125,7 @@ impl Retention {
 impl Tick {
     fn parse(name: &str) -> Option<Self> {
         let [running_ms, base_index] = numbers(name, [10; 2])?;
-        exact(name, Self { running_ms, base_index })
+        exact(name, Self { running_ms, base_index: LogIndex(base_index) })
     }
 
     fn name(self, history: &HistoryId) -> String {
@@ -148,7 +149,7 @@ impl Relative {
         let id = &self.id;
         bases(store, id)?.iter().try_for_each(|base| delete_base(store, id, base))?;
         store.delete(&self.tail.marks.iter().map(|mark| id.mark(mark)).collect::<Vec<_>>())?;
-        delete_segments(store, id, u64::MAX)?;
+        delete_segments(store, id, LogIndex(u64::MAX))?;
         let mut rest: Vec<_> = digests(store, id)?.into_iter().map(|(_, name)| name).collect();
         rest.extend(self.ticks.iter().map(|tick| tick.name(id)));
         rest.extend(self.labels.0.iter().map(|label| id.label(label)));
@@ -174,7 +175,11 @@ fn family(store: &dyn Store, current: HistoryId) -> Result<Vec<Relative>, StoreE
 }
 
 /// Deletes what precedes the newest complete base up to an index. Returns the index of that base.
-fn trim(store: &dyn Store, history: &HistoryId, index_max: u64) -> Result<Option<u64>, StoreError> {
+fn trim(
+    store: &dyn Store,
+    history: &HistoryId,
+    index_max: LogIndex,
+) -> Result<Option<LogIndex>, StoreError> {
     let all = bases(store, history)?;
     let may_stay = |base: &&Base| {
         if Bug::ExpiryTrustsUnfinishedBase.is_on() && !base.is_complete() {
@@ -197,7 +202,11 @@ fn delete_base(store: &dyn Store, history: &HistoryId, base: &Base) -> Result<()
 }
 
 /// Deletes the segments that end before an index.
-fn delete_segments(store: &dyn Store, history: &HistoryId, index: u64) -> Result<(), StoreError> {
+fn delete_segments(
+    store: &dyn Store,
+    history: &HistoryId,
+    index: LogIndex,
+) -> Result<(), StoreError> {
     for group in groups(store, history)? {
         let all = segments(store, history, group)?;
         let old = all.iter().filter(|(id, _)| id.end.index < index);

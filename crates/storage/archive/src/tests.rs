@@ -12,7 +12,7 @@ use proto::etcdserverpb::{InternalAuthenticateRequest, InternalRaftRequest};
 use proto::raftpb::Entry;
 use proto::stamp::{self, Author};
 use simdisk::SimDisk;
-use types::ClusterId;
+use types::{ClusterId, LogIndex};
 
 use crate::*;
 
@@ -116,7 +116,12 @@ impl Archive {
     fn base(&self, history: &HistoryId, index: u64) {
         let id = (
             history,
-            &BaseId { index, revision: index, unix_ms: self.second(index) * 1_000, writer: 1 },
+            &BaseId {
+                index: LogIndex(index),
+                revision: index,
+                unix_ms: self.second(index) * 1_000,
+                writer: 1,
+            },
         );
         (0..2).for_each(|number| self.put(self.sealer.part(id, number, &Part::default())));
         self.put(self.sealer.head(id, 2, &Head::default()));
@@ -124,10 +129,19 @@ impl Archive {
 
     fn segment(&self, history: &HistoryId, indexes: RangeInclusive<u64>) {
         let (first, index) = indexes.clone().into_inner();
-        let end = Mark { index, until_ms: self.second(index) * 1_000 + 500, revision: index };
-        let id = SegmentId { first, end, link: self.entry(index).link(index), group: first / 20 };
+        let end = Mark {
+            index: LogIndex(index),
+            until_ms: self.second(index) * 1_000 + 500,
+            revision: index,
+        };
+        let id = SegmentId {
+            first: LogIndex(first),
+            end,
+            link: self.entry(index).link(LogIndex(index)),
+            group: first / 20,
+        };
         let segment = Segment {
-            previous: self.entry(first - 1).link(first - 1),
+            previous: self.entry(first - 1).link(LogIndex(first - 1)),
             seen: vec![Seen { index, unix_ms: end.until_ms, ..self.clocks.clone() }],
             entries: indexes.map(|index| self.entry(index)).collect(),
         };
@@ -139,14 +153,14 @@ impl Archive {
     }
 
     fn idle_until(&self, second: u64) {
-        let mark = Mark { index: 50, until_ms: second * 1_000, revision: 50 };
+        let mark = Mark { index: LogIndex(50), until_ms: second * 1_000, revision: 50 };
         self.store.put(&HISTORY.mark(&mark), Bytes::new()).unwrap();
     }
 
     /// Lets the base at an index pass the retention.
     fn expire(&self, history: &HistoryId, index: u64) -> Result<(), StoreError> {
         let mut retention = Retention::new(*history, 1_000);
-        let base = BaseId { index, revision: 0, unix_ms: 0, writer: 0 };
+        let base = BaseId { index: LogIndex(index), revision: 0, unix_ms: 0, writer: 0 };
         [0, 1_000]
             .into_iter()
             .try_for_each(|now_ms| retention.expire(&*self.store, &base, &|| now_ms))
@@ -161,7 +175,7 @@ impl Archive {
     fn restore(&self, target: Target) -> Result<(u64, u64), Error> {
         let (reader, histories) = (self.reader(SECRET), History::all(&*self.store)?);
         let plan = Plan::new(&reader, &histories, target)?;
-        let (first, mut last) = (plan.start().1.index, plan.start().1.index);
+        let (first, mut last) = (plan.start().1.index.0, plan.start().1.index.0);
         plan.head()?;
         plan.parts(|_| Ok::<_, Error>(()))?;
         plan.entries(|entries| {
@@ -184,12 +198,12 @@ fn each_target_gets_the_nearest_base_and_the_entries_up_to_it() {
     let archive = Archive::default().usual();
     // A second writer has repeated some entries, and nothing has happened until second 70.
     archive.segment(&HISTORY, 13..=22);
-    let idle = HISTORY.mark(&Mark { index: 50, until_ms: 70_000, revision: 50 });
+    let idle = HISTORY.mark(&Mark { index: LogIndex(50), until_ms: 70_000, revision: 50 });
     archive.store.put(&idle, Bytes::new()).unwrap();
     for (target, expected) in [
         (Target::End, Ok((30, 50))),
-        (Target::Index(10), Ok((10, 10))),
-        (Target::Index(29), Ok((10, 29))),
+        (Target::Index(LogIndex(10)), Ok((10, 10))),
+        (Target::Index(LogIndex(29)), Ok((10, 29))),
         (Target::Time(22_999), Ok((10, 22))),
         (Target::Time(23_000), Ok((10, 23))),
         (Target::Time(47_100), Ok((30, 47))),
@@ -247,8 +261,8 @@ fn only_the_stamps_of_a_wrong_clock_are_corrected_up_to_the_end() {
 #[test]
 fn two_clocks_that_disagree_make_only_the_times_near_a_write_unclear() {
     for (doubt_ms, unix_ms, expected) in [
-        (9_000, 45_000, Err(Error::UnclearTime(36, 45))),
-        (-9_000, 35_000, Err(Error::UnclearTime(35, 44))),
+        (9_000, 45_000, Err(Error::UnclearTime(LogIndex(36), LogIndex(45)))),
+        (-9_000, 35_000, Err(Error::UnclearTime(LogIndex(35), LogIndex(44)))),
         (9_000, 60_000, Ok((30, 50))),
         (-9_000, 51_000, Ok((30, 50))),
         (2_000, 45_000, Ok((30, 45))),
@@ -275,8 +289,8 @@ fn a_clock_that_jumps_for_a_while_never_gives_a_wrong_state() {
                 let may_be_outvoted = distance <= wrong.clone().count() as u64 + 1;
                 match archive.restore(Target::Time(index * 1_000 + 700)) {
                     Ok((_, last)) if last == index => {}
-                    Err(Error::UnclearTime(a, b)) if may_be_outvoted && [a, b].contains(&index) => {
-                    }
+                    Err(Error::UnclearTime(a, b))
+                        if may_be_outvoted && [a.0, b.0].contains(&index) => {}
                     other => panic!("{jump} s at {wrong:?}, to {index}: {other:?}"),
                 }
             }
@@ -287,27 +301,33 @@ fn a_clock_that_jumps_for_a_while_never_gives_a_wrong_state() {
 #[test]
 fn a_jump_right_beside_the_time_makes_it_unclear() {
     let ahead = Archive { jump: Some((46..=50, 600)), ..Archive::default() }.usual();
-    let idle = HISTORY.mark(&Mark { index: 50, until_ms: 70_000, revision: 50 });
+    let idle = HISTORY.mark(&Mark { index: LogIndex(50), until_ms: 70_000, revision: 50 });
     ahead.store.put(&idle, Bytes::new()).unwrap();
-    assert_eq!(ahead.restore(Target::Time(60_000)), Err(Error::UnclearTime(45, 50)));
+    assert_eq!(
+        ahead.restore(Target::Time(60_000)),
+        Err(Error::UnclearTime(LogIndex(45), LogIndex(50)))
+    );
 
     let behind = Archive { stamps: [(43, 3)].into(), ..Archive::default() }.usual();
-    assert_eq!(behind.restore(Target::Time(42_500)), Err(Error::UnclearTime(42, 43)));
+    assert_eq!(
+        behind.restore(Target::Time(42_500)),
+        Err(Error::UnclearTime(LogIndex(42), LogIndex(43)))
+    );
 }
 
 #[test]
 fn the_newest_state_needs_a_choice_unless_one_history_succeeds_all_others() {
     let cluster = HISTORY.cluster;
     for (label, began, last, succeeds) in [
-        (Some(Label::Follows(HISTORY, 50)), 40, 61, true),
-        (Some(Label::Follows(HISTORY, 49)), 60, 61, false),
+        (Some(Label::Follows(HISTORY, LogIndex(50))), 40, 61, true),
+        (Some(Label::Follows(HISTORY, LogIndex(49))), 60, 61, false),
         (Some(Label::Began(1)), 60, 90, false),
-        (Some(Label::Restored(cluster, 50)), 60, 90, true),
-        (Some(Label::Restored(cluster, 50)), 60, 61, false),
-        (Some(Label::Restored(cluster, 50)), 40, 90, false),
-        (Some(Label::Restored(cluster, 49)), 60, 90, false),
-        (Some(Label::Restored(ClusterId(8), 50)), 60, 90, false),
-        (Some(Label::Recovered(cluster, 50)), 60, 61, true),
+        (Some(Label::Restored(cluster, LogIndex(50))), 60, 90, true),
+        (Some(Label::Restored(cluster, LogIndex(50))), 60, 61, false),
+        (Some(Label::Restored(cluster, LogIndex(50))), 40, 90, false),
+        (Some(Label::Restored(cluster, LogIndex(49))), 60, 90, false),
+        (Some(Label::Restored(ClusterId(8), LogIndex(50))), 60, 90, false),
+        (Some(Label::Recovered(cluster, LogIndex(50))), 60, 61, true),
         (None, 60, 61, true),
         (None, 40, 61, false),
     ] {
@@ -330,21 +350,21 @@ fn a_restore_in_place_wins_a_drill_does_not_and_a_choice_settles_both() {
     let cluster = HISTORY.cluster;
     // The first history is at address 1, and ends at entry 50 in second 50.
     for (origin, address, began, last, wins) in [
-        (Restored(cluster, 20), 1, 60, 61, true),
-        (Restored(ClusterId(0), 20), 1, 60, 61, true),
-        (Recovered(cluster, 49), 1, 60, 61, true),
-        (Restored(cluster, 20), 1, 40, 99, false),
-        (Restored(cluster, 5), 1, 60, 99, false),
+        (Restored(cluster, LogIndex(20)), 1, 60, 61, true),
+        (Restored(ClusterId(0), LogIndex(20)), 1, 60, 61, true),
+        (Recovered(cluster, LogIndex(49)), 1, 60, 61, true),
+        (Restored(cluster, LogIndex(20)), 1, 40, 99, false),
+        (Restored(cluster, LogIndex(5)), 1, 60, 99, false),
         (Began(1), 1, 60, 99, false),
-        (Restored(cluster, 20), 2, 60, 99, false),
-        (Recovered(cluster, 50), 2, 60, 61, true),
-        (Recovered(cluster, 50), 2, 40, 99, false),
-        (Restored(cluster, 50), 2, 60, 70, false),
-        (Restored(cluster, 50), 2, 60, 99, true),
+        (Restored(cluster, LogIndex(20)), 2, 60, 99, false),
+        (Recovered(cluster, LogIndex(50)), 2, 60, 61, true),
+        (Recovered(cluster, LogIndex(50)), 2, 40, 99, false),
+        (Restored(cluster, LogIndex(50)), 2, 60, 70, false),
+        (Restored(cluster, LogIndex(50)), 2, 60, 99, true),
     ] {
         let archive = Archive::default().usual();
         let (store, second) = (&*archive.store, HistoryId { unix_ms: began * 1_000, ..HISTORY });
-        for label in [Began(1), Restored(cluster, 5), Address(1, 0), Interval(20_000)] {
+        for label in [Began(1), Restored(cluster, LogIndex(5)), Address(1, 0), Interval(20_000)] {
             archive.label(&HISTORY, label);
         }
         [Began(1), origin, Address(address, 0)]
@@ -372,15 +392,15 @@ fn the_writers_checks_find_each_loss_that_breaks_a_restore() {
     for lost in Archive::default().usual().store.names() {
         let archive = Archive::default().usual();
         let scan = || {
-            let mut scan = Scan::new(HISTORY, 0, (50, 2));
+            let mut scan = Scan::new(HISTORY, LogIndex(0), (LogIndex(50), 2));
             std::iter::repeat_with(|| scan.step(&*archive.store).unwrap())
                 .find(|it| !matches!(it, Scanned::Pending))
         };
         let Some(Scanned::Intact(mut chain)) = scan() else { panic!("nothing is lost yet") };
         archive.store.objects.lock().remove(&lost);
-        let restored = archive.restore(Target::Index(50));
+        let restored = archive.restore(Target::Index(LogIndex(50)));
         assert_eq!(
-            chain.check(&*archive.store, (50, 2)).unwrap().is_ok(),
+            chain.check(&*archive.store, (LogIndex(50), 2)).unwrap().is_ok(),
             restored == Ok((30, 50)),
             "{lost}"
         );
@@ -457,7 +477,10 @@ fn a_renamed_object_a_fork_and_a_wrong_key_are_refused() {
             && problems[0].contains("another name")
             && problems[1].contains("two copies")
     );
-    assert!(archive.restore(Target::End).is_err() && archive.restore(Target::Index(50)).is_ok());
+    assert!(
+        archive.restore(Target::End).is_err()
+            && archive.restore(Target::Index(LogIndex(50))).is_ok()
+    );
 }
 
 #[test]
@@ -477,7 +500,7 @@ fn retention_that_is_killed_at_any_step_leaves_its_window_and_what_is_not_its_ow
         ];
         notes.iter().for_each(|name: &String| archive.store.put(name, Bytes::new()).unwrap());
         archive.store.deletes_left.store(deletes, Ordering::Relaxed);
-        archive.label(&HISTORY, Label::Follows(old, 10));
+        archive.label(&HISTORY, Label::Follows(old, LogIndex(10)));
         let is_done = archive.expire(&HISTORY, 30).is_ok();
         assert!((37..=50).all(|it| archive.restore(Target::Time(it * 1_000)).unwrap().1 == it));
         assert_eq!(archive.problems(""), Ok(Vec::new()), "{deletes}");
@@ -495,7 +518,7 @@ fn a_cluster_that_starts_empty_deletes_nothing_that_would_bring_its_data_back() 
     archive.base(&empty, 900);
     archive.store.deletes_left.store(100, Ordering::Relaxed);
     archive.expire(&empty, 900).unwrap();
-    assert_eq!(archive.restore(Target::Index(11)), Ok((10, 11)));
+    assert_eq!(archive.restore(Target::Index(LogIndex(11))), Ok((10, 11)));
 }
 
 #[test]

@@ -104,7 +104,9 @@ fn check(
         return Ok(());
     }
     match before.replace(id) {
-        Some(before) if id.first <= before.end.index + 1 && !segment.follows(id.first, &before) => {
+        Some(before)
+            if id.first <= before.end.index.next() && !segment.follows(id.first, &before) =>
+        {
             Err(Error::corrupt(&object.name, FORKED))
         }
         _ => Ok(()),
@@ -124,11 +126,11 @@ fn find_missing(history: &History, findings: &mut Findings) {
     }
     let Some(oldest) = history.bases.iter().find(|base| base.head.is_some()) else { return };
     let segments = history.segments.iter().map(|(segment, _)| (segment.first, segment.end.index));
-    let marked = history.marks.last().map(|mark| (mark.index + 1, mark.index));
+    let marked = history.marks.last().map(|mark| (mark.index.next(), mark.index));
     let mut reached = oldest.id.index;
     for (first, last) in segments.chain(marked) {
-        if first > reached + 1 {
-            let (from, to) = (reached + 1, first - 1);
+        if first > reached.next() {
+            let (from, to) = (reached.0 + 1, first.0 - 1);
             findings
                 .problems
                 .push(format!("{id}/entries/*/{from:012}-* is missing: entries {from} to {to}"));

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use backend::Overlay;
 use bolt::{Bolt, BoltError, SortedBatch, UnlockedReader};
 use disk::{Disk, OpenMode};
-use types::{Bucket, Op};
+use types::{Bucket, LogIndex, Op, Term};
 
 use crate::BackupError;
 use crate::rows::{CONSISTENT_INDEX, Rows, TERM};
@@ -77,15 +77,15 @@ fn wait_for_commit(reader: &UnlockedReader) -> Result<(), BoltError> {
 pub(crate) fn assign_to_new_cluster(
     disk: &dyn Disk,
     path: &Path,
-    (index, term): (u64, u64),
+    (index, term): (LogIndex, Term),
     new_rows: impl FnOnce(&Rows) -> Result<Vec<Op>, BackupError>,
 ) -> Result<(), BackupError> {
     let mut database = Bolt::create_or_open(disk, path, bolt::Options::default())?;
     let mut changes = Rows(database.view()).deletions(&OF_CLUSTER)?;
     changes.extend(new_rows(&Rows(database.view()))?);
     changes.extend([
-        Op::put(Bucket::Meta, CONSISTENT_INDEX, index.to_be_bytes().to_vec()),
-        Op::put(Bucket::Meta, TERM, term.to_be_bytes().to_vec()),
+        Op::put(Bucket::Meta, CONSISTENT_INDEX, index.0.to_be_bytes().to_vec()),
+        Op::put(Bucket::Meta, TERM, term.0.to_be_bytes().to_vec()),
     ]);
     Ok(database.commit(&batch(changes))?)
 }

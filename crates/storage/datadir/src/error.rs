@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use backend::EngineError;
 use bolt::BoltError;
-use types::{EtcdError, Revision};
+use types::{EtcdError, LogIndex, Revision};
 use wal::WalError;
 
 /// An error from a command that works on files.
@@ -55,7 +55,7 @@ pub enum BackupError {
     #[error("v2 tree of snapshot {index}: {reason}")]
     BadTree {
         /// Index of the snapshot.
-        index: u64,
+        index: LogIndex,
         /// What is wrong with the tree.
         reason: String,
     },
@@ -124,11 +124,11 @@ pub enum BackupError {
     )]
     Apart {
         /// Consistent index of the database.
-        database: u64,
+        database: LogIndex,
         /// Index at which the log begins.
-        first: u64,
+        first: LogIndex,
         /// Index of the last log entry.
-        last: u64,
+        last: LogIndex,
     },
 }
 

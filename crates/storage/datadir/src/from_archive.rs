@@ -16,7 +16,7 @@ use archive::{Digest, Head, Plan, Row};
 use bolt::Bolt;
 use disk::{Disk, LockKind, OpenMode};
 use proto::raftpb::ConfState;
-use types::{Bucket, LogIndex, NodeId, Op, Term};
+use types::{Bucket, NodeId, Op, Term};
 use v2store::HistoryLimits;
 
 use crate::replay::Replay;
@@ -158,8 +158,5 @@ fn start(plan: &Plan<'_>, head: Head) -> (Settings, SnapshotBase) {
     };
     let conf_state =
         ConfState { voters: head.voters, learners: head.learners, ..ConfState::default() };
-    (
-        settings,
-        SnapshotBase { index: LogIndex(base.index), term: Term(head.term), v2: None, conf_state },
-    )
+    (settings, SnapshotBase { index: base.index, term: Term(head.term), v2: None, conf_state })
 }

@@ -57,9 +57,9 @@ fn member_dir(file: &Path) -> Option<&Path> {
 fn compare(file: &Path, member_dir: &Path) -> Result<Option<Lag>, BackupError> {
     let (index, _) = Rows::open(&OsDisk, file)?.position()?;
     let past = Source::in_member_dir(Arc::new(OsDisk), member_dir, None).read(Some(index))?;
-    let later = past.entries.iter().filter(|entry| entry.index > index);
+    let later = past.entries.iter().filter(|entry| entry.index > index.0);
     let missing: Vec<_> = later.filter(|it| is_v3(it) || is_v2_write(it)).cloned().collect();
-    let committed = missing.partition_point(|entry| entry.index <= past.commit);
+    let committed = missing.partition_point(|entry| entry.index <= past.commit.0);
     Ok((!missing.is_empty()).then(|| Lag::Behind {
         member_dir: member_dir.into(),
         requests: missing.len(),

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use disk::Disk;
 use proto::raftpb::{Entry, Snapshot};
+use types::{LogIndex, Term};
 use wal::snap::SnapStore;
 use wal::{Wal, WalSnapshot};
 
@@ -39,9 +40,9 @@ pub struct Past {
     pub(crate) snapshot: Option<Snapshot>,
     pub(crate) entries: Vec<Entry>,
     /// The highest term that the member knew.
-    pub(crate) term: u64,
+    pub(crate) term: Term,
     /// Index of the last entry that the member knew to be committed.
-    pub(crate) commit: u64,
+    pub(crate) commit: LogIndex,
     pub(crate) metadata: wal::Metadata,
 }
 
@@ -58,7 +59,7 @@ impl Source {
     }
 
     /// Reads snapshot and log. If `at_most` is given, snapshots with a higher index are ignored.
-    pub(crate) fn read(&self, at_most: Option<u64>) -> Result<Past, BackupError> {
+    pub(crate) fn read(&self, at_most: Option<LogIndex>) -> Result<Past, BackupError> {
         for dir in [&self.snap, &self.wal] {
             drop(self.disk.list(dir).map_err(BackupError::io("open", dir))?);
         }
@@ -78,10 +79,10 @@ impl Source {
         Ok(Wal::read(self.disk.as_ref(), &self.wal, record)?.entries)
     }
 
-    fn try_read(&self, at_most: Option<u64>) -> Result<Past, BackupError> {
+    fn try_read(&self, at_most: Option<LogIndex>) -> Result<Past, BackupError> {
         let disk = self.disk.as_ref();
         let mut valid = Wal::valid_snapshots(disk, &self.wal)?;
-        valid.retain(|snapshot| at_most.is_none_or(|index| snapshot.index <= index));
+        valid.retain(|snapshot| at_most.is_none_or(|index| snapshot.index <= index.0));
         let snapshot = SnapStore::new(Arc::clone(&self.disk), &self.snap).find_newest(&valid)?;
         let start = snapshot.as_ref().map_or_else(WalSnapshot::default, |snapshot| WalSnapshot {
             index: snapshot.metadata.index,
@@ -92,8 +93,8 @@ impl Source {
         let last_term = replay.entries.last().map_or(0, |entry| entry.term);
         Ok(Past {
             snapshot,
-            term: replay.hard_state.term.max(last_term),
-            commit: replay.hard_state.commit,
+            term: Term(replay.hard_state.term.max(last_term)),
+            commit: LogIndex(replay.hard_state.commit),
             entries: replay.entries,
             metadata: replay.metadata,
         })
@@ -114,8 +115,11 @@ impl Past {
     }
 
     /// Index and term of the snapshot; zeros if there is none.
-    pub(crate) fn start(&self) -> (u64, u64) {
-        self.snapshot.as_ref().map_or((0, 0), |it| (it.metadata.index, it.metadata.term))
+    pub(crate) fn start(&self) -> (LogIndex, Term) {
+        self.snapshot
+            .as_ref()
+            .map(|it| (LogIndex(it.metadata.index), Term(it.metadata.term)))
+            .unwrap_or_default()
     }
 
     /// Whether the v2 tree at the start of the entries is known.
@@ -125,27 +129,27 @@ impl Past {
 
     /// Index of the last entry.
     #[must_use]
-    pub fn last_index(&self) -> u64 {
-        self.entries.last().map_or(self.start().0, |entry| entry.index)
+    pub fn last_index(&self) -> LogIndex {
+        self.entries.last().map_or(self.start().0, |entry| LogIndex(entry.index))
     }
 
     /// Term of the last entry.
-    pub(crate) fn last_term(&self) -> u64 {
-        self.entries.last().map_or(self.start().1, |entry| entry.term)
+    pub(crate) fn last_term(&self) -> Term {
+        self.entries.last().map_or(self.start().1, |entry| Term(entry.term))
     }
 
     /// The error for a database whose log position does not match the snapshot and the log.
-    pub(crate) fn apart_from(&self, database: u64) -> BackupError {
+    pub(crate) fn apart_from(&self, database: LogIndex) -> BackupError {
         BackupError::Apart { database, first: self.start().0, last: self.last_index() }
     }
 
     /// Term of the entry at an index; `None` if the log does not contain it.
-    pub(crate) fn term_at(&self, index: u64) -> Option<u64> {
+    pub(crate) fn term_at(&self, index: LogIndex) -> Option<Term> {
         let (start, term) = self.start();
         if index == start {
             return Some(term);
         }
-        let position = usize::try_from(index.checked_sub(start)?.checked_sub(1)?).ok()?;
-        self.entries.get(position).map(|entry| entry.term)
+        let position = usize::try_from(index.0.checked_sub(start.0)?.checked_sub(1)?).ok()?;
+        self.entries.get(position).map(|entry| Term(entry.term))
     }
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use bolt::Bolt;
 use disk::{BlockFile, Disk, LockKind, OpenMode, Paths};
-use types::Revision;
+use types::{LogIndex, Revision, Term};
 use wal::Metadata;
 
 use crate::past::Source;
@@ -34,11 +34,11 @@ pub struct Found {
     /// Name of the member, or its ID if it has no name. `None` for a saved database.
     pub member: Option<String>,
     /// Term of the last entry. 0 if unknown, because etcd 3.4 does not store it in the database.
-    pub term: u64,
+    pub term: Term,
     /// Index of the last entry.
-    pub last_index: u64,
+    pub last_index: LogIndex,
     /// Index of the last entry that was known to be committed.
-    pub commit_index: u64,
+    pub commit_index: LogIndex,
     /// The newest revision in the database.
     pub revision: Revision,
     /// Number of keys in the database.
@@ -100,9 +100,9 @@ impl Found {
         let is_there = disk.exists(&db).map_err(BackupError::io("stat", &db))?;
         let lock = if is_there { Some(lock(disk.as_ref(), &db)?) } else { None };
         let (index, _, revision, keys) =
-            if is_there { read_database(disk.as_ref(), &db)? } else { (0, 0, Revision::ZERO, 0) };
+            if is_there { read_database(disk.as_ref(), &db)? } else { Default::default() };
         let past = source.read(Some(index))?;
-        if past.last_index() == 0 {
+        if past.last_index() == LogIndex(0) {
             return Err(BackupError::NothingLogged { path: source.wal });
         }
         let state = V2State::of(&past)?;
@@ -117,7 +117,7 @@ impl Found {
             commit_index: past.commit.max(index),
             revision,
             keys,
-            is_behind: past.entries.iter().any(|entry| entry.index > index && is_v3(entry)),
+            is_behind: past.entries.iter().any(|entry| entry.index > index.0 && is_v3(entry)),
             _lock: lock,
         })
     }
@@ -141,7 +141,10 @@ fn lock(disk: &dyn Disk, db: &Path) -> Result<Arc<dyn BlockFile>, BackupError> {
 }
 
 /// Returns index and term of the last applied entry, the revision, and the number of keys.
-fn read_database(disk: &dyn Disk, path: &Path) -> Result<(u64, u64, Revision, usize), BackupError> {
+fn read_database(
+    disk: &dyn Disk,
+    path: &Path,
+) -> Result<(LogIndex, Term, Revision, usize), BackupError> {
     let rows = Rows::open(disk, path)?;
     let (index, term) = rows.position()?;
     let store = rows.store()?;
@@ -157,7 +160,7 @@ pub fn longest(found: &[Found]) -> Option<usize> {
     let highest = found.iter().map(|it| it.term).max()?;
     let rank = |position: &usize| {
         let it = &found[*position];
-        let term = if it.term == 0 { highest } else { it.term };
+        let term = if it.term == Term(0) { highest } else { it.term };
         (term, it.last_index, it.member.is_some(), std::cmp::Reverse(*position))
     };
     (0..found.len()).max_by_key(rank)

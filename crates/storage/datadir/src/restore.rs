@@ -22,7 +22,7 @@ use membership::bootstrap::new_cluster;
 use membership::{Member, json, rows as member_rows, v2_tree};
 use proto::raftpb::{ConfState, Snapshot, SnapshotMetadata};
 use sha2::{Digest as _, Sha256};
-use types::{Bucket, ClusterId, NodeId, Op, Revision};
+use types::{Bucket, ClusterId, LogIndex, NodeId, Op, Revision, Term};
 use v2store::Store;
 use wal::snap::SnapStore;
 use wal::{Metadata, Wal, WalSnapshot};
@@ -142,7 +142,8 @@ pub(crate) fn restore(
     let cluster = initial_members.cluster_id;
     let is_from_etch = rows.v2_position()?.is_some();
     if is_from_etch {
-        changes.extend(tree::adopt(&rows, &tree, cluster, (metadata.index, metadata.term))?);
+        let start = (LogIndex(metadata.index), Term(metadata.term));
+        changes.extend(tree::adopt(&rows, &tree, cluster, start)?);
     }
     // Without a raise, a snapshot of Go's etcd gets no rows that Go's tool would not write.
     if is_from_etch || options.raise_by != 0 {
@@ -200,10 +201,10 @@ pub fn raise_past(revision: Revision, seen: u64) -> i64 {
 
 fn origin(rows: &Rows) -> Result<Origin, BackupError> {
     let (source, index) = match rows.v2_position()? {
-        Some(old) => (old.cluster_id.0, old.index.0),
+        Some(old) => (old.cluster_id.0, old.index),
         None => (0, rows.position()?.0),
     };
-    Ok(Origin { source, index, ..Origin::default() })
+    Ok(Origin { source, index: index.0, ..Origin::default() })
 }
 
 /// Rows that store the index and term of the last log entry that the database contains.

@@ -14,7 +14,7 @@ use disk::Disk;
 use mvcc::{HashReply, History, HistoryError, Restorer, Run, Store};
 use osdisk::OsDisk;
 use proto::stamp::Stamp;
-use types::{Bucket, Op, RevKey, Revision};
+use types::{Bucket, LogIndex, Op, RevKey, Revision, Term};
 
 use crate::BackupError;
 use crate::restore::RAISE_DEFAULT;
@@ -37,8 +37,11 @@ impl Rows {
     }
 
     /// Index and term of the last entry that was applied to the database. The term is 0 in a database of etcd 3.4.
-    pub(crate) fn position(&self) -> Result<(u64, u64), BackupError> {
-        Ok((self.number(Bucket::Meta, CONSISTENT_INDEX)?, self.number(Bucket::Meta, TERM)?))
+    pub(crate) fn position(&self) -> Result<(LogIndex, Term), BackupError> {
+        Ok((
+            LogIndex(self.number(Bucket::Meta, CONSISTENT_INDEX)?),
+            Term(self.number(Bucket::Meta, TERM)?),
+        ))
     }
 
     fn number(&self, bucket: Bucket, key: &[u8]) -> Result<u64, BackupError> {
@@ -50,9 +53,7 @@ impl Rows {
     pub(crate) fn v2_position(&self) -> Result<Option<V2Position>, BackupError> {
         let position = self.position()?;
         let row = self.0.get(Bucket::V2Meta.name(), b"position")?;
-        Ok(row
-            .and_then(|row| V2Position::parse(&row))
-            .filter(|it| (it.index.0, it.term.0) == position))
+        Ok(row.and_then(|row| V2Position::parse(&row)).filter(|it| (it.index, it.term) == position))
     }
 
     /// The newest revision of the key space. It is found by a binary search, without reading all rows.

@@ -14,7 +14,7 @@ use disk::Paths;
 use membership::{ClusterVersion, Release};
 use proto::entry::{EntryPayload, decode_payload};
 use proto::raftpb::{Entry, EntryType, HardState, Snapshot, SnapshotMetadata};
-use types::{Bucket, Op};
+use types::{Bucket, LogIndex, Op, Term};
 use wal::snap::SnapStore;
 use wal::{Wal, WalSnapshot};
 
@@ -61,7 +61,7 @@ pub enum MigrationError {
     #[error(
         "the target release cannot apply entry {0}, which the member has not applied yet; start the member, then stop it with SIGTERM"
     )]
-    NotApplied(u64),
+    NotApplied(LogIndex),
 }
 
 /// Converts the database in a data directory to the storage format of a release. Returns the release whose format it
@@ -116,7 +116,7 @@ fn detect(rows: &Rows) -> Result<ClusterVersion, BackupError> {
         return Ok(version);
     }
     match rows.position()? {
-        (_, 0) => Err(MigrationError::Undetected.into()),
+        (_, Term(0)) => Err(MigrationError::Undetected.into()),
         _ => Ok(OLDEST),
     }
 }
@@ -139,7 +139,7 @@ fn check(past: &Past, current: ClusterVersion, target: ClusterVersion) -> Result
 fn hide_harmful_entries(
     source: &Source,
     mut past: Past,
-    applied: u64,
+    applied: LogIndex,
     target: ClusterVersion,
 ) -> Result<(), BackupError> {
     let release = Release::Go([target.major, target.minor, 0]);
@@ -148,29 +148,31 @@ fn hide_harmful_entries(
     }
     match past.entries.iter().rfind(|entry| !release.can_apply(entry)) {
         None => return Ok(()),
-        Some(last) if last.index > applied => {
-            return Err(MigrationError::NotApplied(last.index).into());
+        Some(last) if last.index > applied.0 => {
+            return Err(MigrationError::NotApplied(LogIndex(last.index)).into());
         }
         Some(_) => {}
     }
     let term = past.term_at(applied).ok_or_else(|| past.apart_from(applied))?;
-    past.entries.retain(|entry| entry.index <= applied);
+    past.entries.retain(|entry| entry.index <= applied.0);
     assert_eq!(past.last_index(), applied, "the snapshot would have the tree of another index");
     let state = tree::end_state(&past)?;
     let conf_state = state.membership.conf_state();
     let (start_index, start_term) = past.start();
-    let start = WalSnapshot { index: start_index, term: start_term, conf_state: None };
+    let start = WalSnapshot { index: start_index.0, term: start_term.0, conf_state: None };
     let (mut log, replay) =
         Wal::open(Arc::clone(&source.disk), &source.wal, start, wal::Options::default())?;
-    let metadata = SnapshotMetadata { conf_state: conf_state.clone(), index: applied, term };
+    let metadata =
+        SnapshotMetadata { conf_state: conf_state.clone(), index: applied.0, term: term.0 };
     let snapshot = Snapshot { data: state.v2.to_json().into(), metadata };
     SnapStore::new(Arc::clone(&source.disk), &source.snap).save(&snapshot)?;
     // A snapshot record is valid only at or below the log's commit index.
     log.append(
         &[],
-        Some(&HardState { commit: replay.hard_state.commit.max(applied), ..replay.hard_state }),
+        Some(&HardState { commit: replay.hard_state.commit.max(applied.0), ..replay.hard_state }),
     )?;
-    Ok(log.save_snapshot(&WalSnapshot { index: applied, term, conf_state: Some(conf_state) })?)
+    let record = WalSnapshot { index: applied.0, term: term.0, conf_state: Some(conf_state) };
+    Ok(log.save_snapshot(&record)?)
 }
 
 /// Returns the oldest release that can read an entry; `None` if every release can.

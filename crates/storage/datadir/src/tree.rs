@@ -98,7 +98,7 @@ pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
     let (mut machine, _) =
         Machine::restore(&Position { index, term }, settings(local, cluster_id), base(past)?)?;
     for entry in &past.entries {
-        apply_entry(&mut machine, entry, &NoHistory)?;
+        drop(apply_entry(&mut machine, entry, &NoHistory)?);
     }
     machine.freeze().ok_or_else(|| past.apart_from(index))
 }
@@ -124,14 +124,11 @@ pub(crate) fn adopt(
     rows: &Rows,
     tree: &v2store::Store,
     cluster_id: ClusterId,
-    (index, term): (u64, u64),
+    (index, term): (LogIndex, Term),
 ) -> Result<Vec<Op>, BackupError> {
     let mut ops = rows.deletions(&[Bucket::V2])?;
     ops.extend(tree.rows().into_iter().map(|(path, row)| Op::put(Bucket::V2, path, row)));
-    ops.push(
-        V2Position { cluster_id, index: LogIndex(index), term: Term(term), v2_index: tree.index() }
-            .to_op(),
-    );
+    ops.push(V2Position { cluster_id, index, term, v2_index: tree.index() }.to_op());
     Ok(ops)
 }
 
@@ -153,20 +150,20 @@ pub(crate) fn base(past: &Past) -> Result<SnapshotBase, BackupError> {
     let Some(snapshot) = &past.snapshot else { return Ok(SnapshotBase::default()) };
     let index = snapshot.metadata.index;
     SnapshotBase::of(snapshot)
-        .map_err(|error| BackupError::BadTree { index, reason: error.to_string() })
+        .map_err(|error| BackupError::BadTree { index: LogIndex(index), reason: error.to_string() })
 }
 
 /// Stands in for a database of which only the log position is known.
 struct Position {
-    index: u64,
-    term: u64,
+    index: LogIndex,
+    term: Term,
 }
 
 impl apply::Source for Position {
     fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
         let number = match (bucket, key) {
-            (Bucket::Meta, CONSISTENT_INDEX) => self.index,
-            (Bucket::Meta, TERM) => self.term,
+            (Bucket::Meta, CONSISTENT_INDEX) => self.index.0,
+            (Bucket::Meta, TERM) => self.term.0,
             _ => return Ok(None),
         };
         Ok(Some(Bytes::copy_from_slice(&number.to_be_bytes())))

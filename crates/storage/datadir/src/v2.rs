@@ -30,7 +30,7 @@ use proto::etcdserverpb::InternalRaftRequest;
 use proto::raftpb::{ConfState, Entry, EntryType, HardState, Snapshot, SnapshotMetadata};
 use rand::rngs::StdRng;
 use rand::{RngCore as _, SeedableRng as _};
-use types::{Bucket, ClusterId, NodeId, Op};
+use types::{Bucket, ClusterId, LogIndex, NodeId, Op, Term};
 use v2store::Store;
 use wal::snap::SnapStore;
 use wal::{CleanStop, Metadata, Wal, WalSnapshot};
@@ -106,7 +106,7 @@ pub fn log_line(unix_ns: i64, text: &dyn fmt::Display) -> String {
 ///
 /// # Errors
 /// See [`BackupError`]. After an error, there is no backup.
-pub fn run(options: &Options, note: &mut dyn FnMut(&Note)) -> Result<u64, BackupError> {
+pub fn run(options: &Options, note: &mut dyn FnMut(&Note)) -> Result<LogIndex, BackupError> {
     run_on(&disk_for_copy(&options.backup_dir, &options.data_dir), options, note)
 }
 
@@ -118,7 +118,7 @@ pub fn run_on(
     disk: &Arc<dyn Disk>,
     options: &Options,
     note: &mut dyn FnMut(&Note),
-) -> Result<u64, BackupError> {
+) -> Result<LogIndex, BackupError> {
     let staged = prepare(disk, options)?;
     let source = Source::new(Arc::clone(disk), &options.data_dir, options.wal_dir.as_deref());
     let backup = Backup {
@@ -177,7 +177,7 @@ impl Backup<'_> {
         source: &Source,
         with_v3: bool,
         note: &mut dyn FnMut(&Note),
-    ) -> Result<u64, BackupError> {
+    ) -> Result<LogIndex, BackupError> {
         let db = self.paths.db();
         let mut copied = None;
         if with_v3 {
@@ -189,12 +189,12 @@ impl Backup<'_> {
                 database::copy(disk, &from, &db)?;
             }
             // The log is read after the database, so that the log cannot be behind the database.
-            let index = if is_there { Rows::open(disk, &db)?.position()?.0 } else { 0 };
+            let index = if is_there { Rows::open(disk, &db)?.position()?.0 } else { LogIndex(0) };
             copied = Some(index);
         }
         let mut past = source.read(copied)?;
         if !self.keeps_whole_log {
-            let commit = past.commit.max(copied.unwrap_or(0));
+            let commit = past.commit.max(copied.unwrap_or_default());
             CleanStop::split_off_unacknowledged(
                 &**self.disk,
                 &source.wal,
@@ -202,7 +202,7 @@ impl Backup<'_> {
                 commit,
             );
         }
-        if past.last_index() == 0 {
+        if past.last_index() == LogIndex(0) {
             return Err(BackupError::NothingLogged { path: source.wal.clone() });
         }
         past.entries.iter().filter_map(|entry| left_out(entry, with_v3)).for_each(|it| note(&it));
@@ -219,7 +219,7 @@ impl Backup<'_> {
         &self,
         past: &Past,
         mut state: Frozen,
-        start: (u64, u64),
+        start: (LogIndex, Term),
         db: &Path,
     ) -> Result<(), BackupError> {
         assert_eq!(past.term_at(start.0), Some(start.1), "the backup starts outside the log");
@@ -235,7 +235,7 @@ impl Backup<'_> {
                     archive::Origin {
                         cluster: cluster.0,
                         source,
-                        index: past.last_index(),
+                        index: past.last_index().0,
                         is_recovered: true,
                     }
                     .to_op(),
@@ -258,7 +258,7 @@ impl Backup<'_> {
         let options = wal::Options { segment_bytes: SEGMENT_BYTES, no_sync: false };
         let identity = self.cluster.identity;
         let mut log = Wal::create(Arc::clone(self.disk), &self.paths.wal, identity, options)?;
-        let committed = |commit| HardState { term: past.term, vote: 0, commit };
+        let committed = |commit| HardState { term: past.term.0, vote: 0, commit };
         log.append(&[], Some(&committed(start.index)))?;
         log.save_snapshot(&WalSnapshot {
             index: start.index,
@@ -274,7 +274,7 @@ impl Backup<'_> {
                 log.flush(false)?;
             }
         }
-        log.append(&[], Some(&committed(past.last_index())))?;
+        log.append(&[], Some(&committed(past.last_index().0)))?;
         Ok(log.flush(true)?)
     }
 }
@@ -309,10 +309,10 @@ fn is_about_member(method: &str, path: &str) -> bool {
 /// entries up to `index`. The log begins just before the next v3 request, which still has to be
 /// applied to the database. So the log never begins at 0, where the entries of the initial members
 /// are.
-fn start_after(past: &Past, index: u64) -> Result<(u64, u64), BackupError> {
+fn start_after(past: &Past, index: LogIndex) -> Result<(LogIndex, Term), BackupError> {
     past.term_at(index).ok_or_else(|| past.apart_from(index))?;
-    let missing = past.entries.iter().find(|entry| entry.index > index && is_v3(entry));
-    let start = missing.map_or(past.last_index(), |entry| entry.index - 1);
+    let missing = past.entries.iter().find(|entry| entry.index > index.0 && is_v3(entry));
+    let start = missing.map_or(past.last_index(), |entry| LogIndex(entry.index - 1));
     assert!(start >= index, "entries after {start} would be applied twice, up to {index}");
     Ok((start, past.term_at(start).unwrap_or_default()))
 }
@@ -385,7 +385,7 @@ impl NewCluster {
 
     /// Makes the snapshot with which the backup begins: the v2 tree, with the members of the new cluster instead of the
     /// old ones.
-    fn snapshot(&self, (index, term): (u64, u64), tree: &mut Store) -> Snapshot {
+    fn snapshot(&self, (index, term): (LogIndex, Term), tree: &mut Store) -> Snapshot {
         let Member { id, peer_urls, name, client_urls, .. } = &self.member;
         let attributes = json::raft_attributes_to_json(peer_urls, false);
         let published = json::attributes_to_json(name, client_urls);
@@ -400,7 +400,7 @@ impl NewCluster {
         let conf_state = self.conf_state.clone();
         Snapshot {
             data: Bytes::from(tree.to_json()),
-            metadata: SnapshotMetadata { conf_state, index, term },
+            metadata: SnapshotMetadata { conf_state, index: index.0, term: term.0 },
         }
     }
 }

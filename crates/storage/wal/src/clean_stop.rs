@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use disk::{Disk, OpenMode};
 use proto::raftpb::Entry;
+use types::{LogIndex, Term};
 
 use crate::Replay;
 
@@ -28,18 +29,18 @@ pub struct CleanStop {
     last: Position,
     /// The highest index that an earlier process may have acknowledged. A crash followed by a run
     /// without a quorum leaves it above the commit index.
-    inherited: u64,
+    inherited: LogIndex,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Position {
-    term: u64,
-    index: u64,
+    term: Term,
+    index: LogIndex,
 }
 
 impl Position {
     fn of_last(entries: &[Entry]) -> Option<Self> {
-        entries.last().map(|entry| Self { term: entry.term, index: entry.index })
+        entries.last().map(|entry| Self { term: Term(entry.term), index: LogIndex(entry.index) })
     }
 }
 
@@ -63,17 +64,17 @@ impl CleanStop {
         disk: &dyn Disk,
         dir: &Path,
         entries: &mut Vec<Entry>,
-        commit: u64,
+        commit: LogIndex,
     ) -> Vec<Entry> {
         let last = Position::of_last(entries).unwrap_or_default();
         let kept = read(disk, dir, last).unwrap_or(last.index).max(commit);
-        entries.split_off(entries.partition_point(|entry| entry.index <= kept))
+        entries.split_off(entries.partition_point(|entry| entry.index <= kept.0))
     }
 
     /// Records entries that were appended to the log. They may replace earlier ones.
     pub fn appended(&mut self, entries: &[Entry]) {
         if let (Some(first), Some(last)) = (entries.first(), Position::of_last(entries)) {
-            self.inherited = self.inherited.min(first.index.saturating_sub(1));
+            self.inherited = self.inherited.min(LogIndex(first.index.saturating_sub(1)));
             self.last = last;
         }
     }
@@ -83,7 +84,7 @@ impl CleanStop {
     ///
     /// # Errors
     /// File system errors. The stop then counts as a crash.
-    pub fn save(&self, commit: u64) -> io::Result<()> {
+    pub fn save(&self, commit: LogIndex) -> io::Result<()> {
         let acknowledged = self.inherited.max(commit);
         if acknowledged >= self.last.index {
             return Ok(());
@@ -95,17 +96,17 @@ impl CleanStop {
     }
 }
 
-fn encode(acknowledged: u64, last: Position) -> Vec<u8> {
-    let mut record = [acknowledged, last.term, last.index].map(u64::to_le_bytes).concat();
+fn encode(acknowledged: LogIndex, last: Position) -> Vec<u8> {
+    let mut record = [acknowledged.0, last.term.0, last.index.0].map(u64::to_le_bytes).concat();
     record.extend(crc32c::crc32c(&record).to_le_bytes());
     record
 }
 
 /// Returns the highest index that may have been acknowledged, if there is a valid record.
-fn read(disk: &dyn Disk, dir: &Path, last: Position) -> Option<u64> {
+fn read(disk: &dyn Disk, dir: &Path, last: Position) -> Option<LogIndex> {
     let mut record = [0; RECORD_BYTES];
     disk.open(&dir.join(NAME), OpenMode::Read).ok()?.read_exact_at(0, &mut record).ok()?;
-    let acknowledged = u64::from_le_bytes(*record.first_chunk()?);
+    let acknowledged = LogIndex(u64::from_le_bytes(*record.first_chunk()?));
     (encode(acknowledged, last) == record).then_some(acknowledged)
 }
 
@@ -137,7 +138,12 @@ mod tests {
 
         fn last_kept(&self, commit: u64) -> usize {
             let mut entries = self.1.entries.clone();
-            CleanStop::split_off_unacknowledged(&*self.0, Path::new("/"), &mut entries, commit);
+            CleanStop::split_off_unacknowledged(
+                &*self.0,
+                Path::new("/"),
+                &mut entries,
+                LogIndex(commit),
+            );
             entries.len()
         }
     }
@@ -145,9 +151,9 @@ mod tests {
     #[test]
     fn a_record_survives_restarts_that_append_nothing() {
         let mut member = Member::new();
-        member.run(1, &[1, 2, 3]).save(1).unwrap();
+        member.run(1, &[1, 2, 3]).save(LogIndex(1)).unwrap();
         member.run(1, &[]);
-        member.run(1, &[]).save(1).unwrap();
+        member.run(1, &[]).save(LogIndex(1)).unwrap();
         assert_eq!([0, 1, 2].map(|commit| member.last_kept(commit)), [1, 1, 2]);
     }
 
@@ -155,11 +161,11 @@ mod tests {
     fn entries_from_before_a_crash_are_kept_until_they_are_replaced() {
         let mut member = Member::new();
         member.run(1, &[1, 2, 3]);
-        member.run(1, &[]).save(1).unwrap();
+        member.run(1, &[]).save(LogIndex(1)).unwrap();
         assert_eq!(member.last_kept(1), 3);
-        member.run(2, &[4]).save(1).unwrap();
+        member.run(2, &[4]).save(LogIndex(1)).unwrap();
         assert_eq!(member.last_kept(1), 3);
-        member.run(3, &[3]).save(1).unwrap();
+        member.run(3, &[3]).save(LogIndex(1)).unwrap();
         assert_eq!(member.last_kept(1), 2);
     }
 
@@ -167,10 +173,10 @@ mod tests {
     fn a_record_is_ignored_after_another_binary_has_written_the_log() {
         for (term, index) in [(1, 4), (2, 3), (2, 2)] {
             let mut member = Member::new();
-            member.run(1, &[1, 2, 3]).save(1).unwrap();
+            member.run(1, &[1, 2, 3]).save(LogIndex(1)).unwrap();
             member.append(term, index);
             assert_eq!(member.last_kept(1), member.1.entries.len());
-            member.run(term, &[]).save(index).unwrap();
+            member.run(term, &[]).save(LogIndex(index)).unwrap();
             assert!(member.0.list(Path::new("/")).unwrap().is_empty());
         }
     }
@@ -178,7 +184,7 @@ mod tests {
     #[test]
     fn a_corrupt_or_truncated_record_is_ignored() {
         let mut member = Member::new();
-        member.run(1, &[1, 2, 3]).save(2).unwrap();
+        member.run(1, &[1, 2, 3]).save(LogIndex(2)).unwrap();
         let file = member.0.open(&Path::new("/").join(NAME), OpenMode::ReadWrite).unwrap();
         file.write_at(0, &[1]).unwrap();
         assert_eq!(member.last_kept(1), 3);

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use types::{LogIndex, Term};
+
 /// Why an operation on the write-ahead log or on a raft snapshot file failed.
 #[derive(Debug, thiserror::Error)]
 pub enum WalError {
@@ -56,7 +58,7 @@ pub enum WalError {
         /// The directory.
         dir: PathBuf,
         /// The requested index.
-        index: u64,
+        index: LogIndex,
     },
     /// A segment is missing between two other segments.
     #[error("{} lacks segments between sequence {after} and {found}", dir.display())]
@@ -74,7 +76,7 @@ pub enum WalError {
         /// The directory.
         dir: PathBuf,
         /// Index of the snapshot.
-        index: u64,
+        index: LogIndex,
     },
     /// The log has a record of the snapshot, but with another term.
     #[error("snapshot at index {index} has term {found} in {}, not {expected}", dir.display())]
@@ -82,11 +84,11 @@ pub enum WalError {
         /// The directory.
         dir: PathBuf,
         /// Index of the snapshot.
-        index: u64,
+        index: LogIndex,
         /// The term that the caller expects.
-        expected: u64,
+        expected: Term,
         /// The term in the log.
-        found: u64,
+        found: Term,
     },
     /// Two segments belong to different members or clusters.
     #[error("{} at offset {offset} belongs to another member or cluster", file.display())]
@@ -101,7 +103,7 @@ pub enum WalError {
     #[error("snapshot record at index {index} lacks its configuration")]
     SnapshotWithoutConfState {
         /// Index of the snapshot.
-        index: u64,
+        index: LogIndex,
     },
     /// An earlier write or sync failed, so the log can no longer be used.
     #[error("log in {} failed earlier", dir.display())]

@@ -14,6 +14,7 @@ use std::path::Path;
 
 use disk::{Disk, OpenMode};
 use proto::raftpb::Entry;
+use types::{LogIndex, Term};
 
 use crate::reader::{Next, RecordReader, Segment};
 use crate::record::Kind;
@@ -39,21 +40,21 @@ struct Position {
 #[derive(Debug, Default)]
 pub struct Lookup {
     /// Entry indexes in ascending order, each with the position from which its record can be read.
-    marks: VecDeque<(u64, Position)>,
+    marks: VecDeque<(LogIndex, Position)>,
     scanned: Position,
     /// Index and term of the last scanned entry.
-    last: (u64, u64),
+    last: (LogIndex, Term),
     /// The first index of each term among the marked entries, with that term.
-    terms: Vec<(u64, u64)>,
+    terms: Vec<(LogIndex, Term)>,
     /// The lowest index that the scan covers; `None` before it has begun.
-    covers_from: Option<u64>,
+    covers_from: Option<LogIndex>,
 }
 
 /// The segments of a log.
 struct Files<'a> {
     disk: &'a dyn Disk,
     dir: &'a Path,
-    listed: Vec<(String, u64, u64)>,
+    listed: Vec<(String, u64, LogIndex)>,
 }
 
 impl Lookup {
@@ -70,8 +71,8 @@ impl Lookup {
         &mut self,
         disk: &dyn Disk,
         dir: &Path,
-        (indexes, bytes_max): (RangeInclusive<u64>, usize),
-        settled: u64,
+        (indexes, bytes_max): (RangeInclusive<LogIndex>, usize),
+        settled: Term,
     ) -> Result<Option<Vec<Entry>>, WalError> {
         let files = Files { disk, dir, listed: list_segments(disk, dir)? };
         let result = self.try_read(&files, indexes.into_inner(), bytes_max, settled);
@@ -81,9 +82,9 @@ impl Lookup {
     fn try_read(
         &mut self,
         files: &Files<'_>,
-        (first, last): (u64, u64),
+        (first, last): (LogIndex, LogIndex),
         bytes_max: usize,
-        settled: u64,
+        settled: Term,
     ) -> Result<Option<Vec<Entry>>, WalError> {
         let segment = files.listed.iter().rfind(|(_, _, index)| *index <= first);
         let &(_, sequence, index) = segment.ok_or_else(|| files.lacks(first))?;
@@ -91,7 +92,7 @@ impl Lookup {
             let scanned = Position { sequence, ..Position::default() };
             *self = Self { scanned, covers_from: Some(index), ..Self::default() };
         }
-        let is_settled = |(index, term): (u64, u64)| index >= last && term == settled;
+        let is_settled = |(index, term): (LogIndex, Term)| index >= last && term == settled;
         if !is_settled(self.last) {
             self.scan(files, is_settled)?;
             if !is_settled(self.last) {
@@ -104,7 +105,7 @@ impl Lookup {
             let before = entries.len();
             self.read_run(files, next..=last, &mut entries)?;
             bytes += entries[before..].iter().map(|entry| entry.data.len()).sum::<usize>();
-            next = first + entries.len() as u64;
+            next = LogIndex(first.0 + entries.len() as u64);
         }
         Ok(Some(entries))
     }
@@ -113,22 +114,24 @@ impl Lookup {
     fn scan(
         &mut self,
         files: &Files<'_>,
-        is_done: impl Fn((u64, u64)) -> bool,
+        is_done: impl Fn((LogIndex, Term)) -> bool,
     ) -> Result<(), WalError> {
         let began = self.scanned;
         let segment = files.open(began.sequence, self.last.0)?;
         let mut reader = RecordReader::resume(&segment, began.offset, began.crc, u64::MAX)?;
         while !is_done(self.last) && self.scanned.offset - began.offset < SCAN_STEP_BYTES {
-            let Some(Entry { index, term, .. }) = next_entry(&mut reader, |it| self.pass(it))?
-            else {
+            let Some(entry) = next_entry(&mut reader, |it| self.pass(it))? else {
                 self.scanned = Position { sequence: began.sequence + 1, ..Position::default() };
                 break;
             };
+            let index = LogIndex(entry.index);
+            let term = Term(entry.term);
             let at = self.scanned;
-            let is_near = |(_, mark): &(u64, Position)| {
+            let is_near = |(_, mark): &(LogIndex, Position)| {
                 mark.sequence == at.sequence && at.offset - mark.offset < MARK_SPACING_BYTES
             };
-            if index.checked_sub(1) != Some(self.last.0) || !self.marks.back().is_some_and(is_near)
+            if entry.index.checked_sub(1).map(LogIndex) != Some(self.last.0)
+                || !self.marks.back().is_some_and(is_near)
             {
                 self.marks.truncate(self.marks.partition_point(|(marked, _)| *marked < index));
                 self.marks.push_back((index, at));
@@ -150,8 +153,9 @@ impl Lookup {
     /// Forgets the entries so far if a snapshot from the leader has replaced them. They may differ
     /// from the committed entries, and nothing overwrites them.
     fn pass(&mut self, snapshot: &WalSnapshot) {
-        let term = self.terms.iter().rfind(|(first, _)| *first <= snapshot.index);
-        if term.is_some_and(|(_, term)| *term != snapshot.term || self.last.0 < snapshot.index) {
+        let index = LogIndex(snapshot.index);
+        let term = self.terms.iter().rfind(|(first, _)| *first <= index);
+        if term.is_some_and(|(_, term)| *term != Term(snapshot.term) || self.last.0 < index) {
             self.marks.clear();
             self.terms.clear();
         }
@@ -161,18 +165,18 @@ impl Lookup {
     fn read_run(
         &self,
         files: &Files<'_>,
-        wanted: RangeInclusive<u64>,
+        wanted: RangeInclusive<LogIndex>,
         entries: &mut Vec<Entry>,
     ) -> Result<(), WalError> {
         let (first, last) = wanted.into_inner();
         let after = self.marks.partition_point(|(index, _)| *index <= first);
         let mark = after.checked_sub(1).map(|position| self.marks[position]);
         let (marked, at) = mark.ok_or_else(|| files.lacks(first))?;
-        let last = self.marks.get(after).map_or(last, |(next, _)| last.min(next - 1));
+        let last = self.marks.get(after).map_or(last, |(next, _)| last.min(LogIndex(next.0 - 1)));
         let segment = files.open(at.sequence, first)?;
         let mut reader = RecordReader::resume(&segment, at.offset, at.crc, u64::MAX)?;
-        for index in marked..=last {
-            let entry = next_entry(&mut reader, |_| {})?.filter(|entry| entry.index == index);
+        for index in (marked.0..=last.0).map(LogIndex) {
+            let entry = next_entry(&mut reader, |_| {})?.filter(|entry| entry.index == index.0);
             let entry = entry.ok_or_else(|| files.lacks(index))?;
             entries.extend((index >= first).then_some(entry));
         }
@@ -182,13 +186,13 @@ impl Lookup {
 
 impl Files<'_> {
     /// Opens the segment in which the entry at `index` is expected.
-    fn open(&self, sequence: u64, index: u64) -> Result<Segment, WalError> {
+    fn open(&self, sequence: u64, index: LogIndex) -> Result<Segment, WalError> {
         let listed = self.listed.iter().find(|(_, number, _)| *number == sequence);
         let opened = open_listed(self.disk, self.dir, listed.cloned().as_slice(), OpenMode::Read);
         opened?.pop().ok_or_else(|| self.lacks(index))
     }
 
-    fn lacks(&self, index: u64) -> WalError {
+    fn lacks(&self, index: LogIndex) -> WalError {
         WalError::SegmentNotFound { dir: self.dir.into(), index }
     }
 }
@@ -220,7 +224,7 @@ fn next_entry(
 ///
 /// # Errors
 /// File system errors.
-pub fn segments_from(disk: &dyn Disk, dir: &Path, index: u64) -> Result<usize, WalError> {
+pub fn segments_from(disk: &dyn Disk, dir: &Path, index: LogIndex) -> Result<usize, WalError> {
     let listed = list_segments(disk, dir)?;
     Ok(listed.len() - listed.iter().rposition(|(_, _, first)| *first <= index).unwrap_or(0))
 }

@@ -1,5 +1,7 @@
 //! File names of segments and snapshots: two numbers of 16 hexadecimal digits.
 
+use types::{LogIndex, Term};
+
 /// Suffix of segments.
 pub(crate) const SEGMENT_SUFFIX: &str = ".wal";
 
@@ -10,40 +12,40 @@ pub(crate) const SNAP_SUFFIX: &str = ".snap";
 pub(crate) const SNAP_DB_SUFFIX: &str = ".snap.db";
 
 /// Name of a segment: the segment's sequence number and the index of its first entry.
-pub(crate) fn segment(sequence: u64, index: u64) -> String {
-    format!("{sequence:016x}-{index:016x}{SEGMENT_SUFFIX}")
+pub(crate) fn segment(sequence: u64, index: LogIndex) -> String {
+    format!("{sequence:016x}-{:016x}{SEGMENT_SUFFIX}", index.0)
 }
 
 /// Parses the file name of a segment into its sequence number and first index; `None` for any other
 /// name.
-pub(crate) fn parse_segment(name: &str) -> Option<(u64, u64)> {
+pub(crate) fn parse_segment(name: &str) -> Option<(u64, LogIndex)> {
     parse_pair(name.strip_suffix(SEGMENT_SUFFIX)?)
 }
 
 /// Name of a raft snapshot. The term comes first, so names sort by age.
-pub(crate) fn snap(term: u64, index: u64) -> String {
-    format!("{term:016x}-{index:016x}{SNAP_SUFFIX}")
+pub(crate) fn snap(term: Term, index: LogIndex) -> String {
+    format!("{:016x}-{:016x}{SNAP_SUFFIX}", term.0, index.0)
 }
 
 /// Parses the index from the file name of a raft snapshot; `None` for any other name.
-pub(crate) fn parse_snap(name: &str) -> Option<u64> {
+pub(crate) fn parse_snap(name: &str) -> Option<LogIndex> {
     parse_pair(name.strip_suffix(SNAP_SUFFIX)?).map(|(_, index)| index)
 }
 
 /// File name of the database that belongs to the raft snapshot at `index`.
-pub(crate) fn snap_db(index: u64) -> String {
-    format!("{index:016x}{SNAP_DB_SUFFIX}")
+pub(crate) fn snap_db(index: LogIndex) -> String {
+    format!("{:016x}{SNAP_DB_SUFFIX}", index.0)
 }
 
 /// Parses the index of the raft snapshot from the file name of its database; `None` for any other
 /// name.
-pub(crate) fn parse_snap_db(name: &str) -> Option<u64> {
-    parse_hex(name.strip_suffix(SNAP_DB_SUFFIX)?)
+pub(crate) fn parse_snap_db(name: &str) -> Option<LogIndex> {
+    parse_hex(name.strip_suffix(SNAP_DB_SUFFIX)?).map(LogIndex)
 }
 
-fn parse_pair(stem: &str) -> Option<(u64, u64)> {
+fn parse_pair(stem: &str) -> Option<(u64, LogIndex)> {
     let (left, right) = stem.split_once('-')?;
-    Some((parse_hex(left)?, parse_hex(right)?))
+    Some((parse_hex(left)?, LogIndex(parse_hex(right)?)))
 }
 
 fn parse_hex(text: &str) -> Option<u64> {
@@ -57,13 +59,16 @@ mod tests {
 
     #[test]
     fn names_are_etcds() {
-        assert_eq!(segment(1, 0x2711), "0000000000000001-0000000000002711.wal");
-        assert_eq!(parse_segment("0000000000000001-0000000000002711.wal"), Some((1, 0x2711)));
-        assert_eq!(snap(2, 51), "0000000000000002-0000000000000033.snap");
-        assert_eq!(parse_snap("0000000000000002-0000000000000033.snap"), Some(51));
+        assert_eq!(segment(1, LogIndex(0x2711)), "0000000000000001-0000000000002711.wal");
+        assert_eq!(
+            parse_segment("0000000000000001-0000000000002711.wal"),
+            Some((1, LogIndex(0x2711)))
+        );
+        assert_eq!(snap(Term(2), LogIndex(51)), "0000000000000002-0000000000000033.snap");
+        assert_eq!(parse_snap("0000000000000002-0000000000000033.snap"), Some(LogIndex(51)));
         assert_eq!(parse_snap("0000000000000033.snap"), None);
-        assert_eq!(snap_db(51), "0000000000000033.snap.db");
-        assert_eq!(parse_snap_db("0000000000000033.snap.db"), Some(51));
+        assert_eq!(snap_db(LogIndex(51)), "0000000000000033.snap.db");
+        assert_eq!(parse_snap_db("0000000000000033.snap.db"), Some(LogIndex(51)));
     }
 
     #[test]

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use disk::{BlockFile, Disk, LockKind, OpenMode};
+use types::LogIndex;
 
 use crate::WalError;
 use crate::replay::list_segments;
@@ -50,7 +51,7 @@ pub fn purge(
 /// Evicts from the page cache the segments that a new snapshot has made obsolete, so that they do
 /// not push out the database. `snapshots` runs from the index of the previous snapshot to that of
 /// the new one. This is only a hint to the kernel, so failures are ignored.
-pub fn drop_cached(disk: &dyn Disk, dir: &Path, snapshots: Range<u64>) {
+pub fn drop_cached(disk: &dyn Disk, dir: &Path, snapshots: Range<LogIndex>) {
     let listed = list_segments(disk, dir).unwrap_or_default();
     for name in replaced(&listed, snapshots) {
         if let Ok(file) = disk.open(&dir.join(name), OpenMode::Read) {
@@ -60,7 +61,10 @@ pub fn drop_cached(disk: &dyn Disk, dir: &Path, snapshots: Range<u64>) {
 }
 
 /// Returns the names of the segments whose successors begin within `indexes`.
-fn replaced(listed: &[(String, u64, u64)], indexes: Range<u64>) -> impl Iterator<Item = &str> {
+fn replaced(
+    listed: &[(String, u64, LogIndex)],
+    indexes: Range<LogIndex>,
+) -> impl Iterator<Item = &str> {
     listed.windows(2).filter(move |pair| indexes.contains(&pair[1].2)).map(|pair| &*pair[0].0)
 }
 
@@ -116,8 +120,10 @@ mod tests {
     #[test]
     fn each_segment_leaves_the_cache_once_and_after_its_last_use() {
         let listed = [("a", 0, 0), ("b", 1, 7), ("c", 2, 13), ("d", 3, 19)];
-        let listed = listed.map(|(name, sequence, index)| (name.to_owned(), sequence, index));
+        let listed =
+            listed.map(|(name, sequence, index)| (name.to_owned(), sequence, LogIndex(index)));
         for (snapshots, expected) in [(0..7, ""), (7..8, "a"), (8..9, ""), (9..99, "bc")] {
+            let snapshots = LogIndex(snapshots.start)..LogIndex(snapshots.end);
             assert_eq!(String::from_iter(replaced(&listed, snapshots)), expected);
         }
     }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use disk::BlockFile;
 use prost::encoding::decode_varint;
+use types::LogIndex;
 
 use crate::WalError;
 use crate::record::{self, HEADER_LEN, Kind, Record, SECTOR_BYTES};
@@ -28,7 +29,7 @@ pub(crate) struct Segment {
     pub(crate) path: PathBuf,
     pub(crate) sequence: u64,
     /// Index of the first entry in the segment, from the file name.
-    pub(crate) index: u64,
+    pub(crate) index: LogIndex,
 }
 
 /// The result of reading the next record.

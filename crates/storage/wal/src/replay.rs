@@ -12,13 +12,14 @@ use std::path::Path;
 use bytes::Bytes;
 use disk::{Disk, OpenMode};
 use proto::raftpb::{DecodeError, Entry, HardState};
+use types::{LogIndex, Term};
 
 use crate::reader::{Next, RecordReader, Segment};
 use crate::record::{Kind, METADATA_AT, Metadata, Record, WalSnapshot};
 use crate::{WalError, names};
 
 /// The highest index that a record may have. Incrementing it later cannot overflow.
-const INDEX_MAX: u64 = u64::MAX / 2;
+const INDEX_MAX: LogIndex = LogIndex(u64::MAX / 2);
 
 /// The state of a member, as restored from a snapshot record and the log after it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,7 +34,7 @@ pub struct Replay {
     /// if the record has one.
     pub snapshot: WalSnapshot,
     /// The highest index of any snapshot record that was read.
-    pub newest_record: u64,
+    pub newest_record: LogIndex,
     /// Whether the end of the log was cut off: a partly written record, or bytes after a missing
     /// record. A copy of the original segment is kept as `.broken`.
     pub repaired: bool,
@@ -48,7 +49,7 @@ pub(crate) struct End {
     /// segments.
     pub(crate) metadata: Bytes,
     /// Index of the last entry or snapshot record in the log.
-    pub(crate) last_index: u64,
+    pub(crate) last_index: LogIndex,
 }
 
 /// What follows the last valid record of the log.
@@ -66,7 +67,7 @@ pub(crate) enum Tail {
 pub(crate) fn list_segments(
     disk: &dyn Disk,
     dir: &Path,
-) -> Result<Vec<(String, u64, u64)>, WalError> {
+) -> Result<Vec<(String, u64, LogIndex)>, WalError> {
     let names = disk.list(dir).map_err(|source| WalError::io("list wal directory", dir, source))?;
     let mut segments: Vec<_> = names
         .into_iter()
@@ -80,7 +81,7 @@ pub(crate) fn list_segments(
 pub(crate) fn open_segments(
     disk: &dyn Disk,
     dir: &Path,
-    index: u64,
+    index: LogIndex,
     mode: OpenMode,
 ) -> Result<Vec<Segment>, WalError> {
     let listed = list_segments(disk, dir)?;
@@ -93,7 +94,7 @@ pub(crate) fn open_segments(
 pub(crate) fn open_listed(
     disk: &dyn Disk,
     dir: &Path,
-    listed: &[(String, u64, u64)],
+    listed: &[(String, u64, LogIndex)],
     mode: OpenMode,
 ) -> Result<Vec<Segment>, WalError> {
     for pair in listed.windows(2) {
@@ -102,7 +103,7 @@ pub(crate) fn open_listed(
             return Err(WalError::SequenceGap { dir: dir.into(), after, found });
         }
     }
-    let open = |(name, sequence, index): &(String, u64, u64)| {
+    let open = |(name, sequence, index): &(String, u64, LogIndex)| {
         let path = dir.join(name);
         let file = disk
             .open(&path, mode)
@@ -125,7 +126,7 @@ pub(crate) fn open_and_replay(
         claim(&segments)?;
         replay(dir, &segments, start).map(|(replay, end)| (segments, replay, end))
     };
-    match read(open_segments(disk, dir, start.index, mode)?) {
+    match read(open_segments(disk, dir, LogIndex(start.index), mode)?) {
         // The record can be in an earlier segment: a crash interrupted the installation of a
         // received snapshot, and the member then got the entries up to its index instead.
         Err(WalError::SnapshotNotFound { .. }) => {
@@ -142,8 +143,14 @@ fn replay(
     start: &WalSnapshot,
 ) -> Result<(Replay, End), WalError> {
     let mut reader = RecordReader::new(segments)?;
-    let mut state =
-        State { dir, start, found: None, metadata: None, last_index: 0, replay: Replay::default() };
+    let mut state = State {
+        dir,
+        start,
+        found: None,
+        metadata: None,
+        last_index: LogIndex(0),
+        replay: Replay::default(),
+    };
     let tail = loop {
         match reader.next()? {
             Next::Record(record, at) => state.record(&reader, record, at)?,
@@ -156,7 +163,7 @@ fn replay(
     let Some(metadata) = metadata else {
         return Err(corrupt(&reader, 0, "a metadata record", "none"));
     };
-    let not_found = || WalError::SnapshotNotFound { dir: dir.into(), index: start.index };
+    let not_found = || WalError::SnapshotNotFound { dir: dir.into(), index: LogIndex(start.index) };
     replay.snapshot = found.ok_or_else(not_found)?;
     // The first entry after the snapshot has a lower term than the snapshot. So this member
     // received the snapshot from a later leader, and its own entries after that index were never
@@ -194,7 +201,7 @@ struct State<'a> {
     /// The record of the snapshot `start`, once it was found in the log.
     found: Option<WalSnapshot>,
     metadata: Option<Bytes>,
-    last_index: u64,
+    last_index: LogIndex,
     replay: Replay,
 }
 
@@ -210,7 +217,7 @@ impl State<'_> {
             Kind::Metadata => self.metadata(reader, record.data, at),
             Kind::Entry => {
                 let entry = decoded(reader, at, Entry::decode(record.data))?;
-                check_index(reader, at, entry.index)?;
+                check_index(reader, at, LogIndex(entry.index))?;
                 self.entry(reader, entry, at)
             }
             Kind::State => {
@@ -219,7 +226,7 @@ impl State<'_> {
             }
             Kind::Snapshot => {
                 let snapshot = decoded(reader, at, WalSnapshot::decode(&record.data))?;
-                check_index(reader, at, snapshot.index)?;
+                check_index(reader, at, LogIndex(snapshot.index))?;
                 self.snapshot(snapshot)
             }
         }
@@ -244,7 +251,7 @@ impl State<'_> {
     /// Adds an entry. If there already is one with the same index, a later leader has overwritten
     /// it: the new entry replaces it and all entries after it.
     fn entry(&mut self, reader: &RecordReader<'_>, entry: Entry, at: u64) -> Result<(), WalError> {
-        self.last_index = entry.index;
+        self.last_index = LogIndex(entry.index);
         let Some(position) =
             entry.index.checked_sub(self.start.index).and_then(|n| n.checked_sub(1))
         else {
@@ -266,17 +273,17 @@ impl State<'_> {
     }
 
     fn snapshot(&mut self, snapshot: WalSnapshot) -> Result<(), WalError> {
-        self.last_index = self.last_index.max(snapshot.index);
-        self.replay.newest_record = self.replay.newest_record.max(snapshot.index);
+        self.last_index = self.last_index.max(LogIndex(snapshot.index));
+        self.replay.newest_record = self.replay.newest_record.max(LogIndex(snapshot.index));
         if snapshot.index != self.start.index {
             return Ok(());
         }
         if snapshot.term != self.start.term {
             return Err(WalError::SnapshotMismatch {
                 dir: self.dir.into(),
-                index: snapshot.index,
-                expected: self.start.term,
-                found: snapshot.term,
+                index: LogIndex(snapshot.index),
+                expected: Term(self.start.term),
+                found: Term(snapshot.term),
             });
         }
         self.found = Some(snapshot);
@@ -284,7 +291,7 @@ impl State<'_> {
     }
 }
 
-fn check_index(reader: &RecordReader<'_>, at: u64, index: u64) -> Result<(), WalError> {
+fn check_index(reader: &RecordReader<'_>, at: u64, index: LogIndex) -> Result<(), WalError> {
     if index > INDEX_MAX {
         return Err(corrupt(reader, at, format!("an index up to {INDEX_MAX}"), index.to_string()));
     }

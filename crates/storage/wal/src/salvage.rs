@@ -8,6 +8,7 @@ use std::path::Path;
 use bytes::Bytes;
 use disk::{Disk, OpenMode};
 use proto::raftpb::{Entry, HardState};
+use types::{LogIndex, Term};
 
 use crate::WalError;
 use crate::record::{self, Kind, Metadata, Record, WalSnapshot};
@@ -22,7 +23,7 @@ pub struct Salvage {
     /// The last hard state.
     pub hard_state: HardState,
     /// Term and index of the last entry.
-    pub last_entry: (u64, u64),
+    pub last_entry: (Term, LogIndex),
     has_last_state: bool,
     has_last_entry: bool,
 }
@@ -73,11 +74,12 @@ impl Salvage {
             }
             Kind::Entry => {
                 let Entry { term, index, .. } = Entry::decode(record.data).ok()?;
-                (self.last_entry, self.has_last_entry) = ((term, index), true);
+                self.last_entry = (Term(term), LogIndex(index));
+                self.has_last_entry = true;
             }
             Kind::Snapshot => {
                 let WalSnapshot { term, index, .. } = WalSnapshot::decode(&record.data).ok()?;
-                self.last_entry = self.last_entry.max((term, index));
+                self.last_entry = self.last_entry.max((Term(term), LogIndex(index)));
             }
         }
         Some(())

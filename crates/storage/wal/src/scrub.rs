@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 
 use disk::{Disk, OpenMode};
+use types::LogIndex;
 
 use crate::WalError;
 use crate::reader::{Next, RecordReader, Segment};
@@ -52,7 +53,7 @@ impl Scrubber {
             .map_err(|error| WalError::io("open wal segment", &path, error))?;
         file.drop_cache(from, budget_bytes);
         let end = self.segments.is_empty().then_some(self.end);
-        let segment = Segment { file, path, sequence: 0, index: 0 };
+        let segment = Segment { file, path, sequence: 0, index: LogIndex(0) };
         let mut reader = RecordReader::resume(&segment, from, crc, end.unwrap_or(u64::MAX))?;
         loop {
             match reader.next()? {

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use disk::{BlockFile, Disk, OpenMode};
 use proto::raftpb::wire::{self, Reader};
 use proto::raftpb::{DecodeError, Snapshot, SnapshotMetadata};
+use types::{LogIndex, Term};
 
 use crate::record::WalSnapshot;
 use crate::{WalError, names};
@@ -53,7 +54,7 @@ impl SnapStore {
         metadata: &SnapshotMetadata,
         encoded: &[u8],
     ) -> Result<PathBuf, WalError> {
-        let name = names::snap(metadata.term, metadata.index);
+        let name = names::snap(Term(metadata.term), LogIndex(metadata.index));
         let path = self.dir.join(&name);
         let temp = self.dir.join(format!("tmp-{}", name.trim_end_matches(names::SNAP_SUFFIX)));
         let failed = |source| WalError::io("write snapshot", &path, source);
@@ -132,7 +133,7 @@ impl SnapStore {
     ///
     /// # Errors
     /// File system errors.
-    pub fn newest_index(&self) -> Result<Option<u64>, WalError> {
+    pub fn newest_index(&self) -> Result<Option<LogIndex>, WalError> {
         Ok(self.names()?.iter().rev().find_map(|name| names::parse_snap(name)))
     }
 
@@ -140,14 +141,14 @@ impl SnapStore {
     ///
     /// # Errors
     /// File system errors.
-    pub fn count_from(&self, index: u64) -> Result<usize, WalError> {
+    pub fn count_from(&self, index: LogIndex) -> Result<usize, WalError> {
         Ok(self.names()?.iter().filter(|name| names::parse_snap(name) >= Some(index)).count())
     }
 
     /// Returns where the database received with the snapshot at `index` is stored until it is
     /// installed.
     #[must_use]
-    pub fn db_snapshot_path(&self, index: u64) -> PathBuf {
+    pub fn db_snapshot_path(&self, index: LogIndex) -> PathBuf {
         self.dir.join(names::snap_db(index))
     }
 
@@ -163,7 +164,7 @@ impl SnapStore {
     ///
     /// # Errors
     /// File system errors.
-    pub fn release_snap_dbs(&self, index: u64) -> Result<Vec<String>, WalError> {
+    pub fn release_snap_dbs(&self, index: LogIndex) -> Result<Vec<String>, WalError> {
         self.remove_where(|name| names::parse_snap_db(name).is_some_and(|it| it < index))
     }
 

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use disk::{BlockFile, Disk, LockKind, OpenMode};
 use proto::raftpb::{Entry, HardState};
+use types::LogIndex;
 
 use crate::reader::Segment;
 use crate::record::{self, Kind, Metadata, WalSnapshot};
@@ -68,9 +69,9 @@ pub struct Wal {
     hard_state: HardState,
     /// Index of the last appended entry or snapshot; it becomes part of the name of the next
     /// segment.
-    last_index: u64,
+    last_index: LogIndex,
     /// The highest index of a snapshot record. Entries may continue from there too.
-    snapshot_index: u64,
+    snapshot_index: LogIndex,
     failed: bool,
 }
 
@@ -127,11 +128,11 @@ impl Wal {
         options: Options,
     ) -> Result<Self, WalError> {
         let file = create_segment(&*disk, prepared, options)?;
-        let path = dir.join(names::segment(0, 0));
-        let segment = Segment { file, path, sequence: 0, index: 0 };
+        let path = dir.join(names::segment(0, LogIndex(0)));
+        let segment = Segment { file, path, sequence: 0, index: LogIndex(0) };
         let appender = appender_of(&*disk, &segment, prepared, 0, options)?;
         let metadata = metadata.encode();
-        let end = End { offset: 0, crc: 0, tail: Tail::Clean, metadata, last_index: 0 };
+        let end = End { offset: 0, crc: 0, tail: Tail::Clean, metadata, last_index: LogIndex(0) };
         let mut wal = Self::resume(disk, dir, options, vec![segment], appender, end);
         wal.put_head();
         wal.put(Kind::Snapshot, &WalSnapshot::default().encode());
@@ -210,7 +211,7 @@ impl Wal {
     pub fn valid_snapshots_from(
         disk: &dyn Disk,
         dir: &Path,
-        index: u64,
+        index: LogIndex,
     ) -> Result<Vec<WalSnapshot>, WalError> {
         match replay::open_segments(disk, dir, index, OpenMode::Read) {
             Ok(segments) => replay::snapshots(&segments),
@@ -234,12 +235,12 @@ impl Wal {
         self.check_usable()?;
         for entry in entries {
             let last = self.last_index.max(self.snapshot_index);
-            assert!(entry.index <= last + 1, "entry {} leaves a gap after {last}", entry.index);
+            assert!(entry.index <= last.0 + 1, "entry {} leaves a gap after {last}", entry.index);
             self.fields.clear();
             entry.encode_head_into(&mut self.fields);
             let parts = [&self.fields[..], &entry.data];
             self.crc = record::put_record(self.appender.queue(), self.crc, Kind::Entry, &parts);
-            self.last_index = entry.index;
+            self.last_index = LogIndex(entry.index);
         }
         if let Some(state) = hard_state.filter(|state| !state.is_empty()) {
             self.fields.clear();
@@ -273,11 +274,11 @@ impl Wal {
     pub fn save_snapshot(&mut self, snapshot: &WalSnapshot) -> Result<(), WalError> {
         self.check_usable()?;
         if snapshot.index > 0 && snapshot.conf_state.is_none() {
-            return Err(WalError::SnapshotWithoutConfState { index: snapshot.index });
+            return Err(WalError::SnapshotWithoutConfState { index: LogIndex(snapshot.index) });
         }
         self.put(Kind::Snapshot, &snapshot.encode());
-        self.last_index = self.last_index.max(snapshot.index);
-        self.snapshot_index = self.snapshot_index.max(snapshot.index);
+        self.last_index = self.last_index.max(LogIndex(snapshot.index));
+        self.snapshot_index = self.snapshot_index.max(LogIndex(snapshot.index));
         self.flush(true)
     }
 
@@ -286,7 +287,7 @@ impl Wal {
     ///
     /// # Errors
     /// When an earlier operation failed.
-    pub fn release_to(&mut self, index: u64) -> Result<(), WalError> {
+    pub fn release_to(&mut self, index: LogIndex) -> Result<(), WalError> {
         self.check_usable()?;
         let first_above = self.segments.iter().position(|segment| segment.index >= index);
         let last = self.segments.len() - 1;
@@ -356,7 +357,7 @@ impl Wal {
             metadata: end.metadata,
             hard_state: HardState::default(),
             last_index: end.last_index,
-            snapshot_index: 0,
+            snapshot_index: LogIndex(0),
             failed: false,
         }
     }
@@ -412,7 +413,7 @@ impl Wal {
         tail.file
             .set_len(self.tail_bytes())
             .map_err(|source| WalError::io("truncate wal segment", &tail.path, source))?;
-        let (sequence, index) = (tail.sequence + 1, self.last_index + 1);
+        let (sequence, index) = (tail.sequence + 1, self.last_index.next());
         self.dirty = true;
         self.sync_tail()?;
         remove_stale_next_segments(&*self.disk, &self.dir)?;
@@ -455,7 +456,7 @@ fn remove_unfinished(disk: &dyn Disk, dir: &Path) {
     let mut name = dir.file_name().unwrap_or_default().to_os_string();
     name.push(".tmp");
     let unfinished = dir.with_file_name(name);
-    let first = names::segment(0, 0);
+    let first = names::segment(0, LogIndex(0));
     if disk.list(&unfinished).is_ok_and(|names| names.iter().all(|name| *name == first)) {
         let _ = disk.remove_dir_all(&unfinished);
     }

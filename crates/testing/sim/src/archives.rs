@@ -11,7 +11,7 @@ use member::{ArchiveOptions, ArchivePace};
 use membership::Membership;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use types::NodeId;
+use types::{LogIndex, NodeId};
 
 use crate::schedule::Event;
 use crate::store::SimStore;
@@ -112,10 +112,9 @@ impl Archives {
     fn reader_of(&self, history: &History) -> Reader {
         let is_named = |key: &usize| {
             self.key.is_some()
-                && history
-                    .labels
-                    .keys()
-                    .is_none_or(|(keys, from)| from > 0 || keys == sealer(*key).fingerprint())
+                && history.labels.keys().is_none_or(|(keys, from)| {
+                    from > LogIndex(0) || keys == sealer(*key).fingerprint()
+                })
         };
         let secrets: Vec<_> = (0..KEYS.len()).filter(is_named).map(|key| KEYS[key].1).collect();
         Reader {
@@ -210,7 +209,7 @@ impl World {
         let can_write =
             |id: &NodeId| self.has_archive(*id) && !(is_encrypted && lacks_recipient(*id));
         membership.members.keys().any(can_write)
-            && self.spans().iter().all(|span| span.end.index < self.oracles.archived.last())
+            && self.spans().iter().all(|span| span.end.index.0 < self.oracles.archived.last())
     }
 
     /// Checks what members and object names claim about the archive. The store must be available.
@@ -218,7 +217,7 @@ impl World {
         let Some(archives) = &self.archives else { return Ok(()) };
         let histories = self.histories();
         let spans: Vec<_> = histories.iter().flat_map(History::spans).collect();
-        let reached = spans.iter().map(|span| span.end.index).max().unwrap_or(0);
+        let reached = spans.iter().map(|span| span.end.index.0).max().unwrap_or(0);
         let now = Duration::from_micros(self.schedule.now_us());
         let names = archives.store.names();
         let pace = &archives.options.pace;
@@ -246,7 +245,7 @@ impl World {
         };
         match Plan::new(&reader, &histories, Target::End) {
             Ok(plan)
-                if !oracle.is_same_state(plan.last, reached)
+                if !oracle.is_same_state(plan.last.0, reached)
                     && plan.history().out_of_reach().is_none() =>
             {
                 let detail = format!("a restore takes {:?} of {spans:?}", plan.span);

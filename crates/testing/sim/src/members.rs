@@ -15,7 +15,7 @@ use member::steps::{Attributes, Setup};
 use member::{ArchiveOptions, Paths, Timing};
 use proto::raftpb::Snapshot;
 use simdisk::SimDisk;
-use types::NodeId;
+use types::{LogIndex, NodeId};
 use wal::snap::SnapStore;
 use wal::{Replay, Wal, WalSnapshot};
 
@@ -192,7 +192,11 @@ impl Member {
         let snaps = SnapStore::new(fork.clone(), &paths.snap);
         // Corruption in a segment before the newest snapshot does not matter.
         let valid = Wal::valid_snapshots(fork.as_ref(), &paths.wal).or_else(|_| {
-            Wal::valid_snapshots_from(fork.as_ref(), &paths.wal, snaps.newest_index()?.unwrap_or(0))
+            Wal::valid_snapshots_from(
+                fork.as_ref(),
+                &paths.wal,
+                snaps.newest_index()?.unwrap_or(LogIndex(0)),
+            )
         });
         let valid = valid.map_err(text)?;
         let snapshot = snaps.load_newest(&valid).map_err(text)?;

@@ -15,7 +15,7 @@ use member::steps::FatalError;
 use planted::Bug;
 use proto::raftpb::{Message, MessageType};
 use rand::Rng;
-use types::NodeId;
+use types::{LogIndex, NodeId};
 use wal::snap::SnapStore;
 
 use crate::Violation;
@@ -160,10 +160,10 @@ impl World {
             return self.snapshot_sent(sender, process.id, false);
         };
         let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
-        let target = snaps(running).db_snapshot_path(index);
+        let target = snaps(running).db_snapshot_path(LogIndex(index));
         let disk = running.service.shared.options.disk.clone();
         if Bug::SecondSnapshot.is_on() {
-            drop(snaps(running).release_snap_dbs(u64::MAX));
+            drop(snaps(running).release_snap_dbs(LogIndex(u64::MAX)));
         }
         if let Err(error) = finish_image(disk.as_ref(), temporary, &target) {
             return self.receiving_failed(sender, process, &error);

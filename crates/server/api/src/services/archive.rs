@@ -50,7 +50,7 @@ pub(crate) async fn base(call: &mut Call, _: ArchiveBaseRequest) -> Result<Archi
     let base = written.map_err(|cause| Error::new(GrpcCode::FailedPrecondition, cause))?;
     Ok(ArchiveBaseResponse {
         revision: base.revision.cast_signed(),
-        index: base.index.cast_signed(),
+        index: base.index.0.cast_signed(),
         unix_ms: base.unix_ms.cast_signed(),
     })
 }

@@ -31,7 +31,7 @@ pub(super) fn record_without_tree(
         return Ok(None);
     }
     let (disk, dir, from) = (options.disk.as_ref(), &options.paths.wal, with_tree.unwrap_or(0));
-    let mut records = Wal::valid_snapshots_from(disk, dir, from)?;
+    let mut records = Wal::valid_snapshots_from(disk, dir, LogIndex(from))?;
     if records.is_empty() {
         records = Wal::valid_snapshots(disk, dir)?;
     }

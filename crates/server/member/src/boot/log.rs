@@ -61,7 +61,7 @@ fn open_at_newest_file(options: &Options, snaps: &SnapStore) -> Result<Option<Op
         Err(_) => return Ok(None),
     };
     let Replay { snapshot, hard_state, newest_record, .. } = &log.replay;
-    Ok((snapshot.index == *newest_record && snapshot.index <= hard_state.commit).then_some(log))
+    Ok((snapshot.index == newest_record.0 && snapshot.index <= hard_state.commit).then_some(log))
 }
 
 fn open_at(options: &Options, snapshot: Option<Snapshot>) -> Result<OpenLog, WalError> {

@@ -88,7 +88,6 @@ impl Damaged {
     /// File system errors.
     pub fn begin_repair(&self, options: &Options, peers: &Peers) -> Result<(), BootError> {
         let Salvage { hard_state: HardState { term, vote, .. }, last_entry, .. } = self.salvage;
-        let last_entry = (Term(last_entry.0), LogIndex(last_entry.1));
         // An earlier repair may be unfinished.
         let earlier = Promises::read(options, FETCHING)?.filter(|it| it.identity == self.identity);
         let promises = Promises {

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use archive::{BaseId, HistoryId, Retention, StoreError};
 use planted::Bug;
+use types::LogIndex;
 
 use super::asker::{Asked, Asker};
 use super::{FatalError, Next, Step};
@@ -44,7 +45,7 @@ pub struct Bases {
     retry_at: Instant,
     chain: ChainReport,
     /// The last index that the segments cover.
-    appended: u64,
+    appended: LogIndex,
     /// The size of all entries archived since the start, before compression.
     entry_bytes: u64,
     bases_written: u64,
@@ -65,7 +66,7 @@ struct Schedule {
     base_at_bytes: u64,
     /// The next digest is due at this time, if there are entries after this index.
     digest_at: Instant,
-    digest_index: u64,
+    digest_index: LogIndex,
     retention: Option<Retention>,
     expiry_at: Instant,
     rivals: RivalCheck,
@@ -87,7 +88,7 @@ impl Bases {
             schedule: None,
             retry_at: shared.clock.now(),
             chain: ChainReport::default(),
-            appended: 0,
+            appended: LogIndex(0),
             entry_bytes: 0,
             bases_written: 0,
         }
@@ -99,7 +100,7 @@ impl Bases {
             own_base: None,
             base_at_bytes: self.next_base_bytes(),
             digest_at: self.next_digest_time(),
-            digest_index: 0,
+            digest_index: LogIndex(0),
             retention: self.options.retention.map(|it| Retention::new(history, millis(it))),
             expiry_at: self.shared.clock.now(),
             rivals: RivalCheck::new(history, self.shared.clock.now()),
@@ -180,7 +181,7 @@ impl Bases {
         schedule.digest_index = id.index;
         self.shared.archiving.report(Work::Bases, None);
         if content == Content::Base {
-            tracing::info!(%history, index = id.index, "wrote a base to the archive");
+            tracing::info!(%history, index = id.index.0, "wrote a base to the archive");
             schedule.own_base = Some(id);
             schedule.base_at_bytes = self.next_base_bytes();
             // This comes first, so that no state is called safe without it.

@@ -48,8 +48,8 @@ impl Step for Fetch {
         match self.lookups.entry(to).or_default().read(
             disk,
             dir,
-            (first.0..=last.0, usize::MAX),
-            settled.0,
+            (first..=last, usize::MAX),
+            settled,
         ) {
             Ok(None) => self.requests.push_back(request),
             Ok(Some(entries)) => host.send(Input::Fetched(request, entries).into()),

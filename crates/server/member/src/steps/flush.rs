@@ -175,7 +175,7 @@ impl Flush {
         // The old engine locks the file.
         (self.engine, self.flushed) = (None, None);
         let options = &self.shared.options;
-        let (received, db) = (self.snaps.db_snapshot_path(index.0), options.paths.db());
+        let (received, db) = (self.snaps.db_snapshot_path(index), options.paths.db());
         let io = |source| bolt::BoltError::Io { path: received.clone(), source };
         options.disk.rename(&received, &db).map_err(io)?;
         options.disk.sync_dir(&options.paths.snap).map_err(io)?;

@@ -135,7 +135,7 @@ impl Log {
         }
         stats.wal_bytes.set(self.wal.written_bytes());
         if let Some(index) = group.release {
-            self.wal.release_to(index.0)?;
+            self.wal.release_to(index)?;
         }
         if let Some(number) = group.last {
             host.observe(Observed::Synced(number));
@@ -175,7 +175,7 @@ impl Step for Log {
     }
 
     fn finish(&mut self, _: &dyn Host) -> Result<(), FatalError> {
-        if let Err(error) = self.stop.save(self.shared.raft.committed().0) {
+        if let Err(error) = self.stop.save(self.shared.raft.committed()) {
             tracing::warn!(%error, "failed to record the clean stop");
         }
         Ok(())

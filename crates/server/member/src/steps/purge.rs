@@ -95,11 +95,11 @@ fn purge_files(
     if options.max_snapshots > 0 {
         // Keep all files from `recorded` on: after a crash, the later ones may have no record in
         // the log.
-        let max = limit(options.max_snapshots).max(snaps.count_from(recorded.0)?);
+        let max = limit(options.max_snapshots).max(snaps.count_from(recorded)?);
         log_names(&wal::purge_snaps(disk, &options.paths.snap, ".snap", max)?);
     }
     // Keep all later databases, because raft may have accepted any of them.
-    log_names(&snaps.release_snap_dbs(recorded.0)?);
+    log_names(&snaps.release_snap_dbs(recorded)?);
     Ok(())
 }
 
@@ -118,7 +118,7 @@ mod tests {
         let (disk, paths) = (simdisk::SimDisk::new(0).disk(), disk::Paths::new("/".as_ref(), None));
         disk.create_dir_all(&paths.snap).unwrap();
         let snaps = SnapStore::new(disk.clone(), &paths.snap);
-        let files = [10, 20, 30, 40].map(|index| snaps.db_snapshot_path(index));
+        let files = [10, 20, 30, 40].map(|index| snaps.db_snapshot_path(LogIndex(index)));
         files.iter().for_each(|it| drop(disk.open(it, disk::OpenMode::CreateNew).unwrap()));
         for index in [10, 15, 20] {
             let mut snapshot = proto::raftpb::Snapshot::default();
@@ -128,7 +128,7 @@ mod tests {
         let options = Options::alone(disk.clone(), paths, membership::ClusterVersion::new(3, 5));
         purge_files(&Options { max_snapshots: 1, ..options }, LogIndex(15), drop).unwrap();
         assert_eq!(files.map(|it| disk.exists(&it).unwrap()), [false, true, true, true]);
-        assert_eq!([0, 15].map(|index| snaps.count_from(index).unwrap()), [2, 2]);
+        assert_eq!([0, 15].map(|index| snaps.count_from(LogIndex(index)).unwrap()), [2, 2]);
     }
 
     #[test]

@@ -65,7 +65,7 @@ impl Snapshots {
             (Options::clone(&self.shared.options), self.shared.raft.first_index());
         if options.max_wals > 0 {
             // If the directory cannot be listed, the purge reports that.
-            let needed = wal::segments_from(options.disk.as_ref(), &options.paths.wal, first.0);
+            let needed = wal::segments_from(options.disk.as_ref(), &options.paths.wal, first);
             options.max_wals = options.max_wals.max(needed.unwrap_or(0) as u64);
         }
         options
@@ -82,8 +82,12 @@ impl Snapshots {
         host.send(Input::Compact(LogIndex(index.saturating_sub(kept))).into());
         host.send(Message::Apply(ToApply::SnapshotSaved(self.newest, bytes)));
         let options = &self.shared.options;
-        wal::drop_cached(options.disk.as_ref(), &options.paths.wal, previous..index);
-        self.snaps.release_snap_dbs(index).map(drop)
+        wal::drop_cached(
+            options.disk.as_ref(),
+            &options.paths.wal,
+            LogIndex(previous)..LogIndex(index),
+        );
+        self.snaps.release_snap_dbs(LogIndex(index)).map(drop)
     }
 }
 

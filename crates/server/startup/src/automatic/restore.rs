@@ -17,7 +17,7 @@ use datadir::restore::{self, InitialMembers, RAISE_DEFAULT};
 use disk::Disk;
 use joining::{Identity, Plan, RestorePoint, Source};
 use osdisk::OsDisk;
-use types::NodeId;
+use types::{LogIndex, NodeId};
 
 use crate::secrets::Secrets;
 
@@ -107,7 +107,7 @@ fn archived_state(config: &Config, all: &[History]) -> Result<RestorePoint> {
     plan.head()?;
     let history = plan.span.history;
     let point = restore_point(config, all, Label::Restored(history.cluster, plan.last))?;
-    Ok(RestorePoint { history: history.to_string(), index: plan.last.into(), ..point })
+    Ok(RestorePoint { history: history.to_string(), index: plan.last, ..point })
 }
 
 /// Returns what all restores have in common. Fails if a flag asks for a state from which an
@@ -138,7 +138,7 @@ fn restore_point(config: &Config, histories: &[History], origin: Label) -> Resul
     Ok(RestorePoint {
         snapshot: None,
         history: String::new(),
-        index: types::LogIndex(0),
+        index: LogIndex(0),
         revision_seen: histories.iter().map(|it| it.end.revision).max().unwrap_or(0),
         unix_ms: now_ms(),
     })
@@ -205,7 +205,7 @@ fn replay(config: &Config, point: &RestorePoint, file: &Path) -> Result<()> {
     let reader = reader(config)?;
     let mut histories = History::all(&*reader.store)?;
     histories.retain(|history| history.id.to_string() == point.history);
-    let mut objects = archive::Plan::new(&reader, &histories, Target::Index(point.index.0))?;
+    let mut objects = archive::Plan::new(&reader, &histories, Target::Index(point.index))?;
     // An interrupted attempt may have left it.
     drop(OsDisk.remove_file(file));
     let options =
@@ -219,7 +219,7 @@ fn replay(config: &Config, point: &RestorePoint, file: &Path) -> Result<()> {
 }
 
 /// Returns the last entry that a recovery from corrupt data would have.
-pub(super) fn salvageable(config: &Config) -> Result<u64> {
+pub(super) fn salvageable(config: &Config) -> Result<LogIndex> {
     Ok(Found::salvage(&(Arc::new(OsDisk) as _), &config.flags.data_dir)?.last_index)
 }
 

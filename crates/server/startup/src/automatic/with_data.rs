@@ -73,9 +73,9 @@ impl Automatic {
         ports: &[PeerPort],
     ) -> Result<Option<Ending>, StartError> {
         let (id, _) = self.volume.identify(rand::random()).map_err(volume_error)?;
-        let salvageable = self.blocking(restore::salvageable).await.unwrap_or(0);
+        let salvageable = self.blocking(restore::salvageable).await.unwrap_or_default();
         let last_id = self.volume.state().map_err(volume_error)?.last_id;
-        let damaged = Damaged::new(self.resident(id), last_id, &error, salvageable.into());
+        let damaged = Damaged::new(self.resident(id), last_id, &error, salvageable);
         let damaged = Arc::new(Mutex::new(damaged));
         let replying = Arc::clone(&damaged);
         let _peers = self.serve_peers(

@@ -1,5 +1,7 @@
 //! Drills, and the operator's choice.
 
+use types::LogIndex;
+
 use super::{Archive, HISTORY};
 use crate::{Error, History, HistoryId, Label, Labels, Target, choose, rivals};
 
@@ -13,9 +15,11 @@ impl Archive {
     /// Restores an entry of production at an address, and runs it for 30 s from the second `began`.
     fn start_copy(&self, index: u64, address: u64, began: u64) -> HistoryId {
         let id = HistoryId { unix_ms: began * 1_000, cluster: types::ClusterId(began), random: 1 };
-        for label in
-            [Label::Began(1), Label::Restored(HISTORY.cluster, index), Label::Address(address, 0)]
-        {
+        for label in [
+            Label::Began(1),
+            Label::Restored(HISTORY.cluster, LogIndex(index)),
+            Label::Address(address, 0),
+        ] {
             self.label(&id, label);
         }
         self.base(&id, began);
@@ -32,7 +36,7 @@ impl Archive {
     #[track_caller]
     fn assert_winner(&self, winner: Option<HistoryId>) {
         let all = History::all(&*self.store).unwrap();
-        let end = all.iter().find(|it| Some(it.id) == winner).map(|it| it.end.index);
+        let end = all.iter().find(|it| Some(it.id) == winner).map(|it| it.end.index.0);
         assert_eq!(self.restore(Target::End).map(|it| it.1), end.ok_or(Error::Ambiguous));
         for History { id, .. } in all {
             assert_eq!(rivals(&*self.store, id).unwrap().is_empty(), Some(id) == winner);
@@ -57,7 +61,7 @@ fn no_target_takes_a_rejected_history() {
     let archive = Archive::production();
     archive.start_copy(50, 2, 60);
     archive.choose(0);
-    for target in [Target::Time(70_000), Target::Revision(70), Target::Index(70)] {
+    for target in [Target::Time(70_000), Target::Revision(70), Target::Index(LogIndex(70))] {
         assert_eq!(archive.restore(target), Err(Error::NotCovered));
     }
 }

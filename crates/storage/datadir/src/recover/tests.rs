@@ -6,6 +6,7 @@ use disk::Paths;
 use membership::ClusterVersion;
 use runtime::boot;
 use simdisk::SimDisk;
+use types::{LogIndex, Term};
 
 use super::*;
 use crate::v2::tests::Running;
@@ -15,9 +16,9 @@ fn found(term: u64, last_index: u64, member: Option<&str>) -> Found {
         path: PathBuf::new(),
         wal_dir: None,
         member: member.map(str::to_owned),
-        term,
-        last_index,
-        commit_index: last_index,
+        term: Term(term),
+        last_index: LogIndex(last_index),
+        commit_index: LogIndex(last_index),
         revision: Revision(1),
         keys: 0,
         is_behind: false,
@@ -64,8 +65,8 @@ fn a_recovered_cluster_has_all_data() {
         let sim = member.stop();
         let (disk, before) = (sim.disk(), files(&sim));
         let source = Found::read(&disk, Path::new("/d"), None).unwrap();
-        assert_eq!((source.member.as_deref(), source.term), (Some("m"), 2));
-        assert_eq!((source.last_index, source.is_behind), (6, !is_flushed));
+        assert_eq!((source.member.as_deref(), source.term), (Some("m"), Term(2)));
+        assert_eq!((source.last_index, source.is_behind), (LogIndex(6), !is_flushed));
 
         let recovery = Recovery::begin(&disk, Path::new("/new")).unwrap();
         let urls = ["http://new:2380".to_owned()];

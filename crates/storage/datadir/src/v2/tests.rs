@@ -10,6 +10,7 @@ use proto::raftpb::{ConfChange, ConfChangeType};
 use proto::v2_request::V2Request;
 use runtime::boot;
 use simdisk::SimDisk;
+use types::{LogIndex, Term};
 
 use super::*;
 use crate::V2State;
@@ -150,7 +151,7 @@ fn a_running_member_is_left_alone() {
     assert_eq!(notes, [ABOUT_MEMBERS[0], ABOUT_MEMBERS[1], "ignoring v3 raft entry"]);
     assert!(files(&member.sim, "/d") == before);
     let (past, state) = read(&member.sim, "/b");
-    assert_eq!((past.start(), past.entries.len()), ((member.last, 2), 0));
+    assert_eq!((past.start(), past.entries.len()), ((LogIndex(member.last), Term(2)), 0));
     assert_ne!(past.metadata.node_id, MEMBER);
     let files = state.tree.files("/1");
     let expected = [("/1/dir/last", "2"), ("/1/early", "1")];
@@ -194,7 +195,7 @@ fn a_v3_backup_includes_the_log_after_the_database() {
     let (past, state) = read(&member.sim, "/b");
     let late = |state: &V2State| state.tree.get("/1/late", false, false).unwrap().node;
     assert_eq!(late(&state), late(&read(&member.sim, "/d").1));
-    assert_eq!(past.start(), (flushed, 2));
+    assert_eq!(past.start(), (LogIndex(flushed), Term(2)));
     let lengths: Vec<bool> = past.entries.iter().map(|entry| entry.data.is_empty()).collect();
     assert_eq!(lengths, [false, true, true]);
     assert_eq!(state.tree.files("/1").len(), 2);
@@ -247,7 +248,7 @@ fn a_database_without_any_entry_is_enough() {
     let member = Running::start();
     backed_up(&member.sim, &to("/b", true)).unwrap();
     let (past, state) = read(&member.sim, "/b");
-    assert_eq!((past.start(), past.entries.len()), ((member.last, 2), 0));
+    assert_eq!((past.start(), past.entries.len()), ((LogIndex(member.last), Term(2)), 0));
     assert_eq!(state.tree.files("/1"), read(&member.sim, "/d").1.tree.files("/1"));
 }
 

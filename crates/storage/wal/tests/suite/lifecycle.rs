@@ -1,6 +1,7 @@
 //! The life cycle of a log: creation, many segments, purge, and the errors that stop it.
 
 use proptest::prelude::*;
+use types::{LogIndex, Term};
 use wal::{Options, Wal, WalError, WalSnapshot};
 
 use crate::support::*;
@@ -157,9 +158,12 @@ fn wrong_starts_are_refused() {
     drop(wal);
     let open_at =
         |index, term| error_of(Wal::open(sim.disk(), dir(), snapshot(index, term), SMALL));
-    assert!(matches!(open_at(7, 1), WalError::SnapshotNotFound { index: 7, .. }));
+    assert!(matches!(open_at(7, 1), WalError::SnapshotNotFound { index: LogIndex(7), .. }));
     let error = open_at(8, 2);
-    assert!(matches!(error, WalError::SnapshotMismatch { expected: 2, found: 1, .. }), "{error}");
+    assert!(
+        matches!(error, WalError::SnapshotMismatch { expected: Term(2), found: Term(1), .. }),
+        "{error}"
+    );
 }
 
 #[test]
@@ -179,7 +183,7 @@ fn snapshot_record_needs_a_configuration() {
     let sim = fresh(1);
     let mut wal = create(&sim, SMALL);
     let error = error_of(wal.save_snapshot(&WalSnapshot { index: 1, term: 1, conf_state: None }));
-    assert!(matches!(error, WalError::SnapshotWithoutConfState { index: 1 }));
+    assert!(matches!(error, WalError::SnapshotWithoutConfState { index: LogIndex(1) }));
     wal.flush(true).unwrap();
 }
 
@@ -230,18 +234,18 @@ fn purge_takes_what_was_released() {
     let disk = sim.disk();
     assert_eq!(wal::purge(&*disk, dir(), 2, drop).unwrap(), Vec::<String>::new());
     // Segments start at 0, 7, 13, 19, 25, 31; the one that starts at 19 is kept.
-    wal.release_to(20).unwrap();
+    wal.release_to(LogIndex(20)).unwrap();
     let removed = wal::purge(&*disk, dir(), 2, drop).unwrap();
     assert_eq!(removed.len(), 3, "{removed:?}");
     assert_eq!(list(&*disk)[0], "0000000000000003-0000000000000013.wal");
-    wal.release_to(1000).unwrap();
+    wal.release_to(LogIndex(1000)).unwrap();
     assert_eq!(wal::purge(&*disk, dir(), 0, drop).unwrap().len(), 2);
     assert_eq!(list(&*disk).len(), 1);
     wal.append(&[entry(1, 31, "x")], None).unwrap();
     wal.flush(true).unwrap();
     drop(wal);
     let error = error_of(open(&sim, SMALL));
-    assert!(matches!(error, WalError::SegmentNotFound { index: 0, .. }), "{error}");
+    assert!(matches!(error, WalError::SegmentNotFound { index: LogIndex(0), .. }), "{error}");
 }
 
 #[test]
@@ -265,7 +269,7 @@ fn full_disk_names_the_file_and_fails_the_log() {
     assert!(matches!(error, WalError::NoSpace { .. }));
     assert!(matches!(error_of(wal.flush(true)), WalError::Failed { .. }));
     assert!(matches!(error_of(wal.append(&[], None)), WalError::Failed { .. }));
-    assert!(matches!(error_of(wal.release_to(1)), WalError::Failed { .. }));
+    assert!(matches!(error_of(wal.release_to(LogIndex(1))), WalError::Failed { .. }));
     assert!(matches!(error_of(wal.save_snapshot(&snapshot(1, 1))), WalError::Failed { .. }));
     drop(wal);
     sim.set_space_limit(u64::MAX);

@@ -2,6 +2,7 @@
 
 use proto::raftpb::Entry;
 use simdisk::SimDisk;
+use types::{LogIndex, Term};
 use wal::{Lookup, Options, Wal, WalError};
 
 use crate::support::*;
@@ -13,9 +14,12 @@ fn read(
     settled: u64,
 ) -> Result<Vec<Entry>, WalError> {
     loop {
-        if let Some(entries) =
-            lookup.read(&*sim.disk(), dir(), (first..=last, usize::MAX), settled)?
-        {
+        if let Some(entries) = lookup.read(
+            &*sim.disk(),
+            dir(),
+            (LogIndex(first)..=LogIndex(last), usize::MAX),
+            Term(settled),
+        )? {
             return Ok(entries);
         }
     }
@@ -94,8 +98,8 @@ fn entries_that_are_purged_corrupt_or_skipped_are_errors() {
     assert!(read(&mut lookup, &sim, (55, 56), 1).is_err());
 
     let names = list(&*disk);
-    assert_eq!(wal::segments_from(&*disk, dir(), 1).unwrap(), names.len());
-    assert_eq!(wal::segments_from(&*disk, dir(), 55).unwrap(), 1);
+    assert_eq!(wal::segments_from(&*disk, dir(), LogIndex(1)).unwrap(), names.len());
+    assert_eq!(wal::segments_from(&*disk, dir(), LogIndex(55)).unwrap(), 1);
     disk.remove_file(&dir().join(&names[0])).unwrap();
     assert!(read(&mut lookup, &sim, (1, 2), 1).is_err());
     assert_eq!(read(&mut lookup, &sim, (12, 30), 1).unwrap().len(), 19);

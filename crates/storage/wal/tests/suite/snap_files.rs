@@ -6,6 +6,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use proto::raftpb::{ConfState, Snapshot, SnapshotMetadata};
 use simdisk::SimDisk;
+use types::LogIndex;
 use wal::snap::{SnapStore, encode_file};
 use wal::{WalError, WalSnapshot, purge_snaps};
 
@@ -98,18 +99,18 @@ fn unusable_files_are_set_aside() {
 fn leftovers_and_old_databases_are_removed() {
     let (sim, store) = fresh(1);
     let db = |index| store.db_snapshot_path(index);
-    assert_eq!(db(51), PathBuf::from("/member/snap/0000000000000033.snap.db"));
+    assert_eq!(db(LogIndex(51)), PathBuf::from("/member/snap/0000000000000033.snap.db"));
     for index in [10, 20, 30] {
-        put_file(&sim.disk(), &db(index), b"db");
+        put_file(&sim.disk(), &db(LogIndex(index)), b"db");
     }
     for name in ["tmp123", "db.tmp.456", "db", "x.broken"] {
         put_file(&sim.disk(), &dir().join(name), b"x");
     }
     assert_eq!(store.remove_temp_files().unwrap(), ["db.tmp.456", "tmp123"]);
-    assert_eq!(store.release_snap_dbs(20).unwrap(), ["000000000000000a.snap.db"]);
+    assert_eq!(store.release_snap_dbs(LogIndex(20)).unwrap(), ["000000000000000a.snap.db"]);
     assert_eq!(sim.disk().list(dir()).unwrap().len(), 4);
     assert_eq!(purge_snaps(&*sim.disk(), dir(), ".snap.db", 1).unwrap().len(), 1);
-    assert!(sim.disk().exists(&db(30)).unwrap());
+    assert!(sim.disk().exists(&db(LogIndex(30))).unwrap());
 }
 
 #[test]
@@ -118,11 +119,11 @@ fn purge_keeps_the_newest() {
     for index in 1..=8 {
         store.save(&snapshot(1, index)).unwrap();
     }
-    put_file(&sim.disk(), &store.db_snapshot_path(1), b"db");
+    put_file(&sim.disk(), &store.db_snapshot_path(LogIndex(1)), b"db");
     let removed = purge_snaps(&*sim.disk(), dir(), ".snap", 5).unwrap();
     assert_eq!(removed.len(), 3);
     assert_eq!(store.names().unwrap()[0], "0000000000000001-0000000000000004.snap");
-    assert!(sim.disk().exists(&store.db_snapshot_path(1)).unwrap());
+    assert!(sim.disk().exists(&store.db_snapshot_path(LogIndex(1))).unwrap());
 }
 
 proptest! {

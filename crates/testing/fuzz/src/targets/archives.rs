@@ -11,7 +11,7 @@ use archive::{
 use bytes::Bytes;
 use prost::Message as _;
 use proto::stamp::{self, Author};
-use types::ClusterId;
+use types::{ClusterId, LogIndex};
 
 use crate::fields::{part, parts, uint};
 
@@ -22,7 +22,7 @@ const COMPRESSED: u32 = 2;
 /// The field of an object that is stored as it is.
 const VERBATIM: u32 = 3;
 const HISTORY: HistoryId = HistoryId { unix_ms: 1, cluster: ClusterId(7), random: 1 };
-const BASE: BaseId = BaseId { index: 1, revision: 1, unix_ms: 1, writer: 1 };
+const BASE: BaseId = BaseId { index: LogIndex(1), revision: 1, unix_ms: 1, writer: 1 };
 
 pub(super) fn archives() -> Vec<Vec<u8>> {
     let base = format!("{HISTORY}/bases/{BASE}");
@@ -62,7 +62,8 @@ pub(super) fn read_archive(input: &[u8]) -> Option<()> {
     archive::Retention::new(HISTORY, 1).expire(&*store, &BASE, &|| 0).ok()?;
     let reader = Reader { store, identities: Identities::default(), ahead: 0 };
     let findings = archive::verify(&reader, &histories, &mut |_, _| {}).ok()?;
-    let targets = [Target::End, Target::Time(65_000), Target::Revision(4), Target::Index(4)];
+    let targets =
+        [Target::End, Target::Time(65_000), Target::Revision(4), Target::Index(LogIndex(4))];
     let target = targets[crc32c::crc32c(input) as usize % targets.len()];
     let restored = restore(&Plan::new(&reader, &histories, target).ok()?);
     if findings.problems.is_empty() && findings.unopened == 0 {
@@ -74,7 +75,7 @@ pub(super) fn read_archive(input: &[u8]) -> Option<()> {
 fn restore(plan: &Plan<'_>) -> Result<(), Error> {
     plan.head()?;
     plan.parts::<Error>(|_| Ok(()))?;
-    let mut last = plan.start().1.index;
+    let mut last = plan.start().1.index.0;
     plan.entries::<Error>(|entries| {
         for entry in entries {
             assert_eq!(entry.index, last + 1);
@@ -82,7 +83,7 @@ fn restore(plan: &Plan<'_>) -> Result<(), Error> {
         }
         Ok(ControlFlow::Continue(()))
     })?;
-    assert_eq!(last, plan.last);
+    assert_eq!(last, plan.last.0);
     Ok(())
 }
 
@@ -109,9 +110,14 @@ fn segment(first: u64, last: u64) -> (String, Vec<u8>) {
         stamp::append(&mut data, mark(index).until_ms, &Author::default());
         ArchivedEntry { term: 2, is_conf_change: false, data: data.into() }
     };
-    let id = SegmentId { first, end: mark(last), link: entry(last).link(last), group: 0 };
+    let id = SegmentId {
+        first: LogIndex(first),
+        end: mark(last),
+        link: entry(last).link(LogIndex(last)),
+        group: 0,
+    };
     let segment = Segment {
-        previous: entry(first - 1).link(first - 1),
+        previous: entry(first - 1).link(LogIndex(first - 1)),
         seen: vec![Seen { index: last, unix_ms: id.end.until_ms, ..Seen::default() }],
         entries: (first..=last).map(entry).collect(),
     };
@@ -119,7 +125,7 @@ fn segment(first: u64, last: u64) -> (String, Vec<u8>) {
 }
 
 fn mark(index: u64) -> Mark {
-    Mark { index, until_ms: index * 10_000, revision: index }
+    Mark { index: LogIndex(index), until_ms: index * 10_000, revision: index }
 }
 
 /// A store that ignores changes.

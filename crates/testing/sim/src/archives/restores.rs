@@ -35,7 +35,7 @@ impl World {
         let Some(&RestorableRange { base, end, .. }) = history.spans().choose(rng) else {
             return Ok(());
         };
-        let index = rng.random_range(base.index..=end.index);
+        let index = rng.random_range(base.index.0..=end.index.0);
         let target = match rng.random_range(0..5) {
             0 | 1 if !has_true_clocks => Target::Time(self.oracles.archived.true_time(index)),
             0 if base.unix_ms <= end.until_ms => {
@@ -43,7 +43,7 @@ impl World {
             }
             2 => Target::Revision(rng.random_range(base.revision..=end.revision)),
             3 => return self.check_drill(&reader, history),
-            _ => Target::Index(index),
+            _ => Target::Index(LogIndex(index)),
         };
         let mut plan = match Plan::new(&reader, std::slice::from_ref(history), target) {
             Err(Error::NotCovered | Error::UnclearTime(..))
@@ -69,7 +69,7 @@ impl World {
                 self.stats.add("restores to a time despite wrong clocks", 1);
                 self.oracles.archived.check_cut_by_stamps(unix_ms, &plan)?;
             }
-            Target::Index(index) if index == state.index => {}
+            Target::Index(index) if index.0 == state.index => {}
             Target::Revision(revision) if revision == state.revision.cast_unsigned() => {}
             _ => {
                 return Err(Violation::new(
@@ -107,7 +107,7 @@ impl World {
         disk: &dyn Disk,
         path: &Path,
     ) -> Result<bool, Violation> {
-        let is_current = |span: &RestorableRange| span.end.index >= self.oracles.archived.last();
+        let is_current = |span: &RestorableRange| span.end.index.0 >= self.oracles.archived.last();
         let newest = self.histories().into_iter().find(|it| it.spans().iter().any(is_current));
         let Some((archives, history)) = self.archives.as_ref().zip(newest) else {
             return Ok(false);

@@ -45,7 +45,7 @@ impl Archived {
 
     /// Checks the claim that nothing after an index was applied before a time.
     pub(crate) fn check_mark(&self, Mark { index, until_ms, .. }: Mark) -> Verdict {
-        match self.times.range(index + 1..).next() {
+        match self.times.range(index.0 + 1..).next() {
             Some((next, (at, _))) if at + SKEW_MS < until_ms => {
                 let detail = format!(
                     "entry {next} was applied at {at}, but {index} is the last until {until_ms}"
@@ -74,10 +74,11 @@ impl Archived {
     pub(crate) fn check_cut_by_stamps(&self, unix_ms: u64, plan: &Plan<'_>) -> Verdict {
         let in_span = self
             .times
-            .range(plan.span.base.index + 1..)
-            .take_while(|it| *it.0 <= plan.span.end.index);
+            .range(plan.span.base.index.0 + 1..)
+            .take_while(|it| *it.0 <= plan.span.end.index.0);
         let stamps = in_span.filter_map(|(index, (_, stamp))| Some((*index, (*stamp)?)));
-        let (kept, dropped): (Vec<_>, Vec<_>) = stamps.partition(|(index, _)| *index <= plan.last);
+        let (kept, dropped): (Vec<_>, Vec<_>) =
+            stamps.partition(|(index, _)| *index <= plan.last.0);
         let is_late = |(_, stamp): &&(u64, u64)| *stamp > unix_ms + WRONG_MS;
         // Only a stamp that is a little too late may end a restore before earlier stamps.
         let wrong = kept
@@ -125,7 +126,7 @@ impl Archived {
         checks_max: Option<usize>,
     ) -> Verdict {
         let earlier = std::mem::take(&mut self.false_claims);
-        for (id, status) in claims.filter(|(_, status)| status.safe.index > reached) {
+        for (id, status) in claims.filter(|(_, status)| status.safe.index.0 > reached) {
             let claimed_at = now.saturating_sub(status.lag.unwrap_or_default());
             let (at, checks) = match earlier.get(&id).filter(|_| checks_max.is_some()) {
                 Some(&(at, checks)) if claimed_at >= at + interval => (claimed_at, checks + 1),
@@ -150,10 +151,11 @@ impl Archived {
         now: Duration,
         retention: Option<Duration>,
     ) -> Verdict {
-        self.newest.extend(spans.iter().map(|span| (span.end.index, now)).max());
+        self.newest.extend(spans.iter().map(|span| (span.end.index.0, now)).max());
         self.newest.retain(|_, at| retention.is_none_or(|retention| now - *at < retention));
-        let is_gone =
-            |index: &u64| spans.iter().all(|it| !(it.base.index..=it.end.index).contains(index));
+        let is_gone = |index: &u64| {
+            spans.iter().all(|it| !(it.base.index.0..=it.end.index.0).contains(index))
+        };
         let Some((index, at)) = self.newest.iter().find(|(index, _)| is_gone(index)) else {
             return Ok(());
         };

@@ -195,7 +195,7 @@ impl Sites {
             Err(error) => {
                 machine.own.id = volume.identify(self.rng.random())?.0;
                 let found = Found::salvage(&options.disk, Path::new("/data"));
-                let salvageable = found.map_or(0, |it| it.last_index).into();
+                let salvageable = found.map(|it| it.last_index).unwrap_or_default();
                 let damaged = Damaged::new(
                     machine.resident(),
                     None,

@@ -12,7 +12,7 @@ use member::steps::Next;
 use member::{Host as _, Shared};
 use membership::{Etch, Release};
 use proto::raftpb;
-use types::NodeId;
+use types::{LogIndex, NodeId};
 
 use super::machine::{Phase, Running};
 use super::{Checked, Sites};
@@ -124,7 +124,7 @@ impl Sites {
             return Ok(());
         }
         if let Some((view, snapshot)) = database.zip(message.snapshot.as_ref()) {
-            let path = snaps(&receiver.process).db_snapshot_path(snapshot.metadata.index);
+            let path = snaps(&receiver.process).db_snapshot_path(LogIndex(snapshot.metadata.index));
             let (disk, temporary) = (&*receiver.shared().options.disk, path.with_file_name("tmp"));
             let written = write_image(disk, &temporary, &read_image(view).expect("the disk works"));
             written.and_then(|()| finish_image(disk, &temporary, &path)).expect("the disk works");

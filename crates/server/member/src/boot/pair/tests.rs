@@ -398,7 +398,7 @@ fn a_log_that_begins_later_needs_its_snapshot() {
     let snapshot = member.snapshot();
     member.save(&snapshot);
     member.put_all("k", 1);
-    member.booted.wal.release_to(snapshot.metadata.index).unwrap();
+    member.booted.wal.release_to(LogIndex(snapshot.metadata.index)).unwrap();
     drop(member);
     assert_ne!(
         wal::purge(live.disk.as_ref(), Path::new("/wal"), 1, drop).unwrap(),
@@ -450,7 +450,10 @@ fn a_start_that_installs_a_snapshot_survives_a_power_loss_at_each_write() {
         leader.flush();
         let snapshot = leader.snapshot();
         drop(leader);
-        behind.disk.rename(&ahead.paths.db(), &member.booted.snaps.db_snapshot_path(6)).unwrap();
+        behind
+            .disk
+            .rename(&ahead.paths.db(), &member.booted.snaps.db_snapshot_path(LogIndex(6)))
+            .unwrap();
         member.save(&snapshot);
         // The process is killed before it syncs the commit index that makes the snapshot valid.
         member.booted.wal.append(&[], Some(&HardState { term: 2, vote: 1, commit: 6 })).unwrap();
@@ -481,7 +484,10 @@ fn a_start_on_several_threads_has_the_keys_of_its_own_or_of_a_received_database(
 
     let snapshot = leader.snapshot();
     drop(leader);
-    behind.disk.rename(&ahead.paths.db(), &member.booted.snaps.db_snapshot_path(6)).unwrap();
+    behind
+        .disk
+        .rename(&ahead.paths.db(), &member.booted.snaps.db_snapshot_path(LogIndex(6)))
+        .unwrap();
     member.booted.wal.append(&[], Some(&HardState { term: 2, vote: 1, commit: 6 })).unwrap();
     member.save(&snapshot);
     drop(member);

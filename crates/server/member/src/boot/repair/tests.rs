@@ -3,6 +3,7 @@
 use consensus::{Effect, Input};
 use proto::raftpb::{Entry, Message, MessageType};
 use simdisk::SimDisk;
+use types::{LogIndex, Term};
 
 use super::*;
 use crate::Paths;
@@ -85,7 +86,7 @@ fn any_flipped_bit_of_the_log_is_harmless_or_found() {
         if salvage.has_end() {
             assert_eq!(
                 (salvage.hard_state, salvage.last_entry),
-                (written.hard_state, (TERM, LAST))
+                (written.hard_state, (Term(TERM), LogIndex(LAST)))
             );
         }
     }

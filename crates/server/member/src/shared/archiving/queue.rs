@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use proto::raftpb::Entry;
+use types::LogIndex;
 
 use crate::options::archive::ArchivePace;
 
@@ -71,11 +72,11 @@ impl Queue {
 
     /// Takes the entries from `first` up to `last`, until they fill an object. If `first` is not in
     /// memory, returns the last index that must be read from the files.
-    pub(crate) fn take(&self, first: u64, last: u64) -> Result<Vec<Entry>, u64> {
+    pub(crate) fn take(&self, first: LogIndex, last: LogIndex) -> Result<Vec<Entry>, LogIndex> {
         let (waiting, mut taken, mut bytes) = (&mut *self.waiting.lock(), Vec::new(), 0);
         while bytes < self.pace.object_bytes
-            && let Some(index) = waiting.entries.front().map(|entry| entry.index)
-            && index <= last.min(first + taken.len() as u64)
+            && let Some(index) = waiting.entries.front().map(|entry| LogIndex(entry.index))
+            && index <= last.min(LogIndex(first.0 + taken.len() as u64))
             && let Some(entry) = waiting.entries.pop_front()
         {
             waiting.bytes -= size(&entry);
@@ -84,7 +85,8 @@ impl Queue {
                 taken.push(entry);
             }
         }
-        let missing = waiting.entries.front().map_or(last, |entry| last.min(entry.index - 1));
+        let missing =
+            waiting.entries.front().map_or(last, |entry| last.min(LogIndex(entry.index - 1)));
         if taken.is_empty() { Err(missing) } else { Ok(taken) }
     }
 }

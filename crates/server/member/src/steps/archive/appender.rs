@@ -8,7 +8,7 @@ use std::sync::Arc;
 use archive::{ArchivedEntry, HistoryId, Mark, Object, Segment, SegmentId, StoreError};
 use bytes::Bytes;
 use planted::Bug;
-use types::with_causes;
+use types::{LogIndex, with_causes};
 
 use super::choice::Choice;
 use super::log::{Goal, Log};
@@ -27,7 +27,7 @@ pub(super) enum Appended {
     /// The goal is reached.
     Fully,
     /// The log no longer has the entry with this index, so the history ends.
-    Lost(u64),
+    Lost(LogIndex),
 }
 
 pub(super) struct Appender {
@@ -85,7 +85,7 @@ impl Appender {
     }
 
     /// Goes back to the entry with this index and link, to rewrite everything after it.
-    pub(super) fn rewind(&mut self, index: u64, link: u64) {
+    pub(super) fn rewind(&mut self, index: LogIndex, link: u64) {
         assert!(index < self.end.index && self.in_doubt.is_none(), "rewinds between rounds");
         self.end = Mark { index, ..Mark::default() };
         self.link = link;
@@ -93,22 +93,22 @@ impl Appender {
     }
 
     /// Returns the index of the last entry that was taken from the log.
-    fn taken(&self) -> u64 {
-        self.end.index + self.entries.len() as u64
+    fn taken(&self) -> LogIndex {
+        LogIndex(self.end.index.0 + self.entries.len() as u64)
     }
 
     fn take(&mut self, log: &mut Log, goal: &Goal) -> Appended {
-        let index = self.taken() + 1;
+        let index = self.taken().next();
         match log.take(index, goal) {
             Ok(entries) => {
                 for entry in entries {
-                    assert_eq!(entry.index, self.taken() + 1, "entries are consecutive");
+                    assert_eq!(entry.index, self.taken().next().0, "entries are consecutive");
                     self.entries.push(ArchivedEntry::of(entry));
                 }
                 Appended::Nothing
             }
             Err(error) => {
-                tracing::warn!(history = %self.history, index, error = with_causes(&error), "the \
+                tracing::warn!(history = %self.history, index = index.0, error = with_causes(&error), "the \
                     log no longer has entries that the archive lacks, so that history ends here; \
                     raise --max-wals to tolerate longer outages of the archive store");
                 Appended::Lost(index)
@@ -130,8 +130,8 @@ impl Appender {
         log: &mut Log,
         goal: &Goal,
     ) -> Result<(Object, SegmentId), StoreError> {
-        let first = self.end.index + 1;
-        let index = self.end.index + count as u64;
+        let first = self.end.index.next();
+        let index = LogIndex(self.end.index.0 + count as u64);
         let (seen, revision) = log.times(first..=index);
         // Only the segment that reaches the goal may name the goal's time.
         let end = if self.taken() == goal.index {
@@ -149,7 +149,7 @@ impl Appender {
 
     fn store_segment(&mut self) -> Result<Appended, StoreError> {
         let (object, id) = self.in_doubt.clone().expect("a segment is sealed");
-        assert_eq!(id.first, self.end.index + 1, "segments are consecutive");
+        assert_eq!(id.first, self.end.index.next(), "segments are consecutive");
         self.put(&object.name, object.content, id.end)?;
         let count = self.segment_len().expect("its entries wait until it is stored");
         let bytes: usize = self.entries.drain(..count).map(|entry| entry.data.len()).sum();

@@ -6,7 +6,7 @@
 
 use archive::{HistoryId, Label, Labels, Mark, Origin, Store, StoreError, Tail};
 use bytes::Bytes;
-use types::ClusterId;
+use types::{ClusterId, LogIndex};
 
 use super::bookmark;
 use super::log::{Goal, Log, Owner};
@@ -49,10 +49,10 @@ pub(super) struct Chooser {
     pub(super) own: Option<(HistoryId, Labels)>,
     bookmark: Option<HistoryId>,
     /// The index of an entry that the log has lost. No history that lacks it can be continued.
-    pub(super) lost_index: u64,
+    pub(super) lost_index: LogIndex,
     /// After `--force-new-cluster`: an index at or after the first entry that this process
     /// appended.
-    forced_at: Option<u64>,
+    forced_at: Option<LogIndex>,
     random: u32,
 }
 
@@ -66,7 +66,7 @@ impl Chooser {
             own: None,
             // After `--force-new-cluster`, the bookmarked history belongs to the old cluster.
             bookmark: bookmark::read(&shared.options).filter(|_| !shared.options.force_new_cluster),
-            lost_index: 0,
+            lost_index: LogIndex(0),
             forced_at: None,
             random: 0,
         }
@@ -210,7 +210,7 @@ impl Chooser {
     }
 
     /// Returns the histories of this log, each with the index at which it ends.
-    fn relatives(&self, owners: &[(&Candidate, Owner)]) -> Vec<(HistoryId, u64)> {
+    fn relatives(&self, owners: &[(&Candidate, Owner)]) -> Vec<(HistoryId, LogIndex)> {
         let listed = owners.iter().filter(|(it, owner)| match owner {
             Owner::Ours => true,
             Owner::Unknown => self.is_known(it.id),
@@ -218,7 +218,10 @@ impl Chooser {
         });
         // A missing history may reappear when its file system is mounted again.
         let vanished = self.known().filter(|id| owners.iter().all(|(it, _)| it.id != *id));
-        listed.map(|(it, _)| (it.id, it.tail.index())).chain(vanished.map(|id| (id, 0))).collect()
+        listed
+            .map(|(it, _)| (it.id, it.tail.index()))
+            .chain(vanished.map(|id| (id, LogIndex(0))))
+            .collect()
     }
 
     fn known(&self) -> impl Iterator<Item = HistoryId> {
@@ -252,12 +255,12 @@ impl Chooser {
             Some((own, labels)) if own == id => {
                 labels.0.iter().for_each(|label| choice.add(*label))
             }
-            _ => tracing::info!(history = %id, index = end.index, "continuing the archive"),
+            _ => tracing::info!(history = %id, index = end.index.0, "continuing the archive"),
         }
         if choice.labels.keys().is_none() {
             // etch 0.3 did not record its encryption keys, so only a new base is known to be
             // decryptable.
-            let from = if self.options.sealer.encrypts() { goal.index } else { 0 };
+            let from = if self.options.sealer.encrypts() { goal.index } else { LogIndex(0) };
             choice.add(Label::Keys(self.options.sealer.fingerprint(), from));
         }
         choice
@@ -271,13 +274,15 @@ impl Chooser {
             cluster: self.cluster,
             random: self.random,
         };
-        tracing::info!(history = %id, index = goal.index, "beginning a new history in the archive");
+        tracing::info!(history = %id, index = goal.index.0, "beginning a new history in the archive");
         // Start just before the newest request, so that the history has a segment right away.
         // Another member needs one to continue this history.
-        let index = log.newest_request(goal).map_or(goal.index, |first| first - 1);
+        let index = log.newest_request(goal).map_or(goal.index, |first| LogIndex(first.0 - 1));
         let forced = self.forced_at.map(|index| Label::Recovered(self.cluster, index));
-        let mut labels =
-            vec![Label::Began(goal.revision), Label::Keys(self.options.sealer.fingerprint(), 0)];
+        let mut labels = vec![
+            Label::Began(goal.revision),
+            Label::Keys(self.options.sealer.fingerprint(), LogIndex(0)),
+        ];
         labels.extend(self.origin().map(Origin::label).into_iter().chain(forced));
         Choice {
             id,
@@ -294,8 +299,8 @@ impl Chooser {
 }
 
 impl Candidate {
-    fn last_index(&self) -> u64 {
-        self.tail.last.map_or(0, |last| last.end.index)
+    fn last_index(&self) -> LogIndex {
+        self.tail.last.map_or(LogIndex(0), |last| last.end.index)
     }
 }
 
@@ -308,8 +313,8 @@ impl Choice {
     }
 
     /// Whether a history that ends at this index belongs to the cluster before `--force-new-cluster`.
-    fn was_forced_from(&self, end: u64) -> bool {
-        let is_later = |label: &Label| matches!(*label, Label::Recovered(cluster, index) if cluster == self.id.cluster && (1..index).contains(&end));
+    fn was_forced_from(&self, end: LogIndex) -> bool {
+        let is_later = |label: &Label| matches!(*label, Label::Recovered(cluster, index) if cluster == self.id.cluster && (LogIndex(1)..index).contains(&end));
         self.labels.0.iter().any(is_later)
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use archive::{Seen, Skew};
-use types::NodeId;
+use types::{LogIndex, NodeId};
 
 use crate::clock::millis;
 use crate::message::{PeerArchive, Query};
@@ -92,7 +92,7 @@ impl Clocks {
     }
 
     /// Returns the record for an entry that is seen now, when the wall clock shows `unix_ms`.
-    pub(super) fn seen(&self, local: NodeId, index: u64, unix_ms: u64, now: Instant) -> Seen {
+    pub(super) fn seen(&self, local: NodeId, index: LogIndex, unix_ms: u64, now: Instant) -> Seen {
         // A jump forward may be real: the monotonic clock stops while a machine is suspended.
         let behind_ms =
             self.behind_median(unix_ms, now).map(|it| significant(it.max(self.behind_ms.min(0))));
@@ -104,7 +104,7 @@ impl Clocks {
         // Two members may share those bits. Their stamps then get only a warning.
         let skews = all.clone().filter(|it| it.behind_ms != 0);
         let skews = skews.map(|it| if is_unique(&it) { it } else { Skew { behind_ms: 0, ..it } });
-        Seen { index, unix_ms, behind_ms, doubt_ms: self.doubt_ms, skews: skews.collect() }
+        Seen { index: index.0, unix_ms, behind_ms, doubt_ms: self.doubt_ms, skews: skews.collect() }
     }
 }
 
@@ -131,7 +131,7 @@ mod tests {
             let mut clocks = Clocks::default();
             for count in [1 + usize::from(had_third), 1, 1] {
                 clocks.compare(&times[..count], own * 1_000, now);
-                let seen = clocks.seen(NodeId(1), 1, own * 1_000, now);
+                let seen = clocks.seen(NodeId(1), LogIndex(1), own * 1_000, now);
                 let skews = Vec::from_iter(seen.skews.iter().map(|it| (it.member, it.behind_ms)));
                 assert_eq!((seen.behind_ms.unwrap(), seen.doubt_ms, skews), expected);
             }

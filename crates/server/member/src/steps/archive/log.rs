@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use archive::{ArchivedEntry, Seen, SegmentId};
 use proto::raftpb::{Entry, EntryType};
-use types::Term;
+use types::{LogIndex, Term};
 use wal::{Lookup, WalError};
 
 use super::clocks::Clocks;
@@ -21,7 +21,7 @@ const SEEN_MAX: usize = 86_400;
 
 /// What a round must bring into the archive: everything that was applied at one moment.
 pub(super) struct Goal {
-    pub(super) index: u64,
+    pub(super) index: LogIndex,
     term: Term,
     pub(super) revision: u64,
     /// Everything that was acknowledged before this time is included; `None` without a quorum.
@@ -76,9 +76,9 @@ impl Log {
     /// Returns a goal that covers everything applied so far.
     pub(super) fn goal(&mut self, confirmed: Option<Timestamp>) -> Goal {
         let machine = &self.shared.state.read().machine;
-        let index = machine.consistent_index().0;
+        let index = machine.consistent_index();
         let revision = machine.store().current_revision().0.cast_unsigned();
-        if self.seen.len() < SEEN_MAX && self.seen.back().is_none_or(|it| it.0.index < index) {
+        if self.seen.len() < SEEN_MAX && self.seen.back().is_none_or(|it| it.0.index < index.0) {
             self.seen.push_back((self.seen_now(index), revision));
             self.seen_at = self.shared.clock.now();
         }
@@ -87,25 +87,25 @@ impl Log {
 
     /// Returns when these entries were seen, and the last revision that is known among them.
     /// Forgets the times of earlier entries.
-    pub(super) fn times(&mut self, indexes: RangeInclusive<u64>) -> (Vec<Seen>, Option<u64>) {
+    pub(super) fn times(&mut self, indexes: RangeInclusive<LogIndex>) -> (Vec<Seen>, Option<u64>) {
         let (first, last) = indexes.into_inner();
-        self.seen.drain(..self.seen.partition_point(|(seen, _)| seen.index < first));
-        let within = self.seen.partition_point(|(seen, _)| seen.index <= last);
+        self.seen.drain(..self.seen.partition_point(|(seen, _)| seen.index < first.0));
+        let within = self.seen.partition_point(|(seen, _)| seen.index <= last.0);
         // Include the first timestamp after the range, which covers the range's last entries.
         let mut times: Vec<Seen> =
             self.seen.iter().take(within + 1).map(|it| it.0.clone()).collect();
-        if times.last().is_none_or(|seen| seen.index < last) {
+        if times.last().is_none_or(|seen| seen.index < last.0) {
             times.push(self.seen_now(last));
         }
         // A new writer sees its first entries before the other members have told their times.
         for seen in times.iter_mut().filter(|seen| seen.behind_ms.is_none()) {
-            *seen = Seen { unix_ms: seen.unix_ms, ..self.seen_now(seen.index) };
+            *seen = Seen { unix_ms: seen.unix_ms, ..self.seen_now(LogIndex(seen.index)) };
         }
         (times, self.seen.range(..within).next_back().map(|(_, revision)| *revision))
     }
 
     /// Takes entries from `first` on, up to the goal or until they fill an object.
-    pub(super) fn take(&mut self, first: u64, goal: &Goal) -> Result<Vec<Entry>, WalError> {
+    pub(super) fn take(&mut self, first: LogIndex, goal: &Goal) -> Result<Vec<Entry>, WalError> {
         assert!(first <= goal.index, "entry {first} is after the goal {}", goal.index);
         let queued = self.shared.archiving.queue.take(first, goal.index);
         queued.or_else(|last| self.read(first..=last, goal))
@@ -129,21 +129,21 @@ impl Log {
 
     /// Returns the index of the newest request. The entries that bootstrap a cluster do not count,
     /// because they are the same each time.
-    pub(super) fn newest_request(&mut self, goal: &Goal) -> Option<u64> {
-        let indexes = (1..=goal.index).rev().take(LOOKBACK_ENTRIES);
+    pub(super) fn newest_request(&mut self, goal: &Goal) -> Option<LogIndex> {
+        let indexes = (1..=goal.index.0).map(LogIndex).rev().take(LOOKBACK_ENTRIES);
         let mut entries = indexes.map_while(|index| self.entry(index, goal));
         entries
             .find(|it| it.entry_type == EntryType::Normal && !it.data.is_empty())
-            .map(|it| it.index)
+            .map(|it| LogIndex(it.index))
     }
 
     /// Returns the link of an applied entry, if the log still has it.
-    pub(super) fn link(&mut self, index: u64) -> Option<u64> {
+    pub(super) fn link(&mut self, index: LogIndex) -> Option<u64> {
         let goal = self.goal(None);
         self.entry(index, &goal).map(|entry| ArchivedEntry::of(entry).link(index))
     }
 
-    fn seen_now(&self, index: u64) -> Seen {
+    fn seen_now(&self, index: LogIndex) -> Seen {
         self.clocks.seen(
             self.shared.local,
             index,
@@ -152,16 +152,20 @@ impl Log {
         )
     }
 
-    fn entry(&mut self, index: u64, goal: &Goal) -> Option<Entry> {
+    fn entry(&mut self, index: LogIndex, goal: &Goal) -> Option<Entry> {
         self.read(index..=index, goal).ok()?.pop()
     }
 
-    fn read(&mut self, indexes: RangeInclusive<u64>, goal: &Goal) -> Result<Vec<Entry>, WalError> {
+    fn read(
+        &mut self,
+        indexes: RangeInclusive<LogIndex>,
+        goal: &Goal,
+    ) -> Result<Vec<Entry>, WalError> {
         let options = &self.shared.options;
         loop {
             let wanted = (indexes.clone(), self.pace.object_bytes);
             let read =
-                self.lookup.read(options.disk.as_ref(), &options.paths.wal, wanted, goal.term.0)?;
+                self.lookup.read(options.disk.as_ref(), &options.paths.wal, wanted, goal.term)?;
             if let Some(entries) = read {
                 return Ok(entries);
             }

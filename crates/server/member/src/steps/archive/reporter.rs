@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use archive::{BaseId, Break, HistoryId};
+use types::LogIndex;
 
 use crate::host::Host;
 use crate::message::{ChainReport, Message, ToBases};
@@ -30,13 +31,13 @@ impl Reporter {
         self.publish(ChainReport::default());
     }
 
-    pub(super) fn opened(&mut self, history: HistoryId, end: u64) {
+    pub(super) fn opened(&mut self, history: HistoryId, end: LogIndex) {
         self.appended(end, 0);
         let base = self.chain.base.filter(|_| self.chain.history == Some(history));
         self.publish(ChainReport { history: Some(history), base, bases_needed: 0 });
     }
 
-    pub(super) fn appended(&self, index: u64, entry_bytes: u64) {
+    pub(super) fn appended(&self, index: LogIndex, entry_bytes: u64) {
         self.host.send(Message::Bases(ToBases::Appended { index, entry_bytes }));
     }
 

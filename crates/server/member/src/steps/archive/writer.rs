@@ -17,6 +17,7 @@ use std::time::Instant;
 
 use archive::{Break, Chain, Scan, Scanned, StoreError};
 use bytes::Bytes;
+use types::LogIndex;
 
 use super::appender::{Appended, Appender};
 use super::choice::{Candidate, Choice, Chooser};
@@ -50,7 +51,7 @@ struct Open {
     appender: Appender,
     chain: ChainState,
     /// Earlier bases may be encrypted to other keys.
-    base_index_min: u64,
+    base_index_min: LogIndex,
     /// How many bases this member had written when the last scan began.
     bases_written: u64,
     /// For a new history: when to check whether another member has begun one at the same time.
@@ -252,8 +253,9 @@ impl Open {
     /// Starts to repair a break from the log, which leaves no gap. Returns whether it can.
     fn refill(&mut self, log: &mut Log, why: &Break) -> bool {
         let (Break::Missing(index), false) = (why, self.has_refilled) else { return false };
-        let Some(link) = log.link(index - 1) else { return false };
-        self.appender.rewind(index - 1, link);
+        let before = LogIndex(index.0 - 1);
+        let Some(link) = log.link(before) else { return false };
+        self.appender.rewind(before, link);
         self.chain = ChainState::Refilling;
         self.has_refilled = true;
         true
@@ -263,7 +265,7 @@ impl Open {
         self.chain = ChainState::NeedsBase;
         // A missing base is not a break if the history is new, or if its encryption keys were only
         // just recorded.
-        let is_first = self.survey_at.is_some() || self.base_index_min > 0;
+        let is_first = self.survey_at.is_some() || self.base_index_min > LogIndex(0);
         if why != Break::NoBase || !is_first || reporter.has_base() {
             reporter.broken(why);
         }

@@ -52,7 +52,7 @@ impl Upload {
         content: Content,
     ) -> Self {
         let settings = shared.state.read().machine.settings().clone();
-        let (index, revision) = (frozen.index.0, frozen.revision.0.cast_unsigned());
+        let (index, revision) = (frozen.index, frozen.revision.0.cast_unsigned());
         let file_bytes = shared.state.sizes().total_bytes;
         let [scheduled, finished] = [&b"scheduledCompactRev"[..], b"finishedCompactRev"]
             .map(|key| view.get(Bucket::Meta, key).ok());

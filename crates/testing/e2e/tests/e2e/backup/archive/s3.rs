@@ -95,13 +95,13 @@ fn restore_segments(count: u64, per_group: u64, mood: Mood) {
                 .encode_to_vec()
                 .into();
         let (entry, index) =
-            (ArchivedEntry { term: 9, is_conf_change: false, data }, last.end.index + 1);
+            (ArchivedEntry { term: 9, is_conf_change: false, data }, last.end.index.next());
         let end = Mark { index, until_ms: last.end.until_ms + 1, revision: last.end.revision + 1 };
         let id =
             SegmentId { first: index, end, link: entry.link(index), group: number / per_group };
         let segment = Segment {
             previous: last.link,
-            seen: vec![Seen { index, unix_ms: end.until_ms, ..Seen::default() }],
+            seen: vec![Seen { index: index.0, unix_ms: end.until_ms, ..Seen::default() }],
             entries: vec![entry],
         };
         let object = Sealer::default().segment(&history, &id, &segment).expect("seal");
