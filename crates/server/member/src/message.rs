@@ -31,6 +31,7 @@ use v2store::{Search, WatcherId};
 use wal::WalSnapshot;
 
 use crate::receipt::Receipt;
+use crate::shared::archiving::ChainReport;
 use crate::v2_watch::V2Registration;
 use crate::v2_watch::notice::V2Notice;
 
@@ -255,18 +256,6 @@ pub enum ToBases {
         /// The size of the new entries before compression.
         entry_bytes: u64,
     },
-}
-
-/// What the archive's writer knows about the chain from a base to its newest entry.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ChainReport {
-    /// The history that this member writes.
-    pub(crate) history: Option<archive::HistoryId>,
-    /// The base with which the checked chain begins.
-    pub(crate) base: Option<archive::BaseId>,
-    /// The chain needs a base until this many [`ToArchive::BaseWritten`] have been sent. A flag
-    /// could cross that message, and cause a second base.
-    pub(crate) bases_needed: u64,
 }
 
 /// A query that would block a step. The driver passes the response to the sender, or drops the

@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::clock::{Clock, millis};
-use crate::message::ChainReport;
 use crate::options::archive::ArchivePace;
 use queue::Queue;
 
@@ -84,6 +83,18 @@ pub struct ArchiveStatus {
     pub failures: u64,
     /// The size of all objects that were written since the start.
     pub stored_bytes: u64,
+}
+
+/// What the archive's writer knows about the chain from a base to its newest entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ChainReport {
+    /// The history that this member writes.
+    pub(crate) history: Option<HistoryId>,
+    /// The base with which the checked chain begins.
+    pub(crate) base: Option<BaseId>,
+    /// The chain needs a base until this many `ToArchive::BaseWritten` have been sent. A flag
+    /// could cross that message, and cause a second base.
+    pub(crate) bases_needed: u64,
 }
 
 /// The kinds of work on the store, which fail and recover separately.

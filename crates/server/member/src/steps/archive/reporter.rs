@@ -6,8 +6,8 @@ use archive::{BaseId, Break, HistoryId};
 use types::LogIndex;
 
 use crate::host::Host;
-use crate::message::{ChainReport, Message, ToBases};
-use crate::shared::archiving::Archiving;
+use crate::message::{Message, ToBases};
+use crate::shared::archiving::{Archiving, ChainReport};
 
 pub(super) struct Reporter {
     archiving: Arc<Archiving>,
