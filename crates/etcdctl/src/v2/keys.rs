@@ -2,25 +2,14 @@
 //!
 //! Source:     etcdctl 3.4.
 
-pub(crate) mod get;
-pub(crate) mod ls;
-pub(crate) mod mk;
-pub(crate) mod mkdir;
-pub(crate) mod rm;
-pub(crate) mod rmdir;
-pub(crate) mod set;
-pub(crate) mod setdir;
-pub(crate) mod update;
-pub(crate) mod updatedir;
-
 use std::io::Read as _;
 use std::os::unix::ffi::OsStrExt as _;
 
-use cli::{Flag, Kind, Stop, note, print};
+use cli::{Command, Flag, Kind, Stop, note, print};
 use client::{Delete, Error, Get, PrevExist, Put, Response};
 
 use super::format;
-use super::session::Call;
+use super::session::{self, Call};
 use super::stop::{SERVER, argument, failed};
 
 /// Maximum size of a value from standard input. Servers accept less than a sixth of it.
@@ -36,6 +25,168 @@ const QUORUM: Flag = Flag::new(
 );
 const RECURSIVE: Flag =
     Flag::new(&["recursive", "r"], Kind::Switch, "include everything in the directory");
+
+pub(super) const MK: Command = Command::new(
+    "mk",
+    "<key> [value]",
+    "create a key that does not exist",
+    &[
+        Flag::new(
+            &["in-order"],
+            Kind::Switch,
+            "create a key in the directory <key>, with the next number as its name",
+        ),
+        TTL,
+    ],
+    |call| session::run(call, mk),
+);
+
+async fn mk(call: &Call) -> Result<(), Stop> {
+    let how = Put { prev_exist: PrevExist::No, ..value(call)? };
+    if !call.flags.is("in-order") {
+        return put(call, how).await;
+    }
+    let keys = call.connect().await?.keys();
+    let created = keys.create_in_order(call.key()?, &how.value, how.ttl);
+    show(call, call.in_time(created).await)
+}
+
+pub(super) const MKDIR: Command =
+    Command::new("mkdir", "<key>", "create a directory that does not exist", &[TTL], |call| {
+        session::run(call, mkdir)
+    });
+
+async fn mkdir(call: &Call) -> Result<(), Stop> {
+    put_dir(call, PrevExist::No).await
+}
+
+pub(super) const RM: Command = Command::new(
+    "rm",
+    "<key>",
+    "remove a key or a directory",
+    &[
+        Flag::new(&["dir"], Kind::Switch, "also remove an empty directory"),
+        RECURSIVE,
+        Flag::new(&["with-value"], Kind::Text, "only if the key has this value"),
+        Flag::number(&["with-index"], "only if the key was last changed at this index"),
+    ],
+    |call| session::run(call, rm),
+);
+
+async fn rm(call: &Call) -> Result<(), Stop> {
+    let how = Delete {
+        dir: call.flags.is("dir"),
+        recursive: call.flags.is("recursive"),
+        prev_value: condition(call, "with-value")?,
+        prev_index: call.flags.number("with-index").cast_unsigned(),
+    };
+    delete(call, how).await
+}
+
+pub(super) const RMDIR: Command =
+    Command::new("rmdir", "<key>", "remove an empty directory or a key", &[], |call| {
+        session::run(call, rmdir)
+    });
+
+async fn rmdir(call: &Call) -> Result<(), Stop> {
+    delete(call, Delete { dir: true, ..Delete::default() }).await
+}
+
+pub(super) const GET: Command = Command::new(
+    "get",
+    "<key>",
+    "print the value of a key",
+    &[
+        SORT,
+        QUORUM,
+        Flag::new(&["consistent"], Kind::Switch, "has no effect; accepted for old scripts"),
+    ],
+    |call| session::run(call, get),
+);
+
+async fn get(call: &Call) -> Result<(), Stop> {
+    let response = read(call, call.key()?, false).await?;
+    if response.node.dir {
+        return Err(Stop::plain(format_args!("{}: is a directory", response.node.key)));
+    }
+    show(call, Ok(response))
+}
+
+pub(super) const LS: Command = Command::new(
+    "ls",
+    "[key]",
+    "list the keys of a directory",
+    &[SORT, RECURSIVE, Flag::new(&["p"], Kind::Switch, "mark directories with a slash"), QUORUM],
+    |call| session::run(call, ls),
+);
+
+async fn ls(call: &Call) -> Result<(), Stop> {
+    let key = call.key().unwrap_or(b"/");
+    let response = read(call, key, call.flags.is("recursive")).await?;
+    if call.format() == "simple" {
+        return print(&format::listing(&response.node, call.flags.is("p")));
+    }
+    show(call, Ok(response))
+}
+
+pub(super) const SET: Command = Command::new(
+    "set",
+    "<key> [value]",
+    "write the value of a key",
+    &[
+        TTL,
+        Flag::new(&["swap-with-value"], Kind::Text, "only if the key has this value"),
+        Flag::number(&["swap-with-index"], "only if the key was last changed at this index"),
+    ],
+    |call| session::run(call, set),
+)
+.with_details(
+    "Without <value>, the value is read from standard input.\n\
+     A value may begin with a dash; arguments after `--` are never options.",
+);
+
+async fn set(call: &Call) -> Result<(), Stop> {
+    let how = Put {
+        prev_value: condition(call, "swap-with-value")?,
+        prev_index: call.flags.number("swap-with-index").cast_unsigned(),
+        ..value(call)?
+    };
+    put(call, how).await
+}
+
+pub(super) const SETDIR: Command = Command::new(
+    "setdir",
+    "<key>",
+    "create a directory; replaces a key of the same name",
+    &[TTL],
+    |call| session::run(call, setdir),
+);
+
+async fn setdir(call: &Call) -> Result<(), Stop> {
+    put_dir(call, PrevExist::Any).await
+}
+
+pub(super) const UPDATE: Command = Command::new(
+    "update",
+    "<key> [value]",
+    "change the value of an existing key",
+    &[TTL],
+    |call| session::run(call, update),
+);
+
+async fn update(call: &Call) -> Result<(), Stop> {
+    let how = Put { prev_exist: PrevExist::Yes, ..value(call)? };
+    put(call, how).await
+}
+
+pub(super) const UPDATEDIR: Command =
+    Command::new("updatedir", "<key>", "change the time to live of a directory", &[TTL], |call| {
+        session::run(call, updatedir)
+    });
+
+async fn updatedir(call: &Call) -> Result<(), Stop> {
+    put_dir(call, PrevExist::Yes).await
+}
 
 async fn put(call: &Call, how: Put) -> Result<(), Stop> {
     let keys = call.connect().await?.keys();

@@ -2,22 +2,15 @@
 //!
 //! Source:     etcdctl 3.4.
 
-mod add;
-mod get;
-mod grant;
-mod list;
-mod remove;
-mod revoke;
-
-use cli::{Command, Flag, Kind, Stop};
+use cli::{Command, Flag, Kind, Stop, escape, print};
 use client::{Access, Client, canonical_path};
 
-use super::session::Call;
+use super::session::{self, Call};
 
 pub(crate) const COMMAND: Command = Command::group(
     "role",
     "manage roles and their permissions",
-    &[add::COMMAND, get::COMMAND, list::COMMAND, remove::COMMAND, grant::COMMAND, revoke::COMMAND],
+    &[ADD, GET, LIST, REMOVE, GRANT, REVOKE],
 );
 
 /// The flags of `grant` and `revoke`.
@@ -27,6 +20,80 @@ const FLAGS: &[Flag] = &[
     Flag::new(&["write"], Kind::Switch, "write access"),
     Flag::new(&["readwrite", "rw"], Kind::Switch, "read and write access"),
 ];
+
+const ADD: Command =
+    Command::new("add", "<role>", "create a role", &[], |call| session::run(call, add));
+
+async fn add(call: &Call) -> Result<(), Stop> {
+    let (client, name) = client_and_name(call).await?;
+    if call.in_time(client.role(&name)).await.is_ok() {
+        return Err(Stop::plain(format_args!("Role {name} already exists")));
+    }
+    call.in_time(client.add_role(&name)).await.map_err(Stop::plain)?;
+    print(&format!("Role {name} created\n"))
+}
+
+const GET: Command =
+    Command::new("get", "<role>", "print the permissions of a role", &[], |call| {
+        session::run(call, get)
+    });
+
+async fn get(call: &Call) -> Result<(), Stop> {
+    let (client, name) = client_and_name(call).await?;
+    let role = call.in_time(client.role(&name)).await.map_err(Stop::plain)?;
+    let lines = |paths: &[String]| {
+        paths.iter().map(|path| format!("\t{}\n", escape(path.as_bytes()))).collect::<String>()
+    };
+    let (read, write) = (lines(role.permissions.read()), lines(role.permissions.write()));
+    print(&format!("Role: {}\nKV Read:\n{read}KV Write:\n{write}", escape(role.name.as_bytes())))
+}
+
+const LIST: Command =
+    Command::new("list", "", "list all roles", &[], |call| session::run(call, list));
+
+async fn list(call: &Call) -> Result<(), Stop> {
+    if !call.arguments.is_empty() {
+        return Err(Stop::plain("No arguments accepted"));
+    }
+    let client = call.connect_for_auth().await?;
+    let roles = call.in_time(client.roles()).await.map_err(Stop::plain)?;
+    print(&roles.iter().map(|role| escape(role.name.as_bytes()) + "\n").collect::<String>())
+}
+
+const REMOVE: Command =
+    Command::new("remove", "<role>", "remove a role", &[], |call| session::run(call, remove));
+
+async fn remove(call: &Call) -> Result<(), Stop> {
+    let (client, name) = client_and_name(call).await?;
+    call.in_time(client.remove_role(&name)).await.map_err(Stop::plain)?;
+    print(&format!("Role {name} removed\n"))
+}
+
+const GRANT: Command =
+    Command::new("grant", "<role>", "grant a role access to a path", FLAGS, |call| {
+        session::run(call, grant)
+    });
+
+async fn grant(call: &Call) -> Result<(), Stop> {
+    let (path, access) = path_and_access(call)?;
+    let (client, name) = client_and_name(call).await?;
+    call.in_time(client.role(&name)).await.map_err(Stop::plain)?;
+    call.in_time(client.grant_path(&name, &path, access)).await.map_err(Stop::plain)?;
+    print(&format!("Role {name} updated\n"))
+}
+
+const REVOKE: Command =
+    Command::new("revoke", "<role>", "revoke a role's access to a path", FLAGS, |call| {
+        session::run(call, revoke)
+    });
+
+async fn revoke(call: &Call) -> Result<(), Stop> {
+    let (path, access) = path_and_access(call)?;
+    let (client, name) = client_and_name(call).await?;
+    call.in_time(client.role(&name)).await.map_err(Stop::plain)?;
+    call.in_time(client.revoke_path(&name, &path, access)).await.map_err(Stop::plain)?;
+    print(&format!("Role {name} updated\n"))
+}
 
 fn path_and_access(call: &Call) -> Result<(String, Access), Stop> {
     let path = call.flags.text("path").map(|path| path.to_string_lossy().into_owned());

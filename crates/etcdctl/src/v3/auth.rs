@@ -2,19 +2,79 @@
 //!
 //! Source:     Go's etcdctl.
 
-mod disable;
-mod enable;
-mod status;
+use cli::{Call, Command, Stop, print};
+use client::v3::etcdserverpb::{
+    AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest,
+    AuthUserGrantRoleRequest,
+};
 
-use cli::{Call, Command, Stop};
+use super::session::{self, BAD_ARGUMENTS, Session, failed};
 
-use super::session::BAD_ARGUMENTS;
+pub(crate) const COMMAND: Command =
+    Command::group("auth", "enable or disable authentication", &[ENABLE, DISABLE, STATUS]);
 
-pub(crate) const COMMAND: Command = Command::group(
-    "auth",
-    "enable or disable authentication",
-    &[enable::COMMAND, disable::COMMAND, status::COMMAND],
+/// Name of a user and of a role. Auth cannot be enabled without this user and role, because nobody
+/// could disable it again.
+const ROOT: &str = "root";
+
+const ENABLE: Command = Command::new(
+    "enable",
+    "",
+    "enable authentication: requests need a user with permission",
+    &[],
+    enable,
+)
+.with_details(
+    "The user root must exist. If it does not have the role root, the role is created and granted.",
 );
+
+fn enable(call: &Call) -> Result<(), Stop> {
+    require_no_arguments(call, "enable")?;
+    session::run(call, async |session: Session| {
+        let client = &session.client;
+        let mut enabled = client.auth_enable(AuthEnableRequest {}).await;
+        let lacks_role = "etcdserver: root user does not have root role";
+        if enabled.as_ref().is_err_and(|error| error.is_text(lacks_role)) {
+            let role = AuthRoleAddRequest { name: ROOT.to_owned() };
+            match client.role_add(role).await {
+                Ok(_) => {}
+                Err(error) if error.is_text("etcdserver: role name already exists") => {}
+                Err(error) => return Err(failed(error)),
+            }
+            let grant = AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() };
+            client.user_grant_role(grant).await.map_err(failed)?;
+            enabled = client.auth_enable(AuthEnableRequest {}).await;
+        }
+        enabled.map_err(failed)?;
+        print("Authentication Enabled\n")
+    })
+}
+
+const DISABLE: Command = Command::new(
+    "disable",
+    "",
+    "disable authentication: all clients get full access",
+    &[],
+    disable,
+);
+
+fn disable(call: &Call) -> Result<(), Stop> {
+    require_no_arguments(call, "disable")?;
+    session::run(call, async |session: Session| {
+        session.client.auth_disable(AuthDisableRequest {}).await.map_err(failed)?;
+        print("Authentication Disabled\n")
+    })
+}
+
+const STATUS: Command =
+    Command::new("status", "", "print whether authentication is enabled", &[], status);
+
+fn status(call: &Call) -> Result<(), Stop> {
+    require_no_arguments(call, "status")?;
+    session::run(call, async |session: Session| {
+        session.show(&session.client.auth_status(AuthStatusRequest {}).await.map_err(failed)?)
+    })
+}
 
 fn require_no_arguments(call: &Call, name: &str) -> Result<(), Stop> {
     if call.arguments.is_empty() {

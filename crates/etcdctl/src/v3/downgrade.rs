@@ -2,10 +2,6 @@
 //!
 //! Source:     Go's etcdctl.
 
-mod cancel;
-mod enable;
-mod validate;
-
 use cli::{Call, Command, Stop};
 use client::v3::etcdserverpb::DowngradeRequest;
 use client::v3::etcdserverpb::downgrade_request::DowngradeAction;
@@ -16,8 +12,33 @@ use super::show::Done;
 pub(crate) const COMMAND: Command = Command::group(
     "downgrade",
     "prepare the cluster for an older version of etcd",
-    &[validate::COMMAND, enable::COMMAND, cancel::COMMAND],
+    &[VALIDATE, ENABLE, CANCEL],
 );
+
+const VALIDATE: Command = Command::new(
+    "validate",
+    "<version>",
+    "check whether a downgrade to this version is possible",
+    &[],
+    validate,
+);
+
+fn validate(call: &Call) -> Result<(), Stop> {
+    ask(call, "validate", DowngradeAction::Validate, target(call)?)
+}
+
+const ENABLE: Command =
+    Command::new("enable", "<version>", "start a downgrade to this version", &[], enable);
+
+fn enable(call: &Call) -> Result<(), Stop> {
+    ask(call, "enable", DowngradeAction::Enable, target(call)?)
+}
+
+const CANCEL: Command = Command::new("cancel", "", "cancel a downgrade", &[], cancel);
+
+fn cancel(call: &Call) -> Result<(), Stop> {
+    ask(call, "cancel", DowngradeAction::Cancel, String::new())
+}
 
 fn target(call: &Call) -> Result<String, Stop> {
     let fail = |text: &str| Err(Stop::error(BAD_ARGUMENTS, text));

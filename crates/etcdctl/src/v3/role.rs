@@ -2,35 +2,154 @@
 //!
 //! Source:     Go's etcdctl.
 
-mod add;
-mod delete;
-mod get;
-mod grant_permission;
-mod list;
-mod revoke_permission;
-
 use cli::{Call, Command, Flag, Kind, Stop};
+use client::v3::authpb::Permission;
+use client::v3::authpb::permission::Type;
+use client::v3::etcdserverpb::{
+    AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGetRequest, AuthRoleGrantPermissionRequest,
+    AuthRoleListRequest, AuthRoleRevokePermissionRequest,
+};
 use client::v3::prefix_end;
 
-use super::session::BAD_ARGUMENTS;
+use super::session::{self, BAD_ARGUMENTS, Session, failed};
+use super::show::{Done, RoleOf};
 
 pub(crate) const COMMAND: Command = Command::group(
     "role",
     "manage roles and their permissions",
-    &[
-        add::COMMAND,
-        delete::COMMAND,
-        get::COMMAND,
-        list::COMMAND,
-        grant_permission::COMMAND,
-        revoke_permission::COMMAND,
-    ],
+    &[ADD, DELETE, GET, LIST, GRANT_PERMISSION, REVOKE_PERMISSION],
 );
 
 const RANGE: &[Flag] = &[
     Flag::new(&["prefix"], Kind::Switch, "all keys with the prefix <key>"),
     Flag::new(&["from-key"], Kind::Switch, "<key> and all greater keys, in byte order"),
 ];
+
+const ADD: Command = Command::new("add", "<name>", "create a role", &[], add);
+
+fn add(call: &Call) -> Result<(), Stop> {
+    if call.arguments.len() != 1 {
+        let text = "role add command requires role name as its argument";
+        return Err(Stop::error(BAD_ARGUMENTS, text));
+    }
+    let name = call.arg(0);
+    session::run(call, async |session: Session| {
+        let text = format!("Role {name} created");
+        let request = AuthRoleAddRequest { name };
+        let header = session.client.role_add(request).await.map_err(failed)?.header;
+        session.show(&Done { text, header, has_fields: true })
+    })
+}
+
+const DELETE: Command = Command::new("delete", "<name>", "delete a role", &[], delete);
+
+fn delete(call: &Call) -> Result<(), Stop> {
+    if call.arguments.len() != 1 {
+        let text = "role delete command requires role name as its argument";
+        return Err(Stop::error(BAD_ARGUMENTS, text));
+    }
+    let name = call.arg(0);
+    session::run(call, async |session: Session| {
+        let text = format!("Role {name} deleted");
+        let request = AuthRoleDeleteRequest { role: name };
+        let header = session.client.role_delete(request).await.map_err(failed)?.header;
+        session.show(&Done { text, header, has_fields: true })
+    })
+}
+
+const GET: Command = Command::new("get", "<name>", "print the permissions of a role", &[], get);
+
+fn get(call: &Call) -> Result<(), Stop> {
+    if call.arguments.len() != 1 {
+        let text = "role get command requires role name as its argument";
+        return Err(Stop::error(BAD_ARGUMENTS, text));
+    }
+    let name = call.arg(0);
+    session::run(call, async |session: Session| {
+        let request = AuthRoleGetRequest { role: name.clone() };
+        let response = session.client.role_get(request).await.map_err(failed)?;
+        session.show(&RoleOf { name: &name, response })
+    })
+}
+
+const LIST: Command = Command::new("list", "", "list all roles", &[], list);
+
+fn list(call: &Call) -> Result<(), Stop> {
+    if !call.arguments.is_empty() {
+        return Err(Stop::error(BAD_ARGUMENTS, "role list command requires no arguments"));
+    }
+    session::run(call, async |session: Session| {
+        session.show(&session.client.role_list(AuthRoleListRequest {}).await.map_err(failed)?)
+    })
+}
+
+const GRANT_PERMISSION: Command = Command::new(
+    "grant-permission",
+    "<role> read|write|readwrite <key> [range_end]",
+    "grant a role permission to read or write keys",
+    RANGE,
+    grant_permission,
+);
+
+fn grant_permission(call: &Call) -> Result<(), Stop> {
+    if call.arguments.len() < 3 {
+        let text = "role grant command requires role name, permission type, and key [endkey] as its argument";
+        return Err(Stop::error(BAD_ARGUMENTS, text));
+    }
+    let kind = match call.arg(1).to_uppercase().as_str() {
+        "READ" => Type::Read,
+        "WRITE" => Type::Write,
+        "READWRITE" => Type::Readwrite,
+        _ => {
+            let text = format!("invalid permission type: {}", call.arg(1));
+            return Err(Stop::error(BAD_ARGUMENTS, text));
+        }
+    };
+    let (key, end) = range(call, 2)?;
+    let name = call.arg(0);
+    session::run(call, async |session: Session| {
+        let text = format!("Role {name} updated");
+        let permission =
+            Permission { perm_type: kind.into(), key: key.into(), range_end: end.into() };
+        let request = AuthRoleGrantPermissionRequest { name, perm: Some(permission) };
+        let header = session.client.role_grant_permission(request).await.map_err(failed)?.header;
+        session.show(&Done { text, header, has_fields: true })
+    })
+}
+
+const REVOKE_PERMISSION: Command = Command::new(
+    "revoke-permission",
+    "<role> <key> [range_end]",
+    "revoke a permission from a role",
+    RANGE,
+    revoke_permission,
+);
+
+fn revoke_permission(call: &Call) -> Result<(), Stop> {
+    if call.arguments.len() < 2 {
+        let text =
+            "role revoke-permission command requires role name and key [endkey] as its argument";
+        return Err(Stop::error(BAD_ARGUMENTS, text));
+    }
+    let (key, end) = range(call, 1)?;
+    let (role, typed) = (call.arg(0), call.arg(1));
+    session::run(call, async |session: Session| {
+        let text = match &end[..] {
+            [] => format!("Permission of key {typed} is revoked from role {role}"),
+            [0] => {
+                format!("Permission of range [{typed}, <open ended> is revoked from role {role}")
+            }
+            end => {
+                let end = String::from_utf8_lossy(end);
+                format!("Permission of range [{typed}, {end}) is revoked from role {role}")
+            }
+        };
+        let request =
+            AuthRoleRevokePermissionRequest { role, key: key.into(), range_end: end.into() };
+        let header = session.client.role_revoke_permission(request).await.map_err(failed)?.header;
+        session.show(&Done { text, header, has_fields: true })
+    })
+}
 
 /// Returns the range of a permission, from `--prefix`, `--from-key` and the arguments starting at
 /// index `place`.

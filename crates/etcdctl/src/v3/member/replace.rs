@@ -6,7 +6,7 @@ use cli::{Call, Command, Stop, note, print};
 use client::v3::etcdserverpb::{Member, MemberAddRequest, MemberListRequest, MemberRemoveRequest};
 
 use super::selection::select;
-use super::{PEER_URLS, add, peer_urls};
+use super::{PEER_URLS, peer_urls, settings};
 use crate::v3::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
 use crate::v3::show::{Added, Kind as Format};
 
@@ -50,7 +50,7 @@ fn run(call: &Call) -> Result<(), Stop> {
                 }
             }
         };
-        let settings = add::settings(&old.name, &urls, &added);
+        let settings = settings(&old.name, &urls, &added);
         session.show(&Added(added))?;
         if session.format.kind == Format::Simple { print(&settings) } else { Ok(()) }
     })
