@@ -7,10 +7,8 @@ use anyhow::{Context, Result, bail};
 /// Runs `sim` with these arguments. Fails if the simulation fails for a seed.
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    // Release builds do not contain the planted bugs.
-    let profile = if arguments.contains(&"--plant") { "dev" } else { "release" };
     let status = Command::new(cargo)
-        .args(["run", "--quiet", "--profile", profile, "--bin", "sim", "--"])
+        .args(["run", "--quiet", "--release", "--bin", "sim", "--"])
         .args(arguments)
         .current_dir(crate::workspace())
         .status()

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use membership::json::conf_state_from_json;
 use membership::{Membership, rows};
 use mvcc::{HistoryError, Restorer, Run};
-use planted::Bug;
 use prost::Message as _;
 use proto::leasepb;
 use types::{Bucket, LeaseId, LogIndex, RevKey, Revision, Term};
@@ -130,9 +129,6 @@ impl Machine {
 fn restore_auth(source: &dyn Source, restored: &mut Restored) -> Result<auth::Store, FatalError> {
     let mut store = auth::Store::default();
     for bucket in auth::BUCKETS {
-        if Bug::RolesNotRestored.is_on() && bucket == Bucket::AuthRoles {
-            continue;
-        }
         visit_rows(source, bucket, |key, value| {
             store.restore(bucket, key, value).ok_or_else(|| bad_row(bucket, key, "is malformed"))
         })?;

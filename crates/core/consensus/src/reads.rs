@@ -10,7 +10,6 @@
 use std::collections::VecDeque;
 use std::mem;
 
-use planted::Bug;
 use types::{NodeId, RequestId};
 
 use crate::jitter;
@@ -86,8 +85,6 @@ impl ReadRounds {
     pub(crate) fn respond(&mut self, context: &[u8]) -> Vec<RequestId> {
         let Ok(context) = context.try_into().map(u64::from_be_bytes) else { return Vec::new() };
         let number = context.wrapping_sub(self.base);
-        let number =
-            if Bug::LateReadResponse.is_on() { self.issued.saturating_sub(1) } else { number };
         let mut done = Vec::new();
         if number < self.issued {
             let count = self.rounds.partition_point(|round| round.first <= number);

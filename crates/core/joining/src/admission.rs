@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use membership::{Member, Membership};
-use planted::Bug;
 use types::NodeId;
 
 use crate::protocol::{Identity, Presence};
@@ -86,11 +85,11 @@ pub fn next_change(
         return Ok(Change::Add(Member { is_learner, ..newcomer.to_member() }));
     };
     let is_alive = present.iter().any(|it| it.id == old.id || it.connected.contains(&old.id));
-    if is_alive && !Bug::LiveMemberReplaced.is_on() {
+    if is_alive {
         Err(AdmissionError::Alive(old.label()))
     } else if old.is_started() && old.name != newcomer.name {
         Err(AdmissionError::UrlTaken(old.label()))
-    } else if !is_alive && at_address.is_none() && silent_for < SILENCE {
+    } else if at_address.is_none() && silent_for < SILENCE {
         Err(AdmissionError::Silent(old.label()))
     } else {
         Ok(Change::Remove(old.id))

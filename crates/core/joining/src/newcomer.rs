@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use planted::Bug;
 use types::NodeId;
 
 use crate::lost_majority::LostMajority;
@@ -118,11 +117,6 @@ impl Newcomer {
         if running().any(|it| it.verdict == Some(Verdict::Removed)) {
             return Decision::ChangeId;
         }
-        if Bug::ReusedMemberId.is_on() && self.plan.is_none() {
-            let mut planned = replies().flat_map(|it| &it.plan).flat_map(|plan| &plan.members);
-            self.own =
-                planned.find(|it| it.has_url_in(&self.own.peer_urls)).unwrap_or(&self.own).clone();
-        }
         let decision = match self.best_plan(round) {
             Some(_) if self.is_round_stale && self.plan.is_none() => {
                 Decision::Wait("another member has just started".to_owned())
@@ -228,8 +222,7 @@ impl Newcomer {
 
     /// Only the voter whose name sorts first plans a cluster, so that there is one plan.
     fn initial_members(&self, round: &Round) -> Result<Vec<Identity>, String> {
-        let failed = round.values().filter(|reply| reply.is_err()).count();
-        if failed > usize::from(Bug::BootstrapWithoutAll.is_on()) {
+        if round.values().any(Result::is_err) {
             return Err(format!(
                 "a new cluster needs all listed members, to be sure that none has data{}",
                 failures(round)

@@ -3,7 +3,6 @@
 
 use std::cmp::Ordering;
 
-use planted::Bug;
 use types::LogIndex;
 
 use crate::protocol::{Fence, Identity, Listed, Reply, Round, Running, Verdict};
@@ -45,7 +44,7 @@ impl<'a> Survey<'a> {
 
     /// The active members that know a later membership.
     pub(crate) fn ahead(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
-        self.active().filter(|it| it.1.is_ahead_of(self.local) && !Bug::OldVolumeTrusted.is_on())
+        self.active().filter(|it| it.1.is_ahead_of(self.local))
     }
 
     /// Returns how this member ends if the others have continued without it.

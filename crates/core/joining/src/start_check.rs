@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use membership::{Member, Membership};
-use planted::Bug;
 use types::{ClusterId, LogIndex, Term};
 
 use crate::lost_majority::recovery_choices;
@@ -95,10 +94,7 @@ impl StartCheck {
         let is_swapped = stored.logged.members.values().any(|it| it.id != own.id && has_flags(it));
         let owner = stored.logged.members.get(&own.id).filter(|_| is_swapped).map(Member::label);
         let has_peers = members.iter().any(|it| it.id != own.id) || !listed.is_empty();
-        let is_moved = has_peers
-            && !members.is_empty()
-            && !members.iter().any(is_at_its_address)
-            && !Bug::CopyTrusted.is_on();
+        let is_moved = has_peers && !members.is_empty() && !members.iter().any(is_at_its_address);
         Self {
             conflict,
             has_original: false,
@@ -202,7 +198,6 @@ impl StartCheck {
         }
         if let Occupant::Original(url) = occupant
             && !is_moved
-            && !Bug::CopyTrusted.is_on()
         {
             return Action::End(Ending::Copy(url));
         }
@@ -339,11 +334,7 @@ fn precautions(survey: &Survey<'_>, membership: &Membership) -> Precautions {
         && local.has_voter(own.id)
         && local.has_quorum_in(peers().map(|it| it.0).chain([&own_reply]))
         && voters().all(|it| it.1.leader.is_none());
-    if Bug::OldVolumeTrusted.is_on() {
-        Precautions::default()
-    } else {
-        Precautions { committed, skips_terms }
-    }
+    Precautions { committed, skips_terms }
 }
 
 /// A conflict outlasts a rival's restart or silence. It ends when the rival has other data, or when

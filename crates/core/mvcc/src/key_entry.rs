@@ -18,7 +18,6 @@
 //!             wherever possible.
 //! Source:     etcd's v3 API, internals/disk-formats.md (restore and compaction).
 
-use planted::Bug;
 use types::{RevKey, Revision};
 
 use crate::changes::{Change, Changes};
@@ -226,10 +225,6 @@ impl KeyEntry {
     /// before `at`, unless that is a tombstone from before `at`.
     pub(crate) fn kept_by_compaction(&self, at: Revision) -> Option<RevKey> {
         let change = self.change(self.newest_at(at)?);
-        if (Bug::CompactedDelete.is_on() || Bug::RevisionDecreases.is_on()) && change.is_tombstone()
-        {
-            return None;
-        }
         (!change.is_tombstone() || change.main == at).then(|| change.revision())
     }
 

@@ -3,7 +3,6 @@
 //! Source:     etcd's v3 API.
 
 use bytes::Bytes;
-use planted::Bug;
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use types::{KeyRange, Revision};
@@ -53,7 +52,7 @@ pub fn last_two(queue: &RangeRequest, max_create_revision: Revision) -> RangeReq
 #[must_use]
 pub fn place(own: &[u8], found: &[Pair]) -> Place {
     let keys = || found.iter().map(|pair| KvView::parse(pair).unwrap_or_default().key);
-    if !keys().any(|key| key == own) && !Bug::LockWithoutLease.is_on() {
+    if !keys().any(|key| key == own) {
         return Place::Lost;
     }
     if keys().all(|key| key == own) {

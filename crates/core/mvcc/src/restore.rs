@@ -17,7 +17,6 @@
 use std::cmp::Ordering;
 
 use bytes::Bytes;
-use planted::Bug;
 use types::{LeaseId, RevKey, Revision};
 
 use crate::changes::Change;
@@ -111,9 +110,7 @@ impl Restorer {
         store.finished_compaction = finished;
         store.compacted_revision = compacted;
         store.trimmed_revision = compacted;
-        if !Bug::RevisionDecreases.is_on() {
-            store.current_revision = store.current_revision.max(compacted);
-        }
+        store.current_revision = store.current_revision.max(compacted);
         Self { store, runs: Vec::new() }
     }
 

@@ -10,7 +10,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use planted::Bug;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use types::{EtcdError, KeyRange, LeaseId, Op, Revision};
@@ -192,11 +191,6 @@ impl Store {
         let checked = self.check_path(&path, &|store, op| store.check_put_op(op, leases));
         let checked = checked.and_then(|()| self.check_path(&path, &Store::check_range_op));
         if let Err(error) = checked {
-            if Bug::CompactedReadInTxn.is_on_sometimes() && error == EtcdError::Compacted {
-                let mut writes = request.clone();
-                writes.success.retain(|op| !matches!(op.request, Some(Request::RequestRange(_))));
-                return self.txn(&writes, leases, history);
-            }
             return Ok(Err(error));
         }
         let (mut writer, reads) = (Writer::new(self), Reads::new(history));

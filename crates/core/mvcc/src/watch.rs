@@ -29,7 +29,6 @@ mod intervals;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use planted::Bug;
 use types::{KeyRange, Revision, limits};
 
 use crate::kv::KvView;
@@ -192,9 +191,7 @@ impl Watchers {
         let id = of_stream.take_id(wanted);
         let key = WatcherKey { stream, id };
         let next = match start.revision {
-            Revision::ZERO if Bug::WatchFromZero.is_on() => start.compacted.max(Revision(1)),
             Revision::ZERO => start.current + 1,
-            revision if Bug::WatchGoesBack.is_on() => revision.min(start.current + 1),
             revision => revision,
         };
         let is_gone = next < start.compacted;
@@ -272,8 +269,7 @@ impl Watchers {
         for key in keys {
             self.detach(key);
             if let Some(watcher) = self.watchers.get_mut(&key) {
-                watcher.next =
-                    if Bug::FutureOldEvents.is_on() { first } else { watcher.next.max(first) };
+                watcher.next = watcher.next.max(first);
             }
             self.add_to_index(key);
         }
@@ -384,7 +380,7 @@ impl Watchers {
     #[must_use]
     pub fn progress_of(&self, stream: u64) -> Option<Revision> {
         let Stream { ids, synced, ahead, .. } = self.streams.get(&stream)?;
-        let are_synced = !ids.is_empty() && (*synced == ids.len() || Bug::EarlyProgress.is_on());
+        let are_synced = !ids.is_empty() && *synced == ids.len();
         let have_begun = ahead.last().is_none_or(|(next, _)| *next <= self.published + 1);
         (are_synced && have_begun).then_some(self.published)
     }
@@ -398,7 +394,7 @@ impl Watchers {
             if !watcher.spec.progress_notify {
                 continue;
             }
-            let has_begun = watcher.next <= published + 1 || Bug::FutureProgress.is_on();
+            let has_begun = watcher.next <= published + 1;
             let is_current = watcher.state == State::Synced && has_begun;
             if watcher.is_quiet && is_current {
                 sink.progress(*key, published);
@@ -438,7 +434,7 @@ impl Watchers {
             self.add_to_index(key);
         } else if sink.events(key, watcher.spec.prev_kv, revision, wanted) {
             watcher.is_quiet = false;
-        } else if !Bug::StarvedStream.is_on() {
+        } else {
             // The watcher must get this revision from history later, because the revision counts as
             // published as soon as `publish` returns.
             self.block(key, revision);

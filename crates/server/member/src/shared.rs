@@ -20,7 +20,6 @@ pub mod summary;
 
 use std::sync::{Arc, OnceLock};
 
-use planted::Bug;
 use proto::stamp::{self, Author};
 use tokio::sync::watch;
 use types::{NodeId, RequestId};
@@ -164,7 +163,6 @@ impl Shared {
     #[inline]
     pub fn is_up_to_date(&self) -> bool {
         self.raft.sole_member.is_up_to_date(self.state.applied())
-            || (Bug::LeaderReadsLocally.is_on() && self.raft.view().is_leader)
     }
 
     /// Returns the version that this member reports to peers and clients.

@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use planted::Bug;
 use types::LogIndex;
 
 use crate::catalog::{Base, base_ids, groups, segments};
@@ -154,7 +153,7 @@ impl Chain {
     fn find_break(&self, end: LogIndex) -> Option<Break> {
         let runs = self.runs.values().flatten().cloned().chain([LogIndex(0)..=self.base.index]);
         let reached = *merge(runs.collect())[0].end();
-        (reached < end && !Bug::UncheckedChain.is_on()).then_some(Break::Missing(reached.next()))
+        (reached < end).then_some(Break::Missing(reached.next()))
     }
 }
 

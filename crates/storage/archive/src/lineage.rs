@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use authors::CLOCK_SKEW_MS;
 use bytes::Bytes;
-use planted::Bug;
 use types::LogIndex;
 
 use crate::catalog::History;
@@ -25,9 +24,6 @@ const SETTLING_TIME_MAX: Duration = Duration::from_secs(60);
 #[must_use]
 pub fn tips(histories: &[History]) -> Vec<&History> {
     let mut tips: Vec<&History> = candidates(histories).filter(|it| it.has_base()).collect();
-    if Bug::NewestHistoryWins.is_on() {
-        return tips.into_iter().max_by_key(|it| it.end.until_ms).into_iter().collect();
-    }
     // Two histories of one log can follow each other. Keep the one that ends later.
     tips.sort_by_key(|it| it.end);
     for history in tips.clone().into_iter().rev() {

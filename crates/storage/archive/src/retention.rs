@@ -11,7 +11,6 @@
 use std::fmt;
 
 use bytes::Bytes;
-use planted::Bug;
 use types::LogIndex;
 
 use crate::catalog::{Base, Tail, bases, groups, histories, list, segments};
@@ -181,12 +180,7 @@ fn trim(
     index_max: LogIndex,
 ) -> Result<Option<LogIndex>, StoreError> {
     let all = bases(store, history)?;
-    let may_stay = |base: &&Base| {
-        if Bug::ExpiryTrustsUnfinishedBase.is_on() && !base.is_complete() {
-            return true;
-        }
-        base.is_complete() && base.id.index <= index_max
-    };
+    let may_stay = |base: &&Base| base.is_complete() && base.id.index <= index_max;
     let Some(index) = all.iter().rfind(may_stay).map(|base| base.id.index) else { return Ok(None) };
     for base in all.iter().filter(|base| base.id.index < index) {
         delete_base(store, history, base)?;

@@ -12,8 +12,6 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use planted::Bug;
-
 use crate::freeset::{Choice, FreeSet};
 use crate::page::PageId;
 use crate::store::Pins;
@@ -172,9 +170,6 @@ pub(crate) enum TailState {
 }
 
 fn is_pinned(freed: &Freed, pins: &Pins) -> bool {
-    if Bug::PageReused.is_on() {
-        return false;
-    }
     freed.from < freed.until && pins.range(freed.from..freed.until).next().is_some()
 }
 

@@ -320,7 +320,8 @@ impl Config {
     /// Returns the command that repeats this run and prints its trace.
     #[must_use]
     pub fn replay_command(&self) -> String {
-        let mut command = format!("cargo xtask sim --seed {} --trace", self.seed);
+        let program = if self.plant.is_some() { ".ci/planted" } else { "cargo xtask sim" };
+        let mut command = format!("{program} --seed {} --trace", self.seed);
         for (name, shape) in Shape::ALL {
             if shape == self.shape && shape != Shape::Any {
                 command += &format!(" --shape {name}");

@@ -77,11 +77,11 @@ impl KnownBug {
         result.is_err_and(|failure| failure.violation.invariant == *check)
     }
 
-    /// Returns the bug's row of the table in `docs/internals/simulation.md`, up to the column of the seed.
+    /// Returns the bug's row of the table in `docs/internals/simulation.md`.
     #[must_use]
     pub fn row(&self) -> String {
         let Self(bug, origin, fault, check) = self;
-        format!("| {origin} | `{}` | {fault} | {check} | ", name(*bug))
+        format!("| {origin} | `{}` | {fault} | {check} |", name(*bug))
     }
 }
 

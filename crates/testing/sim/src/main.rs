@@ -22,7 +22,7 @@ const USAGE: &str = "\
 usage: sim [--seeds N | --hours H | --seed S] [--from S] [--threads N] [--outside-only] [--trace]
            [--shape any|single|three|changing|pair|old-directory|damage|long|tight|stalls|elections|renewals|auto|volumes]
            [--plant BUG]
-docs/internals/simulation.md lists the bugs. They need a build with debug assertions.";
+docs/internals/simulation.md lists the bugs. Only `.ci/planted` can run them.";
 
 /// Without `--shape`, every nth run of `--hours` is a long one.
 const LONG_RUN_EVERY: u64 = 32;

@@ -9,8 +9,6 @@
 //!             after the read began; no round number is used twice in a term.
 //! Source:     raft thesis 6.4; docs/decisions/0065.
 
-use planted::Bug;
-
 use super::*;
 
 /// Limit for unconfirmed requests. Further ones are dropped, and their senders retry them.
@@ -60,8 +58,6 @@ impl Driver {
             // A follower that has moved to a later term drops the response. So a follower that uses
             // it implicitly confirms the leader's term, though only for this request.
             self.respond_to_read(request);
-        } else if Bug::SendersReadContext.is_on() {
-            self.deliver(message);
         } else if leader.reads.requests.len() < REQUESTS_MAX {
             leader.reads.requests.push_back(request);
         }
@@ -124,16 +120,11 @@ impl Driver {
         if is_confirmed { reads.requests.pop_front() } else { None }
     }
 
-    fn respond_to_read(&mut self, Request { from, context, mut index, .. }: Request) {
+    fn respond_to_read(&mut self, Request { from, context, index, .. }: Request) {
         // A follower takes the read index as a commit index.
         assert!(index <= self.committed(), "read index {index} is not committed");
         if from == self.id {
             return self.read_confirmed(&context, index);
-        }
-        if Bug::FollowersReadIndex.is_on()
-            && let Some(progress) = self.node.progress(from)
-        {
-            index = index.min(progress.matched);
         }
         self.node.send_read_index(from, index, context);
     }

@@ -14,7 +14,6 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use planted::Bug;
 use types::{RevKey, Revision};
 
 use super::ChunkSize;
@@ -84,11 +83,6 @@ impl Chunk {
                 return ControlFlow::Continue(());
             }
             match event(revision.main, tombstone, row) {
-                Ok(_) if Bug::SkippedDelete.is_on() && tombstone && revision.main == compacted => {}
-                Ok(event) if Bug::DuplicateEvent.is_on_sometimes() => {
-                    chunk.push(revision.main, event.clone());
-                    chunk.push(revision.main, event);
-                }
                 Ok(event) => chunk.push(revision.main, event),
                 Err(fault) => {
                     malformed = Some(fault);

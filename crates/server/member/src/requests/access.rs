@@ -11,7 +11,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use auth::{Authorizer, Identity};
-use planted::Bug;
 use types::{EtcdError, LeaseId, Revision};
 
 pub use crate::shared::logins::Password;
@@ -103,7 +102,7 @@ impl Checks {
         context: impl Context,
         check: impl Fn(&Authorizer<'_>) -> Verdict,
     ) -> Verdict {
-        if self.is_current(context) || Bug::ReadCheckedOnce.is_on() {
+        if self.is_current(context) {
             return Ok(());
         }
         self.authorize_locally(context, &check)
@@ -245,7 +244,6 @@ impl WatchChecks {
     ) -> Delivery {
         if let WatchItem::Events { id, revision, ref events, .. } = *item
             && context.auth_revision() != self.first_auth_revision
-            && !Bug::WatchOutlivesPermission.is_on()
             && let Err(error) = checks.still_may(context, |may| {
                 events.iter().try_for_each(|event| may.read(&event.key, &[]))
             })

@@ -4,7 +4,6 @@
 
 use bytes::Bytes;
 use membership::{Member, json, strict};
-use planted::Bug;
 use types::{EtcdError, NodeId};
 
 use crate::options::Options;
@@ -42,9 +41,7 @@ pub fn prepare(
     if options.strict_reconfig_check {
         summary.membership().check_promote()?;
     }
-    if !Bug::EarlyPromotion.is_on() {
-        strict::check_learner_ready(matched(id).unwrap_or(0), own)?;
-    }
+    strict::check_learner_ready(matched(id).unwrap_or(0), own)?;
     Ok(json::conf_change_context(&Member { id, ..Member::default() }, true))
 }
 

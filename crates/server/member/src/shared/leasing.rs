@@ -16,7 +16,6 @@ use std::time::Duration;
 use apply::Local;
 use lease::{Checkpoints, Deadlines, LeaseClock, Renewal, Revokes, Table};
 use parking_lot::Mutex;
-use planted::Bug;
 use tokio::sync::watch;
 use types::{LeaseId, Term};
 
@@ -65,13 +64,9 @@ impl Leasing {
         if self.has_deadlines() || !self.leads(term) {
             return;
         }
-        let table = if Bug::NoRevoke.is_on() { &Table::new() } else { table };
         // Built before locking, so that raft does not wait for it.
-        let mut deadlines = Deadlines::new(table, millis(grace));
+        let deadlines = Deadlines::new(table, millis(grace));
         let checkpoints = Checkpoints::new(table, self.forgotten.lock().clone());
-        if Bug::EarlyRevoke.is_on() {
-            table.ids().for_each(|id| deadlines.granted(0, id, 0));
-        }
         *self.leading.lock() = Some(Leading {
             term,
             clock: LeaseClock::start(self.stopwatch.now_ms()),

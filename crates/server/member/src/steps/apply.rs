@@ -17,7 +17,6 @@ use apply::{ConfDecision, Local, Settings};
 use backend::View;
 use consensus::Input;
 use mvcc::Event;
-use planted::Bug;
 use proto::raftpb::{ConfState, Entry, EntryType, Snapshot};
 use types::{LogIndex, Op, Revision};
 
@@ -231,9 +230,6 @@ impl Apply {
                     break;
                 }
                 let mut applied = machine.apply(entry, &OverlayHistory { overlay, view })?;
-                if Bug::LostV2Row.is_on_sometimes() {
-                    applied.ops.retain(|op| op.bucket != types::Bucket::V2Events);
-                }
                 overlay.extend(std::mem::take(&mut applied.ops));
                 // The clock is read once per entry: the end of one is the start of the next.
                 let ended = shared.clock.now();

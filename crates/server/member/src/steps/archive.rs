@@ -23,7 +23,6 @@ use std::time::{Duration, Instant};
 
 use archive::StoreError;
 use consensus::Input;
-use planted::Bug;
 use types::EtcdError;
 
 use super::asker::{Asked, Asker};
@@ -142,7 +141,7 @@ impl Archive {
     fn begin_round(&mut self, now: Instant, host: &dyn Host) {
         let time = Timestamp { unix_ms: self.shared.clock.unix_ms(), instant: now };
         let is_up_to_date = self.shared.raft.sole_member.is_up_to_date(self.shared.state.applied());
-        if is_up_to_date || Bug::UnconfirmedMark.is_on() {
+        if is_up_to_date {
             return self.set_goal(time, true);
         }
         let (sender, asked) = self.asker.channel();

@@ -12,7 +12,6 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use archive::{BaseId, HistoryId, Retention, StoreError};
-use planted::Bug;
 use types::LogIndex;
 
 use super::asker::{Asked, Asker};
@@ -213,13 +212,7 @@ impl Bases {
             return Ok(Next::At(poll_at));
         };
         if schedule.expiry_at <= clock.now() {
-            let now_ms = || {
-                if Bug::RetentionByWallClock.is_on() {
-                    clock.unix_ms()
-                } else {
-                    self.stopwatch.now_ms()
-                }
-            };
+            let now_ms = || self.stopwatch.now_ms();
             retention.expire(self.options.store.as_ref(), &base, &now_ms)?;
             schedule.expiry_at = clock.now()
                 + Duration::from_millis(retention.interval_ms()).max(self.options.pace.backoff);

@@ -11,8 +11,7 @@ mod tests;
 use std::sync::Arc;
 
 use apply::Frozen;
-use backend::{BoltEngine, Engine, EngineError, Overlay, Rows, Sizes, View};
-use planted::Bug;
+use backend::{BoltEngine, Engine, EngineError, Rows, Sizes, View};
 use types::LogIndex;
 use wal::snap::SnapStore;
 
@@ -95,16 +94,7 @@ impl Flush {
         if published.overlay.active().ops() == 0 && self.flushed == Some(index) && !is_wanted {
             return;
         }
-        if !(Bug::DefragmentWithoutIndex.is_on() && self.defragment.is_wanted()) {
-            published.overlay.extend(published.machine.meta_ops());
-        }
-        if Bug::IndexBeforeRows.is_on()
-            && let Some(engine) = &mut self.engine
-        {
-            let mut index = Overlay::new();
-            index.extend(published.machine.meta_ops());
-            drop(engine.commit(&index.begin_flush().to_first_batch()));
-        }
+        published.overlay.extend(published.machine.meta_ops());
         let frozen = if is_wanted { published.machine.freeze() } else { None };
         let captured = frozen.map(|frozen| (frozen, std::mem::take(&mut self.captures)));
         let rows = published.overlay.begin_flush();

@@ -7,7 +7,6 @@
 
 use std::time::Instant;
 
-use planted::Bug;
 use proto::raftpb;
 use types::LogIndex;
 use wal::snap::SnapStore;
@@ -97,10 +96,7 @@ impl Log {
     }
 
     fn append(&mut self, write: LogWrite, group: &mut Group) -> Result<(), WalError> {
-        let LogWrite { number, entries, mut hard_state, received, must_sync, then } = write;
-        if Bug::ForgottenVote.is_on() {
-            hard_state.iter_mut().for_each(|state| state.vote = 0);
-        }
+        let LogWrite { number, entries, hard_state, received, must_sync, then } = write;
         if let Some(snapshot) = received {
             let LogHandles { clock, stats, .. } = &self.shared;
             let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
@@ -164,11 +160,6 @@ impl Step for Log {
         } else if !self.jobs.is_empty() {
             let jobs = std::mem::take(&mut self.jobs);
             let (group, began) = self.write(jobs).map_err(fatal)?;
-            if Bug::EarlyAck.is_on()
-                && let Some(number) = group.last
-            {
-                host.send(Message::Raft(ToRaft::Persisted(number, self.receipt())));
-            }
             self.unsynced = Some((group, began));
         }
         Ok(if self.unsynced.is_none() && self.jobs.is_empty() { Next::Idle } else { Next::Again })

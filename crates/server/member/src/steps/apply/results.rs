@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use apply::{Applied, Local};
 use consensus::Input;
-use planted::Bug;
 use types::{LogIndex, Term, limits};
 
 use super::Apply;
 use super::commits::concerns_cluster;
 use crate::host::Host;
-use crate::message::{CaptureFor, Message, ToCompact, ToPeers, ToRaft, ToSnapshots};
+use crate::message::{CaptureFor, Message, ToCompact, ToPeers, ToRaft};
 use crate::waiters::Outcome;
 
 /// Writes that are applied above the quota propose the alarm at most this often.
@@ -47,9 +46,6 @@ impl Apply {
                 state.copy_flags(self.shared.local, &state.read().machine);
                 self.shared.logins.notify();
             }
-            if Bug::DuplicateV2.is_on_sometimes() {
-                self.v2_watchers.notify(applied.v2_events.iter().cloned().zip(&applied.v2_removed));
-            }
             self.v2_watchers.notify(applied.v2_events.into_iter().zip(&applied.v2_removed));
             if !applied.events.is_empty() {
                 self.events.push((revision, applied.events));
@@ -72,11 +68,6 @@ impl Apply {
         self.shared.changes.note();
         self.ask_for_commit(changes_cluster, host);
         if self.snapshots.begin(last, self.shared.raft.log_bytes()) {
-            if Bug::EarlyCut.is_on()
-                && let Some(frozen) = self.shared.state.read().machine.freeze()
-            {
-                return host.send(Message::Snapshots(ToSnapshots::Save(Box::new(frozen))));
-            }
             host.send(CaptureFor::SnapFile.into());
         }
     }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use archive::{ArchivedEntry, HistoryId, Mark, Object, Segment, SegmentId, StoreError};
 use bytes::Bytes;
-use planted::Bug;
 use types::{LogIndex, with_causes};
 
 use super::choice::Choice;
@@ -177,10 +176,7 @@ impl Appender {
 
     fn put(&mut self, name: &str, content: Bytes, end: Mark) -> Result<(), StoreError> {
         let bytes = content.len();
-        let stored = self.options.store.put(name, content);
-        if !Bug::FailedSegmentSkipped.is_on() {
-            stored?;
-        }
+        self.options.store.put(name, content)?;
         self.end = end;
         self.archiving.report(Work::Entries, None);
         self.archiving.note_stored(bytes);

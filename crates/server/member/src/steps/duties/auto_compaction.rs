@@ -4,7 +4,6 @@
 use std::time::{Duration, Instant};
 
 use duties::Retention;
-use planted::Bug;
 use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use types::{EtcdError, Revision};
 
@@ -91,8 +90,7 @@ impl AutoCompaction {
             let store = published.machine.store();
             (store.current_revision(), store.compacted_revision())
         };
-        let due = self.schedule.due(at, current)?;
-        let revision = if Bug::RetentionIgnored.is_on() { current } else { due };
+        let revision = self.schedule.due(at, current)?;
         (revision > compacted && shared.raft.view().is_leader).then(|| {
             let compaction = Some(CompactionRequest { revision: revision.0, physical: false });
             let pending =

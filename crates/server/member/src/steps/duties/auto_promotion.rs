@@ -5,7 +5,6 @@ use std::task::Poll;
 use std::time::Instant;
 
 use joining::Presence;
-use planted::Bug;
 use proto::raftpb::ConfChangeType;
 use types::{EtcdError, LogIndex, NodeId};
 
@@ -131,9 +130,9 @@ fn leads_learners(shared: &DutiesHandles) -> bool {
 /// Returns the learners that this leader knows to have a given entry.
 fn learners_with(shared: &DutiesHandles, index: LogIndex) -> Vec<NodeId> {
     let progress = shared.raft.status().map(|status| status.progress).unwrap_or_default();
-    let having =
-        progress.iter().filter(|row| row.1.matched >= index || Bug::EarlyPromotion.is_on());
-    having
+    progress
+        .iter()
+        .filter(|row| row.1.matched >= index)
         .map(|row| row.0)
         .filter(|id| promotion::check_learner(&shared.summary, *id).is_ok())
         .collect()

@@ -5,7 +5,6 @@
 
 use std::time::{Duration, Instant};
 
-use planted::Bug;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 
 use super::proposer::{Pending, Proposer};
@@ -54,10 +53,7 @@ impl QuotaAlarm {
             timer.restart(now);
             return None;
         }
-        if timer.fires(now)
-            && self.disarming.is_none()
-            && (has_space(shared, cost) || Bug::DisarmedWithoutSpace.is_on())
-        {
+        if timer.fires(now) && self.disarming.is_none() && has_space(shared, cost) {
             let request = space.alarm_request(AlarmAction::Deactivate);
             self.disarming = Some((proposer.propose(request), cost));
         }

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use duties::{HistoryBudget, Space};
 use mvcc::HistoryError;
-use planted::Bug;
 use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use types::{Bucket, EtcdError, Revision};
 
@@ -125,9 +124,6 @@ impl QuotaCompaction {
         if round.took.is_none() && round.survey.advance(&shared.state)? {
             round.took = Some(shared.clock.now() - round.began);
             self.live_bytes = reading.size.saturating_sub(round.survey.history_bytes());
-            if Bug::LiveDataIgnored.is_on() {
-                self.live_bytes = 0;
-            }
         }
         let now = shared.clock.now();
         let Some(took) = round.took else {

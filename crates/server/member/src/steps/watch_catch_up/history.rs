@@ -9,7 +9,6 @@ use backend::{Rows, View};
 use bytes::Bytes;
 use mvcc::watch::Chunk;
 use mvcc::{History, HistoryError};
-use planted::Bug;
 use types::{Bucket, RevKey, Revision, limits};
 
 use crate::shared::history::read_error;
@@ -31,7 +30,6 @@ pub(super) fn read_chunk(
     // One revision can have a million rows, so these are copied without the lock.
     let older = flushing.map(|rows| rows_between(&rows, (from, to))).unwrap_or_default();
     let (rows, last) = join(older, active);
-    let rows = if Bug::LostEvent.is_on() { BTreeMap::new() } else { rows };
     let pinned = Pinned { rows, view, to: last.unwrap_or(to) };
     Chunk::read(&pinned, from, pinned.to, compacted, bytes_max)
 }

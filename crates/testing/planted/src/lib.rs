@@ -3,13 +3,13 @@
 //! Owns:       the bug that is switched on for the current thread.
 //! Uses:       nothing.
 //! Never:      reads a flag or a variable: only the simulation switches a bug on.
-//! Invariants: without debug assertions, as in release builds, the code of the bugs is left out.
+//! Invariants: no crate of the product uses this one. The bugs themselves are in `bugs.patch`.
 //! Source:     docs/internals/simulation.md.
 
 use std::cell::Cell;
 
-/// Whether this build can switch bugs on.
-pub const AVAILABLE: bool = cfg!(debug_assertions);
+/// Whether `bugs.patch` is applied.
+pub const AVAILABLE: bool = false;
 
 thread_local! {
     static ACTIVE: Cell<Option<Bug>> = const { Cell::new(None) };
@@ -125,7 +125,7 @@ impl Bug {
     #[inline]
     #[must_use]
     pub fn is_on(self) -> bool {
-        AVAILABLE && ACTIVE.get() == Some(self)
+        ACTIVE.get() == Some(self)
     }
 
     /// Whether this bug is switched on, but only for every seventh call.
