@@ -118,6 +118,28 @@ impl Authority {
     pub fn issuer(&self) -> &Issuer<'static, KeyPair> {
         &self.issuer
     }
+
+    /// Atomically replaces `file` by a CRL that lists one serial number.
+    pub fn write_crl(&self, file: &Path, serial: u64) {
+        let past = rcgen::date_time_ymd(2020, 1, 1);
+        let list = rcgen::CertificateRevocationListParams {
+            this_update: past,
+            next_update: rcgen::date_time_ymd(4000, 1, 1),
+            crl_number: serial.into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![rcgen::RevokedCertParams {
+                serial_number: serial.into(),
+                revocation_time: past,
+                reason_code: None,
+                invalidity_date: None,
+            }],
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        let list = list.signed_by(self.issuer()).expect("sign the CRL");
+        let next = file.with_extension("next");
+        std::fs::write(&next, list.der()).expect("write the CRL");
+        std::fs::rename(next, file).expect("replace the CRL");
+    }
 }
 
 fn authority_params(name: &str) -> CertificateParams {

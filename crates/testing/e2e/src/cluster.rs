@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::address::Addresses;
 use crate::etcd::{Etcd, START_TIMEOUT, Spec, StartStyle, client_url, peer_url};
+use crate::etcdctl::Etcdctl;
 use crate::program::Program;
 use crate::tempdir::TempDir;
 use crate::v3::Client;
@@ -166,6 +167,25 @@ impl Cluster {
     #[must_use]
     pub fn connect_all(&self) -> Vec<Client> {
         self.members.iter().map(Etcd::connect).collect()
+    }
+
+    /// Returns our `etcdctl` for the v3 API of all members.
+    #[must_use]
+    pub fn etcdctl(&self) -> Etcdctl {
+        Etcdctl::ours(self.endpoints())
+    }
+
+    /// Describes a server that is not a member, with its files in the cluster's directory.
+    #[must_use]
+    pub fn describe_outsider(&self, name: &str) -> Spec {
+        Spec::new(Program::Ours).member(name, self.addresses.claim(), self.directory.path())
+    }
+
+    /// Describes a v2 proxy in front of the members.
+    #[must_use]
+    pub fn describe_v2_proxy(&self) -> Spec {
+        let members = self.specs[0].setting("initial-cluster").unwrap_or_default();
+        self.describe_outsider("proxy").set("initial-cluster", members).set("proxy", "on")
     }
 
     /// All members of the cluster.

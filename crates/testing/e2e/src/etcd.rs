@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
+use crate::etcdctl::Etcdctl;
 use crate::http;
 use crate::process::{Exit, Process};
 use crate::program::Program;
@@ -157,6 +158,28 @@ impl Spec {
         PathBuf::from(self.setting("data-dir").expect("a data directory was set"))
     }
 
+    /// The flags with which `snapshot restore` writes the data directory of this member.
+    #[must_use]
+    pub fn restore_flags(&self) -> Vec<String> {
+        let names =
+            "name data-dir initial-cluster initial-cluster-token initial-advertise-peer-urls";
+        names
+            .split(' ')
+            .filter_map(|name| Some(format!("--{name}={}", self.setting(name)?)))
+            .collect()
+    }
+
+    /// Runs `tool` with `arguments` and the [`Spec::restore_flags`], in place of the old directory.
+    #[track_caller]
+    pub fn restore(&self, tool: Program, arguments: &[&str]) {
+        if self.data_dir().exists() {
+            std::fs::remove_dir_all(self.data_dir()).expect("remove the old directory");
+        }
+        let flags = self.restore_flags();
+        let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+        Etcdctl::offline(tool).ok(&[arguments, &flags].concat());
+    }
+
     /// The command that starts the server, with its arguments and environment.
     #[must_use]
     pub fn command(&self) -> Command {
@@ -272,6 +295,12 @@ impl Etcd {
         Client::new(self.client())
     }
 
+    /// Returns our `etcdctl` for the v3 API of this server.
+    #[must_use]
+    pub fn etcdctl(&self) -> Etcdctl {
+        Etcdctl::ours(vec![self.client_url()])
+    }
+
     /// The process ID of the server.
     #[must_use]
     pub fn id(&self) -> u32 {
@@ -284,11 +313,16 @@ impl Etcd {
     /// If the process does not run.
     #[must_use]
     pub fn resident_bytes(&self) -> u64 {
+        self.process_status("VmRSS:") * 1024
+    }
+
+    /// The number after `label` in `/proc/PID/status`. Sizes are in KiB. The process must run.
+    #[must_use]
+    pub fn process_status(&self, label: &str) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.id()));
         let status = status.expect("the process runs");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let size = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-        size.expect("a size in KiB") * 1024
+        let line = status.lines().find_map(|line| line.strip_prefix(label));
+        line.and_then(|line| line.split_whitespace().next()?.parse().ok()).expect(label)
     }
 
     /// The output of the current server process. Output of earlier processes in the same log file
@@ -368,6 +402,13 @@ impl Etcd {
     pub fn terminate(&mut self) -> Exit {
         self.process.signal(Signal::SIGTERM);
         self.process.wait(STOP_TIMEOUT)
+    }
+
+    /// Kills the process, starts it again, and waits until it is healthy.
+    #[track_caller]
+    pub fn kill_and_restart(&mut self) {
+        self.kill9();
+        self.restart();
     }
 
     /// Starts the stopped server again.

@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -63,11 +64,29 @@ impl Etcdctl {
         Self { program, api, endpoints }
     }
 
+    /// Creates our client for the v3 API.
+    #[must_use]
+    pub fn ours(endpoints: Vec<String>) -> Self {
+        Self::new(Program::OurEtcdctl, Api::V3, endpoints)
+    }
+
+    /// Creates a tool without endpoints, such as `etcdutl`.
+    #[must_use]
+    pub fn offline(program: Program) -> Self {
+        Self::new(program, Api::V3, Vec::new())
+    }
+
     /// Changes the binary and keeps the API version and the endpoints.
     #[must_use]
     pub fn program(mut self, program: Program) -> Self {
         self.program = program;
         self
+    }
+
+    /// Runs a command that must succeed, and returns its standard output.
+    #[track_caller]
+    pub fn ok(&self, arguments: &[&str]) -> String {
+        self.run(arguments).success()
     }
 
     /// Runs a command without input.
@@ -88,6 +107,15 @@ impl Etcdctl {
     #[must_use]
     pub fn run_with_input(&self, arguments: &[&str], input: &str) -> Finished {
         run(self.command(arguments), input, TIMEOUT)
+    }
+
+    /// Runs a command in another working directory.
+    #[track_caller]
+    #[must_use]
+    pub fn run_in(&self, directory: &Path, arguments: &[&str]) -> Finished {
+        let mut command = self.command(arguments);
+        command.current_dir(directory);
+        run(command, "", TIMEOUT)
     }
 
     /// Returns the command without running it, for callers that run it in the background.

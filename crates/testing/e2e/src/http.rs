@@ -1,6 +1,6 @@
 //! A small blocking HTTP/1.1 client: one request per connection.
 
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
@@ -101,8 +101,19 @@ pub fn read_response(stream: &mut impl Read) -> io::Result<Response> {
     stream.read_to_end(&mut bytes)?;
     parse(&bytes).ok_or_else(|| {
         let shown = String::from_utf8_lossy(&bytes).into_owned();
-        io::Error::new(io::ErrorKind::InvalidData, format!("not an HTTP/1.1 reply: {shown:?}"))
+        io::Error::new(ErrorKind::InvalidData, format!("not an HTTP/1.1 reply: {shown:?}"))
     })
+}
+
+/// Reads the status line and the headers of a response, and nothing after them.
+pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Response> {
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        if reader.read_until(b'\n', &mut head)? == 0 {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+    }
+    parse_head(&head).ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "not an HTTP/1.1 head"))
 }
 
 /// Parses the status line and the headers of a response. The rest of `bytes` is ignored, and the

@@ -3,7 +3,7 @@
 //! Owns:       one connection.
 //! Invariants: `open` returns when the headers have arrived, even if no data follows.
 
-use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
@@ -66,14 +66,7 @@ impl HttpStream {
     /// If the connection fails or the head is malformed.
     pub fn read(stream: TcpStream) -> io::Result<Self> {
         let mut reader = BufReader::new(stream);
-        let mut head = Vec::new();
-        while !head.ends_with(b"\r\n\r\n") {
-            if reader.read_until(b'\n', &mut head)? == 0 {
-                return Err(ErrorKind::UnexpectedEof.into());
-            }
-        }
-        let head = http::parse_head(&head)
-            .ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "not an HTTP/1.1 head"))?;
+        let head = http::read_head(&mut reader)?;
         reader.get_ref().set_read_timeout(Some(READ_STEP))?;
         let body = match head.header("Content-Length").map(str::parse) {
             Some(Ok(size)) => Body::Sized(size),

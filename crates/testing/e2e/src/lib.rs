@@ -17,11 +17,13 @@ pub mod etcd;
 pub mod etcdctl;
 pub mod h2;
 pub mod http;
+pub mod http_connection;
 pub mod http_stream;
 pub mod logs;
 pub mod mask;
 #[cfg(feature = "json")]
 pub mod membership;
+pub mod metrics;
 pub mod mount;
 pub mod namespace;
 #[cfg(feature = "json")]
@@ -47,6 +49,7 @@ pub use certificates::{Authority, Identity};
 pub use cluster::Cluster;
 pub use etcd::{Etcd, Spec, StartStyle};
 pub use etcdctl::{Api, Etcdctl, Finished};
+pub use http_connection::HttpConnection;
 pub use http_stream::HttpStream;
 #[cfg(feature = "json")]
 pub use operator::Operator;

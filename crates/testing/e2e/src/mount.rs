@@ -47,9 +47,14 @@ impl Mount {
 
     /// Takes all free bytes.
     pub fn fill(&self) {
-        let mut filler = File::create(self.0.join("filler")).expect("create the filler");
-        let copied = io::copy(&mut io::repeat(0), &mut filler);
+        let filler = File::options().create(true).append(true).open(self.0.join("filler"));
+        let copied = filler.and_then(|mut filler| io::copy(&mut io::repeat(0), &mut filler));
         assert_eq!(copied.map_err(|error| error.kind()), Err(ErrorKind::StorageFull));
+    }
+
+    /// Frees the bytes that [`Mount::fill`] has taken.
+    pub fn make_room(&self) {
+        std::fs::remove_file(self.0.join("filler")).expect("remove the filler");
     }
 
     /// Takes all free inodes: files can grow, but no new one can be made.

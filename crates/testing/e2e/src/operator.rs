@@ -154,15 +154,7 @@ impl Operator {
         self.cluster.members_mut().iter_mut().for_each(crate::Etcd::kill9);
         for spec in self.cluster.specs().to_vec() {
             std::fs::remove_dir_all(spec.data_dir()).expect("remove the old directory");
-            let flags = [
-                "name",
-                "data-dir",
-                "initial-cluster",
-                "initial-cluster-token",
-                "initial-advertise-peer-urls",
-            ];
-            let flags =
-                flags.map(|flag| format!("--{flag}={}", spec.setting(flag).expect("a setting")));
+            let flags = spec.restore_flags();
             self.ok(&format!(
                 "etcdutl snapshot restore {file} --bump-revision=0 {}",
                 flags.join(" ")

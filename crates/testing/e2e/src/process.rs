@@ -73,6 +73,12 @@ impl Process {
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
+    /// Waits until the log contains `text`, for at most [`wait::TIMEOUT`].
+    #[track_caller]
+    pub fn wait_log(&self, text: &str) {
+        wait::eventually(text, wait::TIMEOUT, || self.log().contains(text).then_some(()));
+    }
+
     /// How the process ended, or `None` if it still runs.
     ///
     /// # Panics

@@ -5,7 +5,6 @@ use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
 use crate::etcd::START_TIMEOUT;
-use crate::v3::TIMEOUT;
 use crate::{Cluster, Process, Program, eventually, http};
 
 /// A running proxy.
@@ -50,6 +49,6 @@ impl Proxy {
 
     /// Waits until the log contains `text`.
     pub fn wait_log(&self, text: &str) {
-        eventually(text, TIMEOUT, || self.process.log().contains(text).then_some(()));
+        self.process.wait_log(text);
     }
 }

@@ -1,6 +1,6 @@
 //! A directory and addresses for servers that a test starts one by one.
 
-use crate::{Addresses, Program, Spec, TempDir};
+use crate::{Addresses, Etcdctl, Finished, Program, Spec, TempDir};
 
 /// The addresses and the directory for the servers of one test.
 pub struct Sandbox {
@@ -24,5 +24,16 @@ impl Sandbox {
     /// Like [`Sandbox::single`], for any server binary.
     pub fn member(&self, program: Program, name: &str) -> Spec {
         Spec::new(program).member(name, self.addresses.claim(), self.directory.path())
+    }
+
+    /// Like [`Sandbox::member`], with the v2 API enabled.
+    pub fn member_with_v2(&self, program: Program, name: &str) -> Spec {
+        self.member(program, name).set("enable-v2", "true")
+    }
+
+    /// Runs `etcdutl`, or a command of `etcdctl` that needs no server, in the directory.
+    #[track_caller]
+    pub fn run(&self, tool: Program, arguments: &[&str]) -> Finished {
+        Etcdctl::offline(tool).run_in(self.directory.path(), arguments)
     }
 }

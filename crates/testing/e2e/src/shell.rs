@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::process::Process;
 use crate::program::Program;
+use crate::{Finished, TIMEOUT, etcdctl};
 
 /// The directory for files of this module, inside the shell's working directory. Because of the
 /// dot, `ls` does not show it.
@@ -58,6 +59,19 @@ impl Shell {
         command.arg("-c").arg(line).current_dir(&self.home);
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         command
+    }
+
+    /// Runs a command line, for at most [`TIMEOUT`].
+    #[must_use]
+    #[track_caller]
+    pub fn run(&self, line: &str) -> Finished {
+        etcdctl::run(self.command(line), "", TIMEOUT)
+    }
+
+    /// Runs a command line that must succeed, and returns its standard output.
+    #[track_caller]
+    pub fn ok(&self, line: &str) -> String {
+        self.run(line).success()
     }
 
     /// Starts a command line in the background. Its output is in the log of the returned process.

@@ -20,7 +20,15 @@ pub fn try_put(server: SocketAddr, key: &str, form: &str) -> Option<u64> {
 /// Returns the current index of a member's v2 store.
 #[track_caller]
 pub fn index_of(server: SocketAddr) -> u64 {
-    let reply = http::get(server, "/v2/keys/").expect("the root is answered");
+    let reply = http::get(server, "/v2/keys/").expect("a response");
     let index = reply.header("X-Etcd-Index").expect("an index");
     index.parse().expect("a number")
+}
+
+/// Returns whether a member has a key. The read must get a definite response.
+#[track_caller]
+pub fn exists(server: SocketAddr, key: &str) -> bool {
+    let response = http::get(server, &format!("/v2/keys/{key}")).expect("a response");
+    assert!(matches!(response.status, 200 | 404), "{response:?}");
+    response.status == 200
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use proto::etcdserverpb as pb;
 
 use crate::Client;
-use crate::v3::typed::KEEP_ALIVE;
+use crate::v3::typed::{KEEP_ALIVE, with_prefix};
 use crate::v3::{Failure, Received, Stream};
 
 impl Client {
@@ -48,15 +48,8 @@ impl Client {
 
     /// Returns the number of keys that begin with `prefix/`, as this member has stored them.
     pub fn count_local(&self, prefix: &str) -> Result<i64, Failure> {
-        let request = pb::RangeRequest {
-            key: format!("{prefix}/").into(),
-            range_end: format!("{prefix}0").into(),
-            count_only: true,
-            serializable: true,
-            ..pb::RangeRequest::default()
-        };
-        let reply: pb::RangeResponse = self.unary("/etcdserverpb.KV/Range", &request)?;
-        Ok(reply.count)
+        let keys = with_prefix(&format!("{prefix}/"));
+        Ok(self.range(&pb::RangeRequest { count_only: true, serializable: true, ..keys })?.count)
     }
 
     /// Opens a stream of renewals.

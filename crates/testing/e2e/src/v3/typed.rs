@@ -9,9 +9,9 @@ use prost::Message as _;
 use proto::StoredKeyValue;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
-    CompactionRequest, CompactionResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
-    RequestOp, ResponseHeader, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest,
-    WatchResponse, request_op,
+    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
+    WatchCreateRequest, WatchRequest, WatchResponse, request_op,
 };
 use proto::mvccpb::KeyValue;
 
@@ -46,20 +46,46 @@ impl Client {
         let op = |put| RequestOp { request: Some(request_op::Request::RequestPut(put)) };
         let request =
             TxnRequest { success: puts.into_iter().map(op).collect(), ..TxnRequest::default() };
-        Ok(revision(&self.unary::<TxnResponse>("/etcdserverpb.KV/Txn", &request)?.header))
+        Ok(revision(&self.txn(&request)?.header))
     }
 
     /// Returns the value of a key, or an empty string if it is missing. The read must succeed.
     #[track_caller]
     pub fn get(&self, key: &str) -> String {
-        let request = RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
-        let found = self.range(&request).expect("get").kvs.first().map(pair);
+        let found = self.range(&with_key(key)).expect("get").kvs.first().map(pair);
         String::from_utf8_lossy(&found.unwrap_or_default().value).into_owned()
     }
 
     /// Reads a range of keys.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Failure> {
         self.unary("/etcdserverpb.KV/Range", request)
+    }
+
+    /// Returns all key-value pairs with a prefix. The read must succeed.
+    #[track_caller]
+    pub fn list(&self, prefix: &str) -> Vec<KeyValue> {
+        self.range(&with_prefix(prefix)).expect("range").kvs.iter().map(pair).collect()
+    }
+
+    /// Counts the keys with a prefix, in a linearizable read.
+    pub fn count(&self, prefix: &str) -> Result<i64, Failure> {
+        Ok(self.range(&RangeRequest { count_only: true, ..with_prefix(prefix) })?.count)
+    }
+
+    /// Returns the current revision, from a linearizable read that must succeed.
+    #[track_caller]
+    pub fn revision(&self) -> i64 {
+        revision(&self.range(&with_key("none")).expect("range").header)
+    }
+
+    /// Deletes a range of keys.
+    pub fn delete(&self, request: &DeleteRangeRequest) -> Result<DeleteRangeResponse, Failure> {
+        self.unary("/etcdserverpb.KV/DeleteRange", request)
+    }
+
+    /// Executes a transaction.
+    pub fn txn(&self, request: &TxnRequest) -> Result<TxnResponse, Failure> {
+        self.unary("/etcdserverpb.KV/Txn", request)
     }
 
     /// Starts a compaction, without waiting until the old revisions have left the database.
@@ -82,6 +108,17 @@ impl Client {
         assert!(created.created && !created.canceled, "{created:?}");
         stream
     }
+}
+
+/// Returns the request to read one key.
+pub fn with_key(key: &str) -> RangeRequest {
+    RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() }
+}
+
+/// Returns the request to read all keys with a prefix, which may be empty.
+pub fn with_prefix(prefix: &str) -> RangeRequest {
+    let first = if prefix.is_empty() { "\0" } else { prefix };
+    RangeRequest { range_end: prefix_end(prefix.as_bytes()).into(), ..with_key(first) }
 }
 
 /// Returns the request to create a watcher of the keys from `key` to `end`.

@@ -7,7 +7,7 @@ mod edge_cases;
 #[cfg(feature = "slow")]
 mod endpoint_failover;
 mod error_hints;
-pub(crate) mod etcdutl;
+mod etcdutl;
 mod local_cluster;
 mod readable_output;
 mod safe_output;

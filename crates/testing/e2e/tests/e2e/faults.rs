@@ -9,7 +9,6 @@
 
 mod checker;
 mod checker_tests;
-mod disk;
 mod fault;
 mod first_start;
 mod leases;

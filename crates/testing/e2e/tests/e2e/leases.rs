@@ -15,8 +15,6 @@ mod lifetime;
 mod long_entries;
 #[cfg(feature = "slow")]
 mod mass_expiry;
-#[cfg(feature = "slow")]
-mod mass_expiry_events;
 mod members;
 #[cfg(feature = "real")]
 mod replaced_leaders;

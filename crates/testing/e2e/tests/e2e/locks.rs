@@ -11,16 +11,16 @@ e2e::scripts!(V3: lock_service, election_service);
 
 use e2e::transcripts::{Side, Step, Terminal, Transcript, is_equal};
 use e2e::v3::json::{UNAVAILABLE, credentials, number};
-use e2e::{Addresses, Client, Cluster, Etcd, Program, Shell, TIMEOUT, TempDir, eventually};
+use e2e::{Cluster, Program, Sandbox, Shell, TIMEOUT, eventually};
 use nix::sys::signal::Signal;
 use serde_json::json;
 
 #[test]
 fn a_command_runs_only_during_its_turn() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("locks-commands"));
-    let etcd =
-        Etcd::builder(Program::Ours).member("m", addresses.claim(), directory.path()).start();
-    let shell = Shell::new(directory.join("shell"), Program::OurEtcdctl, &etcd.client_url());
+    let sandbox = Sandbox::new("locks-commands");
+    let etcd = sandbox.single("m").start();
+    let shell =
+        Shell::new(sandbox.directory.join("shell"), Program::OurEtcdctl, &etcd.client_url());
     let mut terminal = Terminal::open(&shell);
     let run = |step: &Step| Some(terminal.type_in(&step.command, ""));
     Transcript::read("locks/commands.txt").check(Side::Ours, run, is_equal);
@@ -60,7 +60,7 @@ fn a_hundred_waiters_get_the_lock_in_order_although_the_leader_is_killed() {
 fn calls_that_lose_their_leader_succeed_or_ask_for_a_retry() {
     let mut cluster = Cluster::with_options("locks-leader-lost", &[Program::Ours; 3], &[]);
     let leader = cluster.wait_leader(TIMEOUT);
-    let root = Client::new(cluster.member((leader + 1) % 3).client()).enable_auth();
+    let root = cluster.connect((leader + 1) % 3).enable_auth();
     ["ann", "bob", "eve"].into_iter().for_each(|name| root.add_user(name));
     root.ok("lease/grant", r#"{"ID":1,"TTL":600}"#);
     let won = root.ok("election/campaign", r#"{"name":`e`,"lease":1}"#);

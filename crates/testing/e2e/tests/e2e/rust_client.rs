@@ -13,7 +13,7 @@ use std::time::Duration;
 use client::futures_util::{StreamExt as _, TryStreamExt as _};
 use client::v3::etcdserverpb::{CompactionRequest, RangeRequest};
 use client::v3::{Client, Error, Txn, op};
-use e2e::{Api, Cluster, Etcdctl, Program};
+use e2e::{Cluster, Program};
 
 /// The runtime has one thread, so the client's tasks stand still while the test blocks.
 fn with_client(test: impl AsyncFnOnce(&mut Cluster, Client) -> Result<(), Error>) {
@@ -61,7 +61,7 @@ fn a_mirror_recovers_from_a_compaction_during_an_outage() {
         mirror.wait_for(|state| state.keys.len() == 1).await?;
         cluster.member_mut(0).kill9();
         *cluster.member_mut(0) = cluster.specs()[0].start();
-        let other = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
+        let other = cluster.etcdctl();
         for line in ["del m/gone", "put m/new 1", "put n 1", "compaction 5"] {
             drop(other.run(&Vec::from_iter(line.split(' '))).success());
         }

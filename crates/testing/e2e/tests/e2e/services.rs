@@ -19,9 +19,7 @@ mod supervisor;
 
 use std::time::Duration;
 
-use e2e::{Cluster, Finished, Process, Program, Shell, eventually};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
+use e2e::{Cluster, Process, Program, Shell, TIMEOUT, eventually};
 
 /// A cluster, and a shell in which `etcdctl` talks to it.
 struct Site {
@@ -40,21 +38,12 @@ impl Site {
         Self { cluster, shell }
     }
 
-    fn run(&self, line: &str) -> Finished {
-        e2e::etcdctl::run(self.shell.command(line), "", TIMEOUT)
-    }
-
-    #[track_caller]
-    fn output(&self, line: &str) -> String {
-        self.run(line).success()
-    }
-
     /// Repeats a command until it prints `expected`.
     #[track_caller]
     fn wait_output(&self, line: &str, expected: &str) {
-        let has_printed = || (self.run(line).stdout == expected).then_some(());
+        let has_printed = || (self.shell.run(line).stdout == expected).then_some(());
         if e2e::poll_every(Duration::from_millis(100), TIMEOUT, has_printed).is_none() {
-            assert_eq!(self.output(line), expected, "{line}");
+            assert_eq!(self.shell.ok(line), expected, "{line}");
         }
     }
 

@@ -13,7 +13,7 @@ mod watching;
 use std::sync::Arc;
 use std::time::Duration;
 
-use e2e::{Cluster, Exit, Finished, Process, Program, Shared, Shell, TempDir, eventually};
+use e2e::{Cluster, Exit, Finished, Process, Program, Shared, Shell, TempDir};
 use nix::sys::signal::Signal;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -105,7 +105,7 @@ struct Running(Process);
 impl Running {
     #[track_caller]
     fn wait_log(&self, text: &str) {
-        eventually(text, TIMEOUT, || self.0.log().contains(text).then_some(()));
+        self.0.wait_log(text);
     }
 
     #[track_caller]

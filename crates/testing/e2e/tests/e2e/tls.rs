@@ -20,8 +20,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use e2e::etcd::START_TIMEOUT;
+use e2e::v3::typed::with_key;
 use e2e::{Addresses, Api, Authority, Etcd, Etcdctl, Identity, Program, Spec, TempDir, http};
-use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
 use tls::{Alpn, ClientSettings};
 
 use tunnel::Tunnel;
@@ -90,14 +90,6 @@ impl Place {
     }
 }
 
-fn put(key: &str, value: &str) -> PutRequest {
-    PutRequest {
-        key: key.to_owned().into(),
-        value: value.to_owned().into(),
-        ..PutRequest::default()
-    }
-}
-
 #[test]
 fn everything_is_also_served_over_tls() {
     let place = Place::new("tls-both");
@@ -122,9 +114,8 @@ fn everything_is_also_served_over_tls() {
         let grpc = place.tunnel(to, None, Alpn::Http2);
         let client = e2e::Client::new(grpc.entry);
         let value = "x".repeat(300_000);
-        let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put("k", &value)).expect("put");
-        let range = RangeRequest { key: "k".into(), ..RangeRequest::default() };
-        let found: RangeResponse = client.unary("/etcdserverpb.KV/Range", &range).expect("range");
+        client.put("k", &value);
+        let found = client.range(&with_key("k")).expect("range");
         assert_eq!(found.count, 1);
     }
     // The requests through the TLS tunnels had other host names, and were accepted. The server
@@ -192,10 +183,10 @@ fn a_renewed_certificate_needs_no_restart() {
     let mut server = place.server(&identity).start();
     let grpc = place.tunnel(place.secure(), None, Alpn::Http2);
     let client = e2e::Client::new(grpc.entry);
-    let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put("k", "1")).expect("put");
+    client.put("k", "1");
     let other = Authority::new(place.directory.path(), "next");
     identity.replace_with(&other.server("renewed", &[&place.host.to_string()]));
-    let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put("k", "2")).expect("still open");
+    client.put("k", "2");
     let old = place.tunnel(place.secure(), None, Alpn::Http1);
     assert!(http::get(old.entry, "/health").is_err());
     assert_eq!(old.failures(), ["x509: certificate signed by unknown authority"]);

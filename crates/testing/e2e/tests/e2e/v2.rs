@@ -7,14 +7,14 @@ mod auth_replication;
 mod binary_keys;
 mod cluster_status;
 #[cfg(feature = "slow")]
+mod bulk_writes;
+#[cfg(feature = "slow")]
 mod expiry;
 #[cfg(feature = "slow")]
 mod form_bodies;
 mod head;
 #[cfg(feature = "slow")]
 mod history;
-#[cfg(feature = "slow")]
-mod kept_connection;
 #[cfg(feature = "slow")]
 mod large_directory;
 mod migration_to_v3;

@@ -2,7 +2,7 @@
 
 use client::v3::etcdserverpb::AuthRoleAddRequest;
 use client::v3::{Client, Config, Session, User, op};
-use e2e::{Api, Cluster, Etcdctl, Process, Program, TIMEOUT, eventually};
+use e2e::{Cluster, Etcdctl, Process, Program, TIMEOUT, eventually};
 use serde_json::json;
 
 const JWT: &str =
@@ -13,7 +13,7 @@ fn start(program: Program, tokens: &str) -> (Cluster, Etcdctl) {
     let guest = cluster.connect(0);
     guest.add_user("ann");
     guest.enable_auth();
-    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
+    let etcdctl = cluster.etcdctl();
     (cluster, etcdctl)
 }
 
@@ -92,12 +92,11 @@ fn a_watch_follows_its_password_file() {
     let root = || e2e::Client::new(address).login("root");
     let assert_seen = |value: &str| {
         root().ok("kv/put", format!(r#"{{"key":`ann/k`,"value":`{value}`}}"#));
-        eventually(value, TIMEOUT, || watch.log().contains(value).then_some(()));
+        watch.wait_log(value);
     };
     let mut change = |password: &str| {
         root().ok("auth/user/changepw", json!({"name": "ann", "password": password}));
-        cluster.member_mut(0).kill9();
-        cluster.member_mut(0).restart();
+        cluster.member_mut(0).kill_and_restart();
     };
     assert_seen("value-0");
     for (in_file, in_cluster, value) in [

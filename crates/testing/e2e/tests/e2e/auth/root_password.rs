@@ -1,6 +1,6 @@
 //! `--root-password-file`, `--root-password-reset`, and etcdctl's `--password-file`.
 
-use e2e::{Api, Cluster, Etcdctl, Program, TIMEOUT};
+use e2e::{Cluster, Program, TIMEOUT};
 
 use crate::membership::commands::{etcdctl, restart_as};
 
@@ -33,7 +33,7 @@ fn a_different_password_is_reported_and_stored_only_on_request() {
     });
     assert_eq!(first, second, "a new auth revision invalidates tokens");
     assert_eq!(etcdctl(cluster.member(1), "get kept --user=root:new"), "kept\nyes\n");
-    let tool = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
+    let tool = cluster.etcdctl();
     assert!(tool.run(&["get", "k", "--user=root:old"]).stderr.contains("authentication failed"));
     assert!(tool.run(&["get", "k"]).stderr.contains("user name is empty"));
 
@@ -44,7 +44,7 @@ fn a_different_password_is_reported_and_stored_only_on_request() {
 #[test]
 fn etcdctl_reads_a_password_file_as_the_server_does() {
     let (cluster, path) = start("password-file", 1);
-    let tool = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
+    let tool = cluster.etcdctl();
     let run = |text: &[u8], flags: &[&str]| {
         std::fs::write(&path, text).expect("write");
         let mut command = tool.command(&[&["put", "k", "v"], flags].concat());

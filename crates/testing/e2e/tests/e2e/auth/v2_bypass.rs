@@ -1,15 +1,13 @@
 //! Tests users of the v2 API who lose their permissions, and attempts to bypass authentication.
 
 use std::io::Write as _;
-use std::time::Duration;
 
 use e2e::logs::assert_no_panic;
-use e2e::{Api, Etcd, Etcdctl, Exit, Program, Sandbox, eventually, http};
+use e2e::{Etcd, Exit, Sandbox, TIMEOUT, eventually, http};
 
 /// The `Authorization` headers for `root:pw` and `boss:pw`.
 const ROOT: (&str, &str) = ("Authorization", "Basic cm9vdDpwdw==");
 const BOSS: (&str, &str) = ("Authorization", "Basic Ym9zczpwdw==");
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[track_caller]
 fn change(etcd: &Etcd, method: &str, path: &str, body: &str) {
@@ -92,7 +90,7 @@ fn only_root_may_save_the_database() {
     let file = place.directory.join("saved.db");
     let file = file.to_str().expect("a path in UTF-8");
     let save = |user: &[&str]| {
-        let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![etcd.client_url()]);
+        let etcdctl = etcd.etcdctl();
         etcdctl.run(&[user, &["snapshot", "save", file]].concat())
     };
     for user in [&[][..], &["--user=boss:wrong"], &["--user=nobody:pw"]] {

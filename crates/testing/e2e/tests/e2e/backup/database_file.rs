@@ -4,25 +4,25 @@ use std::fs;
 use std::process::Command;
 
 use e2e::Program::{self, OurEtcdctl, OurEtcdutl, Ours};
-use e2e::{Cluster, Exit, Spec, TIMEOUT, eventually};
+use e2e::{Cluster, Exit, Sandbox, Spec, TIMEOUT, eventually, v2};
 
-use crate::cli::etcdutl::{Site, etcdctl, has_v2, keys, put_v2};
+use super::keys;
 
 const DB: &str = "m.etcd/member/snap/db";
 const RESTORE: &[&str] = &["snapshot", "restore", "--skip-hash-check"];
 
 /// Leaves a member whose database has one key, and whose WAL has two more v3 keys and a v2 key.
-fn member_with_lagging_database(site: &Site) -> Spec {
-    let spec = site.describe(Ours, "m");
+fn member_with_lagging_database(sandbox: &Sandbox) -> Spec {
+    let spec = sandbox.member_with_v2(Ours, "m");
     let mut etcd = spec.start();
-    etcdctl(&etcd, &["put", "early", "v"]);
+    etcd.etcdctl().ok(&["put", "early", "v"]);
     etcd.terminate();
-    let db = site.directory.path().join(DB);
+    let db = sandbox.directory.path().join(DB);
     let early = fs::read(&db).expect("read database");
     let mut etcd = spec.start();
-    etcdctl(&etcd, &["put", "a", "v"]);
-    etcdctl(&etcd, &["put", "b", "v"]);
-    put_v2(&etcd, "/late");
+    etcd.etcdctl().ok(&["put", "a", "v"]);
+    etcd.etcdctl().ok(&["put", "b", "v"]);
+    v2::put(etcd.client(), "late", "value=v");
     etcd.kill9();
     // Undoes any commit that happened before the kill.
     fs::write(&db, early).expect("write database");
@@ -30,59 +30,59 @@ fn member_with_lagging_database(site: &Site) -> Spec {
 }
 
 #[track_caller]
-fn stderr_of(site: &Site, tool: Program, command: &[&str], arguments: &[&str]) -> String {
-    let done = site.run(tool, &[command, arguments].concat());
+fn stderr_of(sandbox: &Sandbox, tool: Program, command: &[&str], arguments: &[&str]) -> String {
+    let done = sandbox.run(tool, &[command, arguments].concat());
     assert_eq!(done.exit, Exit::Code(0), "{done:?}");
     done.stderr
 }
 
 /// Runs the suggested command in a shell, and checks that the new member has all keys.
 #[track_caller]
-fn follow_advice(site: &Site, stderr: &str, spec: &Spec, data_dir: &str) {
+fn follow_advice(sandbox: &Sandbox, stderr: &str, spec: &Spec, data_dir: &str) {
     assert!(stderr.contains("lacks the last 3 requests in its member's WAL"), "{stderr}");
     assert!(stderr.contains("recover creates a one-member cluster: run it once"), "{stderr}");
     assert!(!stderr.contains("may have failed"), "{stderr}");
     let advice = stderr.lines().find_map(|line| line.split_once("run: etcdutl ")).expect(stderr).1;
     let mut shell = Command::new("sh");
     shell.arg("-c").arg(format!("\"$0\" {advice}")).arg(OurEtcdutl.path());
-    shell.current_dir(site.directory.path());
+    shell.current_dir(sandbox.directory.path());
     let done = e2e::etcdctl::run(shell, "", TIMEOUT);
     assert!(done.exit == Exit::Code(0) && !done.stderr.contains("warning"), "{done:?}");
-    let data_dir = site.directory.path().join(data_dir);
+    let data_dir = sandbox.directory.path().join(data_dir);
     let mut etcd = spec.clone().set("data-dir", data_dir.to_string_lossy()).start();
     assert_eq!(keys(&etcd).1, 3);
-    assert!(has_v2(&etcd, "/late"));
+    assert!(v2::exists(etcd.client(), "late"));
     etcd.terminate();
 }
 
 #[test]
 fn each_command_reports_a_longer_wal_and_its_advice_recovers_all_keys() {
-    let site = Site::new("etcdutl-lagging-database");
-    let spec = member_with_lagging_database(&site);
-    let stderr = stderr_of(&site, OurEtcdutl, RESTORE, &[DB, "--data-dir=a/"]);
-    follow_advice(&site, &stderr, &spec, "a.recovered");
-    let stderr = stderr_of(&site, OurEtcdutl, &["recover", DB], &["--data-dir=b", "--name=m"]);
+    let sandbox = Sandbox::new("etcdutl-lagging-database");
+    let spec = member_with_lagging_database(&sandbox);
+    let stderr = stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir=a/"]);
+    follow_advice(&sandbox, &stderr, &spec, "a.recovered");
+    let stderr = stderr_of(&sandbox, OurEtcdutl, &["recover", DB], &["--data-dir=b", "--name=m"]);
     assert!(stderr.ends_with(" --name m\n"), "{stderr}");
-    follow_advice(&site, &stderr, &spec, "b.recovered");
-    let stderr = stderr_of(&site, OurEtcdctl, &["history", "early"], &["--from", DB]);
-    follow_advice(&site, &stderr, &spec, "recovered.etcd");
+    follow_advice(&sandbox, &stderr, &spec, "b.recovered");
+    let stderr = stderr_of(&sandbox, OurEtcdctl, &["history", "early"], &["--from", DB]);
+    follow_advice(&sandbox, &stderr, &spec, "recovered.etcd");
 
-    let root = site.directory.path();
+    let root = sandbox.directory.path();
     fs::rename(root.join("m.etcd/member"), root.join("old member")).unwrap();
     std::os::unix::fs::symlink("old member/snap/db", root.join("link")).unwrap();
-    let stderr = stderr_of(&site, OurEtcdctl, RESTORE, &["link", "--data-dir=c"]);
-    follow_advice(&site, &stderr, &spec, "c.recovered");
+    let stderr = stderr_of(&sandbox, OurEtcdctl, RESTORE, &["link", "--data-dir=c"]);
+    follow_advice(&sandbox, &stderr, &spec, "c.recovered");
 }
 
 #[test]
 fn only_a_database_that_is_known_to_be_complete_gets_no_warning() {
-    let site = Site::new("etcdutl-complete-database");
-    member_with_lagging_database(&site).start().terminate();
-    let restore = |dir| stderr_of(&site, OurEtcdutl, RESTORE, &[DB, "--data-dir", dir]);
+    let sandbox = Sandbox::new("etcdutl-complete-database");
+    member_with_lagging_database(&sandbox).start().terminate();
+    let restore = |dir| stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir", dir]);
     let stderr = restore("complete");
     assert!(!stderr.contains("warning"), "{stderr}");
 
-    let wal = site.directory.path().join("m.etcd/member/wal");
+    let wal = sandbox.directory.path().join("m.etcd/member/wal");
     fs::write(wal.join("0000000000000000-0000000000000000.wal"), "corrupt").unwrap();
     let stderr = restore("corrupt");
     assert!(stderr.contains("may lack recent writes; cannot check its WAL"), "{stderr}");
@@ -94,7 +94,7 @@ fn only_a_database_that_is_known_to_be_complete_gets_no_warning() {
 
 #[test]
 fn a_delete_without_a_quorum_is_named_before_the_advice() {
-    let site = Site::new("etcdutl-uncommitted");
+    let sandbox = Sandbox::new("etcdutl-uncommitted");
     let options = [("election-timeout", "5000")];
     let mut cluster = Cluster::with_options("etcdutl-uncommitted-pair", &[Ours; 2], &options);
     let leader = cluster.wait_leader(TIMEOUT);
@@ -106,7 +106,7 @@ fn a_delete_without_a_quorum_is_named_before_the_advice() {
     eventually("the delete to reach the WAL", TIMEOUT, || {
         attempt += 1;
         let arguments = [&*db.to_string_lossy(), &format!("--data-dir={attempt}")];
-        let stderr = site.run(OurEtcdutl, &[RESTORE, &arguments].concat()).stderr;
+        let stderr = sandbox.run(OurEtcdutl, &[RESTORE, &arguments].concat()).stderr;
         stderr.contains("may have failed for their clients: 1 DeleteRange").then_some(())
     });
 }

@@ -1,10 +1,8 @@
 //! Tests that our tools and servers can use snapshots that Go's have written, and that Go's can use
 //! ours.
 
-use e2e::{Api, Etcd, Etcdctl, Program};
+use e2e::{Api, Etcd, Etcdctl, Program, Sandbox};
 use serde_json::Value;
-
-use crate::cli::etcdutl::{Site, etcdctl};
 
 const SERVERS: [Program; 3] = [Program::Ours, Program::GoEtcd34, Program::GoEtcd351];
 const CLIENTS: [Program; 3] = [Program::OurEtcdctl, Program::GoEtcdctl34, Program::GoEtcdctl351];
@@ -17,11 +15,11 @@ const RESTORERS: [Program; 4] =
 #[track_caller]
 fn write(etcd: &Etcd) {
     for number in 0..20 {
-        let _ = etcdctl(etcd, &["put", &format!("k{number}"), &"v".repeat(number * 100)]);
+        etcd.etcdctl().ok(&["put", &format!("k{number}"), &"v".repeat(number * 100)]);
     }
-    let _ = etcdctl(etcd, &["put", "k1", "again"]);
-    let _ = etcdctl(etcd, &["del", "k2", "k4"]);
-    let _ = etcdctl(etcd, &["compact", "9"]);
+    etcd.etcdctl().ok(&["put", "k1", "again"]);
+    etcd.etcdctl().ok(&["del", "k2", "k4"]);
+    etcd.etcdctl().ok(&["compact", "9"]);
 }
 
 /// The hash, the revision and all key-value pairs of a server, as Go's client prints them.
@@ -30,7 +28,7 @@ fn seen(etcd: &Etcd) -> [Value; 3] {
     let client = Etcdctl::new(Program::GoEtcdctl351, Api::V3, vec![etcd.client_url()]);
     let json = |words: &[&str]| -> Value {
         let words = [words, &["-w", "json"]].concat();
-        serde_json::from_str(&client.run(&words).success()).expect("JSON of etcdctl")
+        serde_json::from_str(&client.ok(&words)).expect("JSON of etcdctl")
     };
     let pairs = json(&["get", "", "--prefix"]);
     let hash = json(&["endpoint", "hashkv"]);
@@ -39,20 +37,21 @@ fn seen(etcd: &Etcd) -> [Value; 3] {
 
 #[test]
 fn every_tool_restores_what_any_server_has() {
-    let site = Site::new("etcdutl-travel");
+    let sandbox = Sandbox::new("etcdutl-travel");
     // The snapshot of each server is saved twice: with the client of the same release, and with
     // another client.
     let pairs = SERVERS.into_iter().cycle().zip(CLIENTS.into_iter().chain(OTHER_CLIENTS));
     for (server, client) in pairs {
         let name = format!("{server:?}-{client:?}");
-        let mut etcd = site.describe(server, &name).start();
+        let mut etcd = sandbox.member_with_v2(server, &name).start();
         write(&etcd);
         let expected = seen(&etcd);
         let file = format!("{name}.db");
-        let path = site.directory.join(&file).display().to_string();
+        let path = sandbox.directory.join(&file).display().to_string();
         let saver = Etcdctl::new(client, Api::V3, vec![etcd.client_url()]);
         let _ = saver.run(&["snapshot", "save", &path]).success();
-        let status = |tool| site.run(tool, &["snapshot", "status", &file, "-w", "json"]).success();
+        let status =
+            |tool| sandbox.run(tool, &["snapshot", "status", &file, "-w", "json"]).success();
         for tool in RESTORERS {
             assert_eq!(status(tool), status(Program::GoEtcdutl351), "{name} {tool:?}");
         }
@@ -60,12 +59,12 @@ fn every_tool_restores_what_any_server_has() {
         etcd.terminate();
         for (place, tool) in RESTORERS.into_iter().enumerate() {
             let to = format!("{name}-{place}");
-            restore(&site, tool, &file, &to, &spec);
+            restore(&sandbox, tool, &file, &to, &spec);
             // The restored data directories are distributed over the servers, so that each server
             // starts with some of them.
             let reader = SERVERS[(place + name.len()) % SERVERS.len()];
             let spec = spec.clone().program(reader);
-            let spec = spec.set("data-dir", site.directory.join(&to).to_string_lossy());
+            let spec = spec.set("data-dir", sandbox.directory.join(&to).to_string_lossy());
             let spec = if reader == Program::GoEtcd351 { spec.unset("enable-v2") } else { spec };
             let mut restored = spec.start();
             assert_eq!(seen(&restored), expected, "{to} by {tool:?}, served by {reader:?}");
@@ -75,7 +74,7 @@ fn every_tool_restores_what_any_server_has() {
 }
 
 #[track_caller]
-fn restore(site: &Site, tool: Program, file: &str, to: &str, spec: &e2e::Spec) {
+fn restore(sandbox: &Sandbox, tool: Program, file: &str, to: &str, spec: &e2e::Spec) {
     let setting = |name: &str| format!("--{name}={}", spec.setting(name).expect("it was set"));
     let settings = ["name", "initial-cluster", "initial-advertise-peer-urls"].map(setting);
     let data_dir = format!("--data-dir={to}");
@@ -86,19 +85,19 @@ fn restore(site: &Site, tool: Program, file: &str, to: &str, spec: &e2e::Spec) {
     if matches!(tool, Program::OurEtcdutl | Program::OurEtcdctl) {
         words.push("--bump-revision=0");
     }
-    let _ = site.run(tool, &words).success();
+    let _ = sandbox.run(tool, &words).success();
 }
 
 /// Go's servers must also accept a snapshot if our tool has increased its revisions during the
 /// restore.
 #[test]
 fn raised_revisions_are_served_by_go() {
-    let site = Site::new("etcdutl-raised");
-    let mut etcd = site.describe(Program::Ours, "m").start();
+    let sandbox = Sandbox::new("etcdutl-raised");
+    let mut etcd = sandbox.member_with_v2(Program::Ours, "m").start();
     write(&etcd);
-    let file = site.directory.join("saved.db").display().to_string();
-    let _ = etcdctl(&etcd, &["snapshot", "save", &file]);
-    let (revision, count) = crate::cli::etcdutl::keys(&etcd);
+    let file = sandbox.directory.join("saved.db").display().to_string();
+    etcd.etcdctl().ok(&["snapshot", "save", &file]);
+    let (revision, count) = super::keys(&etcd);
     let spec = etcd.spec().clone();
     etcd.terminate();
     for server in SERVERS {
@@ -108,17 +107,13 @@ fn raised_revisions_are_served_by_go() {
         let data_dir = format!("--data-dir={to}");
         let mut words = vec!["snapshot", "restore", "saved.db", &data_dir];
         words.extend(settings.iter().map(String::as_str));
-        let _ = site.run(Program::OurEtcdutl, &words).success();
+        let _ = sandbox.run(Program::OurEtcdutl, &words).success();
         let spec = spec.clone().program(server);
-        let spec = spec.set("data-dir", site.directory.join(&to).to_string_lossy());
+        let spec = spec.set("data-dir", sandbox.directory.join(&to).to_string_lossy());
         let spec = if server == Program::GoEtcd351 { spec.unset("enable-v2") } else { spec };
         let mut restored = spec.start();
-        assert_eq!(
-            crate::cli::etcdutl::keys(&restored),
-            (revision + crate::cli::etcdutl::RAISED_BY, count),
-            "{server:?}"
-        );
-        let _ = etcdctl(&restored, &["put", "new", "v"]);
+        assert_eq!(super::keys(&restored), (revision + super::RAISED_BY, count), "{server:?}");
+        restored.etcdctl().ok(&["put", "new", "v"]);
         restored.terminate();
     }
 }

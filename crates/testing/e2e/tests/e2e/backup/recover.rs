@@ -1,47 +1,42 @@
 //! Tests `etcdutl recover` with clusters that have lost most of their members.
 
 use e2e::etcd::START_TIMEOUT;
-use e2e::{Cluster, Exit, Program, Spec};
+use e2e::{Cluster, Etcdctl, Exit, Program, Sandbox, Spec, v2};
 
-use crate::cli::etcdutl::{RAISED_BY, Site, etcdctl, has_v2, keys, put_v2, run_in};
+use super::{RAISED_BY, keys};
 
 /// Describes the only member of a recovered cluster. It starts with the recovered data directory,
 /// and has a name and addresses of its own.
-fn alone(site: &Site, directory: &std::path::Path, name: &str) -> Spec {
-    let spec = site.describe(Program::Ours, name);
+fn alone(sandbox: &Sandbox, directory: &std::path::Path, name: &str) -> Spec {
+    let spec = sandbox.member_with_v2(Program::Ours, name);
     spec.set("data-dir", directory.join(name).to_string_lossy())
 }
 
 #[test]
 fn two_of_three_members_are_gone() {
-    let mut cluster = Cluster::start_with("etcdutl-recover", &[Program::Ours; 3], |_, spec| {
-        spec.set("enable-v2", "true")
-    });
-    let site = Site::new("etcdutl-recovered");
+    let mut cluster =
+        Cluster::with_options("etcdutl-recover", &[Program::Ours; 3], &[("enable-v2", "true")]);
+    let sandbox = Sandbox::new("etcdutl-recovered");
     let directory = cluster.directory().path().to_path_buf();
-    let lease = etcdctl(cluster.member(0), &["lease", "grant", "9000"]);
+    let lease = cluster.member(0).etcdctl().ok(&["lease", "grant", "9000"]);
     let lease = lease.split(' ').nth(1).expect("an ID").to_owned();
-    let _ = etcdctl(cluster.member(0), &["put", "leased", "v", &format!("--lease={lease}")]);
-    put_v2(cluster.member(0), "/old/key");
+    cluster.member(0).etcdctl().ok(&["put", "leased", "v", &format!("--lease={lease}")]);
+    v2::put(cluster.member(0).client(), "old/key", "value=v");
     let saved = directory.join("early.db").display().to_string();
-    let _ = etcdctl(cluster.member(1), &["snapshot", "save", &saved]);
+    cluster.member(1).etcdctl().ok(&["snapshot", "save", &saved]);
 
-    let refused = run_in(&directory, Program::OurEtcdutl, &["recover", "m0.etcd"]);
+    let refused = Etcdctl::offline(Program::OurEtcdutl).run_in(&directory, &["recover", "m0.etcd"]);
     assert_eq!(refused.exit, Exit::Code(1), "{refused:?}");
     assert!(refused.stderr.ends_with("is in use: stop its member first\n"), "{refused:?}");
 
     // Member 2 is killed before the others, so it does not have the following writes.
     cluster.member_mut(2).kill9();
     e2e::eventually("a write", START_TIMEOUT, || {
-        let client = e2e::Etcdctl::new(
-            Program::OurEtcdctl,
-            e2e::Api::V3,
-            vec![cluster.member(0).client_url()],
-        );
+        let client = cluster.member(0).etcdctl();
         (client.run(&["put", "late", "v"]).exit == Exit::Code(0)).then_some(())
     });
     for number in 0..50 {
-        let _ = etcdctl(cluster.member(0), &["put", &format!("k{number}"), "v"]);
+        cluster.member(0).etcdctl().ok(&["put", &format!("k{number}"), "v"]);
     }
     let (revision, count) = keys(cluster.member(0));
     for number in [0, 1] {
@@ -49,14 +44,15 @@ fn two_of_three_members_are_gone() {
     }
 
     let sources = ["early.db", "m2.etcd", "m0.etcd"];
-    let table = run_in(&directory, Program::OurEtcdutl, &[&["recover"], &sources[..]].concat());
+    let table = Etcdctl::offline(Program::OurEtcdutl)
+        .run_in(&directory, &[&["recover"], &sources[..]].concat());
     let table = table.success();
     assert!(table.contains("LAST TERM") && table.contains("saved database"), "{table}");
     assert_eq!(table.lines().count(), 7, "{table}");
     for (name, more, raised_by) in
         [("raised", &[][..], RAISED_BY), ("kept", &["--bump-revision=0"], 0)]
     {
-        let spec = alone(&site, &directory, name);
+        let spec = alone(&sandbox, &directory, name);
         let urls = spec.setting("initial-advertise-peer-urls").expect("set").to_owned();
         let flags = [
             format!("--data-dir={name}"),
@@ -65,16 +61,16 @@ fn two_of_three_members_are_gone() {
         ];
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
         let words = [&["recover"], &sources[..], &flags, more].concat();
-        let done = run_in(&directory, Program::OurEtcdutl, &words);
+        let done = Etcdctl::offline(Program::OurEtcdutl).run_in(&directory, &words);
         assert_eq!(done.exit, Exit::Code(0), "{done:?}");
         let said = format!("recovered {name} from m0.etcd, which has the longest log; ");
         assert!(done.stderr.starts_with(&said), "{done:?}");
         let mut etcd = spec.start();
         assert_eq!(keys(&etcd), (revision + raised_by, count), "{done:?}");
-        assert!(has_v2(&etcd, "/old/key"));
-        let left = etcdctl(&etcd, &["lease", "timetolive", &lease, "--keys"]);
+        assert!(v2::exists(etcd.client(), "old/key"));
+        let left = etcd.etcdctl().ok(&["lease", "timetolive", &lease, "--keys"]);
         assert!(left.contains("attached keys([leased])"), "{left}");
-        let members = etcdctl(&etcd, &["member", "list"]);
+        let members = etcd.etcdctl().ok(&["member", "list"]);
         assert!(members.lines().count() == 1 && members.contains(&urls), "{members}");
         etcd.terminate();
     }

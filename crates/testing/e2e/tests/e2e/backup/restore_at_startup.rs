@@ -107,12 +107,7 @@ fn a_recovery_from_a_lagging_survivor_replaces_the_old_history() {
 fn a_drill_of_the_same_state_does_not_block_its_restore() {
     let mut site = site("loss-drill");
     site.ok("via $M0 get /k && via $M0 snapshot save s.db && etcdutl snapshot restore s.db --data-dir ../drill.etcd");
-    let addresses = e2e::Addresses::new();
-    let spec = Etcd::builder(Program::Ours).member(
-        "drill",
-        addresses.claim(),
-        site.cluster.directory().path(),
-    );
+    let spec = site.cluster.describe_outsider("drill");
     let mut drill = spec.set("archive-url", site.ok("printf %s $ARCHIVE")).start();
     site.ok(&format!("retry via {} archive base", drill.client_url()));
     drill.kill9();

@@ -1,20 +1,20 @@
 //! Tests that our server starts with snapshots that our tools have restored.
 
-use e2e::{Etcd, Exit, Program};
+use e2e::{Etcd, Exit, Program, Sandbox, metrics, v2};
 
-use crate::cli::etcdutl::{RAISED_BY, Site, etcdctl, has_v2, keys, put_v2};
+use super::{RAISED_BY, keys};
 
 /// Starts a member, writes keys with both APIs, and saves a snapshot of the member to the file
 /// `saved.db`. Returns the member.
 #[track_caller]
-pub(crate) fn saved(site: &Site) -> Etcd {
-    let etcd = site.describe(Program::Ours, "m").start();
+pub(crate) fn saved(sandbox: &Sandbox) -> Etcd {
+    let etcd = sandbox.member_with_v2(Program::Ours, "m").start();
     for number in 0..5 {
-        let _ = etcdctl(&etcd, &["put", &format!("k{number}"), "v"]);
+        etcd.etcdctl().ok(&["put", &format!("k{number}"), "v"]);
     }
-    put_v2(&etcd, "/old/key");
-    let file = site.directory.join("saved.db");
-    let _ = etcdctl(&etcd, &["snapshot", "save", &file.to_string_lossy()]);
+    v2::put(etcd.client(), "old/key", "value=v");
+    let file = sandbox.directory.join("saved.db");
+    etcd.etcdctl().ok(&["snapshot", "save", &file.to_string_lossy()]);
     etcd
 }
 
@@ -28,14 +28,14 @@ fn assert_only_saved_keys(etcd: &Etcd) {
         assert_eq!(page["entries"].as_array().map(Vec::len), Some(5), "{read}: {page}");
     }
     assert!(member.call("etch/history", "{}")["changes"].is_null());
-    let metrics = e2e::http::get(etcd.client(), "/metrics").expect("metrics").body;
+    let metrics = metrics::page(etcd.client());
     assert!(metrics.contains("\netcd_debugging_mvcc_keys_total 5\n"));
 }
 
 #[test]
 fn watchers_notice_a_restore_unless_revisions_are_kept() {
-    let site = Site::new("etcdutl-restore");
-    let mut source = saved(&site);
+    let sandbox = Sandbox::new("etcdutl-restore");
+    let mut source = saved(&sandbox);
     let (revision, count) = keys(&source);
     let spec = source.spec().clone();
     source.terminate();
@@ -53,7 +53,7 @@ fn watchers_notice_a_restore_unless_revisions_are_kept() {
     ] {
         let data_dir = format!("--data-dir={name}");
         let words = [&["snapshot", "restore", "saved.db", &data_dir], &cluster[..], more].concat();
-        let done = site.run(tool, &words);
+        let done = sandbox.run(tool, &words);
         assert_eq!((done.exit, done.stdout.as_str()), (Exit::Code(0), ""), "{done:?}");
         let raised = revision + raised_by;
         let said = match raised_by {
@@ -63,16 +63,15 @@ fn watchers_notice_a_restore_unless_revisions_are_kept() {
         assert!(done.stderr.starts_with(&said) && done.stderr.lines().count() == 2, "{done:?}");
         let added = done.stderr.lines().last().and_then(|it| it.strip_prefix("added member "));
         assert!(added.is_some_and(|it| it.contains(&format!("(m={peer})"))), "{done:?}");
-        let restored = spec.clone().set("data-dir", site.directory.join(name).to_string_lossy());
+        let restored = spec.clone().set("data-dir", sandbox.directory.join(name).to_string_lossy());
         let mut restored = restored.start();
         assert_eq!(keys(&restored), (raised, count));
-        assert!(has_v2(&restored, "/old/key"));
+        assert!(v2::exists(restored.client(), "old/key"));
         assert_only_saved_keys(&restored);
-        let _ = etcdctl(&restored, &["put", "k0", "new"]);
+        restored.etcdctl().ok(&["put", "k0", "new"]);
         assert_eq!(keys(&restored), (raised + 1, count));
         let old = format!("--rev={revision}");
-        let client =
-            e2e::Etcdctl::new(Program::OurEtcdctl, e2e::Api::V3, vec![restored.client_url()]);
+        let client = restored.etcdctl();
         let past = client.run(&["get", "k0", &old, "--print-value-only"]);
         if raised_by == 0 {
             assert_eq!(past.success(), "v\n");

@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
-use e2e::{Addresses, Api, Etcd, Etcdctl, Exit, Program, TempDir};
+use e2e::{Etcdctl, Exit, Sandbox};
 use proto::etcdserverpb::{PutRequest, PutResponse};
 
 /// Number of keys. They are so many that the server sends the snapshot in more than one chunk.
@@ -12,19 +12,16 @@ const VALUE_BYTES: usize = 4096;
 
 #[test]
 fn item_137_a_database_is_saved_completely_or_not_at_all() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("snapshot-save"));
-    let etcd =
-        Etcd::builder(Program::Ours).member("m0", addresses.claim(), directory.path()).start();
+    let sandbox = Sandbox::new("snapshot-save");
+    let etcd = sandbox.single("m0").start();
     let client = etcd.connect();
     for number in 0..KEYS {
         let (key, value) = (format!("k{number}").into(), vec![b'v'; VALUE_BYTES].into());
         let put = PutRequest { key, value, ..PutRequest::default() };
         let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put).expect("a put");
     }
-    let run = |endpoints: Vec<String>, arguments: &[&str]| {
-        Etcdctl::new(Program::OurEtcdctl, Api::V3, endpoints).run(arguments)
-    };
-    let file = directory.join("saved.db");
+    let run = |endpoints: Vec<String>, arguments: &[&str]| Etcdctl::ours(endpoints).run(arguments);
+    let file = sandbox.directory.join("saved.db");
     let path = file.to_str().expect("a path in UTF-8");
     let saved = run(vec![etcd.client_url()], &["snapshot", "save", path]).success();
     assert_eq!(saved, format!("Snapshot saved at {path}\n"));

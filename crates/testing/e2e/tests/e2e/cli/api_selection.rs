@@ -2,11 +2,8 @@
 //!
 //! Source:     decision 0042.
 
-use std::time::Duration;
+use e2e::{Cluster, Exit, Program, Shell};
 
-use e2e::{Cluster, Exit, Program, Shell, etcdctl};
-
-const TIMEOUT: Duration = Duration::from_secs(30);
 /// If `etcdctl` itself has chosen the v2 API, its standard error begins with this text.
 const CHOICE: &str = "using the v2 API";
 
@@ -19,7 +16,7 @@ fn the_store_with_the_key_answers() {
     // it has chosen the v2 API. If `stdout` ends with `*`, the output only has to contain the text
     // before the `*`.
     let check = |line: &str, stdout: &str, code: i32, is_chosen: bool| {
-        let found = etcdctl::run(shell.command(line), "", TIMEOUT);
+        let found = shell.run(line);
         let is_right = found.stdout == stdout
             || stdout.ends_with('*') && { found.stdout.contains(stdout.trim_end_matches('*')) };
         assert!(is_right && found.exit == Exit::Code(code), "{line}: {found:?}");

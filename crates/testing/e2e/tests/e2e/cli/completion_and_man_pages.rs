@@ -1,13 +1,11 @@
 //! Tests the completion scripts in zsh and fish, and the man pages in groff.
 
 use std::process::Command;
-use std::time::Duration;
 
 use e2e::etcdctl::run;
-use e2e::{Exit, Program, TempDir};
+use e2e::{Exit, Program, TIMEOUT, TempDir};
 
 const PROGRAMS: [Program; 3] = [Program::Ours, Program::OurEtcdctl, Program::OurEtcdutl];
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// What is typed, and the words with which it can be completed.
 const COMPLETIONS: [(&str, &str); 6] = [
     ("etcdctl exec", "exec-watch"),

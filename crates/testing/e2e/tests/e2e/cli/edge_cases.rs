@@ -1,27 +1,17 @@
 //! Tests commands with members that restart, with large values, and with keys that contain control
 //! characters.
 
-use e2e::etcdctl::run;
 use e2e::{Cluster, Process, Program, Shell, TIMEOUT, eventually};
 
 const AUTH: &str = "etcdctl user add root:r && etcdctl auth enable";
 
 fn start(label: &str, program: Program, options: &[(&str, &str)]) -> (Cluster, Shell) {
-    let cluster = Cluster::start_with(label, &[program], |_, spec| {
-        options
-            .iter()
-            .fold(spec.set("bcrypt-cost", "4"), |spec, (name, value)| spec.set(name, *value))
-    });
+    let cluster = Cluster::with_options(label, &[program], options);
     let mut shell =
         Shell::new(cluster.directory().join("home"), Program::OurEtcdctl, &cluster.endpoints()[0]);
     shell.export("ETCDCTL_API", "3");
     shell.export("ETCDCTL_COMMAND_TIMEOUT", "60s");
     (cluster, shell)
-}
-
-#[track_caller]
-fn output(shell: &Shell, line: &str) -> String {
-    run(shell.command(line), "", TIMEOUT).success()
 }
 
 /// Waits until `is_done`, while the process keeps running.
@@ -36,9 +26,9 @@ fn wait_for(process: &mut Process, is_done: impl Fn(&Process) -> bool) {
 /// A restart makes a member forget all simple tokens.
 fn commands_log_in_again(label: &str, program: Program) {
     let (mut cluster, mut shell) = start(label, program, &[]);
-    output(&shell, AUTH);
+    shell.ok(AUTH);
     shell.export("ETCDCTL_USER", "root:r");
-    let lease = output(&shell, "etcdctl lease grant 6 | cut -d' ' -f2");
+    let lease = shell.ok("etcdctl lease grant 6 | cut -d' ' -f2");
     let mut keep_alive = shell.start(&format!("etcdctl lease keep-alive {lease}"));
     let mut watch = shell.start("etcdctl watch a/k --rev 1");
     let endpoint = &cluster.endpoints()[0];
@@ -47,13 +37,12 @@ fn commands_log_in_again(label: &str, program: Program) {
     ));
     let mut observer = shell.start("etcdctl elect -l a");
     for value in ["before", "after"] {
-        output(&shell, &format!("etcdctl put a/k {value}"));
+        shell.ok(&format!("etcdctl put a/k {value}"));
         wait_for(&mut watch, |it| it.log().contains(value));
         wait_for(&mut observer, |it| it.log().contains(value));
-        wait_for(&mut mirror, |_| output(&shell, "etcdctl get b/k").contains(value));
+        wait_for(&mut mirror, |_| shell.ok("etcdctl get b/k").contains(value));
         if value == "before" {
-            cluster.member_mut(0).kill9();
-            cluster.member_mut(0).restart();
+            cluster.member_mut(0).kill_and_restart();
         }
     }
     assert_eq!(watch.log().matches("PUT").count(), 2, "{}", watch.log());
@@ -85,7 +74,7 @@ fn a_mirror_fits_its_transactions_to_the_destination() {
         let script = format!(
             "v=$(printf %016000d 0); (echo; for n in $(seq 50); do echo put {batch}$n $v; done; echo; echo) | etcdctl txn"
         );
-        output(&shell, &script);
+        shell.ok(&script);
     };
     ["a", "b", "c", "d"].into_iter().for_each(fill);
     let low_limits = [("max-request-bytes", "100000"), ("max-txn-ops", "4")];
@@ -101,24 +90,24 @@ fn a_mirror_fits_its_transactions_to_the_destination() {
     for count in [200, 250] {
         for (mirror, there, _) in &mut destinations {
             let line = "etcdctl get '' --prefix --count-only -w fields";
-            wait_for(mirror, |_| output(there, line).contains(&format!("\"Count\" : {count}\n")));
+            wait_for(mirror, |_| there.ok(line).contains(&format!("\"Count\" : {count}\n")));
         }
         if count == 200 {
             fill("e");
         }
     }
-    let sizes = output(&shell, "etcdctl du --max-recv-bytes 1000000");
+    let sizes = shell.ok("etcdctl du --max-recv-bytes 1000000");
     assert!(sizes.ends_with("4.0 MB        250  total\n"), "{sizes}");
-    assert!(destinations.iter().all(|(_, there, _)| output(there, "etcdctl du") == sizes));
+    assert!(destinations.iter().all(|(_, there, _)| there.ok("etcdctl du") == sizes));
 }
 
 #[test]
 fn no_summary_prints_control_characters() {
     let (_cluster, mut shell) = start("etcdctl-escape", Program::Ours, &[]);
     shell.export("K", "a\u{1b}[2J\nb");
-    let lease = output(&shell, "etcdctl lease grant 600 | cut -d' ' -f2");
+    let lease = shell.ok("etcdctl lease grant 600 | cut -d' ' -f2");
     shell.export("L", lease.trim());
-    output(&shell, r#"etcdctl put "$K" v --lease $L"#);
+    shell.ok(r#"etcdctl put "$K" v --lease $L"#);
     for line in [
         "etcdctl du",
         "etcdctl du -w table",
@@ -132,10 +121,10 @@ fn no_summary_prints_control_characters() {
         r#"etcdctl user grant-role "$K" "$K" > granted && etcdctl user get "$K" --detail"#,
         r#"etcdctl rm "$K" 2>&1 | cat"#,
     ] {
-        let shown = output(&shell, line);
+        let shown = shell.ok(line);
         assert!(shown.contains(r"a\u{1b}[2J\nb") && !shown.contains('\u{1b}'), "{line}: {shown:?}");
     }
-    assert_eq!(output(&shell, "etcdctl get a --prefix"), "a\u{1b}[2J\nb\nv\n");
+    assert_eq!(shell.ok("etcdctl get a --prefix"), "a\u{1b}[2J\nb\nv\n");
 }
 
 /// With TLS, Go's server sends the headers of a response before it refuses an unknown method.
@@ -155,6 +144,6 @@ fn a_server_of_go_is_searched_over_tls() {
         .start();
     let mut shell = Shell::new(directory.join("home"), Program::OurEtcdctl, &secure);
     shell.export("ETCDCTL_CACERT", &authority.ca.display().to_string());
-    let found = output(&shell, "etcdctl put k apple && etcdctl get k --search ppl");
+    let found = shell.ok("etcdctl put k apple && etcdctl get k --search ppl");
     assert_eq!(found, "OK\nk\napple\n");
 }

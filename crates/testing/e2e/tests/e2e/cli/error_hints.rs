@@ -4,8 +4,7 @@
 //! Source:     decision 0055.
 
 use e2e::etcd::{client_url, peer_url};
-use e2e::etcdctl::run;
-use e2e::{Addresses, Cluster, Etcd, Exit, Program, Shell, TIMEOUT, TempDir, eventually, http};
+use e2e::{Addresses, Cluster, Etcd, Exit, Program, Shell, TIMEOUT, TempDir, metrics};
 
 /// A command line, its exit code, a part of Go's message, and a part of the hints.
 type Mistake<'a> = (&'a str, i32, &'a str, &'a str);
@@ -104,7 +103,7 @@ fn judge(
     message: &str,
     hint: &str,
 ) -> Option<String> {
-    let found = run(shell.command(line), "", TIMEOUT);
+    let found = shell.run(line);
     let (hints, others): (Vec<_>, Vec<_>) =
         found.stderr.lines().partition(|it| it.starts_with("hint: "));
     let has_code = code.map_or(found.exit != Exit::Code(0), |code| found.exit == Exit::Code(code));
@@ -137,7 +136,7 @@ fn mistakes_in_typing() {
     let (addresses, directory) = (Addresses::new(), TempDir::new("mistakes-typed"));
     let shell = shell(&directory, &client_url(addresses.claim()));
     check(&shell, TYPED);
-    let help = run(shell.command("etcdctl get --help"), "", TIMEOUT).success();
+    let help = shell.ok("etcdctl get --help");
     for values in ["simple, fields, json", "ASCEND, DESCEND", "CREATE, KEY", "l, s"] {
         assert!(help.contains(&format!("(one of: {values}")), "{help}");
     }
@@ -158,7 +157,7 @@ fn refused_requests() {
     );
     let prepare = "export ETCDCTL_API=3; etcdctl put m v && etcdctl user add root:r && etcdctl user add u:p && \
                    etcdctl auth enable";
-    let _ = run(shell.command(prepare), "", TIMEOUT).success();
+    shell.ok(prepare);
     check(&shell, REFUSED);
 }
 
@@ -215,9 +214,7 @@ fn commands_that_wait_say_why() {
     shell.export("DEAD", &dead);
     let started = PATIENT_COMMANDS.iter().map(|command| shell.start(&format!("etcdctl {command}")));
     for mut process in started.collect::<Vec<_>>() {
-        eventually("a hint", TIMEOUT, || {
-            process.log().contains("nothing is listening").then_some(())
-        });
+        process.wait_log("nothing is listening");
         assert!(process.log().starts_with(&format!("hint: waiting for {dead}: dial tcp")));
         assert_eq!(process.exit(), None);
     }
@@ -234,10 +231,7 @@ fn members_that_are_down() {
     check(&shell, &[(&add, 1, "returns server error", "is not responding: start it")]);
 
     members[1].kill9();
-    eventually("the loss of the leader", TIMEOUT, || {
-        let metrics = http::get(members[0].client(), "/metrics").ok()?.body;
-        metrics.contains("etcd_server_has_leader 0").then_some(())
-    });
+    metrics::wait_for(members[0].client(), "etcd_server_has_leader 0");
     let commands =
         ["put k v", "get k --prefix", "endpoint health", "lease grant 5", "member list -w table"];
     let lines = commands.iter().map(|command| format!("etcdctl {command} {QUICKLY}"));

@@ -43,7 +43,7 @@ impl Place {
         let log = cluster.log();
         let export = log.lines().find(|line| line.contains("export ETCDCTL_ENDPOINTS="));
         let line = format!("{}\n{line}", export.expect("a line to copy"));
-        e2e::etcdctl::run(self.shell.command(&line), "", TIMEOUT).success()
+        self.shell.ok(&line)
     }
 }
 
@@ -119,7 +119,7 @@ fn a_cluster_that_cannot_start_leaves_nothing_running() {
     let host = place.host;
     let run = |flags: &str| {
         let line = format!("$ETCD local-cluster --data-dir here --host {host} {flags}");
-        let finished = e2e::etcdctl::run(place.shell.command(&line), "", TIMEOUT);
+        let finished = place.shell.run(&line);
         assert_eq!(finished.exit, Exit::Code(1), "{finished:?}");
         finished.stderr
     };

@@ -5,20 +5,13 @@ use std::net::SocketAddr;
 
 use client::v3::SearchRequest;
 use e2e::v3::TIMEOUT;
-use e2e::{Api, Cluster, Etcdctl, Exit, Program, eventually, http};
+use e2e::{Cluster, Exit, Program, eventually, http};
 
 /// A pod as Kubernetes encodes it, and the same pod as YAML. A program written by an AI model made
 /// both, with Kubernetes' own serializers.
 const POD: &[u8] = include_bytes!("../../../../../base/kubernetes/tests/samples/pod.pb");
 const POD_YAML: &str = include_str!("../../../../../base/kubernetes/tests/samples/pod.yaml");
 const POD_KEY: &str = "/registry/pods/shop/web-0";
-
-/// Starts a cluster of one member. Returns the cluster and our `etcdctl` for it.
-fn start(name: &str, program: Program) -> (Cluster, Etcdctl) {
-    let cluster = Cluster::start(name, program, 1);
-    let url = cluster.member(0).client_url();
-    (cluster, Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![url]))
-}
 
 /// Runs `work` with a v3 client of the cluster's only member.
 fn with_client<T>(cluster: &Cluster, work: impl AsyncFnOnce(client::v3::Client) -> T) -> T {
@@ -37,15 +30,16 @@ async fn put(client: &client::v3::Client, key: &str, value: &[u8]) -> i64 {
 
 #[test]
 fn objects_of_kubernetes_are_readable() {
-    let (cluster, etcdctl) = start("stored-objects", Program::Ours);
+    let cluster = Cluster::start("stored-objects", Program::Ours, 1);
+    let etcdctl = cluster.etcdctl();
     let revision = with_client(&cluster, async |client| put(&client, POD_KEY, POD).await);
     let size = POD.len();
     let comment = format!(
         "# {POD_KEY}\n# revision {revision}, created at {revision}, version 1, {size} bytes\n"
     );
-    let shown = etcdctl.run(&["get", POD_KEY, "-w", "yaml"]).success();
+    let shown = etcdctl.ok(&["get", POD_KEY, "-w", "yaml"]);
     assert_eq!(shown, comment + POD_YAML);
-    let table = etcdctl.run(&["get", POD_KEY, "-w", "table"]).success();
+    let table = etcdctl.ok(&["get", POD_KEY, "-w", "table"]);
     let row =
         format!("| {POD_KEY} |  Pod |     shop/web-0 | {size} B |            {revision} |       |");
     assert!(table.contains(&row), "{table}");
@@ -55,14 +49,15 @@ fn objects_of_kubernetes_are_readable() {
 
 #[test]
 fn a_streamed_range_is_printed_like_any_other() {
-    let (cluster, etcdctl) = start("stored-stream", Program::Ours);
+    let cluster = Cluster::start("stored-stream", Program::Ours, 1);
+    let etcdctl = cluster.etcdctl();
     with_client(&cluster, async |client| {
         for number in 0..40 {
             put(&client, &format!("k{number}"), b"value").await;
         }
     });
     for more in ["--limit=0", "--limit=25", "--rev=1", "--keys-only", "--sort-by=CREATE"] {
-        let get = |way| etcdctl.run(&["get", "--prefix", "k", "-w", "json", more, way]).success();
+        let get = |way| etcdctl.ok(&["get", "--prefix", "k", "-w", "json", more, way]);
         assert_eq!(get("--stream"), get("--stream=false"), "{more}");
     }
     let sorted = etcdctl.run(&["get", "--prefix", "k", "--stream", "--order=DESCEND"]);
@@ -71,15 +66,17 @@ fn a_streamed_range_is_printed_like_any_other() {
 
 #[test]
 fn the_end_of_a_compaction_is_logged() {
-    let (cluster, etcdctl) = start("stored-compaction", Program::Ours);
+    let cluster = Cluster::start("stored-compaction", Program::Ours, 1);
+    let etcdctl = cluster.etcdctl();
     let revision = with_client(&cluster, async |client| put(&client, "k", b"v").await);
-    let _ = etcdctl.run(&["compaction", &revision.to_string()]).success();
+    etcdctl.ok(&["compaction", &revision.to_string()]);
     cluster.member(0).wait_log("finished scheduled compaction", TIMEOUT);
 }
 
 #[test]
 fn sizes_of_subtrees() {
-    let (cluster, etcdctl) = start("stored-sizes", Program::Ours);
+    let cluster = Cluster::start("stored-sizes", Program::Ours, 1);
+    let etcdctl = cluster.etcdctl();
     with_client(&cluster, async |client| {
         for number in 0..300 {
             let key = format!("/registry/pods/ns{}/{number:03}", number % 3);
@@ -88,7 +85,7 @@ fn sizes_of_subtrees() {
         put(&client, "/registry/health", &[b'x'; 20_000]).await;
         put(&client, "other", b"value").await;
     });
-    let shown = etcdctl.run(&["du", "/registry/", "--depth", "2", "-w", "json"]).success();
+    let shown = etcdctl.ok(&["du", "/registry/", "--depth", "2", "-w", "json"]);
     let expected = concat!(
         r#"{"parts":[{"prefix":"/registry/health","keys":1,"bytes":20016},"#,
         r#"{"prefix":"/registry/pods/","keys":300,"bytes":9600},"#,
@@ -99,7 +96,7 @@ fn sizes_of_subtrees() {
         "\n",
     );
     assert_eq!(shown, expected);
-    let shown = etcdctl.run(&["du"]).success();
+    let shown = etcdctl.ok(&["du"]);
     assert_eq!(
         shown,
         "   30 kB        301  /registry/\n    10 B          1  other\n   30 kB        302  total\n"
@@ -108,7 +105,8 @@ fn sizes_of_subtrees() {
 
 /// Checks the output of `get --search`, both with our server and with a server that cannot search.
 fn search(name: &str, program: Program, expected_note: &str) {
-    let (cluster, etcdctl) = start(name, program);
+    let cluster = Cluster::start(name, program, 1);
+    let etcdctl = cluster.etcdctl();
     let revision = with_client(&cluster, async |client| {
         put(&client, "/a/1", b"red apple").await;
         put(&client, "/a/2", b"green pear").await;
@@ -165,7 +163,7 @@ fn ended(server: SocketAddr) -> Option<()> {
 #[test]
 fn a_large_search_comes_in_parts_of_one_revision() {
     const VALUE_BYTES: usize = 200_000;
-    let (cluster, _) = start("stored-parts", Program::Ours);
+    let cluster = Cluster::start("stored-parts", Program::Ours, 1);
     let server = cluster.member(0).client();
     with_client(&cluster, async |client| {
         let mut revision = 0;

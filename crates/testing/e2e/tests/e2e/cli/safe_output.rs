@@ -9,8 +9,7 @@ use e2e::{Api, Cluster, Etcdctl, Program, TIMEOUT, http};
 #[test]
 fn unknown_variables_do_not_reveal_secrets() {
     let cluster = Cluster::with_options("safe-variables", &[Program::Ours], &[]);
-    let mut get =
-        Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints()).command(&["get", "k"]);
+    let mut get = cluster.etcdctl().command(&["get", "k"]);
     get.envs(["ETCDCTL_PASSWD", "ETCDCTL_USR", "ETCDCTL_TOKEN"].map(|name| (name, "hunter2")));
     get.env("ETCDCTL_HOST", "http://u:hunter2@h").env("ETCDCTL_CA_CERT", "ca.pem");
     let mut server = cluster.specs()[0].command();

@@ -43,10 +43,8 @@ mod stale_rows;
 mod to_go;
 mod transactions;
 
-use e2e::v3::json::{number, parse, text};
-use e2e::{
-    Api, Client, Cluster, Etcd, Etcdctl, Finished, Program, Spec, TIMEOUT, eventually, http,
-};
+use e2e::v3::json::parse;
+use e2e::{Client, Cluster, Etcd, Etcdctl, Finished, Program, Spec, TIMEOUT, eventually, http};
 use serde_json::{Value, json};
 
 /// Settings with which a member saves snapshots often, and keeps little of its log. Go's 3.4 and
@@ -78,19 +76,11 @@ fn with_program(spec: &Spec, program: Program) -> Spec {
 }
 
 /// Starts a new cluster that accepts membership changes immediately.
-fn start(label: &str, programs: &[Program]) -> Cluster {
-    start_with(label, programs, &[])
-}
-
 fn start_with(label: &str, programs: &[Program], options: &[(&str, &str)]) -> Cluster {
     Cluster::start_with(label, programs, |number, spec| {
         let spec = spec.set("bcrypt-cost", "4").set("strict-reconfig-check", "false");
-        with_options(with_program(&spec, programs[number]), options)
+        with_program(&spec, programs[number]).set_all(options)
     })
-}
-
-fn with_options(spec: Spec, options: &[(&str, &str)]) -> Spec {
-    options.iter().fold(spec, |spec, (option, value)| spec.set(option, *value))
 }
 
 /// Describes `program` at the addresses of a stopped member, on a copy of its directory.
@@ -104,7 +94,7 @@ fn on_copy(member: &Etcd, program: Program) -> Spec {
 
 /// Starts a cluster of one release, and waits until it has that release as its cluster version.
 fn start_settled(label: &str, program: Program, count: usize) -> Cluster {
-    let cluster = start(label, &vec![program; count]);
+    let cluster = start_with(label, &vec![program; count], &[]);
     cluster.members().iter().for_each(|member| wait_cluster_version(member, name_of(program)));
     cluster
 }
@@ -186,29 +176,14 @@ fn callers(cluster: &Cluster, numbers: &[usize]) -> Vec<Client> {
     numbers.iter().map(|number| cluster.connect(*number)).collect()
 }
 
-fn status(member: &Client) -> Value {
-    member.ok("maintenance/status", "{}")
-}
-
 fn id_of(member: &Client) -> Value {
-    status(member)["header"]["member_id"].take()
+    member.status()["header"]["member_id"].take()
 }
 
 /// Repeats a write until the member has a leader that takes it.
 #[track_caller]
 fn put_after_election(member: &Client, key: &str, value: &str) {
-    let request = format!(r#"{{"key":`{key}`,"value":`{value}`}}"#);
-    eventually("a write", TIMEOUT, || member.call("kv/put", &request).get("header").cloned());
-}
-
-#[track_caller]
-fn put(member: &Client, key: &str, value: &str) {
-    member.ok("kv/put", format!(r#"{{"key":`{key}`,"value":`{value}`}}"#));
-}
-
-#[track_caller]
-fn get(member: &Client, key: &str) -> String {
-    text(&member.ok("kv/range", format!(r#"{{"key":`{key}`}}"#))["kvs"][0]["value"])
+    eventually("a write", TIMEOUT, || member.try_put(key, value).ok());
 }
 
 fn v2(member: &Etcd, method: &str, key: &str, form: &str) -> http::Response {
@@ -218,8 +193,7 @@ fn v2(member: &Etcd, method: &str, key: &str, form: &str) -> http::Response {
 /// Asserts that all members have the same history up to the present revision.
 #[track_caller]
 fn assert_equal_hashes(members: &[Client]) {
-    let revision = |it: &Client| number(&it.ok("kv/range", r#"{"key":`k`}"#)["header"]["revision"]);
-    let revision = members.iter().map(revision).min();
+    let revision = members.iter().map(Client::revision).min();
     let hash =
         |it: &Client| it.ok("maintenance/hashkv", json!({ "revision": revision }))["hash"].clone();
     let hashes: Vec<Value> = members.iter().map(hash).collect();
@@ -227,5 +201,5 @@ fn assert_equal_hashes(members: &[Client]) {
 }
 
 fn etcdutl(arguments: &[&str]) -> Finished {
-    Etcdctl::new(Program::OurEtcdutl, Api::V3, Vec::new()).run(arguments)
+    Etcdctl::offline(Program::OurEtcdutl).run(arguments)
 }

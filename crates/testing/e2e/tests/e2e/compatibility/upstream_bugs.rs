@@ -66,7 +66,7 @@ fn a_snapshot_installed_during_defragmentation_keeps_watchers_and_data() {
     let missed = put();
     eventually("the member to catch up", TIMEOUT, || {
         clients[lagging].ok("maintenance/defragment", "{}");
-        (revision(&clients[lagging].ok("maintenance/status", "{}")) == missed).then_some(())
+        (revision(&clients[lagging].status()) == missed).then_some(())
     });
     cluster.member(lagging).wait_log("installing snapshot", TIMEOUT);
 
@@ -189,8 +189,7 @@ fn single(label: &str, options: &[(&str, &str)]) -> (Cluster, Client) {
 /// Kills and restarts a member, and returns a new client for it.
 pub(crate) fn crash(cluster: &mut Cluster, member: usize) -> Client {
     let member = cluster.member_mut(member);
-    member.kill9();
-    member.restart();
+    member.kill_and_restart();
     member.connect()
 }
 
@@ -206,7 +205,7 @@ fn await_snapshot(cluster: &Cluster, member: usize, write: impl Fn()) {
 }
 
 pub(crate) fn move_leader(from: &Client, to: &Client) {
-    let id = &to.ok("maintenance/status", "{}")["header"]["member_id"];
+    let id = &to.status()["header"]["member_id"];
     from.ok("MoveLeader", json!({ "targetID": id }));
 }
 

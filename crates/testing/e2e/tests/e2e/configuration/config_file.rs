@@ -1,6 +1,6 @@
 //! A configuration file, and listeners that serve only a part of the APIs.
 
-use e2e::{Api, Cluster, Etcdctl, Exit, Program, Sandbox, Spec, TIMEOUT, eventually, http};
+use e2e::{Cluster, Etcdctl, Exit, Program, Sandbox, Spec, TIMEOUT, eventually, http};
 
 #[test]
 fn a_file_replaces_all_other_settings() {
@@ -32,8 +32,7 @@ fn a_file_replaces_all_other_settings() {
     for (scheme, port, is_served) in
         [("https", 2379, true), ("http", 2381, false), ("http", 2382, false)]
     {
-        let tool =
-            Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![format!("{scheme}://{host}:{port}")]);
+        let tool = Etcdctl::ours(vec![format!("{scheme}://{host}:{port}")]);
         let put = tool.run(&["--insecure-skip-tls-verify", "put", "k", "v"]);
         assert_eq!(put.stdout == "OK\n", is_served, "{port}: {put:?}");
     }

@@ -6,7 +6,7 @@ use std::io::Read as _;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use e2e::{Addresses, Cluster, Etcd, Exit, Program, Spec, TIMEOUT, TempDir, eventually};
+use e2e::{Addresses, Cluster, Etcd, Exit, Program, Sandbox, Spec, TIMEOUT, TempDir, eventually};
 use nix::pty::openpty;
 use serde_json::Value;
 
@@ -21,9 +21,8 @@ fn messages(log: &str) -> Vec<String> {
 
 #[test]
 fn a_start_begins_with_the_version_and_ends_with_the_endpoint() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("first-start"));
-    let spec = Etcd::builder(Program::Ours).member("m", addresses.claim(), directory.path());
-    let etcd = spec.start();
+    let sandbox = Sandbox::new("first-start");
+    let etcd = sandbox.single("m").start();
     etcd.wait_log("clients can connect", TIMEOUT);
     let log = etcd.log();
     let first: Value = serde_json::from_str(log.lines().next().unwrap_or_default()).expect("JSON");
@@ -36,9 +35,8 @@ fn a_start_begins_with_the_version_and_ends_with_the_endpoint() {
 
 #[test]
 fn a_new_cluster_has_its_version_before_it_serves_clients() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("first-version"));
-    let spec = Etcd::builder(Program::Ours).member("m", addresses.claim(), directory.path());
-    let etcd = spec.spawn();
+    let sandbox = Sandbox::new("first-version");
+    let etcd = sandbox.single("m").spawn();
     // The request waits in the listen queue, so it is the first that the member serves.
     let ask = || e2e::http::get(etcd.client(), "/version").ok();
     let reply = eventually("the first answer", TIMEOUT, ask);

@@ -30,7 +30,7 @@ fn the_flags_of_kubeadm_work_under_their_old_and_new_names() {
         let spec = Spec::new(Program::Ours)
             .member("m", host, place.directory.path())
             .set("listen-metrics-urls", format!("http://{host}:2381"));
-        let member = flags.iter().fold(spec, |spec, (flag, value)| spec.set(flag, *value)).start();
+        let member = spec.set_all(&flags).start();
         assert_started(&member, host, "5s");
         let gate = r#"etcd_server_feature_enabled{name="InitialCorruptCheck""#;
         assert_eq!(metric(&member, gate), Some(1.0));

@@ -5,13 +5,10 @@
 use std::io::Write;
 use std::os::unix::net::UnixStream;
 use std::process::Command;
-use std::time::Duration;
 
 use e2e::process::Process;
-use e2e::{Exit, Program, TempDir, etcdctl, eventually, http};
+use e2e::{Exit, Program, TIMEOUT, TempDir, etcdctl, eventually, http};
 use nix::sys::signal::Signal;
-
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn localhost_ipv6_and_unix_sockets_serve() {

@@ -1,8 +1,8 @@
 //! Tests settings for monitoring that our server does not support. They must cause a warning, but
 //! must not prevent a start.
 
+use e2e::Sandbox;
 use e2e::etcd::START_TIMEOUT;
-use e2e::{Addresses, Etcd, Program, TempDir};
 use serde_json::Value;
 
 /// Environment variables that are common in unit files and manifests for etcd 3.3 to 3.7. Each
@@ -17,8 +17,8 @@ const VARIABLES: &[(&str, &str, &str)] = &[
 
 #[test]
 fn a_member_starts_and_recommends_replacements() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("watching"));
-    let spec = Etcd::builder(Program::Ours).member("w", addresses.claim(), directory.path());
+    let sandbox = Sandbox::new("watching");
+    let spec = sandbox.single("w");
     let spec = VARIABLES.iter().fold(spec, |spec, (name, value, _)| spec.env(name, *value));
     let etcd = spec.start();
     etcd.wait_log("ready to serve client requests", START_TIMEOUT);

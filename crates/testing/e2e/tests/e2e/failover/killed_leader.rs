@@ -7,17 +7,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use e2e::v3::{Failure, Received, typed};
-use e2e::{Client, Cluster, Program, SetAtEnd, eventually, http};
+use e2e::v3::typed::{self, with_key};
+use e2e::v3::{Failure, Received};
+use e2e::{Client, Cluster, Program, SetAtEnd, TIMEOUT, eventually, http};
 use prost::Message as _;
 use proto::etcdserverpb::{
-    Compare, DeleteRangeRequest, DeleteRangeResponse, LeaseGrantRequest, LeaseGrantResponse,
-    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse,
-    LeaseRevokeRequest, LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-    PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse, request_op,
+    Compare, DeleteRangeRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutRequest,
+    RequestOp, TxnRequest, request_op,
 };
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time for a response. The server's own timeout for a request is 7 s; the rest is for a
 /// busy machine.
 const ANSWER: Duration = Duration::from_secs(12);
@@ -129,22 +127,18 @@ fn check(client: &Client, acknowledged: &[BTreeSet<u64>]) {
     };
     for name in ["put", "txn"] {
         for number in of(name) {
-            let reply = client.range(&one(&format!("{name}/{number}"))).expect("a range");
+            let reply = client.range(&with_key(&format!("{name}/{number}"))).expect("a range");
             let pair = typed::pair(reply.kvs.first().expect("an acknowledged key"));
             assert_eq!(pair.version, 1, "{name} {number}");
         }
     }
     for number in of("delete") {
-        let reply = client.range(&one(&format!("delete/{number}"))).expect("a range");
+        let reply = client.range(&with_key(&format!("delete/{number}"))).expect("a range");
         assert_eq!(reply.count, 0, "delete {number}");
     }
-    let known = list(client).expect("leases");
+    let known = client.leases().expect("leases");
     assert!(of("grant").iter().all(|number| known.contains(&grant_id(*number))));
     assert!(of("revoke").iter().all(|number| !known.contains(&revoke_id(*number))));
-}
-
-fn one(key: &str) -> RangeRequest {
-    RangeRequest { key: Bytes::copy_from_slice(key.as_bytes()), ..RangeRequest::default() }
 }
 
 fn text(failure: Failure) -> String {
@@ -165,7 +159,7 @@ fn txn(site: &Site<'_>, number: u64) -> Result<bool, String> {
         success: vec![RequestOp { request: Some(request_op::Request::RequestPut(put)) }],
         failure: Vec::new(),
     };
-    let reply: TxnResponse = site.client.unary("/etcdserverpb.KV/Txn", &request).map_err(text)?;
+    let reply = site.client.txn(&request).map_err(text)?;
     assert!(reply.succeeded, "txn {number} was executed twice");
     Ok(true)
 }
@@ -174,18 +168,17 @@ fn delete(site: &Site<'_>, number: u64) -> Result<bool, String> {
     let key = Bytes::from(format!("delete/{number}"));
     site.client.try_put(key.clone(), "x").map_err(text)?;
     let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
-    let path = "/etcdserverpb.KV/DeleteRange";
-    let reply: DeleteRangeResponse = site.client.unary(path, &request).map_err(text)?;
+    let reply = site.client.delete(&request).map_err(text)?;
     assert_eq!(reply.deleted, 1, "delete {number}");
     Ok(true)
 }
 
 fn range(site: &Site<'_>, _: u64) -> Result<bool, String> {
-    site.client.range(&one("put/1")).map(|reply| reply.count == 1).map_err(text)
+    site.client.range(&with_key("put/1")).map(|reply| reply.count == 1).map_err(text)
 }
 
 fn compact(site: &Site<'_>, _: u64) -> Result<bool, String> {
-    let reply = site.client.range(&one("put/1")).map_err(text)?;
+    let reply = site.client.range(&with_key("put/1")).map_err(text)?;
     match site.client.compact(typed::revision(&reply.header)) {
         Ok(()) => Ok(true),
         Err(failure) if failure.message.ends_with("has been compacted") => Ok(false),
@@ -202,9 +195,7 @@ fn revoke_id(number: u64) -> i64 {
 }
 
 fn grant_as(site: &Site<'_>, id: i64) -> Result<(), String> {
-    let request = LeaseGrantRequest { ttl: 600, id };
-    let path = "/etcdserverpb.Lease/LeaseGrant";
-    let reply: LeaseGrantResponse = site.client.unary(path, &request).map_err(text)?;
+    let reply = site.client.grant_with_id(id, 600).map_err(text)?;
     assert_eq!((reply.id, reply.ttl), (id, 600));
     Ok(())
 }
@@ -216,9 +207,7 @@ fn grant(site: &Site<'_>, number: u64) -> Result<bool, String> {
 fn revoke(site: &Site<'_>, number: u64) -> Result<bool, String> {
     let id = revoke_id(number);
     grant_as(site, id)?;
-    let request = LeaseRevokeRequest { id };
-    let path = "/etcdserverpb.Lease/LeaseRevoke";
-    let _: LeaseRevokeResponse = site.client.unary(path, &request).map_err(text)?;
+    site.client.revoke(id).map_err(text)?;
     Ok(true)
 }
 
@@ -237,21 +226,13 @@ fn keep_alive(site: &Site<'_>, _: u64) -> Result<bool, String> {
 }
 
 fn time_to_live(site: &Site<'_>, _: u64) -> Result<bool, String> {
-    let request = LeaseTimeToLiveRequest { id: site.lease, keys: true };
-    let path = "/etcdserverpb.Lease/LeaseTimeToLive";
-    let reply: LeaseTimeToLiveResponse = site.client.unary(path, &request).map_err(text)?;
+    let reply = site.client.time_to_live(site.lease).map_err(text)?;
     assert_eq!(reply.granted_ttl, 600);
     Ok(true)
 }
 
-fn list(client: &Client) -> Result<BTreeSet<i64>, Failure> {
-    let path = "/etcdserverpb.Lease/LeaseLeases";
-    let reply: LeaseLeasesResponse = client.unary(path, &LeaseLeasesRequest {})?;
-    Ok(reply.leases.iter().map(|lease| lease.id).collect())
-}
-
 fn leases(site: &Site<'_>, _: u64) -> Result<bool, String> {
-    list(&site.client).map(|known| known.contains(&site.lease)).map_err(text)
+    site.client.leases().map(|known| known.contains(&site.lease)).map_err(text)
 }
 
 /// Checks the response to a v2 request. Returns an error if it is a v2 error with code 300. Any

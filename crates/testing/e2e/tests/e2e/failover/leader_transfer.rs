@@ -3,23 +3,19 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
 use e2e::v3::Failure;
-use e2e::{Client, Cluster, Exit, Program, SetAtEnd, eventually, http};
+use e2e::{Client, Cluster, Exit, Program, SetAtEnd, TIMEOUT, eventually, http};
 use nix::sys::signal::Signal;
 use prost::Message as _;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
-    LeaseGrantRequest, LeaseGrantResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     MemberListRequest, MemberListResponse, MemberRemoveRequest, MemberRemoveResponse,
-    MemberUpdateRequest, MemberUpdateResponse, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, RequestOp, TxnRequest, TxnResponse,
+    MemberUpdateRequest, MemberUpdateResponse, RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
 use tonic::Code;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of requests of each kind that must succeed before the test stops the leader, and again
 /// afterwards.
 const ENOUGH: u64 = 10;
@@ -29,14 +25,11 @@ const ENOUGH: u64 = 10;
 type Kind = fn(&Client, u64, u64) -> Result<(), Failure>;
 
 const KINDS: [(&str, Kind); 5] = [
-    ("put", |client, _, number| put(client, &format!("put/{number}"))),
-    ("grant", |client, _, _| {
-        let request = LeaseGrantRequest { ttl: 600, id: 0 };
-        client.unary::<LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", &request).map(drop)
-    }),
+    ("put", |client, _, number| client.try_put(format!("put/{number}"), "v").map(drop)),
+    ("grant", |client, _, _| client.grant_with_id(0, 600).map(drop)),
     ("range", |client, _, _| {
         let request = RangeRequest { key: Bytes::from_static(b"put/1"), ..RangeRequest::default() };
-        client.unary::<RangeResponse>("/etcdserverpb.KV/Range", &request).map(drop)
+        client.range(&request).map(drop)
     }),
     ("members", |client, _, _| {
         let request = MemberListRequest { linearizable: true };
@@ -46,16 +39,11 @@ const KINDS: [(&str, Kind); 5] = [
         // The request does not change the URLs, but it still goes through raft as a membership
         // change.
         let request = MemberUpdateRequest { id, peer_urls: own_urls(client, id) };
-        let path = "/etcdserverpb.Cluster/MemberUpdate";
-        client.unary::<MemberUpdateResponse>(path, &request).map(drop)
+        client
+            .unary::<MemberUpdateResponse>("/etcdserverpb.Cluster/MemberUpdate", &request)
+            .map(drop)
     }),
 ];
-
-fn put(client: &Client, key: &str) -> Result<(), Failure> {
-    let key = Bytes::copy_from_slice(key.as_bytes());
-    let request = PutRequest { key: key.clone(), value: key, ..PutRequest::default() };
-    client.unary::<PutResponse>("/etcdserverpb.KV/Put", &request).map(drop)
-}
 
 fn members(client: &Client) -> MemberListResponse {
     let request = MemberListRequest { linearizable: false };
@@ -128,13 +116,14 @@ fn the_removal_of_the_leader_is_answered_by_every_member() {
         // to a follower.
         let number = (leader + asked) % 3;
         let client = cluster.connect(number);
-        put(&client, "before").expect("a put");
+        client.try_put("before", "v").map(drop).expect("a put");
         // The strict reconfiguration check refuses the removal until all members have been
         // connected for a while.
         let removed = eventually("healthy members", TIMEOUT, || {
             let request = MemberRemoveRequest { id: leader_id };
-            let path = "/etcdserverpb.Cluster/MemberRemove";
-            match client.unary::<MemberRemoveResponse>(path, &request) {
+            match client
+                .unary::<MemberRemoveResponse>("/etcdserverpb.Cluster/MemberRemove", &request)
+            {
                 Err(failure) if failure.message == "etcdserver: unhealthy cluster" => None,
                 answer => Some(answer),
             }
@@ -147,7 +136,7 @@ fn the_removal_of_the_leader_is_answered_by_every_member() {
             let known = http::get(survivor, "/v2/members").expect("the members").body;
             (!known.contains(&format!("{leader_id:x}"))).then_some(())
         });
-        put(&Client::new(survivor), "after").expect("a put");
+        Client::new(survivor).try_put("after", "v").map(drop).expect("a put");
     }
 }
 
@@ -158,7 +147,7 @@ const READS: [fn(&Client, SocketAddr) -> bool; 5] = [
         let range = RangeRequest { key: Bytes::from_static(b"key"), ..RangeRequest::default() };
         let read = RequestOp { request: Some(Request::RequestRange(range)) };
         let request = TxnRequest { success: vec![read], ..TxnRequest::default() };
-        client.unary::<TxnResponse>("/etcdserverpb.KV/Txn", &request).is_ok()
+        client.txn(&request).is_ok()
     },
     |client, _| {
         let request = MemberListRequest { linearizable: true };
@@ -166,9 +155,7 @@ const READS: [fn(&Client, SocketAddr) -> bool; 5] = [
     },
     |client, _| {
         // The lease 7 does not exist. A follower must ask the leader to be sure of that.
-        let request = LeaseTimeToLiveRequest { id: 7, keys: false };
-        let path = "/etcdserverpb.Lease/LeaseTimeToLive";
-        client.unary::<LeaseTimeToLiveResponse>(path, &request).is_ok_and(|lease| lease.ttl == -1)
+        client.time_to_live(7).is_ok_and(|lease| lease.ttl == -1)
     },
     |_, server| http::get(server, "/v2/keys/?quorum=true").is_ok_and(|answer| answer.status == 200),
 ];
@@ -191,7 +178,7 @@ fn reads_wait_until_there_is_a_leader_again() {
     let asked = (cluster.wait_leader(TIMEOUT) + 1) % 3;
     let server = cluster.member(asked).client();
     let client = Client::new(server);
-    put(&client, "key").expect("a put");
+    client.try_put("key", "v").map(drop).expect("a put");
     let mut signal_others = |signal| {
         for number in (0..3).filter(|number| *number != asked) {
             cluster.member_mut(number).signal(signal);

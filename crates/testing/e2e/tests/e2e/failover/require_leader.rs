@@ -17,9 +17,11 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 #[test]
 fn calls_and_streams_wait_for_the_election() {
-    let mut cluster = Cluster::start_with("leader-needed", &[Program::Ours; 3], |_, spec| {
-        spec.set("election-timeout", "3000")
-    });
+    let mut cluster = Cluster::with_options(
+        "leader-needed",
+        &[Program::Ours; 3],
+        &[("election-timeout", "3000")],
+    );
     let leader = cluster.wait_leader(TIMEOUT);
     let (asked, paused) = ((leader + 1) % 3, (leader + 2) % 3);
     let client = cluster.connect(asked);

@@ -7,9 +7,8 @@ use crate::membership::commands::listed;
 
 #[test]
 fn a_stopping_leader_passes_over_a_frozen_follower() {
-    let mut cluster = Cluster::start_with("successors", &[Program::Ours; 3], |_, spec| {
-        spec.set("election-timeout", "2000")
-    });
+    let mut cluster =
+        Cluster::with_options("successors", &[Program::Ours; 3], &[("election-timeout", "2000")]);
     let (leader, frozen, healthy) = eventually("a leader that outlasts a restart", TIMEOUT, || {
         let leader = cluster.wait_leader(TIMEOUT);
         let (frozen, healthy) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use e2e::{Client, Cluster, Program, TIMEOUT, eventually, v3};
 use nix::sys::signal::Signal;
-use proto::etcdserverpb::{PutRequest, PutResponse};
 
 use crate::faults::load::{self, Load};
 
@@ -82,9 +81,7 @@ fn a_paused_leader_is_replaced_in_time_and_its_leases_expire() {
     let paused = Instant::now();
     cluster.member_mut(leader).signal(Signal::SIGSTOP);
     let hasty = Client::new(server).with_timeout(ELECTION_TIMEOUT / 4);
-    let put = PutRequest { key: "k".into(), ..Default::default() };
-    let _: PutResponse =
-        eventually("a write", TIMEOUT, || hasty.unary("/etcdserverpb.KV/Put", &put).ok());
+    eventually("a write", TIMEOUT, || hasty.try_put("k", "").ok());
     let gap = paused.elapsed();
     assert!(gap <= 6 * ELECTION_TIMEOUT, "no write for {gap:?}");
 

@@ -18,8 +18,7 @@ fn a_founding_member_may_be_killed_at_any_time() {
         cluster.spawn_all();
         std::thread::sleep(whole_start * moment / KILLS);
         let member = cluster.member_mut(0);
-        member.kill9();
-        member.restart();
+        member.kill_and_restart();
         let v2 = http::get(member.client(), "/v2/keys/").expect("GET /v2/keys");
         assert_eq!(v2.status, 200, "the v2 API is on as on any fresh directory");
     }

@@ -10,7 +10,6 @@ use e2e::v3::Received;
 use prost::Message as _;
 use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
-    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 
 use super::CALL_TIMEOUT;
@@ -98,9 +97,7 @@ impl<'a> Holder<'a> {
 
     /// Returns whether the lease exists, or `None` if the member does not respond.
     fn ask(&self, lease: &Lease) -> Option<bool> {
-        let request = LeaseTimeToLiveRequest { id: lease.id, keys: false };
-        let told: LeaseTimeToLiveResponse =
-            self.client.unary("/etcdserverpb.Lease/LeaseTimeToLive", &request).ok()?;
+        let told = self.client.time_to_live(lease.id).ok()?;
         Some(told.granted_ttl != 0)
     }
 }

@@ -3,13 +3,13 @@
 
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::sync::Mutex;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use e2e::{SetAtEnd, TIMEOUT, eventually, until, v3};
+use parking_lot::Mutex;
 use proto::etcdserverpb::{CompactionRequest, CompactionResponse, HashKvRequest, HashKvResponse};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -112,7 +112,7 @@ pub(crate) fn run(
         holders.retain_mut(|holder| !holder.have_all_ended());
         holders.is_empty().then_some(())
     });
-    load.stats.lock().expect("no holder panics").clone()
+    load.stats.lock().clone()
 }
 
 impl Load {
@@ -151,7 +151,7 @@ impl Load {
     }
 
     pub(super) fn count(&self, name: &str, count: usize) {
-        *self.stats.lock().expect("no holder panics").entry(name.to_owned()).or_default() += count;
+        *self.stats.lock().entry(name.to_owned()).or_default() += count;
     }
 
     fn repeat<T>(&self, pause: Duration, mut step: impl FnMut() -> T) {

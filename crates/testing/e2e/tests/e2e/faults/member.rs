@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use e2e::etcd::peer_url;
+use e2e::mount::Mount;
 use e2e::namespace::Namespace;
 use e2e::{Etcd, Exit, Program, Spec, TempDir};
 use proto::etcdserverpb::{StatusRequest, StatusResponse};
 
-use super::disk::SmallDisk;
 use super::{MEMBERS, network};
+
+/// Room for a log segment of 64 MB, the copy that its repair leaves, and a small database.
+const SMALL_DISK: &str = "size=200m";
 
 /// Elections are quick, so that many faults fit into a run. Members keep few entries, so that they
 /// catch up sometimes from the log and sometimes from a snapshot. A member can be replaced at once.
@@ -32,7 +35,7 @@ pub(crate) enum Storage {
 /// One member, with what outlives its processes.
 pub(crate) struct Member {
     pub(crate) etcd: Etcd,
-    pub(super) small_disk: Option<SmallDisk>,
+    pub(super) small_disk: Option<Mount>,
     /// Whether the test knows that the process has ended.
     pub(super) is_down: bool,
     /// The settings of the next start.
@@ -69,8 +72,8 @@ impl Member {
             .log_file(directory.join("log"))
             .set("initial-cluster", peers.join(","))
             .env("NO_PROXY", "*");
-        let spec = settings.iter().fold(spec, |spec, (name, value)| spec.set(name, *value));
-        let small_disk = (storage == Storage::SmallDisk).then(|| SmallDisk::mount(disk));
+        let spec = spec.set_all(settings);
+        let small_disk = (storage == Storage::SmallDisk).then(|| Mount::new(&disk, SMALL_DISK));
         let etcd = namespace.enter(|| spec.spawn());
         let client = etcd.connect().with_timeout(STATUS_TIMEOUT);
         Self { etcd, small_disk, is_down: false, spec, client, namespace, directory }

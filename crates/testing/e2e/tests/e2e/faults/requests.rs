@@ -11,7 +11,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{
     Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
+    RequestOp, ResponseHeader, TxnRequest,
 };
 use proto::mvccpb::KeyValue;
 use serde_json::Value;
@@ -72,15 +72,14 @@ impl Connection {
     }
 
     fn read(&self, request: &RangeRequest) -> Result<Reply, NoReply> {
-        let read: RangeResponse = self.grpc.unary("/etcdserverpb.KV/Range", request)?;
+        let read = self.grpc.range(request)?;
         let found = read.kvs.first().map(found);
         Ok(Reply { revision: revision(read.header), has_written: false, found })
     }
 
     fn delete(&self, key: u8) -> Result<Reply, NoReply> {
         let request = DeleteRangeRequest { key: key_name(key), ..Default::default() };
-        let DeleteRangeResponse { header, deleted, .. } =
-            self.grpc.unary("/etcdserverpb.KV/DeleteRange", &request)?;
+        let DeleteRangeResponse { header, deleted, .. } = self.grpc.delete(&request)?;
         Ok(Reply { revision: revision(header), has_written: deleted > 0, found: None })
     }
 
@@ -96,7 +95,7 @@ impl Connection {
             success: vec![RequestOp { request: Some(Request::RequestPut(put(key, value))) }],
             failure: vec![RequestOp { request: Some(Request::RequestRange(range(key))) }],
         };
-        let txn: TxnResponse = self.grpc.unary("/etcdserverpb.KV/Txn", &request)?;
+        let txn = self.grpc.txn(&request)?;
         let found = match &txn.responses[0].response {
             Some(Response::ResponseRange(read)) => read.kvs.first().map(found),
             _ => None,

@@ -1,7 +1,7 @@
 //! `--audit-log`.
 
 use e2e::v3::json::parse;
-use e2e::{Operator, TIMEOUT, TempDir, eventually, http};
+use e2e::{Operator, TempDir, http, metrics};
 use serde_json::{Value, json};
 
 #[test]
@@ -88,8 +88,5 @@ fn it_names_members_leases_roles_and_routes_even_in_rejected_calls() {
 fn a_full_disk_stops_no_request_and_is_counted() {
     let mut site = Operator::start("audit-full", 1, &[("audit-log", "/dev/full")]);
     site.ok("etcdctl put /k 1 && etcdctl get /k");
-    eventually("the count", TIMEOUT, || {
-        let metrics = http::get(site.cluster.member(0).client(), "/metrics").ok()?.body;
-        metrics.contains("\netcd_audit_missed_records_total 2\n").then_some(())
-    });
+    metrics::wait_for(site.cluster.member(0).client(), "\netcd_audit_missed_records_total 2\n");
 }

@@ -35,8 +35,7 @@ fn all_members_tell_the_same_authors_also_after_a_restart_a_compaction_and_a_res
     site.fails("etcdctl get /app/a --at 'next week'", &["is not a time", "10 minutes ago"]);
 
     let in_v2 = site.json("etcdctl history --v2 --prefix /");
-    site.cluster.member_mut(1).kill9();
-    site.cluster.member_mut(1).restart();
+    site.cluster.member_mut(1).kill_and_restart();
     for member in ["$M1", "$M2"] {
         assert_eq!(site.json(&format!("via {member} history --prefix /app/")), all);
         assert_eq!(site.json(&format!("via {member} history --v2 --prefix /")), in_v2);

@@ -1,7 +1,7 @@
 //! Without auth, the name in a client's certificate is the author of its changes.
 
 use e2e::v3::json::parse;
-use e2e::{Api, Client, Etcdctl, Program, http};
+use e2e::{Client, http};
 use tls::Alpn;
 
 use crate::tls::Place;
@@ -29,10 +29,9 @@ fn certificate_and_address_are_recorded_on_each_way_in() {
     assert_eq!(reply.status, 200, "{reply:?}");
     http::form(old.entry, "PUT", "/v2/keys/k", "value=1").expect("a reply");
 
-    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![server.client_url()]);
+    let etcdctl = server.etcdctl();
     for (store, count) in [("--v2=false", 3), ("--v2", 1)] {
-        let changes =
-            parse(&etcdctl.run(&["history", "--prefix", "/", store, "-w", "json"]).success());
+        let changes = parse(&etcdctl.ok(&["history", "--prefix", "/", store, "-w", "json"]));
         let is_hers = |it: &&serde_json::Value| {
             it["certificate"] == "ann" && it["user"].is_null() && it["address"].is_string()
         };

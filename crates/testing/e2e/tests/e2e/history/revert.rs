@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Write as _;
 
 use e2e::v3::json::expand;
-use e2e::{Api, Etcdctl, Operator, Program};
+use e2e::{Operator, Program};
 use serde_json::{Value, json};
 
 /// Returns the command in a hint.
@@ -83,8 +83,7 @@ fn on_a_terminal_it_asks_and_only_yes_writes() {
         let terminal = nix::pty::openpty(None, None).expect("a terminal");
         let mut keyboard = File::from(terminal.master);
         keyboard.write_all(answer.as_bytes()).expect("type");
-        let mut command = Etcdctl::new(Program::OurEtcdctl, Api::V3, site.cluster.endpoints())
-            .command(&["revert", "/k", "--to-revision=2"]);
+        let mut command = site.cluster.etcdctl().command(&["revert", "/k", "--to-revision=2"]);
         command.stdin(terminal.slave.try_clone().expect("copy")).stderr(terminal.slave);
         assert!(command.output().expect("run etcdctl").status.success());
         assert_eq!(site.keys("/"), expected, "{answer:?}");

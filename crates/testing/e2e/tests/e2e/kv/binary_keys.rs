@@ -7,7 +7,7 @@ use e2e::logs::assert_no_panic;
 use e2e::v3::Stream;
 use e2e::v3::typed::{self, WATCH, prefix_end};
 use e2e::{Client, Sandbox};
-use proto::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, RangeRequest, WatchResponse};
+use proto::etcdserverpb::{DeleteRangeRequest, RangeRequest, WatchResponse};
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -94,8 +94,7 @@ fn every_byte_is_a_key_a_value_and_an_end() {
             range_end: range_end.clone().into(),
             ..DeleteRangeRequest::default()
         };
-        let reply: DeleteRangeResponse =
-            client.unary("/etcdserverpb.KV/DeleteRange", &request).expect("delete");
+        let reply = client.delete(&request).expect("delete");
         let expected = model.keys().filter(|found| is_in(&(key.clone(), range_end.clone()), found));
         assert_eq!(reply.deleted, i64::try_from(expected.count()).expect("few"), "{byte}");
         model.retain(|found, _| !is_in(&(key.clone(), range_end.clone()), found));

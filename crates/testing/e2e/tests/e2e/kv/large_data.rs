@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use e2e::v3::json::text;
-use e2e::v3::typed::{self, TXN_OPS};
-use e2e::{Client, Etcd, Sandbox, http};
+use e2e::v3::typed::{self, TXN_OPS, with_prefix};
+use e2e::{Client, Etcd, Sandbox, metrics};
 use prost::Message as _;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
@@ -24,15 +24,8 @@ fn value(number: usize) -> Bytes {
     format!("{number:x<5000}").into()
 }
 
-fn all(prefix: &'static str) -> RangeRequest {
-    let range_end = typed::prefix_end(prefix.as_bytes()).into();
-    RangeRequest { key: prefix.into(), range_end, ..RangeRequest::default() }
-}
-
 fn held_bytes(etcd: &Etcd) -> u64 {
-    let metrics = http::get(etcd.client(), "/metrics").expect("metrics").body;
-    let held = metrics.lines().find_map(|line| line.strip_prefix("etcd_mvcc_value_memory_bytes "));
-    held.and_then(|bytes| bytes.parse().ok()).expect("the metric")
+    metrics::value(etcd.client(), "etcd_mvcc_value_memory_bytes")
 }
 
 #[test]
@@ -40,7 +33,7 @@ fn values_beyond_the_limit_come_from_the_database() {
     let place = Sandbox::new("value-memory");
     let mut etcd = place.single("m").set("value-memory-bytes", LIMIT_BYTES.to_string()).start();
     for number in 0..VALUES {
-        etcd.connect().try_put(format!("k/{number:03}"), value(number)).expect("put");
+        etcd.connect().put(format!("k/{number:03}"), value(number));
     }
 
     // The values before key 50 exceed the limit, so this one is on disk.
@@ -64,12 +57,11 @@ fn values_beyond_the_limit_come_from_the_database() {
     assert!(excerpt.is_string() && text(excerpt).starts_with("7xxx"), "{locks}");
 
     for is_restarted in [false, true] {
-        let found = etcd.connect().range(&all("k/")).expect("a list").kvs;
+        let found = etcd.connect().range(&with_prefix("k/")).expect("a list").kvs;
         assert!(found.iter().map(|pair| typed::pair(pair).value).eq((0..VALUES).map(value)));
         assert!((LIMIT_BYTES / 2..LIMIT_BYTES).contains(&held_bytes(&etcd)), "{is_restarted}");
         if !is_restarted {
-            etcd.kill9();
-            etcd.restart();
+            etcd.kill_and_restart();
         }
     }
 }
@@ -102,7 +94,7 @@ fn fill(client: &Client, keys: usize) -> i64 {
 /// Deletes all keys under `d/`, and returns the encoded response. A transaction also writes `c`
 /// before that, and `e` after it.
 fn delete(client: &Client, way: Way, lease: i64) -> Bytes {
-    let RangeRequest { key, range_end, .. } = all("d/");
+    let RangeRequest { key, range_end, .. } = with_prefix("d/");
     let delete = DeleteRangeRequest { key, range_end, prev_kv: way == Way::PrevKv };
     let put = |key: &'static str| PutRequest { key: key.into(), ..PutRequest::default() };
     let (method, request) = match way {
@@ -151,8 +143,8 @@ fn a_large_delete_is_one_revision_in_front_of_later_writes() {
         let lease = fill(&client, DELETE_KEYS);
         let mut live = client.watch("c", "g", 0);
         let at = check_response(way, delete(&client, way, lease), DELETE_KEYS);
-        assert_eq!(client.try_put("f", "v").expect("a put"), at + 1);
-        assert_eq!(client.range(&all("d/")).expect("a list").count, 0);
+        assert_eq!(client.put("f", "v"), at + 1);
+        assert_eq!(client.range(&with_prefix("d/")).expect("a list").count, 0);
         let hash_before = hash(&client, at + 1);
         let mut found = Vec::new();
         while found.last().is_none_or(|(revision, _)| *revision == at) {
@@ -167,11 +159,10 @@ fn a_large_delete_is_one_revision_in_front_of_later_writes() {
         // Now the member dies as soon as it has answered.
         let lease = fill(&client, DELETE_KEYS);
         let again = check_response(way, delete(&client, way, lease), DELETE_KEYS);
-        etcd.kill9();
-        etcd.restart();
+        etcd.kill_and_restart();
         let client = etcd.connect();
-        assert_eq!(client.range(&all("d/")).expect("a list").count, 0);
-        assert_eq!(client.try_put("h", "v").expect("a put"), again + 1);
+        assert_eq!(client.range(&with_prefix("d/")).expect("a list").count, 0);
+        assert_eq!(client.put("h", "v"), again + 1);
         assert_eq!(hash(&client, at + 1), hash_before);
         let mut past = client.watch("d/", "d0", again);
         assert_eq!(typed::events(&mut past).len(), DELETE_KEYS);
@@ -198,7 +189,7 @@ fn puts_go_on_beside_a_large_delete() {
             snapshot.next_within::<()>(Duration::from_secs(60));
         };
         await_commit();
-        let mut last = other.try_put("other", "v").expect("a put");
+        let mut last = other.put("other", "v");
         let (first, began, mut times) = (last, Instant::now(), Vec::new());
         let response = std::thread::scope(|scope| {
             let deleting = scope.spawn(|| {
@@ -208,7 +199,7 @@ fn puts_go_on_beside_a_large_delete() {
             });
             while !deleting.is_finished() || times.is_empty() {
                 let sent = Instant::now();
-                last = other.try_put("other", "v").expect("a put");
+                last = other.put("other", "v");
                 times.push(sent.elapsed());
             }
             deleting.join().expect("the delete")
@@ -218,7 +209,7 @@ fn puts_go_on_beside_a_large_delete() {
         println!("{way:?}: {keys} keys in {took:.1?}, longest of {puts} puts {longest:.1?}");
         let at = check_response(way, response, keys);
         assert_eq!(usize::try_from(last.max(at) - first), Ok(puts + 1), "one revision each");
-        assert_eq!(client.range(&all("d/")).expect("a list").count, 0);
+        assert_eq!(client.range(&with_prefix("d/")).expect("a list").count, 0);
     }
 }
 

@@ -1,7 +1,7 @@
 //! How many threads a request wakes.
 
 use e2e::{Cluster, Program, TIMEOUT};
-use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
+use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest};
 
 #[test]
 fn a_get_and_a_put_wake_few_threads() {
@@ -20,7 +20,7 @@ fn a_get_and_a_put_wake_few_threads() {
     let before = all_wake_ups();
     for _ in 0..PAIRS {
         let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put).expect("a put");
-        let _: RangeResponse = client.unary("/etcdserverpb.KV/Range", &get).expect("a get");
+        client.range(&get).expect("a get");
     }
     let each = all_wake_ups().saturating_sub(before) / PAIRS;
     assert!((1..=WAKE_UPS_MAX).contains(&each), "{each} wake-ups for a put and a get");

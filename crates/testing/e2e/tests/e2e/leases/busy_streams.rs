@@ -45,7 +45,7 @@ fn no_lease_is_lost_on_go() {
 fn check(program: Program, schedule: &Schedule) {
     let cluster = Cluster::start("leases-busy-streams", program, 3);
     let leader = cluster.wait_leader(TIMEOUT);
-    let holder = |offset: usize| Client::new(cluster.member((leader + offset) % 3).client());
+    let holder = |offset: usize| cluster.connect((leader + offset) % 3);
     grant_all(&holder(0));
     let disks = cluster.members().iter().map(|it| SlowSyncs::begin(it.id(), SYNC_DELAY_MS));
     let _disks: Vec<_> = disks.collect();

@@ -2,10 +2,8 @@
 
 use e2e::membership::move_leader;
 use e2e::v3::json::number;
-use e2e::{Cluster, Program, TIMEOUT, eventually};
+use e2e::{Cluster, Program, TIMEOUT, eventually, metrics};
 use serde_json::json;
-
-use crate::maintenance::wait_for;
 
 #[test]
 fn a_new_leader_continues_from_the_checkpoint_of_a_lease_unless_it_was_renewed() {
@@ -16,7 +14,7 @@ fn a_new_leader_continues_from_the_checkpoint_of_a_lease_unless_it_was_renewed()
         members[0].ok("lease/grant", json!({"ID": id, "TTL": 26}));
     }
     let left = |id| number(&members[0].ok("lease/timetolive", json!({ "ID": id }))["TTL"]);
-    wait_for(cluster.member(1), "/metrics", r#"op="LeaseCheckpoint""#);
+    metrics::wait_for(cluster.member(1).client(), r#"op="LeaseCheckpoint""#);
     eventually("both checkpoints", TIMEOUT, || (left(2) < 12).then_some(()));
     assert_eq!(members[1].ok("lease/keepalive", r#"{"ID":2}"#)["TTL"], "26");
     move_leader(&members, 1);

@@ -42,7 +42,7 @@ fn gone(holder: &Client, prefix: &str, timeout: Duration) -> Instant {
 #[test]
 fn a_lease_expires_on_time_but_not_while_it_is_renewed() {
     let cluster = Cluster::start("leases-expire", Program::Ours, 1);
-    let holder = Client::new(cluster.member(0).client());
+    let holder = cluster.connect(0);
     let id = leased(&holder, "a/1");
     let mut keep_alive = holder.keep_alive(&[]);
     let begin = Instant::now();
@@ -66,7 +66,7 @@ fn a_lease_expires_on_time_but_not_while_it_is_renewed() {
 fn a_new_leader_restarts_the_ttl() {
     let mut cluster = Cluster::start("leases-leader", Program::Ours, 3);
     let leader = cluster.wait_leader(AGREEMENT_TIMEOUT);
-    let survivor = Client::new(cluster.member((leader + 1) % 3).client());
+    let survivor = cluster.connect((leader + 1) % 3);
     let id = leased(&survivor, "a/1");
     assert_eq!(survivor.renew(id), ttl_seconds());
     let killed = Instant::now();
@@ -81,7 +81,7 @@ fn a_new_leader_restarts_the_ttl() {
 #[test]
 fn a_restart_of_all_members_restarts_the_ttl() {
     let mut cluster = Cluster::start("leases-restart", Program::Ours, 3);
-    let holder = |cluster: &Cluster| Client::new(cluster.member(0).client());
+    let holder = |cluster: &Cluster| cluster.connect(0);
     let id = leased(&holder(&cluster), "a/1");
     for member in cluster.members_mut() {
         member.kill9();
@@ -114,7 +114,7 @@ fn a_suspended_leader_revokes_nothing_when_it_wakes_up() {
     use nix::sys::signal::Signal;
     let mut cluster = Cluster::start("leases-suspend", Program::Ours, 3);
     let leader = cluster.wait_leader(AGREEMENT_TIMEOUT);
-    let survivor = Client::new(cluster.member((leader + 1) % 3).client());
+    let survivor = cluster.connect((leader + 1) % 3);
     let id = leased(&survivor, "a/1");
     let long = survivor.grant_with_id(0, LONG_SECONDS).expect("grant").id;
     let granted = Instant::now();
@@ -132,7 +132,7 @@ fn a_suspended_leader_revokes_nothing_when_it_wakes_up() {
     cluster.member_mut(leader).signal(Signal::SIGCONT);
     // The former leader does not know yet that it was replaced. If it is asked for the TTL of a
     // lease, it must not answer from its own data, but must return the value of the new leader.
-    let woken = Client::new(cluster.member(leader).client());
+    let woken = cluster.connect(leader);
     assert_eq!(woken.renew(long), LONG_SECONDS);
     let left = survivor.time_to_live(long).expect("time to live").ttl;
     assert!(left >= LONG_SECONDS - LEFT_SLACK_SECONDS, "renewed, but {left} s are left");

@@ -3,13 +3,13 @@
 
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use e2e::v3::Received;
 use e2e::v3::json::{Responses, number};
 use e2e::{Client, Cluster, Program, SetAtEnd, TIMEOUT, eventually, http};
+use parking_lot::Mutex;
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use serde_json::json;

@@ -1,96 +1,114 @@
-//! Tests thousands of leases that expire in the same second.
+//! Tests five thousand leases that expire in the same second while other clients work.
 
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use e2e::{Client, Cluster, Program, SetAtEnd, Spec, eventually, time_for};
+use e2e::logs::assert_no_panic;
+use e2e::v3::Stream;
+use e2e::v3::typed::{self, TXN_OPS};
+use e2e::{Client, Cluster, Program, Spec, TIMEOUT, eventually, time_for};
+use proto::etcdserverpb::{PutRequest, WatchResponse};
+use proto::mvccpb::event::EventType;
 
+/// Number of leases, and number of clients that request these leases.
 const LEASES: usize = 5_000;
-/// Number of connections through which the leases are granted.
-const GRANTERS: usize = 8;
-/// Minimum time from the first grant until all leases expire. All leases must be granted well
-/// before that.
-const UNTIL_EXPIRY: Duration = Duration::from_secs(40);
-/// Maximum time until all expired leases are revoked, on a busy machine.
-const REVOKE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Maximum time for other requests while the leases are revoked.
-const PUT_TIMEOUT: Duration = Duration::from_secs(5);
+const GRANTERS: usize = 16;
+/// Time in seconds that the server needs to revoke all leases. etcd revokes at most a thousand
+/// leases per second.
+const EXPIRY_SECONDS: u64 = 5;
+/// Permitted delay of the last revoke. It consists of a second for rounding, the interval between
+/// two checks for expired leases, and two election timeouts.
+const GRACE: Duration = Duration::from_secs(4);
 
-/// Grants the leases of one connection. Their TTLs are chosen so that all leases expire in the same
-/// second.
-fn grant(server: SocketAddr, part: usize, expiry: Instant) {
-    let holder = Client::new(server);
-    for number in (part..LEASES).step_by(GRANTERS) {
-        let left = expiry.saturating_duration_since(Instant::now());
-        let ttl = i64::try_from(left.as_secs()).expect("a short time");
-        let id = i64::try_from(number).expect("a small number") + 1;
-        holder.grant_with_id(id, ttl).expect("grant");
-        holder.put_with_lease(&format!("storm/{number}"), id).expect("put");
-    }
+#[test]
+fn five_thousand_leases_end_in_the_same_second() {
+    check(1, Duration::from_secs(14), Duration::from_secs(10));
 }
 
 #[test]
-fn all_leases_are_revoked_while_other_requests_succeed() {
+fn five_thousand_leases_expire_together_in_a_cluster() {
+    check(3, Duration::from_secs(40), Duration::from_secs(5));
+}
+
+/// All leases expire within one second, after at least `granting_time`. Meanwhile, no put of
+/// another client may take `put_time_max`.
+fn check(members: usize, granting_time: Duration, put_time_max: Duration) {
     // In this test, servers run without fsync, so that other tests that write to the same disk
     // cannot delay the grants.
     let quick = |_: usize, spec: Spec| spec.set("unsafe-no-fsync", "true");
-    let cluster = Cluster::start_with("leases-storm", &[Program::Ours; 3], quick);
-    let servers: Vec<SocketAddr> = cluster.members().iter().map(|member| member.client()).collect();
-    let trial = Client::new(servers[0]);
-    let granting = time_for(2 * LEASES, || trial.put_with_lease("trial", 0).expect("put"));
-    let until_expiry = UNTIL_EXPIRY.max(granting);
-    let expiry = Instant::now() + until_expiry;
-    std::thread::scope(|scope| {
-        for part in 0..GRANTERS {
-            let server = servers[part % servers.len()];
-            scope.spawn(move || grant(server, part, expiry));
-        }
+    let cluster = Cluster::start_with("lease-storm", &vec![Program::Ours; members], quick);
+    let client = cluster.connect(0);
+    let watch = client.watch("storm/", "storm0", 0);
+    let granting = time_for(2 * LEASES, || client.put("trial", "v"));
+    let deadline = Instant::now() + granting_time.max(granting);
+    let leases: Vec<i64> = std::thread::scope(|scope| {
+        let grant = |number: usize| {
+            let client = cluster.connect(number % members);
+            let count = LEASES / GRANTERS + usize::from(number < LEASES % GRANTERS);
+            scope.spawn(move || grant_many(&client, count, deadline))
+        };
+        let granters: Vec<_> = (0..GRANTERS).map(grant).collect();
+        granters.into_iter().flat_map(|granter| granter.join().expect("leases")).collect()
     });
-    let holder = Client::new(servers[0]);
-    // The keys were put through other members. The member that is asked here may not have applied
-    // all of these writes yet.
-    eventually("the leases' keys", PUT_TIMEOUT, || {
-        (holder.count_local("storm") == Ok(i64::try_from(LEASES).expect("small"))).then_some(())
-    });
-    assert!(Instant::now() < expiry - Duration::from_secs(5), "granting took too long");
-
-    let is_over = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        let traffic = scope.spawn(|| {
-            let writer = Client::new(servers[1]);
-            let mut slowest = Duration::ZERO;
-            while !is_over.load(Ordering::Relaxed) {
-                let begin = Instant::now();
-                writer.put_with_lease("traffic/1", 0).expect("put");
-                slowest = slowest.max(begin.elapsed());
-            }
-            slowest
-        });
-        let end = SetAtEnd(&is_over);
-        // TTLs are rounded down to whole seconds, so the first leases may expire up to two seconds
-        // early.
-        let early = expiry - Duration::from_secs(3);
-        eventually("the time to come", until_expiry, || {
-            let count = holder.count_local("storm").expect("count");
-            let is_early = Instant::now() < early;
-            let is_whole = usize::try_from(count) == Ok(LEASES);
-            assert!(is_whole || !is_early, "{count} left before their time");
-            (!is_early).then_some(())
-        });
-        eventually("all leases to be revoked", REVOKE_TIMEOUT, || {
-            (holder.count_local("storm") == Ok(0)).then_some(())
-        });
-        drop(end);
-        let slowest = traffic.join().expect("traffic");
-        assert!(slowest < PUT_TIMEOUT, "a put took {slowest:?}");
-    });
-    for server in &servers {
-        let holder = Client::new(*server);
-        eventually("no lease on any member", REVOKE_TIMEOUT, || {
-            let left: BTreeSet<i64> = holder.leases().ok()?.into_iter().collect();
-            left.is_empty().then_some(())
-        });
+    assert_eq!(leases.len(), LEASES);
+    for (part, ids) in leases.chunks(TXN_OPS).enumerate() {
+        let put = |(number, lease): (usize, &i64)| PutRequest {
+            key: format!("storm/{}", part * TXN_OPS + number).into(),
+            lease: *lease,
+            ..PutRequest::default()
+        };
+        client.put_all(ids.iter().enumerate().map(put).collect()).expect("keys");
     }
+    assert!(Instant::now() < deadline, "granting took too long for this test");
+    println!("granted with {:?} to go", deadline.saturating_duration_since(Instant::now()));
+    let reading = std::thread::spawn(move || deletions(watch, deadline));
+    let (mut writes, mut slowest) = (0, Duration::ZERO);
+    while !reading.is_finished() {
+        let begun = Instant::now();
+        client.put("other", "v");
+        slowest = slowest.max(begun.elapsed());
+        writes += usize::from(begun > deadline);
+    }
+    let deleted = reading.join().expect("every key was deleted");
+    let first = *deleted.values().min().expect("events");
+    let last = *deleted.values().max().expect("events");
+    println!("{writes} writes beside, the slowest took {slowest:?}; gone in {:?}", last - first);
+    // TTLs are rounded down to whole seconds, so leases may expire slightly early.
+    assert!(first + Duration::from_secs(1) >= deadline, "{:?} early", deadline - first);
+    // A machine that is too busy for that rate must still revoke faster than one client puts.
+    // The rate is only demanded of a single member.
+    let is_on_time = members > 1 || last < deadline + Duration::from_secs(EXPIRY_SECONDS) + GRACE;
+    assert!(is_on_time || writes < LEASES, "{:?} late, beside {writes} puts", last - deadline);
+    assert!(slowest < put_time_max, "a put took {slowest:?}");
+    assert_eq!(client.count("storm/"), Ok(0));
+    for member in cluster.members() {
+        let client = member.connect();
+        eventually("no leases", TIMEOUT, || client.leases().ok().filter(Vec::is_empty));
+        assert_no_panic(&member.log());
+    }
+}
+
+fn grant_many(client: &Client, count: usize, deadline: Instant) -> Vec<i64> {
+    let grant = |_| {
+        let left = deadline.saturating_duration_since(Instant::now()).as_secs();
+        assert!(left > 2, "granting took too long for this test");
+        client.grant(i64::try_from(left).expect("seconds")).expect("a lease")
+    };
+    (0..count).map(grant).collect()
+}
+
+/// Returns the time at which each key was deleted. The first deletion is expected at `deadline`.
+fn deletions(mut watch: Stream, deadline: Instant) -> BTreeMap<bytes::Bytes, Instant> {
+    let mut deleted = BTreeMap::new();
+    while deleted.len() < LEASES {
+        let timeout = deadline.saturating_duration_since(Instant::now()) + TIMEOUT;
+        let response: WatchResponse = watch.next_within(timeout);
+        for event in response.events {
+            let key = typed::pair(event.kv.as_ref().expect("a pair")).key;
+            if event.r#type == i32::from(EventType::Delete) {
+                assert_eq!(deleted.insert(key.clone(), Instant::now()), None, "{key:?} twice");
+            }
+        }
+    }
+    deleted
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use e2e::v3::TIMEOUT;
-use e2e::{Client, Cluster, Program, eventually, http};
+use e2e::{Client, Cluster, Program, eventually, metrics};
 use tonic::Code;
 
 /// Maximum time until all members return the same leases.
@@ -20,15 +20,11 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of renewals that one client requests without reading any response.
 const GREEDY_REQUESTS: u32 = 100_000;
 
-fn holders(cluster: &Cluster) -> Vec<Client> {
-    cluster.members().iter().map(|member| Client::new(member.client())).collect()
-}
-
 #[test]
 fn every_member_grants_renews_lists_and_revokes() {
     let cluster = Cluster::start("leases-members", Program::Ours, 3);
     let leader = cluster.wait_leader(AGREEMENT_TIMEOUT);
-    let holders = holders(&cluster);
+    let holders = cluster.connect_all();
     for (number, holder) in holders.iter().enumerate() {
         let granted = holder.grant_with_id(0, 60).expect("grant");
         assert!(granted.id > 0 && granted.ttl == 60 && granted.error.is_empty(), "{granted:?}");
@@ -93,9 +89,7 @@ fn every_member_grants_renews_lists_and_revokes() {
 /// Returns how many lease renewals this member has processed as the leader, for all clients
 /// together.
 fn renewed(server: SocketAddr) -> u64 {
-    let metrics = http::get(server, "/metrics").expect("metrics").body;
-    let value = |line: &str| line.strip_prefix("etcd_debugging_lease_renewed_total ")?.parse().ok();
-    metrics.lines().find_map(value).expect("the counter of renewals")
+    metrics::value(server, "etcd_debugging_lease_renewed_total")
 }
 
 #[test]
@@ -136,7 +130,7 @@ fn streams_that_require_a_leader_end_without_one() {
     let mut cluster = Cluster::start("leases-leaderless", Program::Ours, 3);
     let leader = cluster.wait_leader(AGREEMENT_TIMEOUT);
     let left = (leader + 1) % 3;
-    let holder = Client::new(cluster.member(left).client());
+    let holder = cluster.connect(left);
     let id = holder.grant_with_id(0, 60).expect("grant").id;
     let mut wanting = holder.keep_alive(&[("hasleader", "true")]);
     wanting.send(id);

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use e2e::{Etcd, Sandbox, eventually};
+use e2e::{Sandbox, eventually};
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, TxnResponse};
+use proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
 
 const VALUE_KIB: usize = 512;
 /// The number of times that one reply contains the value.
@@ -13,13 +13,6 @@ const COPIES: usize = 100;
 const REPLIES: usize = 4;
 /// Less than the 10 s after which an unused thread ends, which makes the allocator return memory too.
 const TIMEOUT: Duration = Duration::from_secs(7);
-
-/// Returns a number from the status of the process.
-fn status(etcd: &Etcd, name: &str) -> usize {
-    let text = std::fs::read_to_string(format!("/proc/{}/status", etcd.id())).expect("a process");
-    let line = text.lines().find_map(|line| line.strip_prefix(name)).expect("the field");
-    line.split_whitespace().next().and_then(|it| it.parse().ok()).expect("a number")
-}
 
 #[test]
 fn an_idle_member_returns_the_memory_of_a_large_reply() {
@@ -31,8 +24,10 @@ fn an_idle_member_returns_the_memory_of_a_large_reply() {
     let client = etcd.connect();
     let revision = client.try_put("k", vec![b'v'; VALUE_KIB * 1024]).expect("a put");
     // Only old values are copied for a reply.
-    client.try_put("k", "new").expect("a put");
-    let (before_kib, reply_kib) = (status(&etcd, "VmRSS:"), COPIES * VALUE_KIB);
+    client.put("k", "new");
+    let before_kib = etcd.process_status("VmRSS:");
+    let reply_kib = (COPIES * VALUE_KIB) as u64;
+
     let get = Request::RequestRange(RangeRequest {
         key: "k".into(),
         revision,
@@ -41,11 +36,11 @@ fn an_idle_member_returns_the_memory_of_a_large_reply() {
     let success = vec![RequestOp { request: Some(get) }; COPIES];
     let request = TxnRequest { success, ..TxnRequest::default() };
     for _ in 0..REPLIES {
-        client.unary::<TxnResponse>("/etcdserverpb.KV/Txn", &request).expect("a transaction");
+        client.txn(&request).expect("a transaction");
     }
-    assert!(status(&etcd, "VmHWM:") > before_kib + reply_kib / 2, "the reply took no memory");
+    assert!(etcd.process_status("VmHWM:") > before_kib + reply_kib / 2, "the reply took no memory");
     eventually("the memory is returned", TIMEOUT, || {
-        (status(&etcd, "VmRSS:") < before_kib + reply_kib / 4).then_some(())
+        (etcd.process_status("VmRSS:") < before_kib + reply_kib / 4).then_some(())
     });
 }
 
@@ -63,6 +58,6 @@ fn only_a_large_database_asks_for_huge_pages_and_they_are_off_after_the_start() 
         let maps = std::fs::read_to_string(format!("/proc/{}/smaps", etcd.id())).expect("maps");
         let was_advised = maps.lines().any(|it| it.starts_with("VmFlags:") && it.contains(" hg"));
         assert_eq!(was_advised, is_large && has_huge_pages, "{database_mib} MiB");
-        assert_eq!(status(&etcd, "THP_enabled:"), 0, "{database_mib} MiB");
+        assert_eq!(etcd.process_status("THP_enabled:"), 0, "{database_mib} MiB");
     }
 }

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use e2e::h2::{
     self, ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, RST_STREAM, SETTINGS, WINDOW_UPDATE,
 };
-use e2e::{Addresses, Cluster, Etcd, Program, Proxy, TempDir};
+use e2e::{Cluster, Program, Proxy, Sandbox};
 use nix::sys::signal::Signal;
 use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -305,9 +305,8 @@ impl Watches {
 
 #[test]
 fn two_hundred_thousand_watches_on_eight_connections() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("many-watches"));
-    let etcd =
-        Etcd::builder(Program::Ours).member("b", addresses.claim(), directory.path()).start();
+    let sandbox = Sandbox::new("many-watches");
+    let etcd = sandbox.single("b").start();
     let server = etcd.client();
     let before = etcd.resident_bytes();
     let begun = Instant::now();

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use e2e::mount::{run, with_own_mounts};
 use e2e::v3::json::parse;
 use e2e::v3::typed;
-use e2e::{Api, Client, Cluster, Etcd, Etcdctl, Program, TempDir, eventually, http};
+use e2e::{Client, Cluster, Etcd, Program, TempDir, eventually, http, metrics};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse};
 
@@ -18,12 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns the peak memory of the process, excluding the pages of its binary.
 fn peak_kib(etcd: &Etcd) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", etcd.id())).expect("status");
-    let field = |name| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name)).expect("a field");
-        line.trim_end_matches("kB").trim().parse::<u64>().expect("a size")
-    };
-    field("VmHWM:") - field("RssFile:")
+    etcd.process_status("VmHWM:") - etcd.process_status("RssFile:")
 }
 
 /// Runs `test` on a machine that seems to have [`MEMORY_KIB`].
@@ -82,10 +77,10 @@ fn leaked_watches_hurt_only_their_owner_who_is_named() {
         assert!(count > Some(63), "{count:?}");
         assert!(is_created(&mut other));
         member.wait_log(r#""resource":"watch-memory","outcome":"rejected""#, TIMEOUT);
-        let metrics = http::get(member.client(), "/metrics").expect("metrics").body;
+        let metrics = metrics::page(member.client());
         assert!(metrics.contains(r#"outcome="rejected",resource="watch-memory",user=""} 1"#));
-        let tool = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
-        let top = std::thread::spawn(move || tool.run(&["top"]).success());
+        let tool = cluster.etcdctl();
+        let top = std::thread::spawn(move || tool.ok(&["top"]));
         eventually("top", TIMEOUT, || {
             (!is_created(&mut leaking) && top.is_finished()).then_some(())
         });
@@ -93,8 +88,7 @@ fn leaked_watches_hurt_only_their_owner_who_is_named() {
         assert!(top.contains("rejected      watch-memory     127."), "{top}");
         eventually("doctor's note", TIMEOUT, || {
             is_created(&mut leaking);
-            let doctor =
-                crate::observability::doctor::etcdctl(&cluster.endpoints()).run(&["doctor"]);
+            let doctor = cluster.etcdctl().run(&["doctor"]);
             let parts = ["healthy: ", "rejected (watch-memory): 127.", "remedy: Cancel unused"];
             parts.iter().all(|it| doctor.stdout.contains(it)).then(|| doctor.success())
         });

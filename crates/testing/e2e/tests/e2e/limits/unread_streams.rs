@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use e2e::logs::assert_no_panic;
 use e2e::v3::Stream;
 use e2e::v3::typed::{self, KEEP_ALIVE, WATCH};
-use e2e::{Client, Sandbox, eventually, h2, http};
+use e2e::{Client, Sandbox, eventually, h2, http, metrics};
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 
@@ -62,7 +62,7 @@ fn write(client: &Client) -> Duration {
     let (begun, value) = (Instant::now(), bytes::Bytes::from(vec![b'v'; VALUE_BYTES]));
     for number in 0..WRITES {
         let key = format!("busy/{}", number % KEYS);
-        client.try_put(key, value.clone()).expect("a put");
+        client.put(key, value.clone());
     }
     begun.elapsed()
 }
@@ -153,7 +153,7 @@ fn renewals_whose_answers_nobody_reads() {
         assert_eq!(renewals.next::<LeaseKeepAliveResponse>().ttl, 600);
     }
     for number in 0..20 {
-        client.try_put("beside", number.to_string()).expect("a put");
+        client.put("beside", number.to_string());
     }
     let grown = etcd.resident_bytes().saturating_sub(before);
     println!("{RENEWAL_STREAMS} streams of {RENEWALS} renewals: {grown} bytes more");
@@ -177,7 +177,7 @@ fn unread_v2_streams_are_closed() {
         })
         .collect();
     let watchers = || {
-        let text = http::get(server, "/metrics").expect("metrics").body;
+        let text = metrics::page(server);
         let line =
             text.lines().find_map(|line| line.strip_prefix("etcd_debugging_store_watchers "));
         line.and_then(|number| number.parse::<usize>().ok()).expect("a gauge of watchers")

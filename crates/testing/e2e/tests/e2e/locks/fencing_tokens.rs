@@ -66,7 +66,7 @@ async fn hold(site: &Site, holder: Holder) -> Result<i64, Error> {
         Holder::Command(program, arguments) => {
             let etcdctl = Etcdctl::new(program, Api::V3, site.cluster.endpoints());
             let arguments = [arguments, &["--", "printenv", "ETCD_LOCK_REV"]].concat();
-            let output = spawn_blocking(move || etcdctl.run(&arguments).success());
+            let output = spawn_blocking(move || etcdctl.ok(&arguments));
             output.await.expect("the output").trim().parse().expect("a revision")
         }
         Holder::Service => {

@@ -1,7 +1,7 @@
 //! The versions that clients and peers see, and changes of the cluster version.
 
 use e2e::v3::json::parse;
-use e2e::{Api, Cluster, Etcdctl, Program, TIMEOUT, eventually, http};
+use e2e::{Cluster, Program, TIMEOUT, eventually, http};
 
 use super::{put_request, wait_for};
 
@@ -17,7 +17,7 @@ fn clients_see_3_7_unless_a_flag_says_otherwise_and_peers_never_do() {
         assert_eq!(get(member.peer(), "/version"), OLD);
         let (caller, expected) = (member.connect(), parse(expected));
         let server = &expected["etcdserver"];
-        assert_eq!(caller.ok("maintenance/status", "{}")["version"], *server);
+        assert_eq!(caller.status()["version"], *server);
         assert_eq!(caller.ok("maintenance/snapshot", "{}")["version"], expected["storage"]);
         assert!(get(member.client(), "/metrics").contains(&format!("server_version={server}")));
     }
@@ -27,7 +27,7 @@ fn clients_see_3_7_unless_a_flag_says_otherwise_and_peers_never_do() {
 fn the_cluster_version_rises_on_request_and_returns_after_a_cancelled_downgrade() {
     let mut cluster = Cluster::with_options("raise", &[Program::Ours; 3], &[]);
     let address = cluster.member(0).client();
-    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![cluster.member(0).client_url()]);
+    let etcdctl = cluster.member(0).etcdctl();
     let version =
         || parse(&http::get(address, "/version").expect("a response").body)["etcdcluster"].take();
     let run = |line: &str| {

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 
 use e2e::membership::move_leader;
 use e2e::v3::json::{Responses, number};
-use e2e::{Client, Cluster, Program, TIMEOUT, eventually, http};
-use proto::etcdserverpb::{PutRequest, PutResponse, WatchResponse};
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually, metrics};
+use proto::etcdserverpb::WatchResponse;
 use serde_json::json;
 
 const MIB: usize = 1 << 20;
@@ -25,11 +25,8 @@ fn start(programs: &[Program], first_with_flag: usize, quota: usize) -> Cluster 
     cluster
 }
 
-fn put(client: &Client, key: &str, bytes: usize) -> Result<(), String> {
-    let (key, value) = (key.to_owned().into(), vec![7; bytes].into());
-    let request = PutRequest { key, value, ..Default::default() };
-    let response = client.unary::<PutResponse>("/etcdserverpb.KV/Put", &request);
-    response.map(drop).map_err(|error| format!("{error:?}"))
+fn put_sized(client: &Client, key: &str, bytes: usize) -> Result<(), String> {
+    client.try_put(key, vec![7; bytes]).map(drop).map_err(|error| format!("{error:?}"))
 }
 
 /// Overwrites one key with `total` bytes. No put may fail, and a watcher must see them all.
@@ -44,7 +41,7 @@ fn overwrite(writers: &[SocketAddr], value_bytes: usize, total: usize) {
             scope.spawn(move || {
                 let client = Client::new(*member).with_timeout(TIMEOUT);
                 for number in 0..each {
-                    assert_eq!(put(&client, "hot", value_bytes), Ok(()), "put {number}");
+                    assert_eq!(put_sized(&client, "hot", value_bytes), Ok(()), "put {number}");
                 }
             });
         }
@@ -99,7 +96,7 @@ fn recent_history_stays_and_the_log_names_the_writer() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);
     let (server, member) = (cluster.member(0), cluster.connect(0));
     overwrite(&[server.client()], 50_000, 5 * MIB / 2);
-    assert!(put(&server.connect(), "hot", 2_000_000).is_err());
+    assert!(put_sized(&server.connect(), "hot", 2_000_000).is_err());
     read_at(&member, 1);
     overwrite(&[server.client()], 50_000, 8 * MIB);
     // These revisions take half of the quota.
@@ -108,7 +105,7 @@ fn recent_history_stays_and_the_log_names_the_writer() {
         server.log().lines().find(|line| line.contains(COMPACTED)).map(str::to_owned)
     });
     assert!(line.contains("127.") && !line.contains("unknown"), "{line}");
-    let metrics = http::get(server.client(), "/metrics").expect("metrics").body;
+    let metrics = metrics::page(server.client());
     let mut lines = metrics.lines();
     let count = lines.find_map(|it| it.strip_prefix("etcd_server_quota_compactions_total "));
     assert!((1..20).contains(&number(&json!(count))), "{count:?}");
@@ -121,13 +118,13 @@ fn live_data_fills_the_quota_without_a_compaction_until_keys_are_deleted() {
     let address = cluster.member(0).client();
     let (client, member) = (Client::new(address), Client::new(address));
     overwrite(&[address], 1000, 10_000);
-    let refused = (0..5000).find_map(|it| put(&client, &format!("k{it:04}"), 50_000).err());
+    let refused = (0..5000).find_map(|it| put_sized(&client, &format!("k{it:04}"), 50_000).err());
     assert!(refused.expect("a full quota").contains("database space exceeded"));
     cluster.member_mut(0).wait_log("fill the quota, so", TIMEOUT);
     read_at(&member, 1);
     // Three quarters of the quota stay live.
     member.ok("kv/deleterange", r#"{"key":`k0060`,"range_end":`l`}"#);
-    eventually("space", TIMEOUT, || put(&client, "hot", 1).ok());
+    eventually("space", TIMEOUT, || put_sized(&client, "hot", 1).ok());
     overwrite(&[address], 50_000, 2 * MIB);
 }
 
@@ -136,10 +133,10 @@ fn tombstones_that_nearly_fill_the_quota_do_not_keep_the_alarm() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);
     let address = cluster.member(0).client();
     let (client, member) = (Client::new(address), Client::new(address));
-    (0..73).for_each(|it| assert_eq!(put(&client, &format!("{it:053000}"), 1), Ok(())));
-    assert!((0..5000).any(|it| put(&client, &format!("0-{it}"), 50_000).is_err()));
+    (0..73).for_each(|it| assert_eq!(put_sized(&client, &format!("{it:053000}"), 1), Ok(())));
+    assert!((0..5000).any(|it| put_sized(&client, &format!("0-{it}"), 50_000).is_err()));
     member.ok("kv/deleterange", r#"{"key":`0`,"range_end":`1`}"#);
-    eventually("space", TIMEOUT, || put(&client, "hot", 1).ok());
+    eventually("space", TIMEOUT, || put_sized(&client, "hot", 1).ok());
     overwrite(&[address], 10_000, MIB);
 }
 
@@ -148,7 +145,7 @@ fn turning_the_flag_on_ends_an_alarm() {
     let mut cluster = start(&[Program::Ours], 1, 4 * MIB);
     let address = cluster.member(0).client();
     let (client, member) = (Client::new(address), Client::new(address));
-    assert!((0..5000).any(|_| put(&client, "hot", 50_000).is_err()));
+    assert!((0..5000).any(|_| put_sized(&client, "hot", 50_000).is_err()));
     eventually("the alarm", TIMEOUT, || {
         member.ok("maintenance/alarm", "{}").get("alarms").cloned()
     });
@@ -156,6 +153,6 @@ fn turning_the_flag_on_ends_an_alarm() {
     cluster.member_mut(0).kill9();
     let server = cluster.specs()[0].clone().set("compact-before-quota", "true").start();
     let (client, member) = (server.connect(), server.connect());
-    eventually("space", TIMEOUT, || put(&client, "hot", 50_000).ok());
+    eventually("space", TIMEOUT, || put_sized(&client, "hot", 50_000).ok());
     read_at(&member, read_at(&member, 0) - 30);
 }

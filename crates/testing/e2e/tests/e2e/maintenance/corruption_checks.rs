@@ -10,8 +10,7 @@ use crate::membership::commands::{assert_works, etcdctl, listed};
 
 /// Starts three members, stops the last one, and changes a value in its database.
 fn diverged(label: &str, settings: &[(&str, &str)]) -> Cluster {
-    let adjust = |_, spec| settings.iter().fold(spec, |spec: Spec, it| spec.set(it.0, it.1));
-    let mut cluster = Cluster::start_with(label, &[Program::Ours; 3], adjust);
+    let mut cluster = Cluster::with_options(label, &[Program::Ours; 3], settings);
     assert_works(cluster.members());
     cluster.member_mut(2).terminate();
     assert_eq!(etcdctl(cluster.member(0), "alarm list"), "");

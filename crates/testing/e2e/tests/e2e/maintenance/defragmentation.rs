@@ -34,8 +34,7 @@ fn defragmenting_shrinks_the_file_while_writes_go_on() {
     let free = number(&after["dbSize"]) - number(&after["dbSizeInUse"]);
     assert!(size() <= 4 << 20 && free < 1 << 20, "{} bytes: {after}", size());
     let hash = member.ok("maintenance/hash", "{}");
-    cluster.member_mut(0).kill9();
-    cluster.member_mut(0).restart();
+    cluster.member_mut(0).kill_and_restart();
     let member = cluster.connect(0);
     assert_eq!(member.ok("maintenance/hash", "{}")["hash"], hash["hash"]);
     assert_eq!(

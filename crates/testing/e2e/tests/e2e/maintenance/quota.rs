@@ -1,8 +1,8 @@
 //! The warning and the alarm of the storage quota.
 
-use e2e::{Client, Cluster, Program, TIMEOUT, eventually};
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually, metrics};
 
-use super::{purge, put_request, wait_for};
+use super::{purge, put_request};
 
 #[test]
 fn the_quota_warns_and_its_alarm_ends_when_there_is_space() {
@@ -20,11 +20,11 @@ fn the_quota_warns_and_its_alarm_ends_when_there_is_space() {
     };
     let member = cluster.connect(0);
     fill(&member);
-    wait_for(cluster.member(0), "/metrics", "\netcd_server_quota_backend_warning 1");
+    metrics::wait_for(cluster.member(0).client(), "\netcd_server_quota_backend_warning 1");
     cluster.member_mut(0).wait_log("80 % of its quota", TIMEOUT);
     purge(&member);
     wait_for_space(&member);
-    wait_for(cluster.member(0), "/metrics", "\netcd_server_quota_backend_warning 0");
+    metrics::wait_for(cluster.member(0).client(), "\netcd_server_quota_backend_warning 0");
     fill(&member);
     cluster.member_mut(0).kill9();
     let larger = cluster.specs()[0].clone().unset("quota-backend-bytes").start();

@@ -1,13 +1,12 @@
 //! Tests the first steps of a new user, with plain HTTP and no other tools.
 
 use e2e::etcd::START_TIMEOUT;
-use e2e::{Addresses, Etcd, Exit, Program, TempDir, http};
+use e2e::{Exit, Sandbox, http};
 
 #[test]
 fn one_member_keeps_a_key_over_a_restart() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("quickstart"));
-    let spec = Etcd::builder(Program::Ours).member("q", addresses.claim(), directory.path());
-    let mut etcd = spec.start();
+    let sandbox = Sandbox::new("quickstart");
+    let mut etcd = sandbox.single("q").start();
     let version = http::get(etcd.client(), "/version").expect("GET /version");
     assert_eq!(version.status, 200);
     assert!(version.body.starts_with(r#"{"etcdserver":""#), "{}", version.body);

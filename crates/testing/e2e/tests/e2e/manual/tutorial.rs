@@ -15,7 +15,7 @@ use std::os::unix::net::UnixDatagram;
 
 use e2e::etcd::{START_TIMEOUT, variable_of};
 use e2e::transcripts::{Side, Step, Transcript};
-use e2e::{Addresses, Etcd, Program, TempDir};
+use e2e::{Program, Sandbox};
 
 use session::Session;
 use site::Site;
@@ -104,15 +104,16 @@ fn the_v3_tutorial() {
 /// server reports that it is ready.
 #[test]
 fn old_unit_file_starts_the_server() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("unit"));
-    let socket = UnixDatagram::bind(directory.join("notify")).expect("bind a socket");
+    let sandbox = Sandbox::new("unit");
+    let socket = UnixDatagram::bind(sandbox.directory.join("notify")).expect("bind a socket");
     socket.set_read_timeout(Some(START_TIMEOUT)).expect("set a time-out");
-    let mut spec = Etcd::builder(Program::Ours).member("old", addresses.claim(), directory.path());
+    let mut spec = sandbox.single("old");
     for option in ["name", "data-dir", "listen-client-urls"] {
         let value = spec.setting(option).expect("it is set").to_owned();
         spec = spec.env(&variable_of(option), value);
     }
-    let etcd = spec.env("NOTIFY_SOCKET", directory.join("notify").to_string_lossy()).spawn();
+    let etcd =
+        spec.env("NOTIFY_SOCKET", sandbox.directory.join("notify").to_string_lossy()).spawn();
     let mut message = [0; 64];
     let size = socket.recv(&mut message).expect("a message");
     assert_eq!(&message[..size], b"READY=1");

@@ -1,8 +1,6 @@
 //! `--initial-cluster-state=auto`: members always start with the same settings.
 
-use e2e::{
-    Api, Authority, Cluster, Etcd, Etcdctl, Exit, Program, Spec, TIMEOUT, TempDir, eventually, http,
-};
+use e2e::{Authority, Cluster, Etcd, Exit, Program, Spec, TIMEOUT, TempDir, eventually, http};
 
 use super::commands::{assert_works, etcdctl, restart_as};
 use crate::tls::peers::{issue, secure};
@@ -112,8 +110,7 @@ fn each_member_replaces_itself_with_certificates_and_auth() {
     for number in 0..3 {
         wipe(cluster.member_mut(number));
         cluster.member_mut(number).restart();
-        let anonymous =
-            Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![cluster.member(number).client_url()]);
+        let anonymous = cluster.member(number).etcdctl();
         assert!(
             anonymous
                 .run(&["get", "kept", "--consistency=s"])
@@ -154,13 +151,11 @@ fn retired_members_stay_out_and_their_volumes_are_set_aside_when_they_return() {
     let mut cluster = start("auto-retire", 3, |spec| spec.set("strict-reconfig-check", "false"));
     etcdctl(cluster.member(0), "put kept yes");
     cluster.member_mut(2).terminate();
-    let tool = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
+    let tool = cluster.etcdctl();
     assert!(
         tool.run(&["member", "retire", "m1"]).stderr.contains("of the 2 voters that would remain")
     );
-    assert!(
-        tool.run(&["member", "retire", "m1", "m2", "m3"]).success().contains("the cluster has 1")
-    );
+    assert!(tool.ok(&["member", "retire", "m1", "m2", "m3"]).contains("the cluster has 1"));
     wait_readyz(cluster.member(1), "was removed from the cluster");
     assert_eq!(etcdctl(cluster.member(0), "member list").lines().count(), 1);
     cluster.member_mut(1).terminate();

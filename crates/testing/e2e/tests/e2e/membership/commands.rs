@@ -1,11 +1,11 @@
 //! Commands and checks that the tests of cluster operation share.
 
-use e2e::{Api, Cluster, Etcd, Etcdctl, Exit, Program, Spec, TIMEOUT, eventually, http};
+use e2e::{Cluster, Etcd, Exit, Spec, TIMEOUT, eventually, http};
 
 /// Repeats a command until it succeeds: a cluster refuses changes while a member is new.
 #[track_caller]
 pub(crate) fn etcdctl(member: &Etcd, line: &str) -> String {
-    let tool = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![member.client_url()]);
+    let tool = member.etcdctl();
     let words: Vec<&str> = line.split(' ').collect();
     eventually(line, TIMEOUT, || Some(tool.run(&words)).filter(|it| it.exit == Exit::Code(0)))
         .stdout

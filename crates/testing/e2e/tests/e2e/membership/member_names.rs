@@ -6,9 +6,11 @@ use super::commands::{etcdctl, listed, restart_as};
 
 #[test]
 fn an_empty_or_ambiguous_name_selects_nobody() {
-    let mut cluster = Cluster::start_with("member-names", &[Program::Ours; 2], |_, spec| {
-        spec.set("strict-reconfig-check", "false")
-    });
+    let mut cluster = Cluster::with_options(
+        "member-names",
+        &[Program::Ours; 2],
+        &[("strict-reconfig-check", "false")],
+    );
     let url = e2e::etcd::peer_url(cluster.addresses().claim());
     etcdctl(cluster.member(0), &format!("member add x --learner --peer-urls={url}"));
     // This is the unstarted member's ID, and becomes another member's name.

@@ -3,10 +3,11 @@
 
 use std::net::{Ipv4Addr, UdpSocket};
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use e2e::mount::{run, with_own_mounts};
 use e2e::{Cluster, Exit, Program, TIMEOUT};
+use parking_lot::Mutex;
 
 use super::commands::{assert_works, etcdctl};
 
@@ -29,12 +30,12 @@ fn with_name_server(label: &str, test: impl FnOnce(Cluster, &dyn Fn(&[Ipv4Addr])
     std::thread::spawn(move || -> std::io::Result<()> {
         loop {
             socket.peek_from(&mut [0])?;
-            answer(&socket, served.lock().expect("the records").as_deref())?;
+            answer(&socket, served.lock().as_deref())?;
         }
     });
     with_own_mounts(move || {
         run(Command::new("mount").arg("--bind").arg(file).arg("/etc/resolv.conf"));
-        test(cluster, &|hosts| *records.lock().expect("the records") = Some(hosts.to_vec()));
+        test(cluster, &|hosts| *records.lock() = Some(hosts.to_vec()));
     });
 }
 

@@ -1,6 +1,6 @@
 //! Standbys and other learners in a cluster that has lost voters.
 
-use e2e::{Api, Cluster, Etcdctl, Exit, Program, TIMEOUT, http};
+use e2e::{Cluster, Exit, Program, TIMEOUT, http};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 
@@ -54,7 +54,7 @@ fn a_standby_that_hears_no_voter_reports_no_leader() {
     for path in ["/health", "/readyz", "/v2/members/leader"] {
         assert_eq!(http::get(standby.client(), path).expect(path).status, 503, "{path}");
     }
-    let tool = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![standby.client_url()]);
+    let tool = standby.etcdctl();
     assert_ne!(tool.run(&["doctor"]).exit, Exit::Code(0));
 
     cluster.member_mut(0).restart();

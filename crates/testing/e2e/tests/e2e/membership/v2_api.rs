@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 
 use e2e::etcd::{START_TIMEOUT, Spec, peer_url};
 use e2e::http::{self, Response};
-use e2e::{Cluster, Exit, Program, SetAtEnd, eventually};
+use e2e::{Cluster, Exit, Program, SetAtEnd, TIMEOUT, eventually};
 use serde_json::Value;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
 /// The election timeout in milliseconds. If the leader fails, followers wait this long before they
 /// elect another leader.
 const ELECTION_TIMEOUT_MS: &str = "4000";

@@ -1,18 +1,15 @@
 //! `etcdctl doctor` with logins and wrong endpoints. The console's tests break clusters in more ways.
 
 use e2e::v3::json::credentials;
-use e2e::{Api, Cluster, Etcdctl, Program, TIMEOUT, eventually};
+use e2e::{Cluster, Etcdctl, Program, TIMEOUT, eventually};
 use serde_json::Value;
-
-pub(crate) fn etcdctl(endpoints: &[String]) -> Etcdctl {
-    Etcdctl::new(Program::OurEtcdctl, Api::V3, endpoints.to_vec())
-}
 
 /// Waits until `doctor` exits with this code and reports these kinds, and returns its JSON.
 #[track_caller]
 pub(crate) fn expect(endpoints: &[String], flags: &[&str], code: i32, kinds: &[&str]) -> Value {
     eventually(&format!("the findings {kinds:?}"), TIMEOUT, || {
-        let done = etcdctl(endpoints).run(&[&["doctor", "-w", "json"], flags].concat());
+        let done =
+            Etcdctl::ours(endpoints.to_vec()).run(&[&["doctor", "-w", "json"], flags].concat());
         println!("{done:?}");
         let verdict: Value = serde_json::from_str(&done.stdout).ok()?;
         let found = verdict["findings"].as_array()?;
@@ -34,14 +31,14 @@ fn a_lost_quorum_is_found_although_nobody_can_log_in() {
         "--command-timeout=2s",
     ];
     expect(&endpoints, &login, 0, &[]);
-    let guest = etcdctl(&endpoints).run(&["doctor"]);
+    let guest = Etcdctl::ours(endpoints.to_vec()).run(&["doctor"]);
     assert!(guest.exit == e2e::Exit::Code(3) && guest.stderr.contains("--user"), "{guest:?}");
 
     cluster.member_mut(0).kill9();
     cluster.member_mut(1).kill9();
     expect(&endpoints, &login, 2, &["no-leader", "endpoint-down"]);
     cluster.member_mut(2).kill9();
-    let gone = etcdctl(&endpoints).run(&["doctor"]);
+    let gone = Etcdctl::ours(endpoints.to_vec()).run(&["doctor"]);
     assert!(gone.exit == e2e::Exit::Code(3) && gone.stderr.contains("refused"), "{gone:?}");
 }
 
@@ -50,7 +47,7 @@ fn endpoints_that_lead_elsewhere_are_named() {
     let [one, mut other] =
         ["doctor-a", "doctor-b"].map(|it| Cluster::with_options(it, &[Program::Ours], &[]));
     let endpoints = [one.endpoints(), other.endpoints()].concat();
-    let text = etcdctl(&endpoints).run(&["doctor"]).stdout;
+    let text = Etcdctl::ours(endpoints.to_vec()).run(&["doctor"]).stdout;
     let line = format!("critical [foreign-endpoint]: the endpoint {} belongs", endpoints[1]);
     assert!(text.starts_with("critical: 1 of 1 voters") && text.contains(&line), "{text}");
     other.member_mut(0).kill9();

@@ -1,7 +1,7 @@
 //! The log lines that start scripts and test containers wait for (docs/guides/observability.md).
 
 use e2e::v3::json::parse;
-use e2e::{Api, Cluster, Etcd, Etcdctl, Program, Spec, TIMEOUT, http};
+use e2e::{Cluster, Etcd, Program, Spec, TIMEOUT, http};
 
 const CONNECTED: &str = "established TCP streaming connection with remote peer";
 
@@ -16,9 +16,11 @@ fn expect(member: &Etcd, line: &str) {
 
 #[test]
 fn a_member_logs_whether_it_belongs_to_the_cluster() {
-    let mut cluster = Cluster::start_with("log-lines", &[Program::Ours; 3], |_, spec| {
-        spec.set("strict-reconfig-check", "false")
-    });
+    let mut cluster = Cluster::with_options(
+        "log-lines",
+        &[Program::Ours; 3],
+        &[("strict-reconfig-check", "false")],
+    );
     for line in [
         CONNECTED,
         "ready to serve client requests",
@@ -48,8 +50,8 @@ fn a_member_logs_whether_it_belongs_to_the_cluster() {
     expect(cluster.member(0), "ignored streaming request; ID mismatch");
 
     let _ = cluster.member_mut(2).terminate();
-    let client = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
-    drop(client.run(&["member", "remove", &id]).success());
+    let client = cluster.etcdctl();
+    drop(client.ok(&["member", "remove", &id]));
     for member in &cluster.members()[..2] {
         http::get(member.client(), "/v2/keys?quorum=true").expect("the removal is applied");
     }

@@ -6,15 +6,13 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use e2e::{Cluster, Program, Spec, eventually, http};
+use e2e::{Cluster, Program, Spec, TIMEOUT, eventually, http};
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use proto::etcdserverpb::{
-    CompactionRequest, CompactionResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
+    CompactionRequest, CompactionResponse, PutRequest, PutResponse, RangeRequest,
 };
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A member whose standard error is a pipe to the test. The member is killed when this value is
 /// dropped.
@@ -76,7 +74,7 @@ fn members_serve_and_stop_while_nobody_reads_their_standard_error() {
         let _: CompactionResponse =
             client.unary("/etcdserverpb.KV/Compact", &compact).expect("a compaction");
         let range = RangeRequest { key, ..RangeRequest::default() };
-        let range: RangeResponse = client.unary("/etcdserverpb.KV/Range", &range).expect("a range");
+        let range = client.range(&range).expect("a range");
         assert_eq!(range.count, 1);
     }
     for member in &mut members {

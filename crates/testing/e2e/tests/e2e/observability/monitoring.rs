@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use e2e::{Cluster, Program, http};
+use e2e::{Cluster, Program, http, metrics};
 use serde_json::Value;
 
 use super::call;
@@ -37,7 +37,7 @@ fn every_metric_in_use_exists() {
     let alarm = r#"{"action":"ACTIVATE","memberID":"5","alarm":"NOSPACE"}"#;
     http::request(cluster.member(0).client(), "POST", "/v3/maintenance/alarm", &[], alarm)
         .expect("a reply");
-    let metrics = http::get(cluster.member(0).client(), "/metrics").expect("metrics").body;
+    let metrics = metrics::page(cluster.member(0).client());
     #[cfg(feature = "real")]
     promtool::parses(&metrics);
     let mut shown: BTreeSet<&str> =

@@ -15,9 +15,11 @@ fn warning(etcd: &Etcd, name: &str) -> Value {
 
 #[test]
 fn writes_are_logged_with_all_stages() {
-    let cluster = Cluster::start_with("stages", &[Program::Ours], |_, spec| {
-        spec.set("warning-unary-request-duration", "1ns")
-    });
+    let cluster = Cluster::with_options(
+        "stages",
+        &[Program::Ours],
+        &[("warning-unary-request-duration", "1ns")],
+    );
     let etcd = cluster.member(0);
     assert_eq!(call(etcd, "put", &[]), 200);
     http::form(etcd.client(), "PUT", "/v2/keys/k", "value=1").expect("a reply");
@@ -31,9 +33,8 @@ fn writes_are_logged_with_all_stages() {
 
 #[test]
 fn requests_that_time_out_without_a_quorum_say_so() {
-    let mut cluster = Cluster::start_with("no-quorum", &[Program::Ours; 2], |_, spec| {
-        spec.set("unsafe-no-fsync", "true")
-    });
+    let mut cluster =
+        Cluster::with_options("no-quorum", &[Program::Ours; 2], &[("unsafe-no-fsync", "true")]);
     let leader = cluster.wait_leader(TIMEOUT);
     cluster.member_mut(1 - leader).kill9();
     let etcd = cluster.member(leader);

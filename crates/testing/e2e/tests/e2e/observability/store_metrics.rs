@@ -1,15 +1,10 @@
 //! Compares the metrics of our server with those of Go's server after the same requests.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use e2e::{Addresses, Etcd, Program, TempDir, eventually, http};
-use proto::etcdserverpb::{
-    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
-    PutResponse, RangeRequest, RangeResponse,
-};
-
-const TIMEOUT: Duration = Duration::from_secs(20);
+use e2e::v3::typed::with_key;
+use e2e::{Etcd, Program, Sandbox, TIMEOUT, eventually, metrics};
+use proto::etcdserverpb::{CompactionRequest, CompactionResponse, DeleteRangeRequest};
 
 /// Metrics of the store that dashboards and alerts use. The list contains only metrics whose values
 /// depend on nothing but the requests.
@@ -33,7 +28,7 @@ const NAMES: &[&str] = &[
 
 /// Reads the values of the compared metrics. `None` means that the server does not have a metric.
 fn figures(etcd: &Etcd) -> BTreeMap<&'static str, Option<f64>> {
-    let text = http::get(etcd.client(), "/metrics").expect("metrics").body;
+    let text = metrics::page(etcd.client());
     let value = |name: &str| {
         let line = text.lines().find(|line| line.split(' ').next() == Some(name));
         // Large values of metrics may have an exponent, so each value is parsed as a float.
@@ -46,18 +41,14 @@ fn figures(etcd: &Etcd) -> BTreeMap<&'static str, Option<f64>> {
 fn load(etcd: &Etcd) {
     let client = etcd.connect();
     let put = |key: &str| {
-        let put =
-            PutRequest { key: key.to_owned().into(), value: "v".into(), ..Default::default() };
-        let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put).expect("put");
+        client.put(key, "v");
     };
     ["a", "b", "c", "d", "e", "a"].into_iter().for_each(put);
     let delete =
         DeleteRangeRequest { key: "a".into(), range_end: "d".into(), ..Default::default() };
-    let _: DeleteRangeResponse =
-        client.unary("/etcdserverpb.KV/DeleteRange", &delete).expect("delete");
+    client.delete(&delete).expect("delete");
     put("b");
-    let range = RangeRequest { key: "a".into(), ..RangeRequest::default() };
-    let _: RangeResponse = client.unary("/etcdserverpb.KV/Range", &range).expect("range");
+    client.range(&with_key("a")).expect("range");
 }
 
 fn compact(etcd: &Etcd) {
@@ -68,10 +59,10 @@ fn compact(etcd: &Etcd) {
 
 #[test]
 fn the_store_counts_as_go_does() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("figures"));
+    let sandbox = Sandbox::new("figures");
     let [mut go, mut ours] = [Program::GoEtcd351, Program::Ours].map(|program| {
         let name = format!("{program:?}").to_lowercase();
-        Etcd::builder(program).member(&name, addresses.claim(), directory.path()).start()
+        sandbox.member(program, &name).start()
     });
     let same = |moment: &str, go: &Etcd, ours: &Etcd| {
         // Both servers update some metrics slightly after the response to a request.

@@ -1,17 +1,18 @@
 //! Tests the export of spans, with a collector that reads OTLP by the numbers of its fields.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use e2e::{Cluster, Program, TIMEOUT, eventually, http};
+use e2e::{Cluster, Program, TIMEOUT, eventually, metrics};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::header::HeaderValue;
 use hyper::server::conn::http2::Builder;
 use hyper::{HeaderMap, Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use parking_lot::Mutex;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tokio::runtime::Runtime;
 
@@ -64,12 +65,12 @@ impl Collector {
         if self.refuses.load(Ordering::SeqCst) {
             return Ok("14");
         }
-        self.received.lock().expect("no panic").extend(&body[5..]);
+        self.received.lock().extend(&body[5..]);
         Ok("0")
     }
 
     fn fields(&self, path: &[u32]) -> Vec<Vec<u8>> {
-        fields(&self.received.lock().expect("no panic"), path)
+        fields(&self.received.lock(), path)
     }
 
     /// Waits for the span with this name, and returns all spans.
@@ -138,7 +139,7 @@ fn an_outage_of_the_collector_loses_only_its_own_spans() {
     collector.refuses.store(true, Ordering::SeqCst);
     assert_eq!(call(etcd, "put", &[]), 200);
     etcd.wait_log("traces cannot be exported", TIMEOUT);
-    let metrics = http::get(etcd.client(), "/metrics").expect("metrics").body;
+    let metrics = metrics::page(etcd.client());
     let dropped =
         metrics.lines().find_map(|line| line.strip_prefix("etcd_tracing_dropped_calls_total "));
     assert!(dropped.is_some_and(|count| count != "0"), "{dropped:?}");

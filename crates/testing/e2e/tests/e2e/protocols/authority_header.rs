@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use e2e::etcd::START_TIMEOUT;
 use e2e::h2::{self, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, RST_STREAM, SETTINGS};
 use e2e::v3::TIMEOUT;
-use e2e::{Cluster, Etcd, Program, Proxy, eventually, http};
+use e2e::{Cluster, Etcd, Program, Proxy, eventually, http, metrics};
 use tls::{Alpn, ClientSettings};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::runtime::Runtime;
@@ -222,10 +222,7 @@ fn the_v2_proxy_counts_refused_requests() {
     let mut old = http::connect(plain).expect("connect");
     old.write_all(b"GET / HTTP/1.1\r\nno colon\r\n\r\n").expect("send");
     assert_eq!(http::read_response(&mut old).expect("a reply").status, 400);
-    eventually("2 refusals", TIMEOUT, || {
-        let metrics = http::get(plain, "/metrics").ok()?.body;
-        metrics.contains("etcd_proxy_requests_refused_total 2\n").then_some(())
-    });
+    metrics::wait_for(plain, "etcd_proxy_requests_refused_total 2\n");
     proxy.wait_log("refused an HTTP request", TIMEOUT);
 }
 

@@ -7,7 +7,7 @@ use std::io::Write;
 
 use bytes::Bytes;
 use e2e::logs::assert_no_panic;
-use e2e::v3::typed::{self, KEEP_ALIVE, PUT, TXN_OPS, WATCH};
+use e2e::v3::typed::{self, KEEP_ALIVE, PUT, TXN_OPS, WATCH, with_key};
 use e2e::v3::{Received, Stream};
 use e2e::{Client, Sandbox, h2};
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
@@ -51,7 +51,7 @@ impl OtherStreams {
     fn go_on(&mut self) {
         self.count += 1;
         let value = self.count.to_string();
-        let revision = self.client.try_put("bystander", value.clone()).expect("a put");
+        let revision = self.client.put("bystander", value.clone());
         let events = typed::events(&mut self.watch);
         assert_eq!((events.len(), events[0].mod_revision), (1, revision));
         assert_eq!(events[0].value, value);
@@ -103,7 +103,7 @@ fn malformed_messages_end_only_their_own_call() {
             others.go_on();
         }
     }
-    assert_eq!(others.client.range(&key("bad")).expect("range").count, 0);
+    assert_eq!(others.client.range(&with_key("bad")).expect("range").count, 0);
     assert_no_panic(&etcd.log());
 }
 
@@ -117,7 +117,7 @@ fn broken_messages_in_the_middle_of_a_stream_end_that_stream_only() {
         [&[0xff; 6], b"\x0a\xff\xff\xff\x0f", b"\x0a\x05ab", b"\x08", b"\x0b\x0b\x0b"];
     for bytes in broken {
         let mut watch = client.watch("watched", "", 0);
-        let revision = client.try_put("watched", "v").expect("a put");
+        let revision = client.put("watched", "v");
         assert_eq!(typed::events(&mut watch)[0].mod_revision, revision);
         watch.send_bytes(Bytes::copy_from_slice(bytes));
         assert_ended(&mut watch, bytes);
@@ -230,10 +230,6 @@ fn requests_beyond_the_limits_have_specific_errors() {
         other => panic!("{other:?}"),
     }
     others.go_on();
-    assert_eq!(client.range(&key("beyond/1")).expect("range").count, 0);
+    assert_eq!(client.range(&with_key("beyond/1")).expect("range").count, 0);
     assert_no_panic(&etcd.log());
-}
-
-fn key(key: &'static str) -> proto::etcdserverpb::RangeRequest {
-    proto::etcdserverpb::RangeRequest { key: key.into(), ..Default::default() }
 }

@@ -9,7 +9,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 
 use e2e::v3::json::{UNAVAILABLE, expand, parse, text};
-use e2e::{Client, Cluster, Program, TIMEOUT, eventually, http};
+use e2e::{Client, Cluster, Program, http, metrics};
 use tokio_tungstenite::tungstenite::{self, ClientRequestBuilder, Message};
 
 /// Sends the head of a POST whose body has this length.
@@ -129,10 +129,7 @@ fn item_153_each_response_is_a_chunk_and_a_watch_ends_with_its_connection() {
         assert_eq!(parse(&response)["result"]["created"], true);
     }
     drop(lines);
-    eventually("the watchers to end", TIMEOUT, || {
-        let metrics = http::get(server, "/metrics").ok()?.body;
-        metrics.contains("\netcd_debugging_mvcc_watcher_total 0\n").then_some(())
-    });
+    metrics::wait_for(server, "\netcd_debugging_mvcc_watcher_total 0\n");
 }
 
 #[test]

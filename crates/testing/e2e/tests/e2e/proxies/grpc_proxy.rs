@@ -4,15 +4,15 @@ use std::time::{Duration, Instant};
 
 use client::v3::WatchResponse;
 use e2e::v3::TIMEOUT;
-use e2e::{Api, Client, Cluster, Etcdctl, Program, Proxy, eventually};
+use e2e::{Client, Cluster, Etcdctl, Program, Proxy, eventually};
 use prost::Message as _;
 use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, RangeRequest};
 use proto::v3electionpb::{CampaignRequest, CampaignResponse};
 use proto::v3lockpb::{LockRequest, LockResponse};
 use tonic::Code;
 
+use super::etcdctl;
 use super::watches::watch;
-use super::{etcdctl, put};
 use crate::locks::link::{NEVER, with_site};
 
 #[test]
@@ -28,7 +28,7 @@ fn a_namespace_hides_all_other_keys() {
     assert_eq!(stream.next::<WatchResponse>().events[0].kv.as_ref().unwrap().key, "k");
     assert!(through(&format!("lease timetolive {id} --keys")).contains("keys([k])"));
     assert_eq!(through("get a --from-key"), "k\n1\n");
-    let tool = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![proxy.address.to_string()]);
+    let tool = Etcdctl::ours(vec![proxy.address.to_string()]);
     let txn = tool.run_with_input(&["txn"], "value(\"k\") = \"1\"\n\nput k 2\nget k\n\n\n");
     assert_eq!(txn.success(), "SUCCESS\n\nOK\n\nk\n2\n");
     let lease = i64::from_str_radix(&id, 16).unwrap();
@@ -66,14 +66,14 @@ fn the_cache_follows_writes() {
         let proxy = Proxy::start("grpc-proxy", &cluster, flags);
         let read = || etcdctl(proxy.address, "get k --consistency=s");
         for value in ["1", "2"] {
-            put(&Client::new(proxy.address), "k", value);
+            Client::new(proxy.address).put("k", value);
             let hits = proxy.metric("cache_hits");
             eventually("a hit", TIMEOUT, || {
                 assert_eq!(read(), format!("k\n{value}\n"));
                 (proxy.metric("cache_hits") > hits).then_some(())
             });
         }
-        put(&cluster.connect(0), "k", "3");
+        cluster.connect(0).put("k", "3");
         assert_eq!(etcdctl(proxy.address, "get k"), "k\n3\n");
         assert!(flags.is_empty() || read() == "k\n3\n");
     }

@@ -2,14 +2,14 @@
 
 use client::v3::WatchResponse;
 use e2e::v3::{Stream, TIMEOUT};
-use e2e::{Client, Cluster, Program, Proxy, eventually};
+use e2e::{Client, Cluster, Program, Proxy, eventually, metrics};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchCancelRequest, WatchCreateRequest,
     WatchRequest,
 };
 
-use super::{etcdctl, put};
+use super::etcdctl;
 
 /// Watches the key `k`, and returns the first response.
 pub(super) fn watch(
@@ -76,10 +76,10 @@ fn watches_and_leases_outlive_their_member() {
         lease.send(&LeaseKeepAliveRequest { id });
         assert_eq!(lease.next::<LeaseKeepAliveResponse>().ttl, 600);
     };
-    let first = put(&direct, "k", "1");
+    let first = direct.put("k", "1");
     renew();
     cluster.member_mut(victim).kill9();
-    let revisions = [first, put(&direct, "k", "2"), put(&direct, "k", "3")];
+    let revisions = [first, direct.put("k", "2"), direct.put("k", "3")];
     renew();
     streams.iter_mut().for_each(|stream| expect(stream, &revisions));
     assert_eq!(etcdctl(synced.address, "get k"), "k\n3\n");
@@ -109,13 +109,13 @@ fn a_slow_watcher_delays_nobody_and_misses_nothing() {
     let (value, mut revisions) = ("v".repeat(1 << 20), Vec::new());
     while proxy.metric("watchers_coalescing") == 1 {
         assert!(revisions.len() < 64, "the backlog has no limit");
-        let revision = put(&client, "k", &value);
+        let revision = client.put("k", &value);
         expect(&mut quick, &[revision]);
         revisions.push(revision);
     }
     expect(&mut slow, &revisions);
     wait_shared(&proxy, 1);
-    let last = put(&client, "k", "last");
+    let last = client.put("k", "last");
     expect(&mut slow, &[last]);
     expect(&mut quick, &[last]);
     let progress = ask(&mut slow, RequestUnion::ProgressRequest(Default::default()));
@@ -124,8 +124,5 @@ fn a_slow_watcher_delays_nobody_and_misses_nothing() {
     etcdctl(proxy.address, &format!("compaction {last}"));
     assert_eq!(watch(&client, &[], 1).0.next::<WatchResponse>().compact_revision, last);
     drop(slow);
-    eventually("the end of all watches", TIMEOUT, || {
-        let metrics = e2e::http::get(proxy.address, "/metrics").ok()?.body;
-        metrics.contains("etcd_debugging_mvcc_watcher_total 0").then_some(())
-    });
+    metrics::wait_for(proxy.address, "etcd_debugging_mvcc_watcher_total 0");
 }

@@ -6,14 +6,11 @@
 //! Source:     etcd's v3 API.
 
 use std::future::Future;
-use std::time::Duration;
 
 use client::v3::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use client::v3::{Client, Config, Election, Lock, Session, Watcher, prefix_end};
-use e2e::{Cluster, Program};
+use e2e::{Cluster, Program, TIMEOUT};
 
-/// Maximum time for a request while members are killed and restarted.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// The value of the last write to a watched key.
 const LAST: &[u8] = b"last";
 

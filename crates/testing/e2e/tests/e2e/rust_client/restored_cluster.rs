@@ -4,10 +4,8 @@ use std::time::{Duration, Instant};
 
 use client::futures_util::StreamExt as _;
 use client::v3::{Client, Config, Mirror, User, Watcher, op};
-use e2e::{Api, Cluster, Etcdctl, Process, Program, eventually};
+use e2e::{Cluster, Etcdctl, Process, Program, TIMEOUT};
 use nix::sys::signal::Signal;
-
-const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The test's runtime has one thread, so the client stands still while these methods block.
 struct Site {
@@ -28,12 +26,12 @@ impl Site {
     }
 
     fn etcdctl(&self) -> Etcdctl {
-        Etcdctl::new(Program::OurEtcdctl, Api::V3, self.cluster.endpoints())
+        self.cluster.etcdctl()
     }
 
     fn run(&self, commands: &str) {
         for command in commands.split_terminator("; ") {
-            drop(self.etcdctl().run(&Vec::from_iter(command.split(' '))).success());
+            drop(self.etcdctl().ok(&Vec::from_iter(command.split(' '))));
         }
     }
 
@@ -44,8 +42,7 @@ impl Site {
     }
 
     fn restart(&mut self, commands: &str) {
-        self.cluster.member_mut(0).kill9();
-        self.cluster.member_mut(0).restart();
+        self.cluster.member_mut(0).kill_and_restart();
         self.run(commands);
     }
 
@@ -277,7 +274,7 @@ fn etcdctl_watch_warns_and_continues() {
     let command = site.etcdctl().command(&["watch", "--rev", "1", "k"]);
     let mut watch = Process::spawn("watch", command, &site.cluster.directory().join("watch.log"));
     let shows = |watch: &Process, text| {
-        eventually(text, TIMEOUT, || watch.log().contains(text).then_some(()));
+        watch.wait_log(text);
     };
     shows(&watch, "old");
     watch.signal(Signal::SIGSTOP);

@@ -2,8 +2,6 @@
 
 use e2e::{Program, Shell, TempDir};
 
-use super::TIMEOUT;
-
 /// Runs in a network namespace of its own. The endpoint is on loopback, the member's peer URL is not.
 const SCRIPT: &str = r#"
 set -e
@@ -24,7 +22,7 @@ fn the_default_address_is_that_of_the_route_to_the_cluster() {
     let mut shell = Shell::new(directory.join("home"), Program::OurEtcdctl, "127.0.0.1:2379");
     shell.export("SERVER", &Program::Ours.path().to_string_lossy());
     shell.export("SCRIPT", SCRIPT);
-    let ended = e2e::etcdctl::run(shell.command(r#"unshare --net sh -c "$SCRIPT""#), "", TIMEOUT);
+    let ended = shell.run(r#"unshare --net sh -c "$SCRIPT""#);
     for url in ["http://192.0.2.7:2380", "192.0.2.7:2379"] {
         let line = format!("using the address 192.0.2.7: the route to {url} begins there");
         assert!(ended.stderr.contains(&line), "{}", ended.stderr);

@@ -2,10 +2,10 @@
 
 use std::net::TcpListener;
 
-use e2e::{Authority, Cluster, Exit, Process, Program};
+use e2e::{Authority, Cluster, Exit, Process, Program, TIMEOUT};
 use nix::sys::signal::Signal;
 
-use super::{Site, TIMEOUT, wait_for, wait_gone};
+use super::{Site, wait_for, wait_gone};
 
 const QUICK: &str = "--check-interval 20ms --check-timeout 30s --rise 1 --fall 2 --drain 0s";
 
@@ -22,16 +22,16 @@ fn an_instance_is_registered_while_its_check_passes() {
     let mut cmd = register(&site, "cmd", &format!("--port 80 --check '{command}'"));
     for round in 1..=2 {
         let listener = TcpListener::bind((host, 8080)).unwrap();
-        site.output("touch up-80");
+        site.shell.ok("touch up-80");
         wait_for(&tcp, ": registered", round);
         wait_for(&cmd, ": registered", round);
         let both = format!("cmd 127.0.0.1:80\ntcp {host}:8080\n");
-        assert_eq!(site.output("etcdctl service list"), both);
+        assert_eq!(site.shell.ok("etcdctl service list"), both);
         drop(listener);
-        site.output("rm up-80");
+        site.shell.ok("rm up-80");
         wait_for(&tcp, "the check fails: dial tcp", round);
         wait_for(&cmd, "the check fails: exit status: 3: no file", round);
-        let is_empty = || site.output("etcdctl service list").is_empty().then_some(());
+        let is_empty = || site.shell.ok("etcdctl service list").is_empty().then_some(());
         e2e::eventually("no instance", TIMEOUT, is_empty);
     }
     for process in [&mut tcp, &mut cmd] {
@@ -47,14 +47,14 @@ fn a_check_that_hangs_is_killed_with_all_that_it_has_started() {
     let flags = format!("--port 80 --check-timeout 300ms --check '{command}'");
     let mut register = register(&site, "web", &flags);
     wait_for(&register, ": registered", 1);
-    site.output("touch hang");
+    site.shell.ok("touch hang");
     wait_for(&register, "the check fails: no result within 300ms", 1);
     e2e::eventually("a sleeper", TIMEOUT, || {
         site.shell.home().join("sleepers").exists().then_some(())
     });
     register.signal(Signal::SIGTERM);
     assert_eq!(register.wait(TIMEOUT), Exit::Code(0));
-    site.output("cat sleepers").lines().for_each(wait_gone);
+    site.shell.ok("cat sleepers").lines().for_each(wait_gone);
 }
 
 #[test]
@@ -91,5 +91,5 @@ fn http_and_grpc_with_and_without_tls() {
     for (process, (_, expected)) in started.iter().zip(&rows) {
         wait_for(process, expected, 1);
     }
-    assert_eq!(site.output("etcdctl service list").lines().count(), 6);
+    assert_eq!(site.shell.ok("etcdctl service list").lines().count(), 6);
 }

@@ -12,22 +12,16 @@ mod registrator;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
-use client::v3::RangeResponse;
-use client::v3::etcdserverpb::RangeRequest;
-use e2e::{Api, Etcd, Etcdctl, Process, Program, TempDir};
+use e2e::{Etcd, Etcdctl, Process, TIMEOUT, TempDir};
 use serde_json::Value;
-
-/// Maximum time for anything that must happen, even on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Values by their key without a prefix.
 type Entries = BTreeMap<String, String>;
 
 /// Builds the command for the host `node1` from space-separated arguments.
 fn command(engine: &Path, words: &str) -> Command {
-    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, Vec::new());
+    let etcdctl = Etcdctl::ours(Vec::new());
     let mut command = etcdctl.command(&["service", "containers", "--hostname=node1"]);
     command.args(words.split_whitespace()).env("DOCKER_HOST", engine);
     command.env_remove("DOCKER_TLS_VERIFY");
@@ -44,15 +38,9 @@ fn start(directory: &TempDir, command: Command) -> Process {
     )
 }
 
-fn range(etcd: &Etcd, prefix: &str) -> RangeResponse {
-    let range_end = client::v3::prefix_end(prefix.as_bytes()).into();
-    let request = RangeRequest { key: prefix.to_owned().into(), range_end, ..Default::default() };
-    etcd.connect().unary("/etcdserverpb.KV/Range", &request).expect("read v3")
-}
-
 fn v3(etcd: &Etcd, prefix: &str) -> Entries {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let pairs = range(etcd, prefix).kvs.into_iter();
+    let pairs = etcd.connect().list(prefix).into_iter();
     pairs.map(|pair| (text(&pair.key[prefix.len()..]), text(&pair.value))).collect()
 }
 
@@ -76,9 +64,4 @@ fn expect(read: impl Fn() -> Entries, expected: &[(&str, &str)]) {
         expected.iter().map(|&(key, value)| (key.into(), value.into())).collect();
     let found = e2e::until(TIMEOUT, || Some(read()).filter(|found| *found == expected));
     assert_eq!(found.unwrap_or_else(read), expected);
-}
-
-#[track_caller]
-fn expect_log(process: &Process, text: &str) {
-    e2e::eventually(text, TIMEOUT, || process.log().contains(text).then_some(()));
 }

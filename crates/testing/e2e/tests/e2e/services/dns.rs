@@ -14,17 +14,12 @@ mod skydns;
 mod standards;
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use e2e::{Cluster, Etcd, Program, Spec, http};
-use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{
-    DeleteRangeRequest, LeaseGrantRequest, PutRequest, RequestOp, TxnRequest,
-};
+use e2e::{Cluster, Etcd, Program, Spec, metrics};
+use proto::etcdserverpb::{DeleteRangeRequest, LeaseGrantRequest, PutRequest};
 
 use resolver::Resolver;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// The port on the member's own address.
 const PORT: u16 = 8053;
 /// The key of the zone `shop.lan`.
@@ -40,7 +35,7 @@ fn with_dns(spec: Spec, settings: &[(&str, &str)]) -> Spec {
     let address = url.replace("http://", "").replace(":2379", &format!(":{PORT}"));
     let spec = spec.set("listen-dns", address).set("dns-zones", "shop.lan");
     let spec = spec.set("unsafe-no-fsync", "true").set("max-txn-ops", "10000");
-    settings.iter().fold(spec, |spec, (name, value)| spec.set(name, *value))
+    spec.set_all(settings)
 }
 
 fn resolver(member: &Etcd) -> Resolver {
@@ -48,9 +43,7 @@ fn resolver(member: &Etcd) -> Resolver {
 }
 
 fn metric(member: &Etcd, name: &str) -> u64 {
-    let metrics = http::get(member.client(), "/metrics").expect("metrics").body;
-    let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {name} in {metrics}"))
+    metrics::value(member.client(), name)
 }
 
 /// Writes through one member. A key that does not begin with a slash is below [`ZONE_KEY`].
@@ -70,11 +63,9 @@ impl Writer {
     fn put_all(&self, pairs: impl IntoIterator<Item = (String, String)>, lease: i64) {
         let put = |(key, value): (String, String)| {
             let (key, value) = (full_key(&key).into(), value.replace('\'', "\"").into());
-            let put = PutRequest { key, value, lease, ..PutRequest::default() };
-            RequestOp { request: Some(Request::RequestPut(put)) }
+            PutRequest { key, value, lease, ..PutRequest::default() }
         };
-        let success = pairs.into_iter().map(put).collect();
-        self.call("KV/Txn", &TxnRequest { success, ..TxnRequest::default() });
+        self.0.put_all(pairs.into_iter().map(put).collect()).expect("a transaction");
     }
 
     /// Deletes the keys under a key.

@@ -15,7 +15,7 @@ fn go_zero_and_kratos_find_our_instances_and_we_list_theirs() {
     ));
     wait_for(&ours, ": registered", 1);
     for (framework, port) in [("go-zero", 9001), ("kratos", 9002)] {
-        let called = site.output(&format!("{binary} call-{framework} ours.rpc"));
+        let called = site.shell.ok(&format!("{binary} call-{framework} ours.rpc"));
         assert!(called.contains(&format!("SERVING at {host}:9000")), "{called}");
         let _theirs = site.shell.start(&format!("{binary} serve-{framework} {host}:{port}"));
         let expected = format!("ours.rpc {host}:9000\ntheirs.rpc {host}:{port}\n");
@@ -27,9 +27,9 @@ fn go_zero_and_kratos_find_our_instances_and_we_list_theirs() {
 fn traefik_and_prometheus_find_our_instances() {
     let site = Site::start("service-traefik", Program::Ours);
     let (host, member) = (site.cluster.addresses().claim(), site.cluster.member(0).client());
-    site.output("etcdctl put traefik/http/routers/r/rule 'PathPrefix(`/`)'; etcdctl put traefik/http/routers/r/service web");
+    site.shell.ok("etcdctl put traefik/http/routers/r/rule 'PathPrefix(`/`)'; etcdctl put traefik/http/routers/r/service web");
     let _instances = [8001, 8002].map(|port| {
-        site.output(&format!("mkdir {port}; echo 'port {port}' > {port}/index.html"));
+        site.shell.ok(&format!("mkdir {port}; echo 'port {port}' > {port}/index.html"));
         let flags = format!("--address {host} --port {port} --layout traefik");
         site.shell.start(&format!(
             "etcdctl service run web {flags} -- python3 -m http.server -b {host} -d {port} {port}"

@@ -4,14 +4,14 @@
 //! keeps the clients from using up the machine.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Exit, Process, Program, SetAtEnd, eventually};
+use e2e::{Cluster, Exit, Process, Program, SetAtEnd, TIMEOUT, eventually};
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 
-use super::{Site, TIMEOUT, wait_for};
+use super::{Site, wait_for};
 
 pub(super) const BALANCER: &str = r#"global
     nbthread 1
@@ -115,16 +115,16 @@ fn a_stop_loses_no_request_and_the_dead_get_none_after_the_bound() {
         }
         wait_all_serve(&requests);
         let (deadlines, living) = cause_trouble(&mut site, host, runs);
-        let enough = requests.lock().unwrap().len() + 50;
-        eventually("requests", TIMEOUT, || (requests.lock().unwrap().len() > enough).then_some(()));
+        let enough = requests.lock().len() + 50;
+        eventually("requests", TIMEOUT, || (requests.lock().len() > enough).then_some(()));
         is_over.store(true, Ordering::Relaxed);
         let listed = format!("{host}:8005\n{host}:8001\n");
-        assert_eq!(site.output("etcdctl service list web"), listed);
+        assert_eq!(site.shell.ok("etcdctl service list web"), listed);
         assert_eq!(watch.log().matches(r#""add""#).count(), INSTANCES.len(), "{}", watch.log());
         (deadlines, living)
     });
 
-    let requests = requests.into_inner().unwrap();
+    let requests = requests.into_inner();
     for lost in requests.iter().filter(|request| !request.is_served) {
         let Some((_, deadline)) = deadlines.iter().find(|(id, _)| *id == lost.server) else {
             panic!("a request was lost: {}", lost.server);
@@ -137,7 +137,7 @@ fn a_stop_loses_no_request_and_the_dead_get_none_after_the_bound() {
 /// the former HAProxy still accepts connections, and it knows fewer instances.
 fn wait_all_serve(requests: &Mutex<Vec<Request>>) {
     eventually("requests to all instances", TIMEOUT, || {
-        let mut requests = requests.lock().expect("no panic");
+        let mut requests = requests.lock();
         let latest = &requests[requests.len().checked_sub(100)?..];
         let is_settled = latest.iter().all(|it| it.is_served)
             && INSTANCES.iter().all(|(id, _)| latest.iter().any(|it| it.server == *id));
@@ -154,7 +154,7 @@ fn cause_trouble(
     let [survivor, mut stopped, _crashed, mut orphaned, mut restarted, _also, mut with_leader] =
         runs;
     stopped.signal(Signal::SIGTERM);
-    site.output("kill -9 $(cat crashed.pid)");
+    site.shell.ok("kill -9 $(cat crashed.pid)");
     orphaned.signal(Signal::SIGKILL);
     restarted.signal(Signal::SIGKILL);
     let first = Instant::now() + SLACK;
@@ -164,7 +164,7 @@ fn cause_trouble(
 
     let leader = site.cluster.wait_leader(TIMEOUT);
     site.cluster.member_mut(leader).kill9();
-    site.output("kill -9 $(cat crashed-with-leader.pid)");
+    site.shell.ok("kill -9 $(cat crashed-with-leader.pid)");
     with_leader.signal(Signal::SIGKILL);
     let second = Instant::now() + SLACK + ELECTION;
     wait_loaded(site, 2);
@@ -207,6 +207,6 @@ fn load(balancer: SocketAddr, requests: &Mutex<Vec<Request>>, is_over: &AtomicBo
             }
             Err(error) => (error.to_string(), false),
         };
-        requests.lock().expect("no panic").push(Request { sent, server, is_served });
+        requests.lock().push(Request { sent, server, is_served });
     }
 }

@@ -1,9 +1,9 @@
 //! The keys that a registration writes, and what `service list` and `service watch` make of them.
 
-use e2e::{Exit, Program};
+use e2e::{Exit, Program, TIMEOUT};
 use nix::sys::signal::Signal;
 
-use super::{Site, TIMEOUT, wait_for};
+use super::{Site, wait_for};
 
 #[test]
 fn layouts_lists_and_watches() {
@@ -35,28 +35,26 @@ web.service.internal
 web/a
 {"Op":0,"Addr":"[fd00::5]:80","Metadata":null}
 "#;
-    assert_eq!(site.output("etcdctl get '' --prefix"), keys);
-    assert_eq!(site.output("ETCDCTL_API=2 etcdctl get /services/web/a"), "[fd00::5]:80\n");
+    assert_eq!(site.shell.ok("etcdctl get '' --prefix"), keys);
+    assert_eq!(site.shell.ok("ETCDCTL_API=2 etcdctl get /services/web/a"), "[fd00::5]:80\n");
     let fields = r#""service":"web","id":"a","address":"fd00::5","port":80,"priority":10,"weight":5,"tags":["x","y"]"#;
-    assert_eq!(site.output("etcdctl service list web -w json"), format!("[{{{fields}}}]\n"));
-    assert!(site.output("etcdctl service list -w table").contains("| [fd00::5]:80 |"));
+    assert_eq!(site.shell.ok("etcdctl service list web -w json"), format!("[{{{fields}}}]\n"));
+    assert!(site.shell.ok("etcdctl service list -w table").contains("| [fd00::5]:80 |"));
     wait_for(&json, &format!("{{\"event\":\"add\",{fields}}}\n"), 1);
     wait_for(&watch, "+ [fd00::5]:80\n", 1);
 
     // A service with a similar name, a broken record, one with control characters, and a nested
     // one.
-    site.output(
-        r#"zone=/skydns/internal/service
+    site.shell.ok(r#"zone=/skydns/internal/service
         etcdctl put $zone/web-2/a '{"host":"10.0.0.2","port":2}'
         etcdctl put $zone/web/broken oops
         etcdctl put $zone/web/odd '{"host":"a\u001b\nb","port":3}'
-        etcdctl put $zone/web/eu/c '{"host":"c.lan","port":3}'"#,
-    );
+        etcdctl put $zone/web/eu/c '{"host":"c.lan","port":3}'"#);
     let part = "c.lan:3";
-    assert_eq!(site.output("etcdctl service list web"), format!("[fd00::5]:80\n{part}\n"));
+    assert_eq!(site.shell.ok("etcdctl service list web"), format!("[fd00::5]:80\n{part}\n"));
     let all = format!("web-2 10.0.0.2:2\nweb [fd00::5]:80\neu.web {part}\n");
-    assert_eq!(site.output("etcdctl service list"), all);
-    assert_eq!(site.output("etcdctl service list web --zone other.lan -w json"), "[]\n");
+    assert_eq!(site.shell.ok("etcdctl service list"), all);
+    assert_eq!(site.shell.ok("etcdctl service list web --zone other.lan -w json"), "[]\n");
     wait_for(&watch, part, 1);
 
     // A refresh sends no value, and must not lose it.
@@ -75,20 +73,19 @@ web/a
     wait_for(&watch, "- [fd00::5]:80\n", 1);
     wait_for(&json, &format!("{{\"event\":\"remove\",{fields}}}\n"), 1);
     assert_eq!(watch.log(), format!("+ [fd00::5]:80\n+ {part}\n- [fd00::5]:80\n"));
-    assert_eq!(site.output("etcdctl ls /services/web; etcdctl lease list"), "found 0 leases\n");
+    assert_eq!(site.shell.ok("etcdctl ls /services/web; etcdctl lease list"), "found 0 leases\n");
 }
 
 #[test]
 fn a_refusal_is_explained_once_and_outlasted() {
-    let cluster = e2e::Cluster::start_with("service-auth", &[Program::Ours], |_, spec| {
-        spec.set("bcrypt-cost", "4")
-    });
+    let cluster =
+        e2e::Cluster::with_options("service-auth", &[Program::Ours], &[("bcrypt-cost", "4")]);
     let site = Site::of(cluster);
-    site.output(
+    site.shell.ok(
         "set -e; etcdctl user add root:r; etcdctl user grant-role root root; etcdctl user add web:w
         etcdctl role add web; etcdctl user grant-role web web; ETCDCTL_API=3 etcdctl auth enable",
     );
-    let wrong = site.run("etcdctl --user web:x service run web --port 80 -- echo started");
+    let wrong = site.shell.run("etcdctl --user web:x service run web --port 80 -- echo started");
     assert_eq!((wrong.exit, wrong.stdout.as_str()), (Exit::Code(2), ""));
     assert!(wrong.stderr.contains("hint: check the name and the password"), "{}", wrong.stderr);
     let register = site
@@ -97,15 +94,14 @@ fn a_refusal_is_explained_once_and_outlasted() {
     wait_for(&register, "permission denied", 1);
     wait_for(&register, "hint: none of the user's roles allows this", 1);
     for command in ["list", "watch"] {
-        let refused = site.run(&format!("etcdctl --user web:w service {command}"));
+        let refused = site.shell.run(&format!("etcdctl --user web:w service {command}"));
         assert!(refused.exit == Exit::Code(1) && refused.stderr.contains("permission denied"));
     }
     let key = "/skydns/internal/service/web/";
-    site.output(&format!(
-        "etcdctl --user root:r role grant-permission web readwrite {key} --prefix"
-    ));
+    site.shell
+        .ok(&format!("etcdctl --user root:r role grant-permission web readwrite {key} --prefix"));
     wait_for(&register, "the entries are up to date again", 1);
-    assert_eq!(site.output("etcdctl --user web:w service list web"), "127.0.0.1:80\n");
+    assert_eq!(site.shell.ok("etcdctl --user web:w service list web"), "127.0.0.1:80\n");
     assert_eq!(register.log().matches("permission denied").count(), 1);
 }
 
@@ -122,7 +118,7 @@ fn other_registries_are_written_listed_and_rendered() {
     for layout in layouts {
         let list = format!("etcdctl service list --layout {layout}");
         assert_eq!(
-            site.output(&format!("{list}; {list} user.rpc; {list} user")),
+            site.shell.ok(&format!("{list}; {list} user.rpc; {list} user")),
             "user.rpc 10.0.0.1:80\n10.0.0.1:80\n"
         );
         site.write(
@@ -131,10 +127,10 @@ fn other_registries_are_written_listed_and_rendered() {
                 .replace("LAYOUT", layout),
         );
         assert_eq!(
-            site.output("etcdctl template -once -template t:out && cat out"),
+            site.shell.ok("etcdctl template -once -template t:out && cat out"),
             "user.rpc 10.0.0.1"
         );
     }
     site.write("t", r#"{{range service "grpc.user.rpc@kratos"}}{{.ServiceMeta.version}}{{end}}"#);
-    assert_eq!(site.output("etcdctl template -once -template t:out && cat out"), "v2");
+    assert_eq!(site.shell.ok("etcdctl template -once -template t:out && cat out"), "v2");
 }

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use e2e::namespace::{isolated, run};
-use e2e::{Cluster, Process, Program, SetAtEnd};
+use e2e::{Cluster, Process, Program, SetAtEnd, TIMEOUT};
 use nix::sys::signal::Signal;
 
 use super::haproxy::{BALANCER, Balancer, INSTANCE, RELOAD, wait_loaded};
-use super::{Site, TIMEOUT, wait_for};
+use super::{Site, wait_for};
 
 const PORTS: &str = r#"{{range service "web"}}{{.Port}} {{end}}"#;
 const HEALTHY: usize = 5;
@@ -152,7 +152,7 @@ fn return_between_two_reads(watch: Watch, sees_expiry: bool) {
     let grant = |ttl: u32| format!("id=$(etcdctl lease grant {ttl} | cut -d ' ' -f 2)");
     let put = |name: &str| format!("etcdctl put /web/{name} {name} --lease $id");
     let put_go_zero = "etcdctl put /web/$((0x$id)) go-zero --lease $id";
-    let run_all = |site: &Site, lines: &[&str]| site.output(&lines.join(" && "));
+    let run_all = |site: &Site, lines: &[&str]| site.shell.ok(&lines.join(" && "));
     let wait_empty = |site: &Site| site.wait_output("etcdctl get --prefix /web/ | wc -l", "0\n");
 
     let id = run_all(&site, &[&grant(9), "printf $id"]);
@@ -174,9 +174,8 @@ fn return_between_two_reads(watch: Watch, sees_expiry: bool) {
         site.wait_output("etcdctl put other 1", "OK\n");
     }
     if watch == Watch::Compacted {
-        site.output(
-            "etcdctl compact $(etcdctl put other 2 -w fields | sed -n 's/.Revision. : //p')",
-        );
+        site.shell
+            .ok("etcdctl compact $(etcdctl put other 2 -w fields | sed -n 's/.Revision. : //p')");
     }
 
     let (put_permanent, delete) = ("etcdctl put /web/permanent x", "etcdctl del --prefix /web/");

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use e2e::{Exit, Process, Program};
+use e2e::{Exit, Process, Program, TIMEOUT};
 use nix::sys::signal::Signal;
 
-use super::{Site, TIMEOUT, wait_for, wait_gone};
+use super::{Site, wait_for, wait_gone};
 
 /// Prints the signals that it gets. At a stop it also prints what is still registered.
 const SERVER: &str = r#"
@@ -38,7 +38,7 @@ fn the_entry_goes_before_a_stop_reaches_the_process() {
         [(Signal::SIGTERM, "TERM"), (Signal::SIGINT, "INT"), (Signal::SIGQUIT, "QUIT")]
     {
         let mut run = start(&site, "--drain 100ms");
-        assert_eq!(site.output("etcdctl service list web"), "127.0.0.1:80\n");
+        assert_eq!(site.shell.ok("etcdctl service list web"), "127.0.0.1:80\n");
         let stopped = Instant::now();
         // A terminal sends Ctrl-C to the whole group.
         run.signal_group(signal);
@@ -52,7 +52,7 @@ fn the_entry_goes_before_a_stop_reaches_the_process() {
         run.signal(signal);
         wait_for(&run, &signal.as_str().replace("SIG", "got "), 1);
     }
-    assert_eq!(site.output("etcdctl service list web"), "127.0.0.1:80\n");
+    assert_eq!(site.shell.ok("etcdctl service list web"), "127.0.0.1:80\n");
     run.signal(Signal::SIGTERM);
     wait_for(&run, "forwarding SIGTERM in 3600s", 1);
     run.signal(Signal::SIGINT);
@@ -71,7 +71,7 @@ fn sighup_is_passed_on_as_a_reload() {
     wait_for(&run, "registered", 1);
     run.signal(Signal::SIGHUP);
     wait_for(&run, "got HUP", 1);
-    assert_eq!(site.output("etcdctl service list web"), "127.0.0.1:80\n");
+    assert_eq!(site.shell.ok("etcdctl service list web"), "127.0.0.1:80\n");
 }
 
 #[test]
@@ -85,33 +85,34 @@ fn it_ends_as_its_process_does_and_leaves_nothing() {
         ("./server.sh", 126, "permission denied"),
         ("", 128, "then -- and a command"),
     ] {
-        let ended =
-            site.run(&format!("etcdctl service run web --port 80 --check cmd:false -- {command}"));
+        let ended = site
+            .shell
+            .run(&format!("etcdctl service run web --port 80 --check cmd:false -- {command}"));
         assert_eq!(ended.exit, Exit::Code(code), "{command}: {}", ended.stderr);
         assert_eq!(ended.stderr.contains("Error"), !error.is_empty(), "{}", ended.stderr);
         assert!(ended.stderr.contains(error), "{command}: {}", ended.stderr);
     }
     let mut run = start(&site, "--drain 1h --ttl 3600");
-    site.output("kill -9 $(cat server)");
+    site.shell.ok("kill -9 $(cat server)");
     assert_eq!(run.wait(TIMEOUT), Exit::Code(137));
-    assert_eq!(site.output("etcdctl service list; etcdctl lease list"), "found 0 leases\n");
-    wait_gone(&site.output("cat worker"));
+    assert_eq!(site.shell.ok("etcdctl service list; etcdctl lease list"), "found 0 leases\n");
+    wait_gone(&site.shell.ok("cat worker"));
 }
 
 #[test]
 fn after_kill_9_the_process_stops_and_a_successor_takes_the_entry_over() {
     let site = site();
     let mut killed = start(&site, "--ttl 3600");
-    let server = site.output("cat server");
+    let server = site.shell.ok("cat server");
     killed.signal(Signal::SIGKILL);
     wait_for(&killed, "got TERM [127.0.0.1:80]", 1);
     wait_gone(&server);
 
     let mut successor = start(&site, "--drain 0s");
-    assert_eq!(site.output("etcdctl service list"), "web 127.0.0.1:80\n");
+    assert_eq!(site.shell.ok("etcdctl service list"), "web 127.0.0.1:80\n");
     successor.signal(Signal::SIGTERM);
     assert_eq!(successor.wait(TIMEOUT), Exit::Code(7));
-    assert_eq!(site.output("etcdctl service list"), "");
+    assert_eq!(site.shell.ok("etcdctl service list"), "");
 }
 
 #[test]
@@ -159,17 +160,17 @@ fn a_second_copy_that_cannot_bind_leaves_the_entry() {
     let first = site.shell.start(&format!("etcdctl service register {flags} --tag first"));
     wait_for(&first, ": registered", 1);
     let state = "etcdctl get --prefix /s -w fields | grep -E 'Create|Value|Lease'; etcdctl ls /services/web";
-    let before = site.output(state);
+    let before = site.shell.ok(state);
     for gives_up in [true, false] {
         let mut second = site.shell.start(&format!("etcdctl service run {flags} -- sh server.sh"));
         wait_for(&second, "ready", 1);
         wait_for(&second, ": registered", 1);
         if gives_up {
-            site.output("kill -9 $(cat server)");
+            site.shell.ok("kill -9 $(cat server)");
         } else {
             second.signal(Signal::SIGTERM);
         }
         second.wait(TIMEOUT);
-        assert_eq!(site.output(state), before);
+        assert_eq!(site.shell.ok(state), before);
     }
 }

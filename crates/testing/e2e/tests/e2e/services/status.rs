@@ -1,10 +1,10 @@
 //! Instances that fail or are disabled, and what Prometheus gets.
 
-use e2e::{Cluster, Exit, Process, Program, http};
+use e2e::{Cluster, Exit, Process, Program, TIMEOUT, http, metrics};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use super::{Site, TIMEOUT, wait_for};
+use super::{Site, wait_for};
 
 /// Lists the instances without timestamps, and counts the keys that consumers read.
 const LIST: &str = "etcdctl service list --all | sed 's/ since 20[^ ]*:/:/'; etcdctl get --prefix /s --keys-only | grep -c .";
@@ -15,7 +15,7 @@ fn register(site: &Site, flags: &str) -> Process {
 }
 
 fn metrics(site: &Site) -> String {
-    let all = http::get(site.cluster.member(0).client(), "/metrics").expect("metrics").body;
+    let all = metrics::page(site.cluster.member(0).client());
     let lines = all.lines().filter_map(|line| line.strip_prefix("etcd_service_"));
     lines.filter(|line| !line.ends_with(" 0")).collect::<Vec<_>>().join("\n")
 }
@@ -23,34 +23,40 @@ fn metrics(site: &Site) -> String {
 #[test]
 fn a_failure_is_shown_until_the_service_is_forgotten() {
     let site = Site::start("service-status", Program::Ours);
-    site.output("touch up");
+    site.shell.ok("touch up");
     let mut process = register(
         &site,
         "web --port 80 --check cmd:true --check 'cmd:[ -e up ] || ! echo disk full'",
     );
     site.wait_output(LIST, "web 127.0.0.1:80 passing\n2\n");
-    site.output("rm up");
+    site.shell.ok("rm up");
     site.wait_output(
         LIST,
         "web 127.0.0.1:80 failing: check 2: exit status: 1: disk full\nweb down\n0\n",
     );
     let rows: Value =
-        serde_json::from_str(&site.output("etcdctl service list web --all -w json")).unwrap();
+        serde_json::from_str(&site.shell.ok("etcdctl service list web --all -w json")).unwrap();
     assert_eq!((&rows[0]["state"], &rows[0]["port"]), (&json!("failing"), &json!(80)));
     assert_eq!(rows[1], json!({"service": "web", "state": "down"}));
-    assert!(site.output("etcdctl service list --all -w table").contains("disk full |"));
+    assert!(site.shell.ok("etcdctl service list --all -w table").contains("disk full |"));
     let down = r#"down{service="web.service.internal"} 1"#;
     let failing = r#"instances{service="web.service.internal",state="failing"} 1"#;
     assert_eq!(metrics(&site), format!("{down}\n{failing}"));
     assert!(
-        site.run("etcdctl service forget web").stderr.contains("still has the failing instance")
+        site.shell
+            .run("etcdctl service forget web")
+            .stderr
+            .contains("still has the failing instance")
     );
 
     process.signal(Signal::SIGTERM);
     process.wait(TIMEOUT);
-    assert_eq!(site.output("etcdctl service list --all"), "web down\n");
+    assert_eq!(site.shell.ok("etcdctl service list --all"), "web down\n");
     assert_eq!(metrics(&site), down);
-    assert_eq!(site.output("etcdctl service forget web; etcdctl get --prefix ''"), "Forgot web\n");
+    assert_eq!(
+        site.shell.ok("etcdctl service forget web; etcdctl get --prefix ''"),
+        "Forgot web\n"
+    );
 }
 
 #[test]
@@ -58,27 +64,27 @@ fn a_disabled_instance_stays_out_across_restarts() {
     let site = Site::start("service-disable", Program::Ours);
     let mut first = register(&site, "web --port 80 --check none --id a");
     wait_for(&first, ": registered", 1);
-    site.output(
-        "etcdctl service disable web 127.0.0.1:80 --reason 'new disk' --command-timeout 1m",
-    );
+    site.shell
+        .ok("etcdctl service disable web 127.0.0.1:80 --reason 'new disk' --command-timeout 1m");
     let disabled = "web 127.0.0.1:80 disabled: new disk\nweb down\n0\n";
-    assert_eq!(site.run(LIST).stdout, disabled);
+    assert_eq!(site.shell.run(LIST).stdout, disabled);
     first.signal(Signal::SIGTERM);
     first.wait(TIMEOUT);
 
     let second = register(&site, "web --port 80 --check none --id a");
     wait_for(&second, "not registered yet, because it is disabled: new disk", 1);
-    assert_eq!(site.run(LIST).stdout, disabled);
-    site.output("etcdctl service enable web a");
+    assert_eq!(site.shell.run(LIST).stdout, disabled);
+    site.shell.ok("etcdctl service enable web a");
     site.wait_output(LIST, "web 127.0.0.1:80 passing\n2\n");
 
     // Nobody removes a record that was written by hand.
-    site.output(r#"etcdctl put /skydns/internal/service/web/b '{"host":"h","port":1}'"#);
+    site.shell.ok(r#"etcdctl put /skydns/internal/service/web/b '{"host":"h","port":1}'"#);
     for (name, error) in [("b", "so it was not disabled"), ("c", "has no instance")] {
-        let failed = site.run(&format!("etcdctl service disable web {name} --command-timeout 3s"));
+        let failed =
+            site.shell.run(&format!("etcdctl service disable web {name} --command-timeout 3s"));
         assert!(failed.exit == Exit::Code(1) && failed.stderr.contains(error), "{failed:?}");
     }
-    assert_eq!(site.output("etcdctl get --prefix /etch/services/disabled"), "");
+    assert_eq!(site.shell.ok("etcdctl get --prefix /etch/services/disabled"), "");
 }
 
 #[test]
@@ -89,7 +95,7 @@ fn prometheus_gets_the_instances_that_its_user_may_read() {
     let flags = ["web --port 1 --tag a,b --meta rack.id=7", "web --port 2 --tag a", "db --port 3"];
     let all = flags.map(|flags| register(&site, &format!("{flags} --check none --ttl 3600")));
     all.iter().for_each(|process| wait_for(process, ": registered", 1));
-    assert_eq!(site.output("etcdctl service list --tag a --tag b"), "web 127.0.0.1:1\n");
+    assert_eq!(site.shell.ok("etcdctl service list --tag a --tag b"), "web 127.0.0.1:1\n");
     let get = |query: &str, login: Option<&str>| {
         let headers = Vec::from_iter(login.map(|login| ("Authorization", login)));
         let path = format!("/etch/services/prometheus{query}");
@@ -108,7 +114,7 @@ fn prometheus_gets_the_instances_that_its_user_may_read() {
         (200, vec![json!({"targets": ["127.0.0.1:1"], "labels": labels})])
     );
 
-    site.output(
+    site.shell.ok(
         "set -e; export ETCDCTL_API=3; etcdctl user add root:r; etcdctl user grant-role root root
         etcdctl user add web:w; etcdctl role add web; etcdctl user grant-role web web
         etcdctl role grant-permission web read /skydns/internal/service/web/ --prefix; etcdctl auth enable",
@@ -165,7 +171,7 @@ fn only_a_job_that_ends_successfully_is_forgotten() {
     let (slow, failing) = (start("slow"), start("failing"));
     end(failing, "failing", "3");
     assert_eq!(end(slow, "slow", "0"), down);
-    site.output("etcdctl service run job --port 1 --check none -- true");
+    site.shell.ok("etcdctl service run job --port 1 --check none -- true");
     assert_eq!(metrics(&site), "");
     let (slow, quick) = (start("first"), start("second"));
     end(quick, "second", "0");
@@ -179,7 +185,7 @@ fn only_a_job_that_ends_successfully_is_forgotten() {
     assert_eq!(metrics(&site), down);
 
     // An instance has no key before the result of its first check, so its sibling cannot see it.
-    site.output("etcdctl service forget job");
+    site.shell.ok("etcdctl service forget job");
     let starting = job(&site, "e", "--check 'cmd:sleep 60' --check-timeout 1m");
     site.wait_output("etcdctl service list --all", "job down\n");
     end(start("f"), "f", "0");

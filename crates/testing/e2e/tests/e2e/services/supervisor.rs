@@ -1,8 +1,8 @@
 //! `etcdctl` as PID 1, and as the parent of a real HAProxy. This needs root.
 
-use e2e::{Exit, Program};
+use e2e::{Exit, Program, TIMEOUT};
 
-use super::{Site, TIMEOUT, wait_for};
+use super::{Site, wait_for};
 
 const AS_PID_1: &str = "unshare --pid --fork --mount-proc --kill-child";
 
@@ -31,7 +31,7 @@ fn a_server_that_outlives_its_start_script_finishes_its_work() {
 fn every_command_that_runs_processes_reaps_orphans() {
     let site = Site::start("service-orphans", Program::Ours);
     site.write("orphan.sh", "id=$(sh -c 'sleep 0.1 & echo $!'); while [ -e /proc/$id ]; do sleep 0.05; done; echo $1 >> reaped");
-    site.output("touch t; etcdctl put k v; etcdctl set /a v; etcdctl set /k v");
+    site.shell.ok("touch t; etcdctl put k v; etcdctl set /a v; etcdctl set /k v");
     for (name, command) in [
         ("run", "service run web --port 80 -- sh orphan.sh run"),
         (
@@ -61,7 +61,7 @@ fn haproxy_survives_and_follows_changes_during_its_start_and_reloads() {
         &(frontend + " http-request return content-type text/plain string {{key \"k\"}}\n"),
     );
     for round in 0..4 {
-        let put = |step| site.output(&format!("etcdctl put k {round}-{step}"));
+        let put = |step| site.shell.ok(&format!("etcdctl put k {round}-{step}"));
         put(0);
         let exec =
             "-exec 'sleep 0.2; exec /usr/sbin/haproxy -W -f cfg' -exec-reload-signal SIGUSR2";

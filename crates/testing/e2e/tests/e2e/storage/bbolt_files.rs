@@ -16,11 +16,10 @@ mod writer;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use e2e::etcdctl::run;
 use e2e::tempdir::TempDir;
-use e2e::{Addresses, Api, Etcd, Etcdctl, Exit, Finished, Program};
+use e2e::{Addresses, Api, Etcd, Etcdctl, Exit, Finished, Program, TIMEOUT};
 use osdisk::OsDisk;
 use serde_json::Value;
 
@@ -34,7 +33,6 @@ const SERVED: u64 = 4;
 const FIRST_SEED: u64 = 20_000;
 /// Number of files that are checked at the same time, one for each core of the test machine.
 const THREADS: usize = 2;
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn first_seed() -> u64 {
     let chosen = std::env::var("ETCH_BBOLT_SEED").ok();
@@ -135,12 +133,12 @@ fn restore(database: &Path, spec: &e2e::Spec) {
 fn check_written_on(go: &mut Etcd, client: &Etcdctl) {
     let database = go.spec().data_dir().join("member/snap/db");
     for round in 0..2 {
-        let _ = client.run(&["put", "gate", &format!("{round}")]).success();
-        let _ = client.run(&["del", "/key/0", "/key/00010"]).success();
+        client.ok(&["put", "gate", &format!("{round}")]);
+        client.ok(&["del", "/key/0", "/key/00010"]);
         let newest = json(client, &["get", "gate"])["header"]["revision"].to_string();
-        let _ = client.run(&["compact", "--physical", &newest]).success();
+        client.ok(&["compact", "--physical", &newest]);
         if round == 1 {
-            let _ = client.run(&["defrag"]).success();
+            client.ok(&["defrag"]);
         }
         go.terminate();
         let report = bolt::check(&OsDisk, &database);
@@ -167,5 +165,5 @@ fn damaged_files_fail_the_same_check() {
 fn json(client: &Etcdctl, arguments: &[&str]) -> Value {
     let mut arguments = arguments.to_vec();
     arguments.extend(["-w", "json"]);
-    serde_json::from_str(&client.run(&arguments).success()).expect("JSON of etcdctl")
+    serde_json::from_str(&client.ok(&arguments)).expect("JSON of etcdctl")
 }

@@ -7,14 +7,10 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use e2e::logs::{assert_no_panic, assert_refused};
 use e2e::tempdir::copy_tree;
-use e2e::{Acknowledged, Exit, Sandbox, Spec, until};
-
-/// Maximum time until a server has started or has refused to start. Both take well under a second.
-const TIMEOUT: Duration = Duration::from_secs(40);
+use e2e::{Acknowledged, Exit, Sandbox, Spec, TIMEOUT, until};
 
 /// Number of bytes that are changed in each kind of file. For each of them, the test makes a copy
 /// of the file in which only this byte is changed.

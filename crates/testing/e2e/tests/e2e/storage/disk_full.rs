@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use e2e::logs::assert_no_panic;
 use e2e::mount::Mount;
-use e2e::{Acknowledged, Cluster, Exit, Program, Sandbox, until};
+use e2e::{Acknowledged, Cluster, Exit, Program, Sandbox, TIMEOUT, until};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Mount option with the size of the file system. There is room for one preallocated log segment of
 /// 64 MB and a small database.
 const SMALL: &str = "size=72m";

@@ -14,35 +14,10 @@ use std::time::Duration;
 
 use e2e::etcd::START_TIMEOUT;
 use e2e::tempdir::copy_tree;
-use e2e::v3::Failure;
-use e2e::{Cluster, Etcd, Program};
-use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
+use e2e::{Cluster, Program};
 
 const PUTS: i64 = 5;
 const SAYS_IT: &str = "this member has lost log entries that it had acknowledged";
-
-fn put(member: &Etcd, key: &str, value: &str) -> Result<PutResponse, Failure> {
-    let request = PutRequest {
-        key: key.to_owned().into(),
-        value: value.to_owned().into(),
-        ..PutRequest::default()
-    };
-    member.connect().unary("/etcdserverpb.KV/Put", &request)
-}
-
-/// Counts the keys under `prefix` with a linearizable read through this member.
-fn count(member: &Etcd, prefix: &str) -> Result<i64, Failure> {
-    let mut range_end = prefix.as_bytes().to_vec();
-    *range_end.last_mut().expect("a prefix") += 1;
-    let request = RangeRequest {
-        key: prefix.as_bytes().to_vec().into(),
-        range_end: range_end.into(),
-        count_only: true,
-        ..RangeRequest::default()
-    };
-    let reply: RangeResponse = member.connect().unary("/etcdserverpb.KV/Range", &request)?;
-    Ok(reply.count)
-}
 
 /// Replaces the directory of a stopped member by the copy that was made earlier.
 fn put_back(cluster: &Cluster, number: usize) {
@@ -54,7 +29,7 @@ fn put_back(cluster: &Cluster, number: usize) {
 /// Starts three members, writes one key that all of them get, and copies their directories.
 fn start(label: &str) -> Cluster {
     let mut cluster = Cluster::start(label, Program::Ours, 3);
-    put(cluster.member(0), "old", "value").expect("put");
+    cluster.connect(0).put("old", "value");
     for number in 0..3 {
         cluster.member_mut(number).terminate();
         let copy = cluster.directory().join(format!("copy-{number}"));
@@ -67,7 +42,7 @@ fn start(label: &str) -> Cluster {
 #[track_caller]
 fn assert_all_there(cluster: &Cluster) {
     for member in cluster.members() {
-        let found = e2e::eventually("a read", START_TIMEOUT, || count(member, "new").ok());
+        let found = e2e::eventually("a read", START_TIMEOUT, || member.connect().count("new").ok());
         assert_eq!(found, PUTS, "acknowledged writes are lost");
     }
 }
@@ -81,7 +56,7 @@ fn a_member_with_a_lost_log_does_not_vote_for_another_one() {
     let (old, late) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.member_mut(late).kill9();
     for number in 0..PUTS {
-        put(cluster.member(leader), &format!("new{number}"), "value").expect("put");
+        cluster.connect(leader).put(format!("new{number}"), "value");
     }
     cluster.member_mut(old).kill9();
     put_back(&cluster, old);
@@ -102,12 +77,12 @@ fn an_idle_leader_sends_a_member_its_lost_entries() {
     let mut cluster = start("lost-idle");
     let leader = cluster.wait_leader(START_TIMEOUT);
     for number in 0..PUTS {
-        put(cluster.member(leader), &format!("new{number}"), "value").expect("put");
+        cluster.connect(leader).put(format!("new{number}"), "value");
     }
     let old = (leader + 1) % 3;
     // This read makes sure that the member has all entries. If some had not arrived yet, the older
     // copy of the directory might not lack any entry that the member had acknowledged.
-    assert_eq!(count(cluster.member(old), "new").expect("read"), PUTS);
+    assert_eq!(cluster.connect(old).count("new").expect("read"), PUTS);
     cluster.member_mut(old).kill9();
     put_back(&cluster, old);
     cluster.member_mut(old).restart();
@@ -123,7 +98,7 @@ fn a_former_leader_does_not_lead_without_its_log() {
     let mut cluster = start("lost-leader");
     let leader = cluster.wait_leader(START_TIMEOUT);
     for number in 0..PUTS {
-        put(cluster.member(leader), &format!("new{number}"), "value").expect("put");
+        cluster.connect(leader).put(format!("new{number}"), "value");
     }
     cluster.member_mut(leader).kill9();
     put_back(&cluster, leader);
@@ -138,7 +113,7 @@ fn the_last_copy_is_kept_and_reported() {
     let mut cluster = start("lost-last");
     let leader = cluster.wait_leader(START_TIMEOUT);
     for number in 0..PUTS {
-        put(cluster.member(leader), &format!("new{number}"), "value").expect("put");
+        cluster.connect(leader).put(format!("new{number}"), "value");
     }
     let (b, c) = ((leader + 1) % 3, (leader + 2) % 3);
     for number in [leader, b, c] {
@@ -163,5 +138,5 @@ fn the_last_copy_is_kept_and_reported() {
         cluster.member_mut(number).kill9();
     }
     let survivor = alone.start();
-    assert_eq!(count(&survivor, "new").expect("read"), PUTS);
+    assert_eq!(survivor.connect().count("new").expect("read"), PUTS);
 }

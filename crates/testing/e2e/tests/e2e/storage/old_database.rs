@@ -1,21 +1,17 @@
 //! Tests a data directory whose database is older than its raft snapshots.
 
-use std::time::Duration;
-
 use e2e::etcd::STOP_TIMEOUT;
-use e2e::{Addresses, Etcd, Exit, Program, TempDir, eventually, http};
-
-const TIMEOUT: Duration = Duration::from_secs(30);
+use e2e::{Exit, Sandbox, TIMEOUT, eventually, http};
 
 #[test]
 fn the_error_names_the_old_database() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("old-database"));
-    let spec = Etcd::builder(Program::Ours).member("m", addresses.claim(), directory.path());
+    let sandbox = Sandbox::new("old-database");
+    let spec = sandbox.single("m");
     let spec = spec.set("snapshot-count", "10");
     let mut etcd = spec.start();
     etcd.terminate();
     let snap = spec.data_dir().join("member/snap");
-    let copy = directory.join("yesterday");
+    let copy = sandbox.directory.join("yesterday");
     std::fs::copy(snap.join("db"), &copy).expect("copy the database");
     etcd.restart();
     for number in 0..40 {

@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::path::PathBuf;
 
 use e2e::logs::assert_refused;
-use e2e::{Acknowledged, Cluster, Etcd, Program, TIMEOUT, eventually, http};
+use e2e::{Acknowledged, Cluster, Etcd, Program, TIMEOUT, eventually, metrics};
 
 use super::corruption;
 
@@ -48,16 +48,8 @@ fn damage(member: &Etcd, file: &str) -> PathBuf {
     path
 }
 
-fn wait_metric(member: &Etcd, line: &str) {
-    eventually(line, TIMEOUT, || {
-        http::get(member.client(), "/metrics")
-            .ok()
-            .filter(|reply| reply.body.lines().any(|it| it == line))
-    });
-}
-
 fn assert_repaired(member: &Etcd, acknowledged: &Acknowledged) {
-    wait_metric(member, "etcd_disk_repairs_total 1");
+    metrics::wait_for(member.client(), "\netcd_disk_repairs_total 1\n");
     member.wait_log("has recovered its lost log entries", TIMEOUT);
     acknowledged.assert_all_on(member.client());
 }
@@ -106,7 +98,7 @@ fn a_member_that_the_quorum_needs_serves_on() {
     cluster.member_mut(1).terminate();
     damage(cluster.member(0), LOG);
     cluster.member(0).wait_log("the repair waits", TIMEOUT);
-    wait_metric(cluster.member(0), "etcd_disk_damaged 1");
+    metrics::wait_for(cluster.member(0).client(), "\netcd_disk_damaged 1\n");
     write_cold(&cluster, &mut acknowledged);
     cluster.member_mut(1).restart();
     assert_repaired(cluster.member(0), &acknowledged);

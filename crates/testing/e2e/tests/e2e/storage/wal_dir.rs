@@ -3,12 +3,10 @@
 //! refused.
 
 use std::path::Path;
-use std::process::Command;
 
 use e2e::etcd::STOP_TIMEOUT;
 use e2e::tempdir::copy_tree;
-use e2e::{Addresses, Api, Etcd, Etcdctl, Exit, Program, Spec, TempDir};
-use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
+use e2e::{Addresses, Api, Etcd, Etcdctl, Exit, Program, Sandbox, Spec, TempDir};
 
 /// Number of keys written before the snapshot, and number of keys written after the snapshot.
 const BEFORE: usize = 5;
@@ -20,19 +18,11 @@ struct Site {
     _addresses: Addresses,
 }
 
-fn put(etcd: &Etcd, count: usize) {
+fn put_keys(etcd: &Etcd, count: usize) {
     let client = etcd.connect();
     for number in 0..count {
-        let put = PutRequest { key: format!("{number}").into(), ..PutRequest::default() };
-        let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put).expect("put");
+        client.put(format!("{number}"), "");
     }
-}
-
-fn revision(etcd: &Etcd) -> i64 {
-    let range = RangeRequest { key: "0".into(), ..RangeRequest::default() };
-    let reply: RangeResponse =
-        etcd.connect().unary("/etcdserverpb.KV/Range", &range).expect("range");
-    reply.header.expect("a header").revision
 }
 
 impl Site {
@@ -43,12 +33,12 @@ impl Site {
         let wal_dir = directory.join("wal");
         let spec = spec.set("wal-dir", wal_dir.to_string_lossy());
         let mut etcd = spec.start();
-        put(&etcd, BEFORE);
+        put_keys(&etcd, BEFORE);
         let file = directory.join("snapshot");
         let client = Etcdctl::new(Program::GoEtcdctl34, Api::V3, vec![etcd.client_url()]);
-        let _ = client.run(&["snapshot", "save", &file.to_string_lossy()]).success();
-        put(&etcd, AFTER);
-        assert_eq!(revision(&etcd), 16);
+        client.ok(&["snapshot", "save", &file.to_string_lossy()]);
+        put_keys(&etcd, AFTER);
+        assert_eq!(etcd.connect().revision(), 16);
         etcd.terminate();
         Self { directory, spec, _addresses: addresses }
     }
@@ -57,19 +47,15 @@ impl Site {
     /// it still has the log from before the restore.
     fn restore(&self, tool: Program, name: &str) -> Spec {
         let data_dir = self.directory.join(name);
-        let peers = self.spec.setting("initial-advertise-peer-urls").expect("set");
-        let mut restore = Command::new(tool.path());
-        restore.env("ETCDCTL_API", "3").args(["snapshot", "restore", "--name=m0"]);
-        restore.arg(self.directory.join("snapshot"));
-        restore.arg(format!("--data-dir={}", data_dir.display()));
-        restore.arg(format!("--initial-cluster=m0={peers}"));
-        restore.arg(format!("--initial-advertise-peer-urls={peers}"));
+        let spec =
+            self.spec.clone().program(Program::Ours).set("data-dir", data_dir.to_string_lossy());
+        let file = self.directory.join("snapshot").display().to_string();
+        let mut arguments = vec!["snapshot", "restore", &file];
         if tool == Program::OurEtcdutl {
-            restore.arg("--bump-revision=0");
+            arguments.push("--bump-revision=0");
         }
-        let _ = e2e::etcdctl::run(restore, "", STOP_TIMEOUT).success();
-        let spec = self.spec.clone().program(Program::Ours);
-        spec.set("data-dir", data_dir.to_string_lossy())
+        spec.restore(tool, &arguments);
+        spec
     }
 }
 
@@ -98,11 +84,10 @@ fn a_log_from_before_the_restore_is_refused() {
             // uses the restored log, which is in the data directory.
             let own = spec.clone().unset("wal-dir");
             let mut etcd = own.start();
-            assert_eq!(revision(&etcd), 6, "{name}");
-            put(&etcd, 1);
-            etcd.kill9();
-            etcd.restart();
-            assert_eq!(revision(&etcd), 7, "{name}");
+            assert_eq!(etcd.connect().revision(), 6, "{name}");
+            put_keys(&etcd, 1);
+            etcd.kill_and_restart();
+            assert_eq!(etcd.connect().revision(), 7, "{name}");
             etcd.terminate();
             // After the server has used the restored database, it must still refuse the log from
             // before the restore.
@@ -110,7 +95,7 @@ fn a_log_from_before_the_restore_is_refused() {
         }
         // The log from before the restore still works with the database from before the restore.
         let old = site.spec.clone().program(Program::Ours).start();
-        assert_eq!(revision(&old), 16);
+        assert_eq!(old.connect().revision(), 16);
     }
 }
 
@@ -123,27 +108,28 @@ const PUTS: [usize; 5] = [0, 1, 7, 30, 120];
 #[test]
 fn a_moved_log_is_accepted_after_each_kill() {
     for program in [Program::Ours, Program::GoEtcd34, Program::GoEtcd351] {
-        let (addresses, directory) = (Addresses::new(), TempDir::new("moved"));
-        let spec = Etcd::builder(program).member("m0", addresses.claim(), directory.path());
+        let sandbox = Sandbox::new("moved");
+        let spec = sandbox.member(program, "m0");
         let inside = spec.set("snapshot-count", "20");
         let mut etcd = inside.start();
-        put(&etcd, 3);
+        put_keys(&etcd, 3);
         etcd.kill9();
-        let (data_dir, wal_dir) = (inside.data_dir(), directory.join("wal"));
+        let (data_dir, wal_dir) = (inside.data_dir(), sandbox.directory.join("wal"));
         copy_tree(&data_dir.join("member/wal"), &wal_dir);
         let apart = inside.set("wal-dir", wal_dir.to_string_lossy());
         for puts in PUTS {
             let mut etcd = apart.start();
-            put(&etcd, puts);
-            let expected = revision(&etcd);
+            put_keys(&etcd, puts);
+            let expected = etcd.connect().revision();
             etcd.kill9();
-            let [data_copy, wal_copy] = ["data-copy", "wal-copy"].map(|name| directory.join(name));
+            let [data_copy, wal_copy] =
+                ["data-copy", "wal-copy"].map(|name| sandbox.directory.join(name));
             copy_tree(&data_dir, &data_copy);
             copy_tree(&wal_dir, &wal_copy);
             let copy = apart.clone().program(Program::Ours);
             let copy = copy.set("data-dir", data_copy.to_string_lossy());
             let mut ours = copy.set("wal-dir", wal_copy.to_string_lossy()).start();
-            assert_eq!(revision(&ours), expected, "{program:?} after {puts} puts");
+            assert_eq!(ours.connect().revision(), expected, "{program:?} after {puts} puts");
             ours.terminate();
             for copy in [data_copy, wal_copy] {
                 std::fs::remove_dir_all(copy).expect("remove a copy");

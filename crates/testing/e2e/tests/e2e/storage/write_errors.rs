@@ -7,8 +7,7 @@ use std::process::Command;
 use e2e::logs::assert_refused;
 use e2e::mount::{Mount, with_own_mounts};
 use e2e::{
-    Acknowledged, Api, Cluster, Etcd, Etcdctl, Exit, Finished, Program, Sandbox, Spec, TIMEOUT,
-    eventually,
+    Acknowledged, Cluster, Etcd, Exit, Finished, Program, Sandbox, Spec, TIMEOUT, eventually,
 };
 
 const NO_SPACE: &str = "No space left on device";
@@ -57,10 +56,6 @@ fn assert_recovers(spec: &Spec, acknowledged: &mut Acknowledged) {
     let etcd = spec.start();
     acknowledged.write_some(etcd.client(), "after", 1);
     acknowledged.assert_all_on(etcd.client());
-}
-
-fn etcdctl(etcd: &Etcd, words: &[&str]) -> Finished {
-    Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![etcd.client_url()]).run(words)
 }
 
 #[track_caller]
@@ -144,7 +139,7 @@ fn a_defragmentation_needs_no_second_file() {
     let (spec, mount) = beside_its_log(&place);
     let (mut etcd, mut acknowledged) = started(&spec);
     mount.use_up_inodes();
-    assert!(etcdctl(&etcd, &["defrag"]).success().contains("Finished"));
+    assert!(etcd.etcdctl().ok(&["defrag"]).contains("Finished"));
     etcd.kill9();
     mount.remount(LARGE);
     assert_recovers(&spec, &mut acknowledged);
@@ -203,8 +198,8 @@ fn the_tools_leave_no_half_files() {
         let left: Vec<_> = std::fs::read_dir(&mount.0).expect("list").collect();
         assert!(left.is_empty(), "{left:?}");
     };
-    assert_fails(etcdctl(&etcd, &["snapshot", "save", &text(&mount.0.join("backup"))]));
-    let _ = etcdctl(&etcd, &["snapshot", "save", &backup]).success();
+    assert_fails(etcd.etcdctl().run(&["snapshot", "save", &text(&mount.0.join("backup"))]));
+    etcd.etcdctl().ok(&["snapshot", "save", &backup]);
     let restore = || {
         let mut command = Command::new(Program::OurEtcdutl.path());
         command.args(["snapshot", "restore", &backup, "--data-dir", &restored]);

@@ -41,9 +41,8 @@ fn go_351_without_v2() {
 
 #[test]
 fn an_absent_key_is_an_error_where_only_v2_is_used() {
-    let cluster = Cluster::start_with("templates", &[Program::GoEtcd34], |_, spec| {
-        spec.set("enable-v2", "true")
-    });
+    let cluster =
+        Cluster::with_options("templates", &[Program::GoEtcd34], &[("enable-v2", "true")]);
     let script = r#"resource a x; once; set2 /other 1; once; put /other 1; once"#;
     check(&cluster, &[("v2", script, "exit 0|exit 1|exit 0", "100: Key not found (/app)")]);
 }

@@ -98,8 +98,7 @@ fn a_user_with_few_rights_and_a_token_that_is_lost() {
     running.wait_log("Watching \"/few/9\"");
     host.sh("put --user root:r /few/9/k one");
     host.wait_for("out/9", "[one]");
-    cluster.member_mut(0).kill9();
-    cluster.member_mut(0).restart();
+    cluster.member_mut(0).kill_and_restart();
     host.sh("put --user root:r /few/9/k two");
     host.wait_for("out/9", "[two]");
 }

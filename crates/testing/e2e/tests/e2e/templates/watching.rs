@@ -4,21 +4,20 @@ use std::time::{Duration, Instant};
 
 use e2e::{Cluster, Exit, eventually};
 use nix::sys::signal::Signal;
-use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
+use proto::etcdserverpb::PutRequest;
 
 use super::{Host, TIMEOUT, member};
 
 /// Puts keys, a hundred in each transaction.
 fn put_all(cluster: &Cluster, pairs: impl IntoIterator<Item = (String, String)>) {
-    let put = |(key, value): (String, String)| {
-        let request = PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() };
-        RequestOp { request: Some(Request::RequestPut(request)) }
+    let put = |(key, value): (String, String)| PutRequest {
+        key: key.into(),
+        value: value.into(),
+        ..PutRequest::default()
     };
     let client = cluster.connect(0);
     for puts in pairs.into_iter().map(put).collect::<Vec<_>>().chunks(100) {
-        let request = TxnRequest { success: puts.to_vec(), ..TxnRequest::default() };
-        client.unary::<()>("/etcdserverpb.KV/Txn", &request).expect("a transaction");
+        client.put_all(puts.to_vec()).expect("a transaction");
     }
 }
 

@@ -24,22 +24,7 @@ impl Place {
     }
 
     fn revoke(&self, serial: u8) {
-        let past = rcgen::date_time_ymd(2020, 1, 1);
-        let list = rcgen::CertificateRevocationListParams {
-            this_update: past,
-            next_update: rcgen::date_time_ymd(4000, 1, 1),
-            crl_number: vec![serial].into(),
-            issuing_distribution_point: None,
-            revoked_certs: vec![rcgen::RevokedCertParams {
-                serial_number: vec![serial].into(),
-                revocation_time: past,
-                reason_code: None,
-                invalidity_date: None,
-            }],
-            key_identifier_method: rcgen::KeyIdMethod::Sha256,
-        };
-        let list = list.signed_by(self.authority.issuer()).expect("sign");
-        std::fs::write(self.directory.join("crl"), list.der()).expect("write");
+        self.authority.write_crl(&self.directory.join("crl"), serial.into());
     }
 
     fn server_with_crl(&self) -> Spec {
@@ -140,9 +125,7 @@ fn long_running_clients_reconnect_with_their_renewed_certificate() {
     // With a common name, all clients of the proxy would act as that user.
     identity.replace_with(&place.authority.client("root"));
     place.revoke(VALID);
-    eventually("the proxy to refuse the name", HANDSHAKE_TIMEOUT, || {
-        proxy.log().contains("non empty Common Name (root)").then_some(())
-    });
+    proxy.wait_log("non empty Common Name (root)");
 }
 
 #[test]

@@ -2,8 +2,9 @@
 //! that do not support TLS.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tls::{Alpn, ClientSettings, Connector};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
@@ -35,7 +36,7 @@ impl Tunnel {
                 let (connector, noted) = (connector.clone(), Arc::clone(&noted));
                 tokio::spawn(async move {
                     if let Err(error) = forward(&mut near, to, &connector).await {
-                        noted.lock().expect("no holder panics").push(tls::words(&error));
+                        noted.lock().push(tls::words(&error));
                     }
                     // The client's connection is closed only after the error has been recorded. So
                     // when a test sees that its request has failed, it can already read the error.
@@ -48,7 +49,7 @@ impl Tunnel {
 
     /// Returns the errors of all connections so far.
     pub(crate) fn failures(&self) -> Vec<String> {
-        self.failures.lock().expect("no holder panics").clone()
+        self.failures.lock().clone()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests users of the v3 API who authenticate with certificates.
 
-use e2e::{Api, Client, Etcdctl, Program, http};
+use e2e::{Client, Etcdctl, http};
 use tls::Alpn;
 
 use super::Place;
@@ -51,6 +51,6 @@ fn a_write_goes_to_the_next_endpoint_if_one_refuses_the_certificate() {
     let open = open.server(&open.identity()).start();
     let endpoints = vec![format!("https://{}", strict.secure()), open.client_url()];
     let ca = format!("--cacert={}", strict.authority.ca.display());
-    let put = Etcdctl::new(Program::OurEtcdctl, Api::V3, endpoints).run(&[&ca, "put", "k", "v"]);
+    let put = Etcdctl::ours(endpoints).run(&[&ca, "put", "k", "v"]);
     assert_eq!(put.success(), "OK\n");
 }

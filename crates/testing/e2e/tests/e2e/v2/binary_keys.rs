@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use e2e::{Addresses, Etcd, Program, TempDir, http};
+use e2e::{Etcd, Sandbox, http};
 use serde_json::Value;
 
 /// Returns the character that the server returns for a byte. The server replaces invalid UTF-8,
@@ -23,9 +23,8 @@ fn listed(etcd: &Etcd) -> BTreeMap<String, String> {
 
 #[test]
 fn every_byte_is_part_of_a_key_and_a_value() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("v2-odd"));
-    let spec = Etcd::builder(Program::Ours).member("m", addresses.claim(), directory.path());
-    let mut etcd = spec.start();
+    let sandbox = Sandbox::new("v2-odd");
+    let mut etcd = sandbox.single("m").start();
     let server = etcd.client();
     let path = |byte: u8| format!("/v2/keys/odd/k%{byte:02x}k");
     // The slash is not tested, because it separates the elements of a v2 key.
@@ -45,8 +44,7 @@ fn every_byte_is_part_of_a_key_and_a_value() {
         assert_eq!(event["node"]["value"], value, "{byte:#x}");
     }
     assert_eq!(listed(&etcd), expected);
-    etcd.kill9();
-    etcd.restart();
+    etcd.kill_and_restart();
     assert_eq!(listed(&etcd), expected);
     for byte in bytes().filter(|byte| *byte <= 0x80) {
         let gone = http::request(server, "DELETE", &path(byte), &[], "").expect("an answer");

@@ -4,11 +4,9 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use e2e::v2::put;
-use e2e::{Cluster, Program, eventually, http};
+use e2e::{Cluster, Program, TIMEOUT, eventually, http};
 
 use super::poll::Poll;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Each key is written just after the one before has expired. A leader that looks for expired keys
 /// only twice a second would be almost half a second late for every one of them.

@@ -9,7 +9,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use e2e::logs::assert_no_panic;
-use e2e::{Acknowledged, Exit, Sandbox, eventually, http};
+use e2e::{Acknowledged, Exit, Sandbox, eventually, http, metrics, v2};
 
 /// Maximum size of a form body in bytes.
 const FORM_MAX_BYTES: usize = 10 * 1024 * 1024;
@@ -36,11 +36,6 @@ fn begin(server: SocketAddr, key: &str, length: usize) -> io::Result<TcpStream> 
     Ok(stream)
 }
 
-fn is_absent(server: SocketAddr, key: &str) -> bool {
-    let reply = http::get(server, &format!("/v2/keys/{key}")).expect("a reply");
-    reply.status == 404
-}
-
 #[test]
 fn forms_beyond_ten_mebibytes_are_refused() {
     let place = Sandbox::new("v2-large");
@@ -63,7 +58,7 @@ fn forms_beyond_ten_mebibytes_are_refused() {
     let grown = etcd.resident_bytes().saturating_sub(before);
     println!("{LARGE} forms of 10 MiB + 1: {grown} bytes more");
     assert!(grown < LARGE_GROWTH_BYTES, "{grown} bytes more");
-    assert!(is_absent(server, "large"));
+    assert!(!v2::exists(server, "large"));
     let reply = http::form(server, "PUT", "/v2/keys/fits", &body[..FORM_MAX_BYTES]);
     let reply = reply.expect("a reply");
     assert_eq!((reply.status, reply.body.len() > FORM_MAX_BYTES - 6), (201, true));
@@ -93,7 +88,7 @@ fn forms_with_malformed_escapes_have_specific_errors() {
             assert!(reply.status == 400 && is_named, "{method} {body}: {reply:?}");
         }
     }
-    assert!(is_absent(server, "broken"));
+    assert!(!v2::exists(server, "broken"));
     assert_no_panic(&etcd.log());
 }
 
@@ -149,7 +144,7 @@ fn half_closed_connections_execute_only_complete_requests_and_keep_no_watcher() 
             assert_eq!(reply.status, 400, "{reply:?}");
         }
     }
-    assert!(is_absent(server, "cut"));
+    assert!(!v2::exists(server, "cut"));
     // The clients have closed their sending sides, but their requests are complete. So the server
     // must execute and answer these requests.
     for number in 0..SLOW {
@@ -186,7 +181,7 @@ fn half_closed_connections_execute_only_complete_requests_and_keep_no_watcher() 
         matches!(http::form(server, "PUT", "/v2/keys/poll", "value=v"), Ok(reply) if reply.status == 201)
     );
     eventually("the watchers to be gone", TIMEOUT, || {
-        let text = http::get(server, "/metrics").expect("metrics").body;
+        let text = metrics::page(server);
         text.lines().any(|line| line == "etcd_debugging_store_watchers 0").then_some(())
     });
     drop(polls);

@@ -7,12 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use e2e::v2::{index_of, try_put};
-use e2e::{Addresses, Cluster, Etcd, Program, TempDir, eventually};
+use e2e::{Addresses, Cluster, Etcd, HttpConnection, Program, TIMEOUT, TempDir, eventually};
 
-use super::kept_connection::{KeptConnection, write_many};
+use super::bulk_writes::write_many;
 use super::poll::{Poll, modified_index};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// A client that makes no progress for this time fails the test.
 const CLIENT_TIME: Duration = Duration::from_secs(300);
 /// Number of writes that clients make while members restart.
@@ -30,18 +29,18 @@ const GROWTH_MIB: u64 = 180;
 
 /// Writes the numbers to one key, one after the other. After a failed write, uses another member.
 fn write_on(servers: &[SocketAddr], numbers: Range<u64>, first: usize) {
-    let mut place = first;
-    let mut kept_connection = KeptConnection::with(servers[place % servers.len()]).ok();
+    let mut member = first;
+    let mut connection = HttpConnection::open(servers[member % servers.len()]).ok();
     for number in numbers {
         let began = Instant::now();
         let target = format!("n?value={number}");
-        let is_done = |kept_connection: &mut KeptConnection| {
-            kept_connection.ask("PUT", &target).is_ok_and(|r| r.status < 300)
+        let is_done = |connection: &mut HttpConnection| {
+            connection.request(format!("PUT /v2/keys/{target}")).is_ok_and(|r| r.status < 300)
         };
-        while !kept_connection.as_mut().is_some_and(is_done) {
+        while !connection.as_mut().is_some_and(is_done) {
             assert!(began.elapsed() < CLIENT_TIME, "no write of {number}");
-            place += 1;
-            kept_connection = KeptConnection::with(servers[place % servers.len()]).ok();
+            member += 1;
+            connection = HttpConnection::open(servers[member % servers.len()]).ok();
         }
     }
 }
@@ -55,16 +54,16 @@ fn link(event: &str) -> (u64, u64) {
 /// A client that follows the changes of key `n` with one long-poll after the other.
 struct Follower<'a> {
     servers: &'a [SocketAddr],
-    place: usize,
-    kept_connection: Option<KeptConnection>,
+    member: usize,
+    connection: Option<HttpConnection>,
     told: Vec<u64>,
     /// When this client received its last event.
     last_event: Instant,
 }
 
 impl<'a> Follower<'a> {
-    fn new(servers: &'a [SocketAddr], place: usize) -> Self {
-        Self { servers, place, kept_connection: None, told: Vec::new(), last_event: Instant::now() }
+    fn new(servers: &'a [SocketAddr], member: usize) -> Self {
+        Self { servers, member, connection: None, told: Vec::new(), last_event: Instant::now() }
     }
 
     /// Processes an event, which must be the next change of the key that this client follows.
@@ -90,12 +89,12 @@ impl<'a> Follower<'a> {
             );
             let target = format!("n?wait=true&waitIndex={}", self.next_index());
             let reply = self
-                .kept_connection
+                .connection
                 .as_mut()
-                .and_then(|kept_connection| kept_connection.ask("GET", &target).ok());
+                .and_then(|connection| connection.request(format!("GET /v2/keys/{target}")).ok());
             let Some(reply) = reply.filter(|reply| !reply.body.is_empty()) else {
-                self.place += 1;
-                self.kept_connection = KeptConnection::with(self.server()).ok();
+                self.member += 1;
+                self.connection = HttpConnection::open(self.server()).ok();
                 continue;
             };
             assert_eq!(reply.status, 200, "{}", reply.body);
@@ -104,7 +103,7 @@ impl<'a> Follower<'a> {
     }
 
     fn server(&self) -> SocketAddr {
-        self.servers[self.place % self.servers.len()]
+        self.servers[self.member % self.servers.len()]
     }
 
     /// Follows the key with watch streams. A stream first returns the events that happened before
@@ -114,10 +113,14 @@ impl<'a> Follower<'a> {
         let mut streamed = 0;
         while !is_over(&self.told) {
             let Ok(mut stream) = Poll::open(self.server(), "/n?wait=true&stream=true") else {
-                self.place += 1;
+                self.member += 1;
                 continue;
             };
-            let begun_at = head_index(&stream.head);
+            let begun_at = stream
+                .head
+                .header("X-Etcd-Index")
+                .and_then(|it| it.parse().ok())
+                .expect("an index");
             let mut event = self.poll();
             while modified_index(&event) <= begun_at {
                 self.take(&event);
@@ -137,11 +140,6 @@ impl<'a> Follower<'a> {
         }
         streamed
     }
-}
-
-fn head_index(head: &str) -> u64 {
-    let line = head.lines().find_map(|line| line.strip_prefix("X-Etcd-Index: "));
-    line.and_then(|index| index.parse().ok()).expect("an index")
 }
 
 #[test]
@@ -187,8 +185,7 @@ fn watchers_miss_nothing_during_restarts() {
             });
             let leader = cluster.wait_leader(TIMEOUT);
             let victim = if round % 2 == 1 { leader } else { (leader + 1) % 3 };
-            cluster.member_mut(victim).kill9();
-            cluster.member_mut(victim).restart();
+            cluster.member_mut(victim).kill_and_restart();
         }
         writing.join().expect("the writers");
         let end = eventually("the last write", TIMEOUT, || try_put(servers[0], "n", "value=end"));

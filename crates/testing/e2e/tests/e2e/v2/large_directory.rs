@@ -4,7 +4,7 @@
 use e2e::v2::index_of;
 use e2e::{Cluster, Program, http};
 
-use super::kept_connection::write_many;
+use super::bulk_writes::write_many;
 use super::poll::Poll;
 
 const CHILDREN: u64 = 10_000;
@@ -17,8 +17,7 @@ fn ten_thousand_children_in_one_directory() {
     assert_eq!(index_of(cluster.member(0).client()), before + CHILDREN);
     let listed = names(&cluster);
     assert!(listed.iter().copied().eq(0..CHILDREN), "{} are listed", listed.len());
-    cluster.member_mut(0).kill9();
-    cluster.member_mut(0).restart();
+    cluster.member_mut(0).kill_and_restart();
     assert_eq!(names(&cluster), listed, "after a restart");
 
     let server = cluster.member(0).client();

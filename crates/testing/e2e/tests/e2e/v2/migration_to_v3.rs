@@ -2,45 +2,16 @@
 //! between running clusters and with data directories.
 
 use std::net::SocketAddr;
-use std::process::Command;
-use std::time::Duration;
 
-use e2e::{Addresses, Etcd, Exit, Finished, Program, TempDir, http};
-use prost::Message as _;
-use proto::etcdserverpb::{
-    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutRequest, PutResponse, RangeRequest,
-    RangeResponse,
-};
-use proto::mvccpb::KeyValue;
+use e2e::{Etcdctl, Exit, Finished, Program, Sandbox, http};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of keys to move. They do not all fit into one transaction.
 const LISTED: usize = 150;
 /// The TTL in seconds of those keys that have one.
 const TTL: i64 = 9_000;
 
-struct Site {
-    directory: TempDir,
-    addresses: Addresses,
-}
-
-impl Site {
-    fn new() -> Self {
-        Self { directory: TempDir::new("v2-to-v3"), addresses: Addresses::new() }
-    }
-
-    #[track_caller]
-    fn start(&self, program: Program, name: &str) -> Etcd {
-        let spec = Etcd::builder(program);
-        let spec = spec.member(name, self.addresses.claim(), self.directory.path());
-        spec.set("enable-v2", "true").start()
-    }
-}
-
 fn move_keys(arguments: &[&str]) -> Finished {
-    let mut command = Command::new(Program::OurEtcdutl.path());
-    command.arg("v2-to-v3").args(arguments);
-    e2e::etcdctl::run(command, "", TIMEOUT)
+    Etcdctl::offline(Program::OurEtcdutl).run(&[&["v2-to-v3"], arguments].concat())
 }
 
 #[track_caller]
@@ -63,19 +34,10 @@ fn write_v2(server: SocketAddr) {
     write("PUT", "/leased/two", "value=2");
 }
 
-/// Returns all key-value pairs in the v3 store.
-#[track_caller]
-fn pairs(client: &e2e::Client) -> Vec<KeyValue> {
-    let all =
-        RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
-    let reply: RangeResponse = client.unary("/etcdserverpb.KV/Range", &all).expect("range");
-    reply.kvs.iter().map(|pair| KeyValue::decode(&*pair.0).expect("a pair")).collect()
-}
-
 /// Checks that all keys that [`write_v2`] wrote are in the v3 store, with their remaining TTLs.
 #[track_caller]
 fn assert_moved(client: &e2e::Client, hidden: bool) {
-    let pairs = pairs(client);
+    let pairs = client.list("");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let find = |key: &str| pairs.iter().find(|pair| text(&pair.key) == key);
     assert_eq!(pairs.len(), LISTED + 5 + usize::from(hidden), "{pairs:?}");
@@ -90,9 +52,7 @@ fn assert_moved(client: &e2e::Client, hidden: bool) {
     let leases: Vec<i64> =
         ["/leased/one", "/leased/two"].map(|key| find(key).expect("a key").lease).into();
     assert!(leases[0] != 0 && leases[0] == leases[1], "{leases:?}");
-    let ask = LeaseTimeToLiveRequest { id: leases[0], keys: true };
-    let lease: LeaseTimeToLiveResponse =
-        client.unary("/etcdserverpb.Lease/LeaseTimeToLive", &ask).expect("lease");
+    let lease = client.time_to_live(leases[0]).expect("lease");
     // A new leader adds up to two election timeouts to the TTL of a lease.
     assert!((TTL - 120..=TTL + 3).contains(&lease.ttl), "{lease:?}");
     assert_eq!(lease.keys.len(), 2);
@@ -100,9 +60,9 @@ fn assert_moved(client: &e2e::Client, hidden: bool) {
 
 #[track_caller]
 fn between_running(source: Program, target: Option<Program>) {
-    let site = Site::new();
-    let source = site.start(source, "source");
-    let target = target.map(|program| site.start(program, "target"));
+    let sandbox = Sandbox::new("v2-to-v3");
+    let source = sandbox.member_with_v2(source, "source").start();
+    let target = target.map(|program| sandbox.member_with_v2(program, "target").start());
     write_v2(source.client());
     let before =
         http::get(source.client(), "/v2/keys/?recursive=true&sorted=true").expect("GET").body;
@@ -112,7 +72,7 @@ fn between_running(source: Program, target: Option<Program>) {
     let client = e2e::Client::new(target.as_ref().unwrap_or(&source).client());
     let dry = move_keys(&[&arguments[..], &["--dry-run"]].concat()).success();
     assert!(dry.contains(&format!("to be written: {}\n", LISTED + 5)), "{dry}");
-    assert_eq!(pairs(&client), []);
+    assert_eq!(client.list(""), []);
     let first = move_keys(&arguments);
     let total = LISTED + 5;
     let progress = format!("{total} of {total} keys written\n");
@@ -120,17 +80,16 @@ fn between_running(source: Program, target: Option<Program>) {
     let first = first.success();
     assert!(first.contains("empty directory: /none\n"), "{first}");
     assert_moved(&client, false);
-    let after = pairs(&client);
+    let after = client.list("");
     let hidden = [&arguments[..], &["--hidden=/a/_hidden"]].concat();
     let second = move_keys(&hidden).success();
     assert!(second.contains("written: 1 in 1 transactions\n"), "{second}");
     assert_moved(&client, true);
-    let put = PutRequest { key: "/a/b/c".into(), value: "new".into(), ..PutRequest::default() };
-    let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &put).expect("put");
+    client.put("/a/b/c", "new");
     let refused = move_keys(&arguments);
     assert_eq!(refused.exit, Exit::Code(1), "{refused:?}");
     assert!(refused.stderr.contains("1 keys have a different value or lease in v3"), "{refused:?}");
-    assert_eq!(pairs(&client).len(), after.len() + 1);
+    assert_eq!(client.list("").len(), after.len() + 1);
     let _ = move_keys(&[&arguments[..], &["--overwrite"]].concat()).success();
     assert_moved(&client, true);
     let now = http::get(source.client(), "/v2/keys/?recursive=true&sorted=true").expect("GET").body;
@@ -145,15 +104,15 @@ fn a_running_cluster_gets_its_own_keys() {
 
 #[test]
 fn a_part_of_the_tree_ends_with_what_is_above_it() {
-    let site = Site::new();
-    let etcd = site.start(Program::Ours, "part");
+    let sandbox = Sandbox::new("v2-to-v3");
+    let etcd = sandbox.member_with_v2(Program::Ours, "part").start();
     write_v2(etcd.client());
     let deep = http::form(etcd.client(), "PUT", "/v2/keys/leased/deep/_hidden/k", "value=v");
     assert_eq!(deep.expect("v2 write").status, 201);
     let from = format!("--endpoints={}", etcd.client_url());
     let _ = move_keys(&[&from, "--path=/leased/one"]).success();
     let _ = move_keys(&[&from, "--path=/leased/deep", "--hidden=/leased/deep/_hidden"]).success();
-    let moved = pairs(&etcd.connect());
+    let moved = etcd.connect().list("");
     let keys: Vec<_> = moved.iter().map(|pair| String::from_utf8_lossy(&pair.key)).collect();
     assert_eq!(keys, ["/leased/deep/_hidden/k", "/leased/one"]);
     assert!(moved.iter().all(|pair| pair.lease != 0), "{moved:?}");
@@ -163,10 +122,10 @@ fn a_part_of_the_tree_ends_with_what_is_above_it() {
 /// data directory.
 #[track_caller]
 fn out_of_directory(source: Program, target: Program) {
-    let site = Site::new();
-    let mut source = site.start(source, "source");
+    let sandbox = Sandbox::new("v2-to-v3");
+    let mut source = sandbox.member_with_v2(source, "source").start();
     write_v2(source.client());
-    let target = site.start(target, "target");
+    let target = sandbox.member_with_v2(target, "target").start();
     let dir = format!("--data-dir={}", source.spec().data_dir().display());
     let to = format!("--target-endpoints={}", target.client_url());
     // `etcdutl v2-to-v3` can read the data of a running member, but it can write only to the data

@@ -1,57 +1,40 @@
 //! Reads the response to a v2 watch line by line.
 
-use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::io;
+use std::net::SocketAddr;
 
-use e2e::http;
+use e2e::HttpConnection;
+use e2e::http::Response;
 
 /// An open v2 watch. The headers of its response have arrived.
 pub(crate) struct Poll {
-    reader: BufReader<TcpStream>,
+    connection: HttpConnection,
     /// The status line and the headers of the response.
-    pub(super) head: String,
+    pub(super) head: Response,
 }
 
 impl Poll {
     /// Opens a v2 watch and waits for the headers of the response.
     pub(crate) fn open(server: SocketAddr, target: &str) -> io::Result<Self> {
-        let asked = Self::ask(server, target)?;
-        Self::read_head(asked)
+        Self::read_head(Self::ask(server, target)?)
     }
 
     /// Sends the request for a v2 watch without waiting for a response, so that many watches can be
     /// opened quickly.
-    pub(super) fn ask(server: SocketAddr, target: &str) -> io::Result<TcpStream> {
-        let mut stream = http::connect(server)?;
-        let head = format!("GET /v2/keys{target} HTTP/1.1\r\nHost: {server}\r\n\r\n");
-        stream.write_all(head.as_bytes())?;
-        Ok(stream)
+    pub(super) fn ask(server: SocketAddr, target: &str) -> io::Result<HttpConnection> {
+        let mut connection = HttpConnection::open(server)?;
+        connection.send_request(format!("GET /v2/keys{target}"))?;
+        Ok(connection)
     }
 
-    pub(super) fn read_head(stream: TcpStream) -> io::Result<Self> {
-        let mut reader = BufReader::with_capacity(1024, stream);
-        let mut head = String::new();
-        while !head.ends_with("\r\n\r\n") {
-            if reader.read_line(&mut head)? == 0 {
-                return Err(ErrorKind::UnexpectedEof.into());
-            }
-        }
-        Ok(Self { reader, head })
+    pub(super) fn read_head(mut connection: HttpConnection) -> io::Result<Self> {
+        Ok(Self { head: connection.head()?, connection })
     }
 
     /// Returns the next event, or `None` at the end of the response body. An incomplete body is an
     /// error.
     pub(crate) fn next(&mut self) -> io::Result<Option<String>> {
-        let mut size = String::new();
-        if self.reader.read_line(&mut size)? == 0 {
-            return Err(ErrorKind::UnexpectedEof.into());
-        }
-        let size = usize::from_str_radix(size.trim_end(), 16)
-            .map_err(|_| io::Error::from(ErrorKind::InvalidData))?;
-        let mut chunk = vec![0; size + 2];
-        self.reader.read_exact(&mut chunk)?;
-        chunk.truncate(size);
-        Ok((size > 0).then(|| String::from_utf8_lossy(&chunk).into_owned()))
+        self.connection.chunk()
     }
 
     /// Waits for the next event and returns its index.

@@ -5,23 +5,12 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use e2e::logs::assert_no_panic;
-use e2e::{Acknowledged, Cluster, Etcd, Program, http, until};
+use e2e::{Acknowledged, Cluster, Program, http, until};
 use nix::sys::signal::Signal;
 
 /// Number of clients that wait for the same event.
 const WATCHES: usize = 1000;
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Starts a v2 proxy in front of a cluster, with these additional settings.
-fn proxy_of(cluster: &Cluster, settings: &[(&str, &str)]) -> Etcd {
-    let host = cluster.addresses().claim();
-    let members = cluster.specs()[0].setting("initial-cluster").expect("a setting").to_owned();
-    let spec = Etcd::builder(Program::Ours)
-        .member("proxy", host, cluster.directory().path())
-        .set("initial-cluster", members)
-        .set("proxy", "on");
-    settings.iter().fold(spec, |spec, (name, value)| spec.set(name, *value)).start()
-}
 
 fn watch(proxy: SocketAddr) -> TcpStream {
     let mut stream = http::connect(proxy).expect("a connection");
@@ -36,7 +25,7 @@ fn watch(proxy: SocketAddr) -> TcpStream {
 fn a_thousand_watches_and_the_end_of_the_members() {
     let mut cluster = Cluster::start("proxied", Program::Ours, 3);
     let settings = [("proxy-failure-wait", "60000"), ("proxy-refresh-interval", "60000")];
-    let proxy = proxy_of(&cluster, &settings);
+    let proxy = cluster.describe_v2_proxy().set_all(&settings).start();
     let mut watches: Vec<TcpStream> = (0..WATCHES).map(|_| watch(proxy.client())).collect();
     for stream in &mut watches {
         // When the headers of the response arrive, the member behind the proxy has registered the
@@ -77,7 +66,7 @@ fn a_thousand_watches_and_the_end_of_the_members() {
 fn a_frozen_member_is_skipped_if_reads_have_a_time_out() {
     let mut cluster = Cluster::start("frozen", Program::Ours, 3);
     let settings = [("proxy-read-timeout", "200"), ("proxy-failure-wait", "60000")];
-    let proxy = proxy_of(&cluster, &settings);
+    let proxy = cluster.describe_v2_proxy().set_all(&settings).start();
     let follower = (cluster.wait_leader(TIMEOUT) + 1) % 3;
     cluster.member_mut(follower).signal(Signal::SIGSTOP);
     let is_left_out = until(TIMEOUT, || {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use e2e::v2::{index_of, put};
 use e2e::{Cluster, Program, Spec, TIMEOUT, http, time_for};
 
-use super::kept_connection::write_many;
+use super::bulk_writes::write_many;
 use super::poll::{Poll, modified_index};
 
 /// Number of keys that expire together, unless `ETCH_V2_STORM_KEYS` is set.

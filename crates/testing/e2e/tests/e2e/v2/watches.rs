@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use e2e::v2::{index_of, put};
-use e2e::{Addresses, Cluster, Etcd, Program, TempDir, eventually, http};
+use e2e::{Cluster, Program, Sandbox, eventually, http, metrics};
 
 use super::poll::{Poll, modified_index};
 
@@ -85,7 +85,7 @@ fn a_long_poll_on_a_follower_outlives_the_leader() {
     let mut once = Poll::open(server, "/k?wait=true").expect("a long-poll");
     let mut stream =
         Poll::open(server, "/?wait=true&recursive=true&stream=true").expect("a stream");
-    assert!(once.head.starts_with("HTTP/1.1 200 OK\r\n") && once.head.contains("X-Etcd-Index: "));
+    assert!(once.head.status == 200 && once.head.header("X-Etcd-Index").is_some());
     let before = put(server, "other", "value=before");
     cluster.member_mut(leader).kill9();
     let index = eventually("a new leader", TIMEOUT, || e2e::v2::try_put(server, "k", "value=v"));
@@ -155,17 +155,10 @@ fn watchers_receive_removals_that_a_snapshot_skipped() {
     assert_eq!(stream.index(), next, "the stream goes on");
 }
 
-/// Starts a cluster of a single member.
-fn single(label: &str) -> (Etcd, TempDir) {
-    let directory = TempDir::new(label);
-    let host = Addresses::new().claim();
-    let member = Etcd::builder(Program::Ours).member("m0", host, directory.path()).start();
-    (member, directory)
-}
-
 #[test]
 fn stopping_the_server_cuts_the_body() {
-    let (mut member, _directory) = single("v2-stop");
+    let sandbox = Sandbox::new("v2-stop");
+    let mut member = sandbox.single("m0").start();
     let index = put(member.client(), "past", "value=v");
     let targets = ["/k?wait=true", "/k?wait=true&stream=true"];
     let open = |target: &str| Poll::open(member.client(), target).expect("a watch");
@@ -187,15 +180,16 @@ fn ten_thousand_idle_long_polls_cost_little() {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).expect("the limit can be read");
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).expect("the limit can be raised");
     let polls = IDLE_POLLS.min(hard.saturating_sub(1_000));
-    let (member, _directory) = single("v2-idle");
+    let sandbox = Sandbox::new("v2-idle");
+    let member = sandbox.single("m0").start();
     let server = member.client();
     put(server, "warm", "value=v");
-    let before = resident_bytes(member.id());
+    let before = member.resident_bytes();
     let ask = |number| Poll::ask(server, &format!("/idle/{}?wait=true", number % 100));
     let asked: Vec<_> = (0..polls).map(|number| ask(number).expect("a connection")).collect();
     let mut open: Vec<Poll> =
         asked.into_iter().map(|stream| Poll::read_head(stream).expect("a head")).collect();
-    let grown = resident_bytes(member.id()).saturating_sub(before);
+    let grown = member.resident_bytes().saturating_sub(before);
     eprintln!("{polls} idle long-polls: {} bytes each", grown / polls);
     assert!(grown / polls < IDLE_POLL_BYTES, "{} bytes each", grown / polls);
     assert_eq!(watchers(server), polls);
@@ -212,18 +206,8 @@ fn ten_thousand_idle_long_polls_cost_little() {
     eventually("the watchers to be gone", TIMEOUT, || (watchers(server) == 0).then_some(()));
 }
 
-fn resident_bytes(process: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).expect("it runs");
-    let line = status.lines().find(|line| line.starts_with("VmRSS:")).expect("its memory");
-    let kib: u64 = line.split_whitespace().nth(1).expect("a size").parse().expect("a number");
-    kib * 1024
-}
-
 /// Returns the number of v2 watchers that a member has.
 #[track_caller]
 fn watchers(server: SocketAddr) -> u64 {
-    let text = http::get(server, "/metrics").expect("metrics").body;
-    let line = text.lines().find(|line| line.starts_with("etcd_debugging_store_watchers "));
-    let number = line.and_then(|line| line.split(' ').nth(1)).expect("the number of watchers");
-    number.parse().expect("a whole number")
+    metrics::value(server, "etcd_debugging_store_watchers")
 }

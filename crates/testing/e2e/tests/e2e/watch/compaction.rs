@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use e2e::logs::assert_no_panic;
-use e2e::v3::typed::{self, TXN_OPS};
+use e2e::v3::typed::{self, TXN_OPS, with_key};
 use e2e::v3::{Failure, Stream};
 use e2e::{Client, Sandbox, SetAtEnd};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
@@ -45,7 +45,7 @@ fn a_slow_watcher_reports_every_compacted_gap() {
     let etcd = place.single("c").set("unsafe-no-fsync", "true").start();
     let client = etcd.connect();
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
-    let first = client.try_put("w", value.clone()).expect("a put");
+    let first = client.put("w", value.clone());
     let newest = AtomicI64::new(first);
     let last = first + HISTORY;
     std::thread::scope(|scope| {
@@ -56,7 +56,7 @@ fn a_slow_watcher_reports_every_compacted_gap() {
             })
             .collect();
         for _ in 0..HISTORY {
-            let revision = client.try_put("w", value.clone()).expect("a put");
+            let revision = client.put("w", value.clone());
             newest.store(revision, Ordering::Relaxed);
             if revision % 500 == 0 {
                 client.compact(revision).expect("compact");
@@ -180,8 +180,7 @@ fn write_block(client: &Client, block: usize) -> i64 {
 fn compact_often(client: &Client, stop: &AtomicBool) -> usize {
     let (mut compactions, mut round) = (0, 0);
     while !stop.load(Ordering::Relaxed) {
-        let newest = RangeRequest { key: "none".into(), ..RangeRequest::default() };
-        let newest = client.range(&newest).expect("a read").header;
+        let newest = client.range(&with_key("none")).expect("a read").header;
         round += 1;
         let kept = if round % 4 == 0 { 0 } else { KEPT_REVISIONS };
         let compacted = client.compact(typed::revision(&newest) - kept);

@@ -7,21 +7,13 @@ use e2e::v3::{Received, Stream, TIMEOUT};
 use e2e::{Client, Cluster, Program};
 use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{
-    PutRequest, PutResponse, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
-};
+use proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
 use proto::mvccpb::KeyValue;
 
 const PODS: &[u8] = b"/registry/pods/";
 const PODS_END: &[u8] = b"/registry/pods0";
 /// Time without a response after which kube-apiserver repeats a progress request.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
-
-fn put(client: &Client, key: &[u8]) -> i64 {
-    let request = PutRequest { key: Bytes::copy_from_slice(key), ..PutRequest::default() };
-    let reply: PutResponse = client.unary("/etcdserverpb.KV/Put", &request).expect("put");
-    reply.header.expect("a header").revision
-}
 
 /// Opens a watch and immediately requests a progress notification for it.
 fn watch_and_ask(client: &Client, key: &[u8], range_end: &[u8], start_revision: i64) -> Stream {
@@ -84,14 +76,14 @@ fn read_until_progress(watch: &mut Stream, mut delivered: i64, revision: i64) ->
 fn progress_never_overtakes_the_events_before_it() {
     let cluster = Cluster::start("kubernetes-progress", Program::Ours, 1);
     let client = cluster.connect(0);
-    let first = put(&client, &[PODS, b"0"].concat());
+    let first = client.put([PODS, b"0"].concat(), "");
     for round in 0..20 {
         let mut last = first;
         // Each round watches from the first write of the test, so there are more and more past
         // events to send.
         let mut watch = watch_and_ask(&client, PODS, PODS_END, first);
         for number in 0..20 {
-            last = put(&client, &[PODS, format!("{number}").as_bytes()].concat());
+            last = client.put([PODS, format!("{number}").as_bytes()].concat(), "");
             ask(&watch);
         }
         let delivered = read_until_progress(&mut watch, first - 1, last);
@@ -107,7 +99,7 @@ fn a_new_watch_without_events_gets_progress_notifications() {
     let cluster = Cluster::start("kubernetes-quiet", Program::Ours, 1);
     let client = cluster.connect(0);
     for _ in 0..20 {
-        let revision = put(&client, b"/registry/leases/busy");
+        let revision = client.put(b"/registry/leases/busy", "");
         let mut watch = watch_and_ask(&client, PODS, PODS_END, revision);
         // There are no events in the watched range, so all revisions count as delivered.
         let _ = read_until_progress(&mut watch, revision, revision);

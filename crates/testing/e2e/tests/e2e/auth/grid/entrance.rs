@@ -8,7 +8,7 @@ use api::{Method, Shape};
 use e2e::http_stream::Next;
 use e2e::v3::json::{expand, parse};
 use e2e::v3::{Received, Stream};
-use e2e::{Api, Etcdctl, HttpStream, Identity, Process, Program, TIMEOUT, eventually, http};
+use e2e::{Etcdctl, HttpStream, Identity, Process, TIMEOUT, eventually, http};
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tls::Alpn;
 use tokio_tungstenite::tungstenite::{self, ClientRequestBuilder, Message, WebSocket};
@@ -153,7 +153,7 @@ impl Client {
 fn start_console(site: &Site, token: Option<&str>, identity: Option<&Identity>) -> Process {
     let scheme = if identity.is_some() { "https" } else { "http" };
     let endpoints = vec![format!("{scheme}://{}", site.member())];
-    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, endpoints);
+    let etcdctl = Etcdctl::ours(endpoints);
     let mut command = etcdctl.command(&["console", "--command-timeout=60s"]);
     command.args(token.map(|it| format!("--auth-jwt-token={it}")));
     if let Some(Identity { cert, key }) = identity {

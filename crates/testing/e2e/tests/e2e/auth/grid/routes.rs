@@ -125,8 +125,7 @@ fn the_grpc_proxy_lends_neither_a_renewed_certificate_nor_its_cache() {
     });
 
     identity.replace_with(&site.certificate("root", 1, None));
-    site.cluster.member_mut(0).kill9();
-    site.cluster.member_mut(0).restart();
+    site.cluster.member_mut(0).kill_and_restart();
     let response = read(&guest);
     assert!(!response["code"].is_null(), "{response}");
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use e2e::{
     Authority, Client, Cluster, Etcd, Identity, Program, Proxy, TIMEOUT, TempDir, eventually, http,
 };
-use rcgen::{CertificateRevocationListParams, DnType, RevokedCertParams, date_time_ymd};
+use rcgen::{DnType, date_time_ymd};
 use tls::{Alpn, ClientSettings};
 
 use crate::tls::tunnel::Tunnel;
@@ -35,7 +35,7 @@ impl Site {
     pub(crate) fn start(credential: Credential, token_ttl: Option<Duration>) -> Self {
         let files = TempDir::new("grid-files");
         let authority = Authority::new(files.path(), "ca");
-        write_crl(&authority, &files, u64::MAX);
+        authority.write_crl(&files.join("crl"), u64::MAX);
         let ttl = token_ttl.map_or(600, |it| it.as_secs());
         let jwt = format!("jwt,sign-method=HS256,ttl={ttl}s,priv-key={}", authority.ca.display());
         let cluster = Cluster::start_with("grid", &[Program::Ours], |_, spec| {
@@ -87,7 +87,7 @@ impl Site {
     }
 
     pub(crate) fn revoke_certificate(&self, serial: u64) {
-        write_crl(&self.authority, &self.files, serial);
+        self.authority.write_crl(&self.files.join("crl"), serial);
     }
 }
 
@@ -102,10 +102,8 @@ impl Proxies {
     pub(super) fn start(site: &Site, name: &str) -> Self {
         let cluster = &site.cluster;
         let identity = site.certificate(name, 1000, None);
-        let http = Etcd::builder(Program::Ours)
-            .member("proxy", cluster.addresses().claim(), cluster.directory().path())
-            .set("initial-cluster", format!("m0=http://{}", cluster.member(0).peer()))
-            .set("proxy", "on")
+        let http = cluster
+            .describe_v2_proxy()
             .set("cert-file", identity.cert.to_string_lossy())
             .set("key-file", identity.key.to_string_lossy())
             .set("trusted-ca-file", site.authority.ca.to_string_lossy())
@@ -130,24 +128,4 @@ pub(super) fn tunnel(to: SocketAddr, identity: &Identity, alpn: Alpn) -> Tunnel 
         ..ClientSettings::default()
     };
     Tunnel::new(*address.ip(), to, &settings, alpn)
-}
-
-fn write_crl(authority: &Authority, files: &TempDir, serial: u64) {
-    let past = date_time_ymd(2020, 1, 1);
-    let list = CertificateRevocationListParams {
-        this_update: past,
-        next_update: date_time_ymd(4000, 1, 1),
-        crl_number: serial.into(),
-        issuing_distribution_point: None,
-        revoked_certs: vec![RevokedCertParams {
-            serial_number: serial.into(),
-            revocation_time: past,
-            reason_code: None,
-            invalidity_date: None,
-        }],
-        key_identifier_method: rcgen::KeyIdMethod::Sha256,
-    };
-    let list = list.signed_by(authority.issuer()).expect("sign the CRL");
-    std::fs::write(files.join("next"), list.der()).expect("write the CRL");
-    std::fs::rename(files.join("next"), files.join("crl")).expect("replace the CRL");
 }

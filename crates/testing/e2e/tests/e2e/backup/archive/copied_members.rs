@@ -1,6 +1,6 @@
 //! A copy that archives to the original's URL neither damages, outvotes nor expires its history.
 
-use e2e::{Addresses, Operator, Program};
+use e2e::{Operator, Program};
 
 use super::s3::metric;
 
@@ -39,12 +39,7 @@ fn check(make_copy: &str) {
     site.while_paused(make_copy);
     let objects = "find $dir/$first/bases $dir/$first/entries -type f | sort | grep .";
     let before = site.ok(&format!("first=$(ls $dir); {objects}"));
-    let addresses = Addresses::new();
-    let spec = e2e::Etcd::builder(Program::Ours).member(
-        "copy",
-        addresses.claim(),
-        site.cluster.directory().path(),
-    );
+    let spec = site.cluster.describe_outsider("copy");
     let mut copy = spec
         .set("archive-url", site.ok("printf %s $ARCHIVE"))
         .set("archive-retention", "1s")
@@ -53,8 +48,7 @@ fn check(make_copy: &str) {
         "copy() {{ via {} \"$@\"; }}; copy put /k copy && retry copy archive base",
         copy.client_url()
     ));
-    copy.kill9();
-    copy.restart();
+    copy.kill_and_restart();
     site.ok("oldest=$(ls -d $dir/*/bases/* | tail -1)");
     site.wait_for("copy put /k copy; ls $oldest", "No such file");
     assert_eq!(site.ok(objects), before);

@@ -2,7 +2,7 @@
 
 #[cfg(feature = "slow")]
 use e2e::v3::json::parse;
-use e2e::{Addresses, Operator, Program};
+use e2e::{Operator, Program};
 
 fn site(label: &str) -> Operator {
     let mut site = Operator::archiving(label, &[Program::Ours], |spec| spec);
@@ -33,12 +33,7 @@ fn a_member_that_restarts_empty_neither_hides_nor_deletes_the_data() {
 fn a_drill_is_not_taken_for_the_cluster_and_a_second_restore_passes_its_revisions() {
     let mut site = site("histories-drill");
     site.ok("restore && etcdutl snapshot restore last.db --data-dir ../drill.etcd");
-    let addresses = Addresses::new();
-    let spec = e2e::Etcd::builder(Program::Ours).member(
-        "drill",
-        addresses.claim(),
-        site.cluster.directory().path(),
-    );
+    let spec = site.cluster.describe_outsider("drill");
     let drill = spec.set("archive-url", site.ok("printf %s $ARCHIVE")).start();
     site.ok(&format!("via {} put /k drill", drill.client_url()));
     site.wait_for("etcdutl archive list $ARCHIVE", "1000000003");
@@ -53,12 +48,7 @@ fn a_drill_is_not_taken_for_the_cluster_and_a_second_restore_passes_its_revision
 fn a_copy_that_advertises_the_same_address_gets_a_history_of_its_own() {
     let mut site = site("histories-copy");
     site.while_paused("cp -r ../m0.etcd ../copy.etcd");
-    let addresses = Addresses::new();
-    let spec = e2e::Etcd::builder(Program::Ours).member(
-        "copy",
-        addresses.claim(),
-        site.cluster.directory().path(),
-    );
+    let spec = site.cluster.describe_outsider("copy");
     let address = site.cluster.specs()[0].setting("initial-advertise-peer-urls").expect("a URL");
     let spec = spec.set("initial-advertise-peer-urls", address);
     let copy = spec.set("archive-url", site.ok("printf %s $ARCHIVE")).start();

@@ -1,20 +1,18 @@
 //! Reads the key file of an encrypted archive.
 
-use e2e::Program;
-
-use crate::cli::etcdutl::Site;
+use e2e::{Program, Sandbox};
 
 /// Generated for the tests.
 const KEY: &str = "AGE-SECRET-KEY-15PQTQZEGY2R4Z6SAJQC5MKUUCHCWETFXU78G4UP7JYFPM4VQSTDQW6DFG7";
 
 #[test]
 fn the_encoding_of_a_key_file_does_not_matter() {
-    let site = Site::new("etcdutl-identity");
-    let url = format!("file://{}", site.directory.path().display());
+    let sandbox = Sandbox::new("etcdutl-identity");
+    let url = format!("file://{}", sandbox.directory.path().display());
     // The key is read first. If it is accepted, the command reports that the archive is empty.
     let verify = |content: &[u8]| {
-        std::fs::write(site.directory.path().join("key.txt"), content).unwrap();
-        site.run(Program::OurEtcdutl, &["archive", "verify", &url, "--identity=key.txt"]).stderr
+        std::fs::write(sandbox.directory.path().join("key.txt"), content).unwrap();
+        sandbox.run(Program::OurEtcdutl, &["archive", "verify", &url, "--identity=key.txt"]).stderr
     };
     let accepted = verify(KEY.as_bytes());
     assert_ne!(verify(b"not a key"), accepted);

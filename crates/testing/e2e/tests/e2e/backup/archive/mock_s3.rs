@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use e2e::Addresses;
+use parking_lot::{Mutex, MutexGuard};
 
 const PAGE_NAMES: usize = 1_000;
 const TIME: &str = "Thu, 24 Dec 2026 17:59:00 GMT";
@@ -66,7 +67,7 @@ impl MockS3 {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no thread has panicked")
+        self.state.lock()
     }
 }
 
@@ -77,8 +78,8 @@ fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> 
     let [method, target, _] = head.first()?.split(' ').collect::<Vec<_>>().try_into().ok()?;
     let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
-    let mood = state.lock().ok()?.mood;
-    state.lock().ok()?.parts_begun += u64::from(method == "PUT" && target.contains("/part-"));
+    let mood = state.lock().mood;
+    state.lock().parts_begun += u64::from(method == "PUT" && target.contains("/part-"));
     // The length of the pieces in which a body moves, and the time that each takes.
     let pace = |length: usize| match mood {
         Mood::Slow(time) if target.contains("/part-") && length > 1_000 => {
@@ -95,7 +96,7 @@ fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> 
         e2e::simulate_latency(latency);
     }
     let is_flaky = mood == Mood::Flaky;
-    let mut state = state.lock().ok()?;
+    let mut state = state.lock();
     state.requests += 1;
     let name = target.strip_prefix("/backups/").unwrap_or_default();
     let lacking = state.required.filter(|(_, text)| !head.concat().contains(text));

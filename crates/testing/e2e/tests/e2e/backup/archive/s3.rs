@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use archive::{ArchivedEntry, History, Mark, Sealer, Seen, Segment, SegmentId};
-use e2e::{Cluster, Operator, Program, TIMEOUT, eventually, http};
+use e2e::{Cluster, Operator, Program, TIMEOUT, eventually, metrics};
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
 
@@ -27,8 +27,7 @@ pub(super) fn site(label: &str, endpoint: &str, options: &[(&str, &str)]) -> Ope
 }
 
 pub(super) fn metric(site: &Operator, name: &str) -> f64 {
-    let text = http::get(site.cluster.member(0).client(), "/metrics").expect("metrics").body;
-    text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).expect(name)
+    metrics::value(site.cluster.member(0).client(), name)
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use e2e::{Addresses, Process, Program, TIMEOUT, TempDir, eventually};
+use e2e::{Process, Program, Sandbox, TIMEOUT, eventually};
 
 const USERS: &str = r#"{"identities":[{"name":"test","actions":["Admin","Read","Write","List"],
     "credentials":[{"accessKey":"test","secretKey":"test-secret"}]}]}"#;
@@ -11,11 +11,11 @@ const CURL: &str = "curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user
 
 #[test]
 fn others_can_read_what_is_written_there() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("seaweedfs"));
-    let (host, folder) = (addresses.claim(), directory.path().display());
-    std::fs::write(directory.join("users.json"), USERS).expect("write");
+    let sandbox = Sandbox::new("seaweedfs");
+    let (host, folder) = (sandbox.addresses.claim(), sandbox.directory.path().display());
+    std::fs::write(sandbox.directory.join("users.json"), USERS).expect("write");
     let mut weed = Command::new(std::env::var_os("CLIENTS_SEAWEEDFS").expect("see .ci/run"));
-    weed.current_dir(directory.path()).args([
+    weed.current_dir(sandbox.directory.path()).args([
         "server",
         "-s3",
         "-s3.config=users.json",
@@ -30,10 +30,10 @@ fn others_can_read_what_is_written_there() {
     weed.args(
         ["-filer.localSocket", "-s3.localSocket"].map(|flag| format!("{flag}={folder}/{flag}")),
     );
-    let _server = Process::spawn("weed", weed, &directory.join("weed.log"));
+    let _server = Process::spawn("weed", weed, &sandbox.directory.join("weed.log"));
     let run = |line: String| {
         let mut command = Command::new("sh");
-        command.current_dir(directory.path()).args(["-c", &line]);
+        command.current_dir(sandbox.directory.path()).args(["-c", &line]);
         e2e::etcdctl::run(command, "", TIMEOUT)
     };
     let endpoint = format!("http://{host}:8333");

@@ -5,9 +5,9 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use e2e::{Exit, Program};
+use e2e::{Exit, Program, Sandbox, v2};
 
-use super::{Site, etcdctl, keys, put_v2};
+use crate::backup::keys;
 
 /// User and group of the server.
 const SERVER: (u32, u32) = (65534, 65533);
@@ -35,18 +35,21 @@ fn assert_of_server(dir: &Path, words: &str) {
 
 #[test]
 fn what_root_writes_belongs_to_the_user_of_the_server() {
-    let site = Site::new("etcdutl-owners");
-    let mut etcd = site.describe(Program::Ours, "m").start();
-    let _ = etcdctl(&etcd, &["put", "k", "v"]);
-    put_v2(&etcd, "/old");
-    let _ =
-        etcdctl(&etcd, &["snapshot", "save", &site.directory.join("saved.db").to_string_lossy()]);
+    let sandbox = Sandbox::new("etcdutl-owners");
+    let mut etcd = sandbox.member_with_v2(Program::Ours, "m").start();
+    etcd.etcdctl().ok(&["put", "k", "v"]);
+    v2::put(etcd.client(), "old", "value=v");
+    let _ = etcd.etcdctl().ok(&[
+        "snapshot",
+        "save",
+        &sandbox.directory.join("saved.db").to_string_lossy(),
+    ]);
     etcd.terminate();
     for dir in ["volume/lost+found", "var"] {
-        std::fs::create_dir_all(site.directory.join(dir)).expect("mkdir");
+        std::fs::create_dir_all(sandbox.directory.join(dir)).expect("mkdir");
     }
-    ["m.etcd", "volume", "var"].iter().for_each(|dir| give_to_server(&site.directory.join(dir)));
-    let db = site.directory.join("m.etcd/member/snap/db");
+    ["m.etcd", "volume", "var"].iter().for_each(|dir| give_to_server(&sandbox.directory.join(dir)));
+    let db = sandbox.directory.join("m.etcd/member/snap/db");
     std::fs::set_permissions(&db, PermissionsExt::from_mode(0o640)).expect("chmod");
     for (words, dirs) in [
         ("defrag --data-dir=m.etcd", &["m.etcd"][..]),
@@ -57,9 +60,9 @@ fn what_root_writes_belongs_to_the_user_of_the_server() {
         ("v2-to-v3 --data-dir=b/1 --wal-dir=log", &["b", "log"]),
         ("migrate --data-dir=m.etcd --target-version=3.6 --force", &["m.etcd"]),
     ] {
-        let done = site.run(Program::OurEtcdutl, &words.split(' ').collect::<Vec<_>>());
+        let done = sandbox.run(Program::OurEtcdutl, &words.split(' ').collect::<Vec<_>>());
         assert_eq!(done.exit, Exit::Code(0), "{words}: {done:?}");
-        dirs.iter().for_each(|dir| assert_of_server(&site.directory.join(dir), words));
+        dirs.iter().for_each(|dir| assert_of_server(&sandbox.directory.join(dir), words));
     }
     assert_eq!(db.metadata().expect("the database").mode() & 0o777, 0o640);
 }
@@ -75,11 +78,14 @@ impl Drop for Mounts {
 
 #[test]
 fn the_tools_write_into_mount_points() {
-    let site = Site::new("etcdutl-mounts");
-    let mut etcd = site.describe(Program::Ours, "m").start();
-    let _ = etcdctl(&etcd, &["put", "k", "v"]);
-    let _ =
-        etcdctl(&etcd, &["snapshot", "save", &site.directory.join("saved.db").to_string_lossy()]);
+    let sandbox = Sandbox::new("etcdutl-mounts");
+    let mut etcd = sandbox.member_with_v2(Program::Ours, "m").start();
+    etcd.etcdctl().ok(&["put", "k", "v"]);
+    let _ = etcd.etcdctl().ok(&[
+        "snapshot",
+        "save",
+        &sandbox.directory.join("saved.db").to_string_lossy(),
+    ]);
     etcd.terminate();
     for words in [
         "snapshot restore saved.db --data-dir=n.etcd",
@@ -87,16 +93,17 @@ fn the_tools_write_into_mount_points() {
         "backup --data-dir=m.etcd --backup-dir=n.etcd --with-v3",
     ] {
         let dirs = ["n.etcd", "n.etcd/member", "n.etcd/member/snap", "n.etcd/member/wal"];
-        let mounts = Mounts(dirs.map(|dir| site.directory.join(dir)).into());
+        let mounts = Mounts(dirs.map(|dir| sandbox.directory.join(dir)).into());
         for dir in &mounts.0 {
             std::fs::create_dir_all(dir).expect("a mount point");
             let mount = Command::new("mount").args(["-t", "tmpfs", "tmpfs"]).arg(dir).status();
             assert!(mount.expect("start mount").success());
             std::fs::create_dir(dir.join("lost+found")).expect("mkdir");
         }
-        let done = site.run(Program::OurEtcdutl, &words.split(' ').collect::<Vec<_>>());
+        let done = sandbox.run(Program::OurEtcdutl, &words.split(' ').collect::<Vec<_>>());
         assert_eq!(done.exit, Exit::Code(0), "{words}: {done:?}");
-        let mut etcd = site.describe(Program::Ours, "n").set("force-new-cluster", "true").start();
+        let mut etcd =
+            sandbox.member_with_v2(Program::Ours, "n").set("force-new-cluster", "true").start();
         assert_eq!(keys(&etcd).1, 1, "{words}");
         etcd.terminate();
     }

@@ -5,9 +5,7 @@ use std::io::Read as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, Stdio};
 
-use e2e::{Exit, Program};
-
-use super::{Site, etcdctl, put_v2};
+use e2e::{Exit, Program, Sandbox, v2};
 
 #[test]
 fn a_closed_pipe_is_no_panic() {
@@ -29,14 +27,14 @@ fn a_closed_pipe_is_no_panic() {
 
 #[test]
 fn a_backup_is_summed_up_and_can_be_moved_to_v3() {
-    let site = Site::new("etcdutl-backup");
-    let mut etcd = site.describe(Program::Ours, "m").start();
+    let sandbox = Sandbox::new("etcdutl-backup");
+    let mut etcd = sandbox.member_with_v2(Program::Ours, "m").start();
     for number in 0..40 {
-        let _ = etcdctl(&etcd, &["put", &format!("k{number}"), "v"]);
+        etcd.etcdctl().ok(&["put", &format!("k{number}"), "v"]);
     }
-    put_v2(&etcd, "/old/key");
+    v2::put(etcd.client(), "old/key", "value=v");
     let flags = ["--data-dir=m.etcd", "--backup-dir=b", "--with-v3=false"];
-    let done = site.run(Program::OurEtcdutl, &[&["backup"], &flags[..]].concat());
+    let done = sandbox.run(Program::OurEtcdutl, &[&["backup"], &flags[..]].concat());
     assert_eq!(done.exit, Exit::Code(0), "{done:?}");
     let lines: Vec<&str> = done.stderr.lines().filter_map(|line| line.get(27..)).collect();
     assert!(lines.len() <= 5, "{done:?}");
@@ -47,13 +45,13 @@ fn a_backup_is_summed_up_and_can_be_moved_to_v3() {
         "{last}"
     );
 
-    let moved = site.run(Program::OurEtcdutl, &["v2-to-v3", "--data-dir=b"]).success();
+    let moved = sandbox.run(Program::OurEtcdutl, &["v2-to-v3", "--data-dir=b"]).success();
     assert!(moved.contains("written: 1 in 1 transactions\n"), "{moved}");
-    let spec = etcd.spec().clone().set("data-dir", site.directory.join("b").to_string_lossy());
+    let spec = etcd.spec().clone().set("data-dir", sandbox.directory.join("b").to_string_lossy());
     etcd.terminate();
     for is_forced in ["true", "false"] {
         let mut restored = spec.clone().set("force-new-cluster", is_forced).start();
-        assert_eq!(etcdctl(&restored, &["get", "/old/key"]), "/old/key\nv\n");
+        assert_eq!(restored.etcdctl().ok(&["get", "/old/key"]), "/old/key\nv\n");
         restored.terminate();
     }
 }
@@ -63,11 +61,11 @@ fn a_backup_is_summed_up_and_can_be_moved_to_v3() {
 #[cfg(feature = "real")]
 #[test]
 fn the_same_as_the_tool_of_go() {
-    let site = Site::new("etcdutl-words");
-    let mut etcd = site.describe(Program::GoEtcd351, "m").start();
-    let _ = etcdctl(&etcd, &["put", "a", "b"]);
-    let path = |name: &str| site.directory.join(name);
-    let _ = etcdctl(&etcd, &["snapshot", "save", &path("saved.db").to_string_lossy()]);
+    let sandbox = Sandbox::new("etcdutl-words");
+    let mut etcd = sandbox.member_with_v2(Program::GoEtcd351, "m").start();
+    etcd.etcdctl().ok(&["put", "a", "b"]);
+    let path = |name: &str| sandbox.directory.join(name);
+    etcd.etcdctl().ok(&["snapshot", "save", &path("saved.db").to_string_lossy()]);
     etcd.terminate();
     let mut bytes = std::fs::read(path("saved.db")).expect("read the file");
     std::fs::write(path("raw.db"), &bytes[..bytes.len() - 32]).expect("write a file");
@@ -108,13 +106,13 @@ fn the_same_as_the_tool_of_go() {
     ] {
         let words: Vec<&str> = line.split(' ').collect();
         let [ours, theirs] = [Program::OurEtcdutl, Program::GoEtcdutl351].map(|tool| {
-            let done = site.run(tool, &words);
+            let done = sandbox.run(tool, &words);
             let _ = std::fs::remove_dir_all(path("new"));
             (done.exit, done.stdout, said(&done.stderr))
         });
         assert_eq!(ours, theirs, "{line}");
     }
-    let version = site.run(Program::OurEtcdutl, &["version"]).success();
+    let version = sandbox.run(Program::OurEtcdutl, &["version"]).success();
     assert!(version.starts_with("etcdutl version: 3.7."), "{version}");
     assert!(version.ends_with("\nAPI version: 3.7\n"), "{version}");
 }

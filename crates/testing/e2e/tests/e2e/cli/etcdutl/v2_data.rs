@@ -1,13 +1,15 @@
 //! `check v2store`, and the advice of `v2-to-v3` about users.
 
-use e2e::{Api, Cluster, Etcdctl, Exit, Program, http};
+use e2e::{Cluster, Etcdctl, Exit, Program, http};
 
 #[test]
 fn v2_data_is_found_and_its_migration_names_the_missing_user() {
-    let cluster = Cluster::start_with("v2store", &[Program::Ours], |_, spec| {
-        spec.set("v2-deprecation", "write-only-skip-check")
-    });
-    let tool = Etcdctl::new(Program::OurEtcdutl, Api::V3, Vec::new());
+    let cluster = Cluster::with_options(
+        "v2store",
+        &[Program::Ours],
+        &[("v2-deprecation", "write-only-skip-check")],
+    );
+    let tool = Etcdctl::offline(Program::OurEtcdutl);
     let directory = format!("--data-dir={}", cluster.specs()[0].data_dir().display());
     let check = || tool.run(&["check", "v2store", &directory]);
     assert!(check().success().starts_with("No custom content found"));
@@ -15,9 +17,9 @@ fn v2_data_is_found_and_its_migration_names_the_missing_user() {
     let found = check();
     assert!(found.exit == Exit::Code(1) && found.stderr.contains("WAL records"), "{found:?}");
 
-    let client = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
-    drop(client.run(&["user", "add", "root:pw"]).success());
-    drop(client.run(&["auth", "enable"]).success());
+    let client = cluster.etcdctl();
+    drop(client.ok(&["user", "add", "root:pw"]));
+    drop(client.ok(&["auth", "enable"]));
     let line = [
         "v2-to-v3",
         "--endpoints",
@@ -26,5 +28,5 @@ fn v2_data_is_found_and_its_migration_names_the_missing_user() {
         "--target-user=root:pw",
     ];
     assert!(tool.run(&line[..4]).stderr.contains("--target-user"));
-    drop(tool.run(&line).success());
+    drop(tool.ok(&line));
 }

@@ -5,11 +5,12 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::thread;
 
 use e2e::Addresses;
+use parking_lot::Mutex;
 
 /// Size of the read buffer, larger than any reply in the scenarios.
 const READ_BYTES: usize = 1 << 16;
@@ -62,7 +63,7 @@ impl Proxy {
 
     /// Sets the change that the proxy makes from now on. With `None`, it changes nothing.
     pub(super) fn mutate(&self, mutation: Option<Mutation>) {
-        *self.state.mutation.lock().expect("no holder panics") = mutation;
+        *self.state.mutation.lock() = mutation;
         self.state.hits.store(0, Ordering::Relaxed);
     }
 
@@ -102,7 +103,7 @@ fn copy(mut from: TcpStream, mut to: TcpStream, change: impl Fn(&mut [u8])) {
 
 impl State {
     fn change(&self, chunk: &mut [u8]) {
-        let Some(mutation) = *self.mutation.lock().expect("no holder panics") else { return };
+        let Some(mutation) = *self.mutation.lock() else { return };
         let starts = 0..chunk.len();
         let found: Vec<usize> =
             starts.filter(|start| chunk[*start..].starts_with(mutation.near)).collect();

@@ -2,14 +2,12 @@
 //! every field, even those that our generated Rust types do not have.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+
+use prost::encoding::decode_varint;
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
 use super::reply::{Reply, readable};
 
-const FILES: [&str; 2] = [
-    include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../base/proto/proto/mvcc.proto")),
-    include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../base/proto/proto/rpc.proto")),
-];
 /// Fields with IDs of the cluster and the member. They differ between servers, so the tests only
 /// compare whether they are present.
 const IDS: [&str; 2] = ["cluster_id", "member_id"];
@@ -25,124 +23,58 @@ fn snake_case(name: &str) -> String {
     letters.flat_map(spell).collect()
 }
 
-/// A field of a protobuf message.
-#[derive(Clone, Debug)]
-struct Field {
-    name: String,
-    kind: String,
-    is_repeated: bool,
+/// Finds a method by its path, such as `/etcdserverpb.KV/Put`.
+pub(super) fn method(path: &str) -> Option<MethodDescriptor> {
+    let (service, name) = path.strip_prefix('/')?.split_once('/')?;
+    api::descriptors().get_service_by_name(service)?.methods().find(|it| it.name() == name)
 }
 
-/// All protobuf messages with their fields, and all gRPC methods with their request and reply
-/// types.
-#[derive(Debug, Default)]
-pub(super) struct Schema {
-    messages: BTreeMap<String, BTreeMap<u64, Field>>,
-    methods: BTreeMap<String, (String, String)>,
+/// Converts an encoded message of `etcdserverpb` to named fields. Malformed bytes become a single
+/// field.
+pub(super) fn take_apart(message: &str, bytes: &[u8]) -> Reply {
+    let message = api::descriptors().get_message_by_name(&format!("etcdserverpb.{message}"));
+    let mut reply = Reply::default();
+    if message.and_then(|message| walk(&message, bytes, "", &mut reply)).is_none() {
+        reply.set("(not decoded)", readable(bytes));
+    }
+    reply
 }
 
-impl Schema {
-    /// The schema of the v3 API, read from our `.proto` files.
-    pub(super) fn get() -> &'static Self {
-        static SCHEMA: OnceLock<Schema> = OnceLock::new();
-        SCHEMA.get_or_init(|| {
-            let mut schema = Schema::default();
-            for file in FILES {
-                schema.read(file);
+/// Formats an encoded request on one line, such as `Put{key:a,lease:7}`.
+pub(super) fn line(path: &str, bytes: &[u8]) -> String {
+    let Some(method) = method(path) else { return format!("{path}{{{}}}", readable(bytes)) };
+    let fields = take_apart(method.input().name(), bytes).to_string();
+    let fields: Vec<String> =
+        fields.lines().map(|line| line.trim().replacen(": ", ":", 1)).collect();
+    format!("{}{{{}}}", method.name(), fields.join(", "))
+}
+
+fn walk(message: &MessageDescriptor, mut rest: &[u8], path: &str, reply: &mut Reply) -> Option<()> {
+    let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
+    while !rest.is_empty() {
+        let (number, value) = read_field(&mut rest)?;
+        let count = counts.entry(number).or_default();
+        let field = message.get_field(number.try_into().ok()?);
+        let at = match &field {
+            Some(it) if it.is_list() => format!("{path}{}[{count:03}]", snake_case(it.name())),
+            Some(it) => format!("{path}{}", snake_case(it.name())),
+            None => format!("{path}#{number}[{count:03}]"),
+        };
+        *count += 1;
+        match value {
+            Value::Number(number) => {
+                reply.set(at, field.map_or_else(|| number.to_string(), |it| shown(&it, number)));
             }
-            schema
-        })
-    }
-
-    /// The request and reply types of a method such as `/etcdserverpb.KV/Put`.
-    pub(super) fn method(&self, path: &str) -> Option<(&str, &str)> {
-        let (request, reply) = self.methods.get(path)?;
-        Some((request, reply))
-    }
-
-    /// Converts an encoded message to named fields. Malformed bytes become a single field.
-    pub(super) fn take_apart(&self, message: &str, bytes: &[u8]) -> Reply {
-        let mut reply = Reply::default();
-        if self.walk(message, bytes, "", &mut reply).is_none() {
-            reply.set("(not decoded)", readable(bytes));
-        }
-        reply
-    }
-
-    /// Formats an encoded request on one line, such as `Put{key:a,lease:7}`.
-    pub(super) fn line(&self, path: &str, bytes: &[u8]) -> String {
-        let name = path.rsplit('/').next().unwrap_or(path);
-        match self.method(path) {
-            Some((request, _)) => {
-                let fields = self.take_apart(request, bytes).to_string();
-                let fields: Vec<String> =
-                    fields.lines().map(|line| line.trim().replacen(": ", ":", 1)).collect();
-                format!("{name}{{{}}}", fields.join(", "))
-            }
-            None => format!("{path}{{{}}}", readable(bytes)),
-        }
-    }
-
-    fn read(&mut self, file: &str) {
-        let (mut message, mut service) = (String::new(), String::new());
-        for line in file.lines() {
-            let words: Vec<&str> =
-                line.split([' ', '(', ')', ';', '{']).filter(|word| !word.is_empty()).collect();
-            match words.as_slice() {
-                ["message", name, ..] => message = (*name).to_owned(),
-                ["service", name, ..] => service = (*name).to_owned(),
-                ["rpc", name, rest @ ..] => {
-                    let names: Vec<&&str> =
-                        rest.iter().filter(|word| !["stream", "returns"].contains(word)).collect();
-                    let both = (names[0].to_string(), names[1].to_string());
-                    self.methods.insert(format!("/etcdserverpb.{service}/{name}"), both);
+            Value::Bytes(bytes) => match field.map(|it| it.kind()) {
+                Some(Kind::Message(inner)) => {
+                    reply.set(at.clone(), "{}");
+                    walk(&inner, bytes, &format!("{at}."), reply)?;
                 }
-                ["repeated", kind, name, "=", number, ..] => {
-                    self.field(&message, kind, name, number, true);
-                }
-                [kind, name, "=", number, ..] => self.field(&message, kind, name, number, false),
-                [] | [_, ..] => {}
-            }
+                _ => reply.set(at, format!("\"{}\"", readable(bytes))),
+            },
         }
     }
-
-    fn field(&mut self, message: &str, kind: &str, name: &str, number: &str, is_repeated: bool) {
-        let number = number.parse().expect("a number of a field");
-        let kind = kind.rsplit('.').next().unwrap_or(kind).to_owned();
-        let field = Field { name: snake_case(name), kind, is_repeated };
-        self.messages.entry(message.to_owned()).or_default().insert(number, field);
-    }
-
-    fn walk(&self, message: &str, bytes: &[u8], path: &str, reply: &mut Reply) -> Option<()> {
-        let nothing = BTreeMap::new();
-        let fields = self.messages.get(message).unwrap_or(&nothing);
-        let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
-        let mut rest = bytes;
-        while !rest.is_empty() {
-            let (number, value) = read_field(&mut rest)?;
-            let count = counts.entry(number).or_default();
-            let at = match fields.get(&number) {
-                Some(field) if field.is_repeated => format!("{path}{}[{count:03}]", field.name),
-                Some(field) => format!("{path}{}", field.name),
-                None => format!("{path}#{number}[{count:03}]"),
-            };
-            *count += 1;
-            let field = fields.get(&number);
-            match value {
-                Value::Number(number) => {
-                    reply.set(at, field.map_or_else(|| number.to_string(), |f| shown(f, number)));
-                }
-                Value::Bytes(bytes) => match field {
-                    Some(field) if self.messages.contains_key(&field.kind) => {
-                        reply.set(at.clone(), "{}");
-                        self.walk(&field.kind, bytes, &format!("{at}."), reply)?;
-                    }
-                    _ => reply.set(at, format!("\"{}\"", readable(bytes))),
-                },
-            }
-        }
-        Some(())
-    }
+    Some(())
 }
 
 enum Value<'a> {
@@ -151,11 +83,11 @@ enum Value<'a> {
 }
 
 fn read_field<'a>(rest: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
-    let tag = varint(rest)?;
+    let tag = decode_varint(rest).ok()?;
     let value = match tag & 7 {
-        0 => Value::Number(varint(rest)?),
+        0 => Value::Number(decode_varint(rest).ok()?),
         2 => {
-            let length = usize::try_from(varint(rest)?).ok()?;
+            let length = usize::try_from(decode_varint(rest).ok()?).ok()?;
             let (bytes, after) = rest.split_at_checked(length)?;
             *rest = after;
             Value::Bytes(bytes)
@@ -165,26 +97,13 @@ fn read_field<'a>(rest: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
     Some((tag >> 3, value))
 }
 
-fn varint(rest: &mut &[u8]) -> Option<u64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let (byte, after) = rest.split_first()?;
-        *rest = after;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some(value);
-        }
-    }
-    None
-}
-
 /// Formats a decoded number according to the type of its field.
-fn shown(field: &Field, number: u64) -> String {
-    if IDS.contains(&field.name.as_str()) || field.name == TERM {
+fn shown(field: &FieldDescriptor, number: u64) -> String {
+    if IDS.contains(&field.name()) || field.name() == TERM {
         return "(set)".to_owned();
     }
-    match field.kind.as_str() {
-        "uint64" | "uint32" | "bool" => number.to_string(),
+    match field.kind() {
+        Kind::Uint64 | Kind::Uint32 | Kind::Bool => number.to_string(),
         _ => number.cast_signed().to_string(),
     }
 }
@@ -197,22 +116,21 @@ mod tests {
 
     #[test]
     fn messages_are_decoded_to_fields() {
-        let schema = Schema::get();
         let put = PutRequest { key: "k\0".into(), lease: -7, ..PutRequest::default() };
-        let line = schema.line("/etcdserverpb.KV/Put", &put.encode_to_vec());
-        assert_eq!(line, r#"Put{key:"k\x00", lease:-7}"#);
+        let put = line("/etcdserverpb.KV/Put", &put.encode_to_vec());
+        assert_eq!(put, r#"Put{key:"k\x00", lease:-7}"#);
         let grant = LeaseGrantRequest { ttl: 5, id: 0 }.encode_to_vec();
-        assert_eq!(schema.line("/etcdserverpb.Lease/LeaseGrant", &grant), "LeaseGrant{ttl:5}");
+        assert_eq!(line("/etcdserverpb.Lease/LeaseGrant", &grant), "LeaseGrant{ttl:5}");
         let header = ResponseHeader { cluster_id: 5, revision: 9, ..ResponseHeader::default() };
         let pair = proto::mvccpb::KeyValue { key: "a".into(), ..Default::default() };
         let kvs = vec![proto::StoredKeyValue(pair.encode_to_vec().into())];
         let reply = RangeResponse { header: Some(header), kvs, count: 1, more: true };
-        let apart = schema.take_apart("RangeResponse", &reply.encode_to_vec());
+        let apart = take_apart("RangeResponse", &reply.encode_to_vec());
         assert_eq!(apart.get("header.cluster_id"), Some("(set)"));
         assert_eq!(apart.number("header.revision"), 9);
         assert_eq!(apart.get("kvs[000].key"), Some("\"a\""));
         assert_eq!(apart.get("more"), Some("1"));
-        assert_eq!(schema.line("/no/Method", b"\xff"), r"/no/Method{\xff}");
-        assert!(schema.take_apart("RangeResponse", b"\x0a\xff").get("(not decoded)").is_some());
+        assert_eq!(line("/no/Method", b"\xff"), r"/no/Method{\xff}");
+        assert!(take_apart("RangeResponse", b"\x0a\xff").get("(not decoded)").is_some());
     }
 }

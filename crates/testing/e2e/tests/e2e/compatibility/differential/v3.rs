@@ -21,9 +21,8 @@ use proto::etcdserverpb::{
 
 use super::reply::{Reply, readable};
 use super::run::Side;
-use super::schema::Schema;
-use super::v3_ties;
 use super::v3_watch::{self, Oracle, Streams};
+use super::{schema, v3_ties};
 
 pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
@@ -62,9 +61,8 @@ pub(super) enum Operation {
 
 impl fmt::Display for Operation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let schema = Schema::get();
         match self {
-            Self::Call { path, request } => formatter.write_str(&schema.line(path, request)),
+            Self::Call { path, request } => formatter.write_str(&schema::line(path, request)),
             Self::Raw { path, body, content_type } => {
                 write!(formatter, "Raw {path} {content_type} {}", readable(body))
             }
@@ -73,14 +71,14 @@ impl fmt::Display for Operation {
                 write!(
                     formatter,
                     "stream {stream} {}",
-                    schema.line(WATCH, &request.encode_to_vec())
+                    schema::line(WATCH, &request.encode_to_vec())
                 )
             }
             Self::WatchBroken { bytes } => write!(formatter, "Watch broken {}", readable(bytes)),
             Self::WatchRefused { create } => {
                 let union = Some(RequestUnion::CreateRequest(create.clone()));
                 let message = WatchRequest { request_union: union }.encode_to_vec();
-                write!(formatter, "refused {}", schema.line(WATCH, &message))
+                write!(formatter, "refused {}", schema::line(WATCH, &message))
             }
             Self::HalfClose { stream } => write!(formatter, "stream {stream} half-close"),
             Self::Close { stream } => write!(formatter, "stream {stream} close"),
@@ -118,9 +116,9 @@ impl Server {
             Err(failure) => reply.set("failure", failure.message),
             Ok(raw) => {
                 reply.set("status", raw.status.to_string());
-                match (raw.body.split_at_checked(FRAME_HEADER_BYTES), Schema::get().method(path)) {
-                    (Some((_, message)), Some((_, name))) => {
-                        reply.merge("body.", Schema::get().take_apart(name, message));
+                match (raw.body.split_at_checked(FRAME_HEADER_BYTES), schema::method(path)) {
+                    (Some((_, message)), Some(method)) => {
+                        reply.merge("body.", schema::take_apart(method.output().name(), message));
                     }
                     _ => reply.set("body", readable(&raw.body)),
                 }
@@ -145,7 +143,7 @@ impl Server {
         for number in 0.. {
             match stream.receive(TIMEOUT) {
                 Received::Message(bytes) => {
-                    let one = Schema::get().take_apart("LeaseKeepAliveResponse", &bytes);
+                    let one = schema::take_apart("LeaseKeepAliveResponse", &bytes);
                     reply.merge(&format!("answer[{number}]."), one);
                 }
                 other => {
@@ -184,7 +182,7 @@ impl Server {
         ]) {
             match received {
                 Received::Message(bytes) => {
-                    let response = Schema::get().take_apart("WatchResponse", &bytes);
+                    let response = schema::take_apart("WatchResponse", &bytes);
                     self.oracle.saw_revision(response.number("header.revision"));
                     reply.merge(&format!("{name}."), response);
                 }
@@ -223,11 +221,10 @@ impl Side for Server {
 
 /// Converts the outcome of a call to fields: those of the response, or those of the error.
 fn outcome_of(path: &str, request: &Bytes, outcome: Result<Bytes, Failure>) -> Reply {
-    let schema = Schema::get();
     let mut reply = match outcome {
         Ok(bytes) => {
-            let message = schema.method(path).map_or("", |(_, reply)| reply);
-            schema.take_apart(message, &bytes)
+            let message = schema::method(path).map(|it| it.output().name().to_owned());
+            schema::take_apart(&message.unwrap_or_default(), &bytes)
         }
         Err(failure) => {
             let mut reply = Reply::default();

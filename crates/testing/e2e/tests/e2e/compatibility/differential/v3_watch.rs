@@ -19,7 +19,7 @@ use proto::mvccpb::KeyValue;
 use proto::mvccpb::event::EventType;
 
 use super::reply::Reply;
-use super::schema::Schema;
+use super::schema;
 use super::v3::{ByNumber, end_of, open};
 
 /// Maximum time to wait for a response.
@@ -358,7 +358,7 @@ struct Answers {
 
 impl Answers {
     fn add(&mut self, response: &WatchResponse, bytes: &Bytes, watcher: Option<&Watcher>) {
-        let apart = Schema::get().take_apart("WatchResponse", bytes);
+        let apart = schema::take_apart("WatchResponse", bytes);
         let id = response.watch_id;
         if id == NO_WATCHER && !response.created && !response.canceled && response.events.is_empty()
         {

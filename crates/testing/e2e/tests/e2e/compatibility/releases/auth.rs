@@ -3,7 +3,7 @@
 use e2e::membership::{add_and_promote, move_leader};
 use e2e::{Client, Program, TIMEOUT, eventually};
 
-use super::{assert_equal_hashes, start, start_settled, start_with, swap};
+use super::{assert_equal_hashes, start_settled, start_with, swap};
 
 for_releases!(tokens_and_promotions_work_through_either_member);
 for_releases!(signed_tokens_are_accepted_by_either_member: go_35 = GoEtcd351, go_37 = GoEtcd37);
@@ -41,7 +41,7 @@ fn enable_auth(members: &[Client], through: usize) -> Vec<Client> {
 
 fn tokens_and_promotions_work_through_either_member(go: Program) {
     let leader = usize::from(matches!(go, Program::GoEtcd34 | Program::GoEtcd36));
-    let mut cluster = start("release-auth", &[Program::Ours, go]);
+    let mut cluster = start_with("release-auth", &[Program::Ours, go], &[]);
     let members = cluster.connect_all();
     move_leader(&members, leader);
     members[0].add_user("ann");

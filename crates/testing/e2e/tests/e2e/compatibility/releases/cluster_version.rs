@@ -2,11 +2,11 @@
 
 use e2e::Program;
 
-use super::{join, start, wait_cluster_version};
+use super::{join, start_with, wait_cluster_version};
 
 #[test]
 fn a_cancellation_through_go_restores_the_version() {
-    let mut cluster = start("release-cancel", &[Program::Ours]);
+    let mut cluster = start_with("release-cancel", &[Program::Ours], &[]);
     let etch = cluster.connect(0);
     etch.ok("etch/raise-version", r#"{"version":"3.7"}"#);
     join(&mut cluster, 0, Program::GoEtcd37);
@@ -18,7 +18,7 @@ fn a_cancellation_through_go_restores_the_version() {
 
 #[test]
 fn etcd_3_5_joins_after_a_lowering_and_prevents_the_next() {
-    let mut cluster = start("release-lowered", &[Program::Ours]);
+    let mut cluster = start_with("release-lowered", &[Program::Ours], &[]);
     let etch = cluster.connect(0);
     etch.ok("etch/raise-version", r#"{"version":"3.6"}"#);
     etch.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.5"}"#);

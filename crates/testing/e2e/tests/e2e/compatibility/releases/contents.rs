@@ -4,7 +4,7 @@ use e2e::v3::json::{expand, number, parse};
 use e2e::{Client, Etcd, http};
 use serde_json::{Value, json};
 
-use super::{put, v2};
+use super::v2;
 
 /// Enough writes to make a member with `SHORT_LOG` save a snapshot.
 const WRITES: usize = 130;
@@ -62,7 +62,7 @@ pub(super) fn write(member: &Etcd, tag: &str, with_v2: bool) -> Contents {
     if with_v2 {
         write_v2(member, tag);
     } else {
-        (0..WRITES).for_each(|number| put(&caller, &format!("{tag}/e{}", number % 10), "v"));
+        (0..WRITES).for_each(|number| _ = caller.put(format!("{tag}/e{}", number % 10), "v"));
     }
     write_v3(&caller, tag);
     let contents = Contents::of(member);
@@ -77,7 +77,7 @@ pub(super) fn write(member: &Etcd, tag: &str, with_v2: bool) -> Contents {
 /// and a compaction in the middle.
 fn write_v3(caller: &Client, tag: &str) {
     let call = |name, request: &str| caller.ok(name, request.replace('@', tag));
-    (0..8).for_each(|it| put(caller, &format!("{tag}/k{it}"), &format!("value {it}")));
+    (0..8).for_each(|it| _ = caller.put(format!("{tag}/k{it}"), format!("value {it}")));
     call("kv/deleterange", r#"{"key":`@/k1`}"#);
     call("kv/deleterange", r#"{"key":`@/k2`,"range_end":`@/k5`}"#);
     call("kv/put", r#"{"key":`@/k1`,"value":`again`}"#);
@@ -86,7 +86,7 @@ fn write_v3(caller: &Client, tag: &str) {
         {"request_put":{"key":`@/t1`,"value":`a`}},{"request_put":{"key":`@/t2`,"value":`b`}},
         {"request_delete_range":{"key":`@/k6`}},{"request_range":{"key":`@/k1`}}]}"#;
     assert_eq!(call("kv/txn", txn)["succeeded"], true);
-    [1, 3, 7].iter().for_each(|it| put(caller, &format!("{tag}/k{it}"), "over\nwritten"));
+    [1, 3, 7].iter().for_each(|it| _ = caller.put(format!("{tag}/k{it}"), "over\nwritten"));
     caller.ok("kv/compaction", json!({"revision": middle, "physical": true}));
     call("kv/deleterange", r#"{"key":`@/k7`}"#);
     // The lease may exist already.

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::contents::{self, Contents};
 use super::{
-    SHORT_LOG, add_learner, assert_equal_hashes, etcdutl, get, has_v2, join, name_of, on_copy, put,
-    start, start_settled, start_with, swap, v2, wait_cluster_version, with_program,
+    SHORT_LOG, add_learner, assert_equal_hashes, etcdutl, has_v2, join, name_of, on_copy,
+    start_settled, start_with, swap, v2, wait_cluster_version, with_program,
 };
 
 for_releases!(to_ours_and_on);
@@ -90,9 +90,9 @@ fn migrate(member: &mut Etcd, program: Program) {
 
 #[test]
 fn a_directory_of_ours_goes_to_37_once_its_v2_keys_are_gone() {
-    let mut cluster = start("release-founded", &[Program::Ours]);
+    let mut cluster = start_with("release-founded", &[Program::Ours], &[]);
     let member = cluster.member_mut(0);
-    put(&member.connect(), "k", "v");
+    member.connect().put("k", "v");
     assert_eq!(v2(member, "PUT", "old", "value=1").status, 201);
     let checked = etcdutl(&["check", "upgrade", &member.client_url(), "--to", "3.7"]);
     assert!(checked.exit == Exit::Code(1) && checked.stdout.contains("v2-to-v3"), "{checked:?}");
@@ -105,7 +105,7 @@ fn a_directory_of_ours_goes_to_37_once_its_v2_keys_are_gone() {
     migrate(member, Program::GoEtcd37);
     for program in [Program::GoEtcd37, Program::Ours] {
         swap(member, program);
-        assert_eq!(get(&member.connect(), "k"), "v");
+        assert_eq!(member.connect().get("k"), "v");
     }
 }
 
@@ -143,7 +143,7 @@ fn without_snap_files_index_and_members_come_from_the_database() {
     *first = first.spec().clone().set("snapshot-count", "20").start();
     let caller = first.connect();
     while !first.log().contains("saved snapshot to disk") {
-        put(&caller, "k", "v");
+        caller.put("k", "v");
     }
     // The last snapshot record does not know this member.
     join(&mut cluster, 0, Program::Ours);
@@ -160,7 +160,7 @@ fn without_snap_files_index_and_members_come_from_the_database() {
     first.wait_log("took the members from the database", TIMEOUT);
     let members = cluster.connect_all();
     e2e::membership::move_leader(&members, 0);
-    put(&members[0], "k", "new");
-    assert_eq!(get(&members[1], "k"), "new");
+    members[0].put("k", "new");
+    assert_eq!(members[1].get("k"), "new");
     assert_equal_hashes(&members);
 }

@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use e2e::slow_syncs::SlowSyncs;
 use e2e::wait::SetAtEnd;
-use e2e::{Authority, Client, Cluster, Program, TIMEOUT, TempDir, eventually};
+use e2e::{Authority, Client, Cluster, Etcdctl, Program, TIMEOUT, TempDir, eventually};
 use serde_json::json;
 
 use super::{STEADY_LEADER, start_with, versions};
-use crate::observability::doctor::{etcdctl, expect};
+use crate::observability::doctor::expect;
 
 fn under_load<T>(caller: &Client, work: impl FnOnce() -> T) -> T {
     let is_done = AtomicBool::new(false);
@@ -30,7 +30,7 @@ fn faults_are_named(program: Program) {
     let [victim, other] = [1, 2].map(|step| (leader + step) % 3);
     let (caller, name) = (cluster.connect(leader), format!("m{victim}"));
     under_load(&caller, || {
-        let text = etcdctl(&endpoints[..1]).run(&["doctor"]).success();
+        let text = Etcdctl::ours(endpoints[..1].to_vec()).run(&["doctor"]).success();
         assert!(text.starts_with("healthy: 3 of 3") && text.contains("1 may fail"), "{text}");
         let _slow = SlowSyncs::begin(cluster.member(victim).id(), 150);
         expect(&endpoints, &[], 1, &["slow-disk"]);

@@ -4,7 +4,7 @@ use e2e::membership::move_leader;
 use e2e::{Cluster, Program, TIMEOUT, eventually, http};
 use serde_json::json;
 
-use super::{assert_equal_hashes, name_of, put, start_settled, swap, v2, wait_cluster_version};
+use super::{assert_equal_hashes, name_of, start_settled, swap, v2, wait_cluster_version};
 
 const OURS: usize = 0;
 const GO: usize = 1;
@@ -46,7 +46,7 @@ fn ours_leads_from_37_to_36_and_hands_its_directory_over() {
     let mut cluster = finish(Program::GoEtcd37, Program::GoEtcd36, OURS);
     swap(cluster.member_mut(OURS), Program::GoEtcd36);
     let members = cluster.connect_all();
-    put(&members[OURS], "k", "v");
+    members[OURS].put("k", "v");
     assert_equal_hashes(&members);
 }
 

@@ -3,7 +3,7 @@
 
 use e2e::{Cluster, Etcd, Exit, Program, TIMEOUT};
 
-use super::{get, put, start};
+use super::start_with;
 
 /// All servers wait ten seconds for the lock before they report it, so one test has all cases.
 #[test]
@@ -14,10 +14,11 @@ fn neither_program_opens_a_directory_that_the_other_uses() {
         (Program::GoEtcd36, "db file is flocked by another process"),
         (Program::GoEtcd37, "db file is flocked by another process"),
     ];
-    let mut ours = start("release-locked", &[Program::Ours]);
-    put(&ours.member(0).connect(), "k", "before");
+    let mut ours = start_with("release-locked", &[Program::Ours], &[]);
+    ours.member(0).connect().put("k", "before");
     let running = cases.map(|(program, notice)| {
-        let (waiting_go, go) = (beside(&ours, program), start("release-locked", &[program]));
+        let (waiting_go, go) =
+            (beside(&ours, program), start_with("release-locked", &[program], &[]));
         (waiting_go, notice, beside(&go, Program::Ours), go)
     });
     for (mut waiting_go, notice, mut refused, go) in running {
@@ -25,15 +26,14 @@ fn neither_program_opens_a_directory_that_the_other_uses() {
         let database = go.specs()[0].data_dir().join("member/snap/db").display().to_string();
         let cause = format!("cannot open database {database}: another process has locked it");
         assert!(refused.log().contains(&cause));
-        put(&go.member(0).connect(), "k", "after");
+        go.member(0).connect().put("k", "after");
         // Go's server waits without a time limit.
         waiting_go.wait_log(notice, TIMEOUT);
         assert!(waiting_go.exit().is_none() && !waiting_go.log().contains("ready to serve"));
-        put(&ours.member(0).connect(), "k", "after");
+        ours.member(0).connect().put("k", "after");
     }
-    ours.member_mut(0).kill9();
-    ours.member_mut(0).restart();
-    assert_eq!(get(&ours.member(0).connect(), "k"), "after");
+    ours.member_mut(0).kill_and_restart();
+    assert_eq!(ours.member(0).connect().get("k"), "after");
 }
 
 /// Starts a second server on the directory of the only member, with an address of its own.

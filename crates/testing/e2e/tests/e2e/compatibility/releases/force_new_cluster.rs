@@ -4,7 +4,7 @@ use e2e::membership::move_leader;
 use e2e::{Cluster, Etcd, Program, TIMEOUT, eventually};
 
 use super::contents::{self, Contents};
-use super::{SHORT_LOG, STEADY_LEADER, etcdutl, on_copy, put, start_with, v2};
+use super::{SHORT_LOG, STEADY_LEADER, etcdutl, on_copy, start_with, v2};
 
 #[test]
 fn one_of_three_members_goes_on_alone() {
@@ -28,7 +28,7 @@ fn one_of_three_members_goes_on_alone() {
             let spec = on_copy(cluster.member(number), program);
             let mut member = spec.clone().set("force-new-cluster", "true").start();
             assert_eq!(Contents::of(&member), expected, "{program:?}");
-            put(&member.connect(), "alone", "yes");
+            member.connect().put("alone", "yes");
             assert_eq!(v2(&member, "PUT", "alone", "value=yes").status, 201);
             if program == Program::Ours {
                 let after = Contents::of(&member);
@@ -80,7 +80,7 @@ fn with_uncommitted_delete() -> Cluster {
     let mut cluster = start_with("release-tail", &[Program::Ours; 2], &[STEADY_LEADER]);
     let members = cluster.connect_all();
     move_leader(&members, 0);
-    put(&members[0], "k", "v");
+    members[0].put("k", "v");
     cluster.member_mut(1).kill9();
     assert!(members[0].call("kv/deleterange", r#"{"key":`k`}"#)["header"].is_null());
     cluster

@@ -4,7 +4,7 @@
 use e2e::{Etcd, Program, TIMEOUT, eventually};
 
 use super::contents::{self, Contents};
-use super::{SHORT_LOG, has_v2, on_copy, start_settled, v2, with_options};
+use super::{SHORT_LOG, has_v2, on_copy, start_settled, v2};
 
 for_releases!(ours_answers_the_same);
 
@@ -15,7 +15,7 @@ fn ours_answers_the_same(go: Program) {
     member.kill9();
     take_over(member, &early);
 
-    *member = with_options(member.spec().clone(), &SHORT_LOG).start();
+    *member = member.spec().clone().set_all(&SHORT_LOG).start();
     let late = contents::write(member, "late", has_v2(go));
     member.kill9();
     take_over(member, &late);
@@ -35,11 +35,10 @@ fn ours_answers_the_same(go: Program) {
 /// over a kill. If there are v2 keys, it needs no flag to serve them.
 #[track_caller]
 fn take_over(go: &Etcd, expected: &Contents) -> Etcd {
-    let mut ours = with_options(on_copy(go, Program::Ours), &SHORT_LOG).unset("enable-v2").start();
+    let mut ours = on_copy(go, Program::Ours).set_all(&SHORT_LOG).unset("enable-v2").start();
     assert_eq!(&Contents::of(&ours), expected);
     let written = contents::write(&ours, "ours", !expected.v2[0].is_null());
-    ours.kill9();
-    ours.restart();
+    ours.kill_and_restart();
     assert_eq!(Contents::of(&ours), written);
     ours
 }

@@ -4,7 +4,7 @@
 use e2e::membership::move_leader;
 use e2e::{Cluster, Program, TIMEOUT, eventually};
 
-use super::{STEADY_LEADER, put};
+use super::STEADY_LEADER;
 
 for_releases!(an_empty_compacted_store_passes_all_checks);
 
@@ -13,8 +13,8 @@ fn an_empty_compacted_store_passes_all_checks(go: Program) {
     // If Go 3.4 checks during the delete, it finds that two of its own hashes differ.
     move_leader(&cluster.connect_all(), 0);
     let ours = cluster.connect(0);
-    put(&ours, "a", "1");
-    put(&ours, "a", "2");
+    ours.put("a", "1");
+    ours.put("a", "2");
     ours.ok("kv/compaction", r#"{"revision":3,"physical":true}"#);
     ours.ok("kv/deleterange", r#"{"key":`a`}"#);
     assert_no_alarm(&cluster);
@@ -31,7 +31,7 @@ fn an_empty_compacted_store_passes_all_checks(go: Program) {
 fn a_transaction_that_deletes_and_puts_the_only_key_raises_no_alarm() {
     let cluster = start_with_checks(Program::GoEtcd37);
     let ours = cluster.connect(0);
-    put(&ours, "a", "1");
+    ours.put("a", "1");
     ours.ok("kv/compaction", r#"{"revision":2,"physical":true}"#);
     let delete = r#"{"request_delete_range":{"key":`a`,"range_end":"AA=="}}"#;
     ours.ok("kv/txn", format!(r#"{{"success":[{delete},{{"request_put":{{"key":`a`}}}}]}}"#));
@@ -44,7 +44,7 @@ fn a_compaction_at_revision_0_raises_no_alarm() {
     let members = cluster.connect_all();
     // A check that Go runs during this compaction could blame even a Go member.
     move_leader(&members, 0);
-    put(&members[1], "a", "1");
+    members[1].put("a", "1");
     members[1].ok("kv/compaction", r#"{"revision":0,"physical":true}"#);
     assert_no_alarm(&cluster);
 }

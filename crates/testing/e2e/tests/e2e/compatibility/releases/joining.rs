@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::load::under_load;
 use super::{
-    add_learner, assert_equal_hashes, join, name_of, put, start, start_settled, v2,
+    add_learner, assert_equal_hashes, join, name_of, start_settled, start_with, v2,
     wait_cluster_version,
 };
 
@@ -15,9 +15,9 @@ for_releases!(go_joins_after_v2_was_used: go_36 = GoEtcd36, go_37 = GoEtcd37);
 for_releases!(ours_joins_and_gives_back: go_36 = GoEtcd36, go_37 = GoEtcd37);
 
 fn go_joins_after_v2_was_used(go: Program) {
-    let mut cluster = start("release-late", &[Program::Ours]);
+    let mut cluster = start_with("release-late", &[Program::Ours], &[]);
     let ours = cluster.connect(0);
-    put(&ours, "k", "v");
+    ours.put("k", "v");
     let (id, spec) = add_learner(&mut cluster, 0, go);
     // A member that has not started has no known release yet, so it does not block v2 writes.
     assert_eq!(v2(cluster.member(0), "PUT", "old", "value=1&ttl=600").status, 201);
@@ -49,7 +49,7 @@ fn go_joins_after_v2_was_used(go: Program) {
     cluster.member_mut(0).restart();
     let refusal = v2(cluster.member(0), "PUT", "new", "value=1").body;
     assert!(refusal.contains(r#"member \"m2\""#), "{refusal}");
-    put(&cluster.connect(0), "later", "v");
+    cluster.connect(0).put("later", "v");
     *cluster.member_mut(2) = spec.spawn();
     eventually("the later key on the learner", TIMEOUT, || has_key("later"));
 }

@@ -6,10 +6,7 @@ use e2e::v3::json::{number, text};
 use e2e::{Cluster, Program, TIMEOUT, eventually};
 use nix::sys::signal::Signal;
 
-use super::{
-    STEADY_LEADER, assert_equal_hashes, callers, get, id_of, put, put_after_election, start,
-    start_with, status,
-};
+use super::{STEADY_LEADER, assert_equal_hashes, callers, id_of, put_after_election, start_with};
 
 const GO: usize = 2;
 
@@ -22,8 +19,8 @@ fn a_leader_hands_over_before_it_stops(go: Program) {
     for leader in [0, 1] {
         let members = cluster.connect_all();
         move_leader(&members, leader);
-        put(&members[1 - leader], "k", "v");
-        let next_term = number(&status(&members[leader])["raftTerm"]) + 1;
+        members[1 - leader].put("k", "v");
+        let next_term = number(&members[leader].status()["raftTerm"]) + 1;
         drop(members);
         let member = cluster.member_mut(leader);
         let _ = member.terminate();
@@ -40,13 +37,13 @@ fn a_leader_hands_over_before_it_stops(go: Program) {
 }
 
 fn either_wins_after_a_kill_or_a_pause(go: Program) {
-    let mut cluster = start("release-elections", &[Program::Ours, Program::Ours, go]);
+    let mut cluster = start_with("release-elections", &[Program::Ours, Program::Ours, go], &[]);
     win_by_vote(&mut cluster, GO, 1);
     win_by_vote(&mut cluster, 1, GO);
     let members = cluster.connect_all();
     for leader in [GO, 0] {
         move_leader(&members, leader);
-        put(&members[leader], "seen", "before");
+        members[leader].put("seen", "before");
         cluster.member_mut(leader).signal(Signal::SIGSTOP);
         wait_new_leader(&cluster, leader);
         put_after_election(&members[1], "seen", "after");
@@ -64,26 +61,26 @@ fn win_by_vote(cluster: &mut Cluster, winner: usize, voter: usize) {
     let members = cluster.connect_all();
     move_leader(&members, 0);
     cluster.member_mut(voter).kill9();
-    put(&members[winner], "winner", &winner.to_string());
+    members[winner].put("winner", winner.to_string());
     cluster.member_mut(0).kill9();
     cluster.member_mut(voter).restart();
     put_after_election(&members[winner], "k", "v");
-    assert_eq!(status(&members[winner])["leader"], id_of(&members[winner]));
+    assert_eq!(members[winner].status()["leader"], id_of(&members[winner]));
     cluster.member_mut(0).restart();
-    assert!(cluster.connect_all().iter().all(|it| get(it, "winner") == winner.to_string()));
+    assert!(cluster.connect_all().iter().all(|it| it.get("winner") == winner.to_string()));
 }
 
 fn wait_new_leader(cluster: &Cluster, old: usize) {
     let others = callers(cluster, &[(old + 1) % 3, (old + 2) % 3]);
     eventually("a new leader", TIMEOUT, || {
-        others.iter().any(|it| status(it)["leader"] == id_of(it)).then_some(())
+        others.iter().any(|it| it.status()["leader"] == id_of(it)).then_some(())
     });
 }
 
 #[test]
 fn go_checks_our_hash_when_it_starts_and_while_it_leads() {
-    let mut cluster = start("release-corruption", &[Program::Ours, Program::GoEtcd351]);
-    put(&cluster.connect(0), "k", "v");
+    let mut cluster = start_with("release-corruption", &[Program::Ours, Program::GoEtcd351], &[]);
+    cluster.connect(0).put("k", "v");
     let go = cluster.member_mut(1);
     let _ = go.terminate();
     let spec = go.spec().clone().set("experimental-initial-corrupt-check", "true");

@@ -2,9 +2,9 @@
 //! the leases that were granted under it.
 
 use e2e::membership::move_leader;
-use e2e::{Client, Cluster, Program, TIMEOUT, eventually, http};
+use e2e::{Client, Cluster, Program, TIMEOUT, eventually, metrics};
 
-use super::{STEADY_LEADER, assert_equal_hashes, id_of, start_with, status};
+use super::{STEADY_LEADER, assert_equal_hashes, id_of, start_with};
 
 const LONG_TTL: i64 = 120;
 /// Long enough for a transfer of the leadership, after which the TTL begins again.
@@ -18,7 +18,7 @@ fn either_forwards_and_revokes(go: Program) {
     let members = cluster.connect_all();
     move_leader(&members, 0);
     for (old, new) in [(0, 1), (1, 0)] {
-        let follower = Client::new(cluster.member(new).client());
+        let follower = cluster.connect(new);
         assert_forwarded(&cluster, &follower, old);
         let id = follower.grant_with_id(0, SHORT_TTL).expect("a lease").id;
         follower.put_with_lease("expiring/k", id).expect("a key");
@@ -27,7 +27,7 @@ fn either_forwards_and_revokes(go: Program) {
         eventually("the revoke", TIMEOUT, || {
             (follower.count_local("expiring") == Ok(0)).then_some(())
         });
-        assert_eq!(status(&members[new])["leader"], id_of(&members[new]));
+        assert_eq!(members[new].status()["leader"], id_of(&members[new]));
     }
     assert_equal_hashes(&members);
 }
@@ -47,7 +47,5 @@ fn assert_forwarded(cluster: &Cluster, follower: &Client, leader: usize) {
 
 /// Returns how many leases a member has renewed as the leader.
 fn renewals(cluster: &Cluster, member: usize) -> u64 {
-    let metrics = http::get(cluster.member(member).client(), "/metrics").expect("metrics").body;
-    let value = |line: &str| line.strip_prefix("etcd_debugging_lease_renewed_total ")?.parse().ok();
-    metrics.lines().find_map(value).expect("the counter of renewals")
+    metrics::value(cluster.member(member).client(), "etcd_debugging_lease_renewed_total")
 }

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use e2e::v3::json::number;
 use e2e::{Client, Cluster, SetAtEnd, TIMEOUT, eventually};
-use proto::etcdserverpb::{PutRequest, PutResponse};
 
 /// Time after which the client gives up on one member.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -35,9 +34,8 @@ fn write(servers: &[SocketAddr], is_done: &AtomicBool) -> (u64, Duration) {
     let mut in_turn = clients.iter().cycle();
     let (mut count, mut longest_gap, mut last) = (0, Duration::ZERO, Instant::now());
     eventually("the end of the test", LOAD_TIME_MAX, || {
-        let put = PutRequest { key: format!("load/{count}").into(), ..PutRequest::default() };
-        let _: PutResponse = eventually("a write to succeed", TIMEOUT, || {
-            in_turn.next()?.unary("/etcdserverpb.KV/Put", &put).ok()
+        eventually("a write to succeed", TIMEOUT, || {
+            in_turn.next()?.try_put(format!("load/{count}"), "").ok()
         });
         count += 1;
         longest_gap = longest_gap.max(std::mem::replace(&mut last, Instant::now()).elapsed());

@@ -7,8 +7,7 @@ use serde_json::{Value, json};
 
 use super::load::under_load;
 use super::{
-    assert_equal_hashes, get, has_v2, name_of, put, put_after_election, start, v2,
-    wait_cluster_version,
+    assert_equal_hashes, has_v2, name_of, put_after_election, start_with, v2, wait_cluster_version,
 };
 
 const OURS: usize = 0;
@@ -29,13 +28,14 @@ fn with_a_majority_of_go(go: Program) {
 /// for the confirmation of reads. With a majority of such confirmations, it panicked.
 #[test]
 fn a_leader_of_37_outlives_the_restarts_of_ours() {
-    let mut cluster = start("release-restarts", &[Program::Ours, Program::Ours, Program::GoEtcd37]);
+    let mut cluster =
+        start_with("release-restarts", &[Program::Ours, Program::Ours, Program::GoEtcd37], &[]);
     move_leader(&cluster.connect_all(), GO);
     for member in &mut cluster.members_mut()[..GO] {
         let _ = member.terminate();
         member.restart();
     }
-    put(&cluster.connect(GO), "k", "v");
+    cluster.connect(GO).put("k", "v");
     assert_equal_hashes(&cluster.connect_all());
 }
 
@@ -48,7 +48,7 @@ fn a_leader_of_37_checks_our_hash_after_a_compaction() {
     );
     let members = cluster.connect_all();
     move_leader(&members, 1);
-    (0..3).for_each(|_| put(&members[0], "k", "v"));
+    (0..3).for_each(|_| _ = members[0].put("k", "v"));
     members[0].ok("kv/compaction", r#"{"revision":3,"physical":true}"#);
     cluster.member(1).wait_log("successfully checked hash on whole cluster", TIMEOUT);
 }
@@ -56,7 +56,8 @@ fn a_leader_of_37_checks_our_hash_after_a_compaction() {
 /// Some members publish their names and URLs through the v2 store, and others through the v3 store.
 #[test]
 fn ours_with_34_and_35() {
-    let cluster = start("release-three", &[Program::Ours, Program::GoEtcd34, Program::GoEtcd351]);
+    let cluster =
+        start_with("release-three", &[Program::Ours, Program::GoEtcd34, Program::GoEtcd351], &[]);
     let members = cluster.connect_all();
     for leader in [2, 0, 1] {
         move_leader(&members, leader);
@@ -84,7 +85,7 @@ fn ours_with_34_and_35() {
 }
 
 fn exercise(programs: &[Program; 3]) {
-    let mut cluster = start("release-new", programs);
+    let mut cluster = start_with("release-new", programs, &[]);
     under_load(&mut cluster, |cluster| {
         for leader in [OURS, GO] {
             let members = cluster.connect_all();
@@ -107,7 +108,7 @@ fn exercise(programs: &[Program; 3]) {
             let login = member.call("auth/authenticate", credentials("ann"));
             login["token"].as_str().map(|token| member.with_token(Some(token)))
         });
-        put(&ann, "ann/k", "v");
+        ann.put("ann/k", "v");
         assert_eq!(ann.call("kv/put", r#"{"key":`bob/k`}"#)["code"], 7);
     }
     assert_equal_hashes(&members.iter().map(|member| member.login("root")).collect::<Vec<_>>());
@@ -117,7 +118,7 @@ fn use_keys_and_leases(members: &[Client], through: usize, lease: usize) {
     let (member, key) = (&members[through], format!("key{lease}"));
     member.ok("lease/grant", json!({"ID": lease, "TTL": 600}));
     let written = member.ok("kv/put", format!(r#"{{"key":`{key}`,"value":`v`,"lease":{lease}}}"#));
-    assert!(members.iter().all(|other| get(other, &key) == "v"));
+    assert!(members.iter().all(|other| other.get(&key) == "v"));
     let revision = number(&written["header"]["revision"]);
     let watch = format!(r#"{{"create_request":{{"key":`{key}`,"start_revision":{revision}}}}}"#);
     let mut events = member.open("watch", watch);
@@ -129,7 +130,7 @@ fn use_keys_and_leases(members: &[Client], through: usize, lease: usize) {
     let is_gone = format!(r#"{{"key":`{key}`,"target":"VERSION","version":0}}"#);
     let again = format!(r#"{{"request_put":{{"key":`{key}`,"value":`w`}}}}"#);
     member.ok("kv/txn", format!(r#"{{"compare":[{is_gone}],"success":[{again}]}}"#));
-    assert!(members.iter().all(|other| get(other, &key) == "w"));
+    assert!(members.iter().all(|other| other.get(&key) == "w"));
     assert_eq!(member.ok("kv/deleterange", format!(r#"{{"key":`{key}`}}"#))["deleted"], "1");
 }
 

@@ -3,13 +3,13 @@
 use e2e::{Api, Cluster, Etcdctl, Program, Spec};
 
 use super::contents::{self, Contents};
-use super::{SHORT_LOG, get, put, start_settled, start_with, swap, v2, with_program};
+use super::{SHORT_LOG, start_settled, start_with, swap, v2, with_program};
 
 for_releases!(restored_and_started_by_either);
 
 fn restored_and_started_by_either(go: Program) {
     let mut cluster = start_settled("release-snapshot", go, 1);
-    put(&cluster.connect(0), "k", "v");
+    cluster.connect(0).put("k", "v");
     let file = save(&cluster, Program::OurEtcdctl);
     let spec = cluster.specs()[0].clone();
     cluster.member_mut(0).kill9();
@@ -18,8 +18,8 @@ fn restored_and_started_by_either(go: Program) {
             restore(tool, &file, &spec);
             let restored = with_program(&spec, server).start();
             let caller = restored.connect();
-            assert_eq!(get(&caller, "k"), "v", "restored by {tool:?}, started by {server:?}");
-            put(&caller, "k", "new");
+            assert_eq!(caller.get("k"), "v", "restored by {tool:?}, started by {server:?}");
+            caller.put("k", "new");
         }
     }
 }
@@ -32,7 +32,7 @@ fn a_snapshot_of_ours_is_described_and_restored_by_go() {
     let before = contents::write(cluster.member(0), "old", true);
     let file = save(&cluster, Program::GoEtcdctl34);
     for format in ["simple", "json", "fields", "table"] {
-        let status = |tool| run(tool, &["snapshot", "status", &file, "-w", format]);
+        let status = |tool| Etcdctl::offline(tool).ok(&["snapshot", "status", &file, "-w", format]);
         assert_eq!(status(Program::OurEtcdctl), status(Program::GoEtcdctl34));
     }
     let member = cluster.member_mut(0);
@@ -67,17 +67,8 @@ pub(super) fn tool_of(go: Program) -> Program {
 
 /// Replaces the directory of a member by that of a new cluster.
 pub(super) fn restore(tool: Program, file: &str, spec: &Spec) {
-    std::fs::remove_dir_all(spec.data_dir()).expect("remove the old directory");
-    let flags = ["name", "data-dir", "initial-cluster", "initial-advertise-peer-urls"]
-        .map(|flag| format!("--{flag}={}", spec.setting(flag).expect("a setting")));
-    let mut arguments = match tool {
-        Program::GoEtcd36 | Program::GoEtcd37 => vec!["restore", file],
-        _ => vec!["snapshot", "restore", file],
-    };
-    arguments.extend(flags.iter().map(String::as_str));
-    run(tool, &arguments);
-}
-
-fn run(tool: Program, arguments: &[&str]) -> String {
-    Etcdctl::new(tool, Api::V3, Vec::new()).run(arguments).success()
+    match tool {
+        Program::GoEtcd36 | Program::GoEtcd37 => spec.restore(tool, &["restore", file]),
+        _ => spec.restore(tool, &["snapshot", "restore", file]),
+    }
 }

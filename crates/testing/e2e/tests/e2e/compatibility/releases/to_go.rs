@@ -8,7 +8,7 @@ use e2e::{Etcd, Program, TIMEOUT, eventually, http};
 use proto::etcdserverpb::{PutRequest, PutResponse};
 
 use super::contents::{self, Contents};
-use super::{SHORT_LOG, on_copy, put, start, start_with, swap, v2, with_options};
+use super::{SHORT_LOG, on_copy, start_with, swap, v2};
 
 const GO: [Program; 2] = [Program::GoEtcd34, Program::GoEtcd351];
 
@@ -16,7 +16,7 @@ for_releases!(there_and_back: go_34 = GoEtcd34, go_35 = GoEtcd351);
 
 #[test]
 fn before_the_first_snapshot_after_a_stop_and_after_a_kill() {
-    let mut cluster = start("release-to-go", &[Program::Ours]);
+    let mut cluster = start_with("release-to-go", &[Program::Ours], &[]);
     let ours = cluster.member_mut(0);
     // Without a `.snap` file, Go replays the whole log, although the database has its effects.
     let early = contents::write(ours, "early", true);
@@ -24,7 +24,7 @@ fn before_the_first_snapshot_after_a_stop_and_after_a_kill() {
     assert_eq!(count_files(ours, "snap"), 0);
     assert_go_answers(ours, &early);
 
-    *ours = with_options(ours.spec().clone(), &SHORT_LOG).start();
+    *ours = ours.spec().clone().set_all(&SHORT_LOG).start();
     let stopped = contents::write(ours, "stopped", true);
     let _ = ours.terminate();
     assert!(count_files(ours, "snap") > 0);
@@ -32,7 +32,7 @@ fn before_the_first_snapshot_after_a_stop_and_after_a_kill() {
 
     ours.restart();
     let before = contents::write(ours, "killed", true);
-    put(&ours.connect(), "last", "words");
+    ours.connect().put("last", "words");
     ours.kill9();
     let killed = Contents::of(&on_copy(ours, Program::Ours).start());
     assert_eq!((killed.revision, &killed.v2), (before.revision + 1, &before.v2));
@@ -44,7 +44,7 @@ fn assert_go_answers(ours: &Etcd, expected: &Contents) {
     for program in GO {
         let go = on_copy(ours, program).set("force-new-cluster", "true").start();
         assert_eq!(&Contents::of(&go), expected, "{program:?}");
-        put(&go.connect(), "go", "on");
+        go.connect().put("go", "on");
         assert_eq!(v2(&go, "PUT", "go", "value=on").status, 201);
     }
 }
@@ -56,13 +56,12 @@ fn there_and_back(go: Program) {
     swap(member, go);
     contents::write(member, "go", true);
     member.connect().ok("maintenance/defragment", "{}");
-    put(&member.connect(), "after", "defrag");
+    member.connect().put("after", "defrag");
     let of_go = Contents::of(member);
     swap(member, Program::Ours);
     assert_eq!(Contents::of(member), of_go);
     let of_ours = contents::write(member, "back", true);
-    member.kill9();
-    member.restart();
+    member.kill_and_restart();
     let _ = member.terminate();
     *member = member.spec().clone().program(go).unset("snapshot-count").start();
     assert_eq!(Contents::of(member), of_ours);
@@ -133,7 +132,7 @@ fn logs_that_were_cut() {
             let _: PutResponse = client.unary("/etcdserverpb.KV/Put", &large).expect("a write");
             (count_files(member, "wal") > segments).then_some(())
         });
-        put(&member.connect(), "large", "no longer");
+        member.connect().put("large", "no longer");
         let expected = contents::write(member, tag, true);
         swap(member, next);
         assert_eq!(Contents::of(member), expected, "{next:?}");

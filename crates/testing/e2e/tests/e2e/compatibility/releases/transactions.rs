@@ -9,7 +9,7 @@ use prost::Message as _;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest, range_request};
 
-use super::{STEADY_LEADER, assert_equal_hashes, get, start_with, status};
+use super::{STEADY_LEADER, assert_equal_hashes, start_with};
 
 #[test]
 fn a_deeply_nested_transaction_from_go_is_applied() {
@@ -18,7 +18,7 @@ fn a_deeply_nested_transaction_from_go_is_applied() {
     let nested = (1..256).fold(put("deep"), |inner, _| Request::RequestTxn(txn([inner])));
     assert!(send(&cluster.connect(1), &txn([nested])));
     let members = cluster.connect_all();
-    assert_eq!(get(&members[0], "deep"), "v");
+    assert_eq!(members[0].get("deep"), "v");
     assert_equal_hashes(&members);
 }
 
@@ -36,7 +36,7 @@ fn a_slow_transaction_does_not_depose_the_leader() {
         assert!(send(&leader, &txn((0..1000).map(|key| put(&format!("k/{batch}/{key}"))))));
     }
     move_leader(&members, 0);
-    let term = status(&members[0])["raftTerm"].take();
+    let term = members[0].status()["raftTerm"].take();
     let go = cluster.connect(2).with_timeout(Duration::from_millis(200));
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -55,7 +55,7 @@ fn a_slow_transaction_does_not_depose_the_leader() {
         };
         assert!((4..=16).any(|exponent| is_slow(1 << exponent)), "no transaction was slow");
     });
-    assert_eq!(status(&members[2])["raftTerm"], term);
+    assert_eq!(members[2].status()["raftTerm"], term);
 }
 
 /// Returns whether the transaction was acknowledged.

@@ -4,9 +4,7 @@
 use std::time::Instant;
 
 use e2e::transcripts::{Action, Output, Side, Step, Terminal, Transcript, is_equal};
-use e2e::{Program, Shell, TempDir, eventually};
-
-use super::TIMEOUT;
+use e2e::{Program, Shell, TIMEOUT, TempDir, eventually};
 
 #[test]
 fn services() {

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
-use e2e::{Addresses, Exit, eventually, http};
+use e2e::{Addresses, Exit, TIMEOUT, eventually, http};
 use nix::sys::signal::Signal;
 
-use super::{Scripts, TIMEOUT};
+use super::Scripts;
 
 /// A web server that answers every request with its address.
 struct Instance {
@@ -54,11 +54,12 @@ impl Drop for Instance {
 fn haproxy_follows_the_registered_instances() {
     let (scripts, addresses) = (Scripts::new("haproxy"), Addresses::new());
     let front = SocketAddr::from((addresses.claim(), 8080));
-    let mut proxy = scripts.start(&format!("env HAPROXY_DIR=. $E/services/haproxy.sh web {front}"));
+    let mut proxy =
+        scripts.shell.start(&format!("env HAPROXY_DIR=. $E/services/haproxy.sh web {front}"));
     let instances = [(); 2].map(|()| Instance::start(addresses.claim()));
     let [one, two] = instances.each_ref().map(|instance| instance.address.to_string());
     let mut registrars =
-        [&one, &two].map(|at| scripts.start(&format!("$E/services/register.sh web {at}")));
+        [&one, &two].map(|at| scripts.shell.start(&format!("$E/services/register.sh web {at}")));
     // Returns the addresses of the instances that respond to six requests. HAProxy needs time to
     // notice a change, so the test repeats this until the result is right.
     let serving = || -> Vec<String> {
@@ -77,12 +78,12 @@ fn haproxy_follows_the_registered_instances() {
     registrars[1].signal(Signal::SIGTERM);
     assert_eq!(registrars[1].wait(TIMEOUT), Exit::Code(0));
     eventually("the first one serving", TIMEOUT, || (serving() == [one.clone()]).then_some(()));
-    assert_eq!(scripts.success("$E/services/call.sh web /any"), one);
+    assert_eq!(scripts.shell.ok("$E/services/call.sh web /any"), one);
     drop(instances);
     eventually("nobody registered", TIMEOUT, || {
-        scripts.success("etcdctl ls /services/web").is_empty().then_some(())
+        scripts.shell.ok("etcdctl ls /services/web").is_empty().then_some(())
     });
-    assert_eq!(scripts.run("$E/services/call.sh web /").exit, Exit::Code(1));
+    assert_eq!(scripts.shell.run("$E/services/call.sh web /").exit, Exit::Code(1));
     proxy.signal(Signal::SIGTERM);
     proxy.wait(TIMEOUT);
 }

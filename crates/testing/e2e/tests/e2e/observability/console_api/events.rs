@@ -24,11 +24,6 @@ fn end(response: &Value) -> (u64, bool, bool) {
     (number(&response["revision"]), response["has_more"] == true, response["has_gap"] == true)
 }
 
-fn put(caller: &Client, key: &str, value: &str) -> u64 {
-    let done = caller.ok("kv/put", format!(r#"{{"key":`{key}`,"value":`{value}`}}"#));
-    number(&done["header"]["revision"])
-}
-
 fn put_many(caller: &Client, keys: std::ops::Range<usize>) {
     let puts: Vec<_> =
         keys.map(|it| format!(r#"{{"request_put":{{"key":`n/{it:05}`}}}}"#)).collect();
@@ -40,15 +35,15 @@ fn changes_below_a_prefix_come_oldest_first_until_they_are_compacted() {
     let mut cluster = Cluster::with_options("browse-events", &[Program::Ours], &[]);
     let (caller, began) = (cluster.connect(0).through_gateway(true), unix_ms());
     assert_eq!(ask(&caller, false, "", -1), json!({"revision": "1"}));
-    put(&caller, "a/1", "x");
-    put(&caller, "b", "y");
+    caller.put("a/1", "x");
+    caller.put("b", "y");
     caller.ok("lease/grant", r#"{"ID":7,"TTL":600}"#);
     caller.ok("kv/put", r#"{"key":`a/2`,"value":`z`,"lease":7}"#);
     // Some changes are then in the database, and some only in memory.
     let _ = cluster.member_mut(0).terminate();
     cluster.member_mut(0).restart();
     caller.ok("kv/deleterange", r#"{"key":`a/`,"range_end":`a0`}"#);
-    let last = put(&caller, "b", &"y".repeat(300));
+    let last = caller.put("b", "y".repeat(300)).cast_unsigned();
 
     let all = ask(&caller, false, "a/", 0);
     assert_eq!(lines(&all), ["a/1=x", "a/2=z", "-a/1", "-a/2"]);
@@ -89,7 +84,7 @@ fn many_changes_come_in_parts_and_a_large_delete_is_a_gap() {
     }
     assert!(seen.into_iter().eq((0..KEYS).map(|it| format!("n/{it:05}="))));
 
-    let before = put(&caller, "k", "before");
+    let before = caller.put("k", "before").cast_unsigned();
     caller.ok("kv/deleterange", r#"{"key":`n/`,"range_end":`n0`}"#);
     // The delete is not reported until its rows are written.
     let gap = eventually("the rows of the delete", TIMEOUT, || {
@@ -107,9 +102,9 @@ fn a_user_gets_only_the_changes_of_its_keys() {
     let root = guest.enable_auth();
     root.add_user("ann");
     let ann = guest.login("ann");
-    put(&root, "secret", "s");
-    put(&ann, "ann/k", "v");
-    let last = put(&root, "secret", "t");
+    root.put("secret", "s");
+    ann.put("ann/k", "v");
+    let last = root.put("secret", "t").cast_unsigned();
     let seen = ask(&ann, false, "", 0);
     assert_eq!((lines(&seen), end(&seen).0), (vec!["ann/k=v".to_owned()], last));
     assert_eq!(seen["events"][0]["user"], "ann");

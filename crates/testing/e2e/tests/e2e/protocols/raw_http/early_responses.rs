@@ -4,10 +4,9 @@
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 
-use e2e::{Program, http};
+use e2e::{HttpConnection, Program, Sandbox, http};
 
-use super::Place;
-use super::connection::Connection;
+use super::start_proxy;
 
 /// Maximum time for a response to an incomplete request. If the server waited for the rest of the
 /// request, it would take much longer.
@@ -15,34 +14,36 @@ const AT_ONCE: Duration = Duration::from_secs(5);
 
 #[test]
 fn an_early_response_reaches_a_client_that_is_still_sending() {
-    let place = Place::new("raw-early");
-    let member = place.member(Program::Ours, "a").start();
-    for server in [member.client(), place.proxy(&member).client()] {
+    let place = Sandbox::new("raw-early");
+    let member = place.member_with_v2(Program::Ours, "a").start();
+    for server in [member.client(), start_proxy(&place, &member).client()] {
         for (line, status) in [("POST /nosuch", 404), ("PATCH /v2/keys/a", 405)] {
             // After an early response, the server still reads a body of this size, so that the
             // connection can be used again.
-            let mut connection = Connection::open(server);
+            let mut connection = HttpConnection::open(server).expect("connect");
             for _ in 0..3 {
                 let head = format!("{line} HTTP/1.1\r\nHost: m\r\nContent-Length: 200000\r\n\r\n");
-                connection.send(head.as_bytes());
-                connection.send(&[b'x'; 200_000]);
-                assert_eq!(connection.answer().0, status, "{line}");
+                connection.send(head.as_bytes()).expect("send");
+                connection.send(&[b'x'; 200_000]).expect("send");
+                assert_eq!(connection.response().expect("a response").status, status, "{line}");
             }
         }
     }
     // The request body announced here is longer than what the server reads after an early response.
     // The client gets the response, and then the server closes the connection.
-    let mut connection = Connection::open(member.client());
-    connection.send(b"POST /nosuch HTTP/1.1\r\nHost: m\r\nContent-Length: 300000\r\n\r\n");
-    connection.send(&[b'x'; 290_000]);
-    assert_eq!(connection.answer().0, 404);
+    let mut connection = HttpConnection::open(member.client()).expect("connect");
+    connection
+        .send(b"POST /nosuch HTTP/1.1\r\nHost: m\r\nContent-Length: 300000\r\n\r\n")
+        .expect("send");
+    connection.send(&[b'x'; 290_000]).expect("send");
+    assert_eq!(connection.response().expect("a response").status, 404);
 }
 
 #[test]
 fn a_handshake_on_a_plain_port_ends_at_once() {
-    let place = Place::new("raw-handshake");
-    let member = place.member(Program::Ours, "a").start();
-    for server in [member.client(), place.proxy(&member).client()] {
+    let place = Sandbox::new("raw-handshake");
+    let member = place.member_with_v2(Program::Ours, "a").start();
+    for server in [member.client(), start_proxy(&place, &member).client()] {
         let mut stream = http::connect(server).expect("connect");
         let began = Instant::now();
         // These 512 bytes look like the start of a TLS connection. They contain no line feed, so

@@ -1,9 +1,8 @@
 //! Tests that incomplete requests do not write anything.
 
-use e2e::{Api, Etcdctl, Program, etcdctl, http};
+use e2e::{Api, Etcdctl, HttpConnection, Program, Sandbox, etcdctl, http};
 
-use super::Place;
-use super::connection::Connection;
+use super::start_proxy;
 
 /// Headers that announce a request body. The test then sends no body, or only a part of it.
 const ANNOUNCED: &[&str] = &[
@@ -18,9 +17,9 @@ const ANNOUNCED: &[&str] = &[
 
 #[test]
 fn half_a_request_changes_nothing() {
-    let place = Place::new("raw-halves");
-    let member = place.member(Program::Ours, "a").start();
-    let proxy = place.proxy(&member);
+    let place = Sandbox::new("raw-halves");
+    let member = place.member_with_v2(Program::Ours, "a").start();
+    let proxy = start_proxy(&place, &member);
     let set = http::form(member.client(), "PUT", "/v2/keys/dir/kept", "value=old");
     assert_eq!(set.expect("an answer").status, 201);
     let before = http::get(member.client(), "/v2/keys/?recursive=true").expect("an answer");
@@ -36,9 +35,11 @@ fn half_a_request_changes_nothing() {
     for line in lines {
         for announced in ANNOUNCED {
             for server in [member.client(), proxy.client()] {
-                let mut connection = Connection::open(server);
-                connection.send(format!("{line} HTTP/1.1\r\nHost: m\r\n{announced}").as_bytes());
-                let answer = connection.give_up();
+                let mut connection = HttpConnection::open(server).expect("connect");
+                connection
+                    .send(format!("{line} HTTP/1.1\r\nHost: m\r\n{announced}").as_bytes())
+                    .expect("send");
+                let answer = connection.half_close().expect("an end");
                 // A proxy may send no response if the client has closed its sending side, because
                 // the proxy treats such a client as disconnected.
                 let is_refused = answer.is_empty() && server == proxy.client()
@@ -57,8 +58,8 @@ fn half_a_request_changes_nothing() {
 
 #[test]
 fn a_complete_body_of_another_type_is_ignored() {
-    let place = Place::new("raw-types");
-    let member = place.member(Program::Ours, "a").start();
+    let place = Sandbox::new("raw-types");
+    let member = place.member_with_v2(Program::Ours, "a").start();
     let json = [("Content-Type", "application/json")];
     let set = http::request(member.client(), "PUT", "/v2/keys/a?value=1", &json, "{\"value\":2}");
     let set = set.expect("an answer");
@@ -67,8 +68,8 @@ fn a_complete_body_of_another_type_is_ignored() {
 
 #[test]
 fn etcdctl_writes_no_other_value_than_it_was_given() {
-    let place = Place::new("raw-etcdctl");
-    let member = place.member(Program::Ours, "a").start();
+    let place = Sandbox::new("raw-etcdctl");
+    let member = place.member_with_v2(Program::Ours, "a").start();
     let v2 = Etcdctl::new(Program::OurEtcdctl, Api::V2, vec![member.client_url()]);
     assert_eq!(v2.run(&["set", "/a", "old"]).success(), "old\n");
     for command in

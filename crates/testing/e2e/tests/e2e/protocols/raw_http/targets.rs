@@ -5,10 +5,10 @@
 
 use std::net::SocketAddr;
 
-use e2e::Program;
+use e2e::http::Response;
+use e2e::{HttpConnection, Program, Sandbox};
 
-use super::Place;
-use super::connection::Connection;
+use super::start_proxy;
 
 /// The requests in the order in which they are sent, each with the expected status and a part of
 /// the expected response.
@@ -42,16 +42,16 @@ pub(crate) const REQUESTS: &[(&[u8], u16, &str)] = &[
 /// uses a new one.
 #[track_caller]
 fn tell(server: SocketAddr, is_kept: bool) {
-    let mut connection = Connection::open(server);
+    let mut connection = HttpConnection::open(server).expect("connect");
     for (line, status, part) in REQUESTS {
-        let (got, body) = connection.ask(line);
+        let Response { status: got, body, .. } = connection.request(line).expect("a response");
         let line = String::from_utf8_lossy(line);
         // In JSON, Go writes invalid UTF-8 as the escape `\ufffd`, and all other non-ASCII
         // characters unchanged.
         let body = body.replace('\u{fffd}', "\\ufffd");
         assert!(got == *status && body.contains(part), "{line}: {got} {body}");
         if !is_kept {
-            connection = Connection::open(server);
+            connection = HttpConnection::open(server).expect("connect");
         }
     }
 }
@@ -59,11 +59,11 @@ fn tell(server: SocketAddr, is_kept: bool) {
 #[test]
 fn unescaped_characters_are_accepted_in_every_request() {
     for is_kept in [true, false] {
-        let place = Place::new("raw-targets");
-        let member = place.member(Program::Ours, "a").start();
+        let place = Sandbox::new("raw-targets");
+        let member = place.member_with_v2(Program::Ours, "a").start();
         tell(member.client(), is_kept);
-        let proxied = place.member(Program::Ours, "b").start();
-        tell(place.proxy(&proxied).client(), is_kept);
+        let proxied = place.member_with_v2(Program::Ours, "b").start();
+        tell(start_proxy(&place, &proxied).client(), is_kept);
     }
 }
 
@@ -71,7 +71,7 @@ fn unescaped_characters_are_accepted_in_every_request() {
 #[test]
 fn unescaped_characters_are_accepted_on_go() {
     for is_kept in [true, false] {
-        let place = Place::new("raw-targets-go");
-        tell(place.member(Program::GoEtcd34, "a").start().client(), is_kept);
+        let place = Sandbox::new("raw-targets-go");
+        tell(place.member_with_v2(Program::GoEtcd34, "a").start().client(), is_kept);
     }
 }

@@ -1,11 +1,11 @@
 //! Engines that restart, hang or say too much, and containers that flap or have hostile labels.
 
 use e2e::etcd::START_TIMEOUT;
-use e2e::{Api, Authority, Cluster, Etcdctl, Process, Program};
+use e2e::{Authority, Cluster, Process, Program, TIMEOUT};
 use serde_json::json;
 
 use super::mock::{Mock, Mode, container};
-use super::{TIMEOUT, command, expect, expect_log, range, start, v2, v3};
+use super::{command, expect, start, v2, v3};
 
 const A: (&str, &str) = ("shop/node1:a:80", "192.0.2.7:1");
 const B: (&str, &str) = ("shop/node1:b:80", "192.0.2.7:2");
@@ -33,13 +33,13 @@ fn checklist_56_an_engine_that_restarts_or_hangs() {
     mock.set_mode(Mode::Up);
     expect(entries, &[A]);
 
-    let revision = range(etcd, "/s/").kvs[0].mod_revision;
+    let revision = etcd.connect().list("/s/")[0].mod_revision;
     mock.set_mode(Mode::Down);
-    expect_log(&process, "the entries stay for 60s");
+    process.wait_log("the entries stay for 60s");
     mock.change_silently("b", container("b", "2:80"));
     mock.set_mode(Mode::Up);
     expect(entries, &[A, B]);
-    assert_eq!(range(etcd, "/s/").kvs[0].mod_revision, revision);
+    assert_eq!(etcd.connect().list("/s/")[0].mod_revision, revision);
     mock.exit("a", 0);
     expect(entries, &[B]);
     drop(process);
@@ -48,7 +48,7 @@ fn checklist_56_an_engine_that_restarts_or_hangs() {
     let process = follow(&cluster, &mock, "--engine-timeout 500ms -retry-attempts -1");
     expect(entries, &[A, B]);
     mock.set_mode(Mode::Hanging);
-    expect_log(&process, "no response within 500ms");
+    process.wait_log("no response within 500ms");
     expect(entries, &[]);
     mock.set_mode(Mode::Up);
     expect(entries, &[A, B]);
@@ -62,7 +62,7 @@ fn retries_wait_for_a_cluster_that_starts_later() {
     cluster.member_mut(0).kill9();
     let flags = "-retry-attempts -1 -retry-interval 50 --command-timeout 300ms";
     let process = follow(&cluster, &mock, flags);
-    expect_log(&process, "trying again in 50ms");
+    process.wait_log("trying again in 50ms");
     cluster.member_mut(0).restart();
     cluster.member_mut(0).wait_ready(START_TIMEOUT);
     expect(|| v3(cluster.member(0), "/s/"), &[A]);
@@ -73,8 +73,8 @@ fn the_user_of_etcdctl_logs_in_at_the_host_of_the_uri() {
     let cluster =
         Cluster::start_with("containers", &[Program::Ours], |_, spec| spec.set("bcrypt-cost", "4"));
     let mock = Mock::start(cluster.directory());
-    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints());
-    let run = |words: &str| etcdctl.run(&words.split(' ').collect::<Vec<_>>()).success();
+    let etcdctl = cluster.etcdctl();
+    let run = |words: &str| etcdctl.ok(&words.split(' ').collect::<Vec<_>>());
     for words in ["user add root:pw", "user grant-role root root", "auth enable"] {
         run(words);
     }
@@ -96,7 +96,7 @@ fn a_hostile_container_harms_no_other() {
     let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
     let words = format!("-ip 192.0.2.7 etcd://{}/s", etcd.client());
     let process = start(cluster.directory(), command(&mock.socket, &words));
-    expect_log(&process, "following the containers");
+    process.wait_log("following the containers");
     mock.run("up", "1:80 SERVICE_NAME=../outside");
     mock.run("escape", "1:80 SERVICE_ID=\x1b[2J\nforged");
     mock.run("large", &format!("1:80 label:a={}", "a".repeat(5 << 20)));
@@ -109,7 +109,7 @@ fn a_hostile_container_harms_no_other() {
         "large: cannot inspect it: its response exceeds 4194304 bytes",
         "odd: cannot inspect it: its response is not from Docker or Podman",
     ] {
-        expect_log(&process, text);
+        process.wait_log(text);
     }
     for read in [v3, v2] {
         expect(

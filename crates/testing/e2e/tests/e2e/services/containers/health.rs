@@ -4,7 +4,7 @@ use e2e::{Cluster, Program};
 use serde_json::json;
 
 use super::mock::{Mock, Mode, container};
-use super::{command, expect, expect_log, start, v3};
+use super::{command, expect, start, v3};
 
 #[test]
 fn checks_decide_and_failures_are_visible() {
@@ -45,7 +45,7 @@ fn checks_decide_and_failures_are_visible() {
         ("sick-80", "it is not healthy: exit status 1: no db"),
     ];
     expect(|| fields("/etch/services/status", "/reason"), &reasons);
-    expect_log(&process, "bad: ignoring SERVICE_CHECK_SCRIPT");
+    process.wait_log("bad: ignoring SERVICE_CHECK_SCRIPT");
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn a_port_on_ipv6_gets_no_ipv4_address_and_swarms_ingress_is_skipped() {
     };
     // Whether it is registered depends on the addresses of this machine.
     let published = follow("-ip 192.0.2.7", "p");
-    expect_log(&published, "\na: ");
+    published.wait_log("\na: ");
     let _internal = follow("-internal -ip 192.0.2.7", "i");
     expect(|| v3(etcd, "/i/"), &[("shop/node1:a:80", "10.0.1.5:80")]);
     assert!(!published.log().contains("192.0.2.7"), "{}", published.log());
@@ -79,7 +79,7 @@ fn the_api_version_follows_upgrades_of_the_engine() {
     mock.require_version(24..=41);
     let flags = format!("-ip 192.0.2.7 etcd2://{}/s", etcd.client());
     let process = start(cluster.directory(), command(&mock.socket, &flags));
-    expect_log(&process, "following");
+    process.wait_log("following");
     for (port, versions) in [(1, 44..=52), (2, 60..=70), (3, 12..=30)] {
         mock.set_mode(Mode::Down);
         mock.require_version(versions);

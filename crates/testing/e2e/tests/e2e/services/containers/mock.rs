@@ -5,9 +5,10 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::ops::RangeInclusive;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use e2e::TempDir;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 
 /// The engine's clock is fixed at a time far from the machine's.
@@ -83,7 +84,7 @@ impl Mock {
                 let head: Vec<String> = head.take_while(|line| !line.is_empty()).collect();
                 let Some(state) = weak.upgrade() else { return };
                 if let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) {
-                    state.lock().expect("no holder panics").answer(path, stream);
+                    state.lock().answer(path, stream);
                 }
             }
         });
@@ -150,7 +151,7 @@ impl Mock {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no holder panics")
+        self.state.lock()
     }
 }
 

@@ -4,11 +4,11 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use e2e::{Api, Etcd, Etcdctl, Process, Program, TempDir};
+use e2e::{Etcd, Etcdctl, Process, Program, TIMEOUT, TempDir};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::Signal;
 
-use super::{TIMEOUT, command, expect, expect_log, range, start, v3};
+use super::{command, expect, start, v3};
 
 /// The address of the host, which exists only in the test's network.
 const HOST: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 7);
@@ -59,7 +59,7 @@ impl Podman {
         let mut command = Command::new("unshare");
         command.args(["--mount", "--pid", "--kill-child", "--mount-proc", "sh", "-c", PREPARE]);
         let keeper = Process::spawn("namespaces", command, &directory.join("keeper.log"));
-        expect_log(&keeper, "prepared");
+        keeper.wait_log("prepared");
         let podman = Self { cgroup: format!("etch-e2e-{}", keeper.id()), keeper, directory };
         podman.run("import /run/image.tar shop:1", &[]);
         podman
@@ -131,7 +131,7 @@ fn render_pools(etcd: &Etcd, directory: &TempDir) -> (Process, PathBuf) {
         std::fs::create_dir(directory.join(folder)).expect("create a folder");
         std::fs::write(directory.join(folder).join(name), text).expect("write a file");
     }
-    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V3, Vec::new());
+    let etcdctl = Etcdctl::ours(Vec::new());
     let mut command = etcdctl.command(&["template", "-watch", "-node", &etcd.client_url()]);
     command.arg("-confdir").arg(directory.path());
     command.arg("-config-file").arg(directory.join("confd.toml"));
@@ -159,7 +159,7 @@ fn with_podman() {
         let has_text = || std::fs::read_to_string(&pools).ok().filter(|found| found == text);
         e2e::eventually(&format!("the file to be {text:?}"), TIMEOUT, has_text);
     };
-    expect_log(&process, "following the containers");
+    process.wait_log("following the containers");
 
     podman.run_server("web1", &["-p", "8080:80", "--expose", "81"]);
     let web1 = ("shop/node1:web1:80", "192.0.2.7:8080");
@@ -169,13 +169,13 @@ fn with_podman() {
     expect_pools("pool shop\n  server 192.0.2.7:8080 # node1:web1:80\n");
     let page = || e2e::http::get(web1.1.parse().expect("an address"), "/").ok();
     assert_eq!(e2e::eventually("the page of web1", TIMEOUT, page).body, "hello\n");
-    let revision = range(&etcd, "/services/").kvs[0].mod_revision;
+    let revision = etcd.connect().list("/services/")[0].mod_revision;
     podman.run("kill --signal HUP web1", &[]);
 
     engine.signal_group(Signal::SIGKILL);
-    expect_log(&process, "lost the engine");
+    process.wait_log("lost the engine");
     let _engine = podman.serve(&socket);
-    expect_log(&process, "the engine is back");
+    process.wait_log("the engine is back");
     let check = ["--health-cmd", "test ! -e /shared/sick", "--health-retries", "1"];
     podman.run_server(
         "web2",
@@ -191,7 +191,7 @@ fn with_podman() {
         "unhealthy\n"
     );
     expect(entries, &[web1]);
-    assert_eq!(range(&etcd, "/services/").kvs[0].mod_revision, revision);
+    assert_eq!(etcd.connect().list("/services/")[0].mod_revision, revision);
 
     // The entry is removed while the container is still serving.
     let stop = podman.command("stop --time 300 web1");

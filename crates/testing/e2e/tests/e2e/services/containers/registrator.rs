@@ -1,11 +1,11 @@
 //! registrator's flags, variables and URIs.
 
-use e2e::{Api, Cluster, Etcdctl, Exit, Process, Program, TempDir};
+use e2e::{Api, Cluster, Etcdctl, Exit, Process, Program, TIMEOUT, TempDir};
 use nix::sys::signal::Signal;
 use serde_json::json;
 
 use super::mock::Mock;
-use super::{TIMEOUT, command, expect, expect_log, range, start, v2, v3};
+use super::{command, expect, start, v2, v3};
 
 const AT_8080: &str = "192.0.2.7:8080";
 const RECORD: &str = r#"{"host":"192.0.2.7","port":8080}"#;
@@ -32,7 +32,7 @@ fn the_same_keys_are_written_to_gos_etcd_with_and_without_v2() {
     let mock = Mock::start(&directory);
     let mut legacy = follow(&without_v2, &mock, "etcd-legacy://HOST/services");
     assert_eq!(legacy.wait(TIMEOUT), Exit::Code(1));
-    expect_log(&legacy, "the cluster does not serve the v2 API");
+    legacy.wait_log("the cluster does not serve the v2 API");
 }
 
 fn names_and_addresses(cluster: &Cluster, has_v2: bool) {
@@ -129,7 +129,7 @@ fn without_a_uri_healthy_containers_are_in_the_zone_of_services() {
     let registered = [("my-shop/node1-web1-80", record)];
     mock.run("web1", "8080:80 SERVICE_NAME=My/Shop SERVICE_TAGS=eu");
     expect(zone, &registered);
-    assert_ne!(range(etcd, "/skydns/").kvs[0].lease, 0);
+    assert_ne!(etcd.connect().list("/skydns/")[0].lease, 0);
 
     mock.set_health("web1", "unhealthy");
     expect(zone, &[]);
@@ -154,7 +154,7 @@ fn cleanup_removes_what_this_host_has_left_at_each_resync() {
     let leave = |id: &str| {
         for (api, verb) in [(Api::V3, "put"), (Api::V2, "set")] {
             let etcdctl = Etcdctl::new(Program::OurEtcdctl, api, cluster.endpoints());
-            let _ = etcdctl.run(&[verb, &format!("/s/shop/{id}"), "old"]).success();
+            etcdctl.ok(&[verb, &format!("/s/shop/{id}"), "old"]);
         }
     };
     ["node1:gone:80", "node1:web1:80", "node2:gone:80"].into_iter().for_each(leave);
@@ -172,7 +172,7 @@ fn cleanup_removes_what_this_host_has_left_at_each_resync() {
     leave("node1:later:80");
     expect(|| v3(etcd, "/s/"), &expected);
     expect(|| v2(etcd, "/s/"), &expected);
-    expect_log(&process, "removed /s/shop/node1:later:80, which has no container");
+    process.wait_log("removed /s/shop/node1:later:80, which has no container");
     assert_eq!(process.log().matches("cannot hold tags").count(), 1);
 }
 

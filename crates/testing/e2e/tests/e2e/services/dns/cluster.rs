@@ -1,11 +1,11 @@
 //! What members answer as leader and follower, without quorum, and before they have caught up.
 
 use e2e::etcd::START_TIMEOUT;
-use e2e::eventually;
+use e2e::{TIMEOUT, eventually};
 use nix::sys::signal::Signal;
 
 use super::resolver::summary;
-use super::{TIMEOUT, Writer, instances, metric, resolver, start};
+use super::{Writer, instances, metric, resolver, start};
 
 const WITHOUT_LEADER: &str = "etcd_dns_responses_without_leader_total";
 

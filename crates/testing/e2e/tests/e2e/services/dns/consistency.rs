@@ -1,12 +1,12 @@
 //! An answer reflects every write that the member has acknowledged, and nothing outside its zones.
 
-use e2e::eventually;
+use e2e::{TIMEOUT, eventually};
 use proto::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, AuthUserAddRequest, AuthUserGrantRoleRequest,
     LeaseRevokeRequest,
 };
 
-use super::{TIMEOUT, Writer, instances, metric, resolver, start};
+use super::{Writer, instances, metric, resolver, start};
 
 /// More keys than a member deletes in one step.
 const MANY: u16 = 3000;
@@ -55,8 +55,7 @@ fn writes_of_every_kind_are_in_the_next_answer_with_values_on_disk() {
     assert_eq!(metric(cluster.member(0), "etcd_dns_loads_total"), loads + 1);
 
     eventually("the lease ends", TIMEOUT, || is_gone("brief").then_some(()));
-    cluster.member_mut(0).kill9();
-    cluster.member_mut(0).restart();
+    cluster.member_mut(0).kill_and_restart();
     assert_eq!(resolver.ask("kept A"), "kept 300 A 10.0.0.0");
     assert!(is_gone("ranged"));
 }

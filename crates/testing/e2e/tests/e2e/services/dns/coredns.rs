@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::process::Command;
 
-use e2e::{Process, eventually};
+use e2e::{Process, TIMEOUT, eventually};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
 use super::random_zone::World;
 use super::resolver::Resolver;
-use super::{TIMEOUT, Writer, resolver, start};
+use super::{Writer, resolver, start};
 
 const ZONES: u64 = 40;
 const QUESTIONS_PER_ZONE: usize = 50;

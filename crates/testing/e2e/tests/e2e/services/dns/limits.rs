@@ -5,10 +5,10 @@ use std::net::{TcpListener, UdpSocket};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Exit, Program, etcdctl, eventually};
+use e2e::{Cluster, Exit, Program, TIMEOUT, etcdctl, eventually};
 
 use super::resolver::packet;
-use super::{PORT, TIMEOUT, Writer, instances, metric, resolver, start, with_dns};
+use super::{PORT, Writer, instances, metric, resolver, start, with_dns};
 
 #[test]
 fn five_thousand_behind_one_name_and_ten_thousand_that_flap() {

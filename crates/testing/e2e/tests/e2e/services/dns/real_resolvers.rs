@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use e2e::namespace::{isolated, run};
-use e2e::{Cluster, Process, eventually};
+use e2e::{Cluster, Process, TIMEOUT, eventually};
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
 use rand::SeedableRng as _;
@@ -14,7 +14,7 @@ use rand::rngs::StdRng;
 
 use super::random_zone::World;
 use super::resolver::{Resolver, summary};
-use super::{TIMEOUT, Writer, instances, resolver, start};
+use super::{Writer, instances, resolver, start};
 
 /// Each command, and its configuration.
 const RESOLVERS: [(&str, &str); 3] = [

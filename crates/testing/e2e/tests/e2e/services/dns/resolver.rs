@@ -4,10 +4,9 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
+use e2e::TIMEOUT;
 use hickory_proto::op::{Edns, Message, Query};
 use hickory_proto::rr::{Name, RData, Record};
-
-use super::TIMEOUT;
 
 pub(super) struct Resolver {
     server: SocketAddr,

@@ -71,5 +71,5 @@ fn lines_57_to_77() {
 
     assert_eq!(metric(member, r#"etcd_dns_questions_total{type="MX"}"#), 2);
     assert_eq!(metric(member, r#"etcd_dns_responses_total{code="NXDOMAIN",protocol="tcp"}"#), 2);
-    member.wait_log(r#""key":"/skydns/lan/shop/web/4","reason":"not a SkyDNS"#, super::TIMEOUT);
+    member.wait_log(r#""key":"/skydns/lan/shop/web/4","reason":"not a SkyDNS"#, e2e::TIMEOUT);
 }

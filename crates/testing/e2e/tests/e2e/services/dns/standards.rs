@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use e2e::TIMEOUT;
 use hickory_proto::op::ResponseCode;
 
 use super::resolver::packet;
-use super::{TIMEOUT, Writer, instances, resolver, start};
+use super::{Writer, instances, resolver, start};
 
 #[test]
 fn names_and_types() {

@@ -7,7 +7,7 @@ use e2e::etcd::START_TIMEOUT;
 use e2e::tempdir::copy_tree;
 use e2e::{Cluster, Program};
 
-use super::{PUTS, SAYS_IT, assert_all_there, count, put, put_back};
+use super::{PUTS, SAYS_IT, assert_all_there, put_back};
 
 /// After a start, our members ask the leader whether their log lacks entries, but Go's leader does
 /// not support this request. Until the next term, Go's leader also assumes that a member still has
@@ -16,17 +16,17 @@ use super::{PUTS, SAYS_IT, assert_all_there, count, put, put_back};
 fn a_go_leader_sends_a_member_its_lost_entries() {
     let programs = [Program::GoEtcd351, Program::GoEtcd351, Program::Ours];
     let mut cluster = Cluster::start_with("lost-go", &programs, |_, spec| spec);
-    put(cluster.member(0), "old", "value").expect("put");
+    cluster.connect(0).put("old", "value");
     // If the member to stop is the leader, another member becomes the leader.
     cluster.member_mut(2).terminate();
     let copy = cluster.directory().join("copy-2");
     copy_tree(&cluster.specs()[2].data_dir(), &copy);
     cluster.member_mut(2).restart();
     for number in 0..PUTS {
-        let write = || put(cluster.member(0), &format!("new{number}"), "value").ok();
+        let write = || cluster.connect(0).try_put(format!("new{number}"), "value").ok();
         e2e::eventually("a write", START_TIMEOUT, write);
     }
-    assert_eq!(count(cluster.member(2), "new").expect("read"), PUTS);
+    assert_eq!(cluster.connect(2).count("new").expect("read"), PUTS);
     assert_ne!(cluster.wait_leader(START_TIMEOUT), 2);
     cluster.member_mut(2).kill9();
     put_back(&cluster, 2);

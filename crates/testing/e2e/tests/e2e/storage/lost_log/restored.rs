@@ -1,33 +1,13 @@
 //! Tests a member whose directory is replaced by a restored snapshot while the other members
 //! continue.
 
-use std::process::Command;
-
-use e2e::etcd::{START_TIMEOUT, STOP_TIMEOUT};
-use e2e::{Api, Cluster, Etcdctl, Exit, Program};
-
-use super::{count, put};
-
-fn restore(cluster: &Cluster, number: usize, file: &str) {
-    let spec = &cluster.specs()[number];
-    let data_dir = spec.data_dir();
-    if data_dir.exists() {
-        std::fs::remove_dir_all(&data_dir).expect("remove data directory");
-    }
-    let mut restore = Command::new(Program::OurEtcdutl.path());
-    restore.args(["snapshot", "restore", file]).arg(format!("--data-dir={}", data_dir.display()));
-    for option in
-        ["name", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"]
-    {
-        restore.arg(format!("--{option}={}", spec.setting(option).expect("it was set")));
-    }
-    let _ = e2e::etcdctl::run(restore, "", STOP_TIMEOUT).success();
-}
+use e2e::etcd::START_TIMEOUT;
+use e2e::{Cluster, Exit, Program};
 
 fn save(cluster: &Cluster) -> String {
     let file = cluster.directory().join("saved.db").display().to_string();
-    let client = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![cluster.member(0).client_url()]);
-    let _ = client.run(&["snapshot", "save", &file]).success();
+    let client = cluster.member(0).etcdctl();
+    client.ok(&["snapshot", "save", &file]);
     file
 }
 
@@ -38,12 +18,12 @@ fn save(cluster: &Cluster) -> String {
 fn a_single_member_restored_from_a_snapshot_is_refused() {
     for is_leader in [false, true] {
         let mut cluster = Cluster::start("restored-one", Program::Ours, 3);
-        put(cluster.member(0), "a", "1").expect("put");
+        cluster.connect(0).put("a", "1");
         let file = save(&cluster);
         let leader = cluster.wait_leader(START_TIMEOUT);
         let number = if is_leader { leader } else { (leader + 1) % 3 };
         cluster.member_mut(number).terminate();
-        restore(&cluster, number, &file);
+        cluster.specs()[number].restore(Program::OurEtcdutl, &["snapshot", "restore", &file]);
         let (exit, log) = cluster.specs()[number].run_to_end(START_TIMEOUT);
         assert_eq!(exit, Exit::Code(1), "{log}");
         for text in
@@ -52,8 +32,8 @@ fn a_single_member_restored_from_a_snapshot_is_refused() {
             assert!(log.contains(text), "no {text:?} in:\n{log}");
         }
         let other = cluster.member((number + 1) % 3);
-        e2e::eventually("a write", START_TIMEOUT, || put(other, "a", "2").ok());
-        assert_eq!(count(other, "a").expect("read"), 1);
+        e2e::eventually("a write", START_TIMEOUT, || other.connect().try_put("a", "2").ok());
+        assert_eq!(other.connect().count("a").expect("read"), 1);
     }
 }
 
@@ -62,13 +42,13 @@ fn a_single_member_restored_from_a_snapshot_is_refused() {
 #[test]
 fn a_restored_cluster_starts_in_any_order() {
     let mut cluster = Cluster::start("restored-all", Program::Ours, 3);
-    put(cluster.member(0), "a", "1").expect("put");
+    cluster.connect(0).put("a", "1");
     let file = save(&cluster);
     for number in 0..3 {
         cluster.member_mut(number).kill9();
     }
     for number in 0..3 {
-        restore(&cluster, number, &file);
+        cluster.specs()[number].restore(Program::OurEtcdutl, &["snapshot", "restore", &file]);
     }
     let specs = cluster.specs().to_vec();
     for number in [1, 2] {
@@ -78,11 +58,11 @@ fn a_restored_cluster_starts_in_any_order() {
         cluster.member_mut(number).wait_ready(START_TIMEOUT);
     }
     for number in 0..20 {
-        put(cluster.member(1), &format!("b{number}"), "2").expect("put");
+        cluster.connect(1).put(format!("b{number}"), "2");
     }
     cluster.member_mut(0).restart();
     for member in cluster.members() {
-        assert_eq!(count(member, "b").expect("read"), 20);
-        assert_eq!(count(member, "a").expect("read"), 1);
+        assert_eq!(member.connect().count("b").expect("read"), 20);
+        assert_eq!(member.connect().count("a").expect("read"), 1);
     }
 }

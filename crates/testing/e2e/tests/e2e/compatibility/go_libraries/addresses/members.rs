@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use e2e::{Api, Authority, Etcd, Etcdctl, Exit, Process, Program, Spec, TIMEOUT, eventually, http};
+use e2e::{Authority, Etcd, Etcdctl, Exit, Process, Program, Spec, TIMEOUT, eventually, http};
 
 use super::network::{Network, Reply, run, with_network};
 
@@ -19,7 +19,7 @@ fn member(network: &Network, number: u8, peer_host: &str) -> Spec {
 /// Repeats a command until it succeeds.
 #[track_caller]
 fn etcdctl(endpoints: &str, line: &str) -> String {
-    let tool = Etcdctl::new(Program::OurEtcdctl, Api::V3, vec![endpoints.to_owned()]);
+    let tool = Etcdctl::ours(vec![endpoints.to_owned()]);
     let words: Vec<&str> = line.split(' ').collect();
     eventually(line, TIMEOUT, || Some(tool.run(&words)).filter(|it| it.exit == Exit::Code(0)))
         .stdout
