@@ -9,7 +9,7 @@ import java.util.function.BooleanSupplier;
 
 /** Checks, waiting, and the dialogue with the test, which ../python/harness.py describes. */
 final class Harness {
-  /** How long an answer or an event may take on a busy machine. */
+  /** How long a response or an event may take on a busy machine. */
   private static final long TIMEOUT_SECONDS = 120;
 
   private static final Scanner ANSWERS = new Scanner(System.in);

@@ -1,4 +1,4 @@
-// What the programs of this folder share: how they are started, and how they ask for trouble. The
+// What the programs of this directory share: how they are started, and how they request faults. The
 // same dialogue as in ../python/harness.py, where it is described.
 
 "use strict";
@@ -6,14 +6,14 @@
 const assert = require("node:assert/strict");
 const readline = require("node:readline");
 
-// How long an answer or an event may take on a loaded machine, in milliseconds.
+// How long a response or an event may take on a loaded machine, in milliseconds.
 const TIMEOUT = 120_000;
 
 // Addresses of the members as HOST:PORT.
 const members = process.argv.slice(2);
 
-const answers = readline.createInterface({ input: process.stdin });
-const lines = answers[Symbol.asyncIterator]();
+const responses = readline.createInterface({ input: process.stdin });
+const lines = responses[Symbol.asyncIterator]();
 
 // Asks for something to happen and waits until it has; the number of the member.
 async function ask(what) {

@@ -9,29 +9,29 @@ const { ask, eventually, members, run, within } = require("./harness");
 
 const all = () => new Etcd(members);
 
-// Calls a method of the library; its answer as { body, headers }.
-function call(client, method, ...words) {
-  const answer = new Promise((resolve, reject) => {
-    client[method](...words, (error, body, headers) => {
+// Calls a method of the library; its response as { body, headers }.
+function call(client, method, ...args) {
+  const response = new Promise((resolve, reject) => {
+    client[method](...args, (error, body, headers) => {
       if (error) reject(error);
       else resolve({ body, headers });
     });
   });
-  return within(method, answer);
+  return within(method, response);
 }
 
-const body = async (...words) => (await call(...words)).body;
+const body = async (...args) => (await call(...args)).body;
 
 // The call is refused with this code of etcd's; the error it told.
-async function refused(code, ...words) {
-  let answer;
+async function refused(code, ...args) {
+  let response;
   try {
-    answer = await call(...words);
+    response = await call(...args);
   } catch (error) {
-    assert.equal(error.errorCode, code, `${words.slice(1)}: ${error}`);
+    assert.equal(error.errorCode, code, `${args.slice(1)}: ${error}`);
     return error.error;
   }
-  return assert.fail(`expected error ${code}, got ${JSON.stringify(answer.body)}`);
+  return assert.fail(`expected error ${code}, got ${JSON.stringify(response.body)}`);
 }
 
 async function valuesAreWrittenAndRead() {
@@ -154,10 +154,10 @@ async function theClusterIsKnown() {
   assert.equal((await body(one, "selfStats")).name.length > 0, true);
   const known = (await body(one, "raw", "GET", "/v2/members", null, {})).members;
   assert.equal(known.length, 3);
-  // Only the leader answers this one; for the library the refusal of the others is an answer, too.
+  // Only the leader serves this one; for the library the refusal of the others is a response, too.
   const followers = async () => {
-    const answers = members.map((member) => body(new Etcd(member), "leaderStats"));
-    return (await Promise.all(answers)).find((answer) => answer.followers)?.followers;
+    const responses = members.map((member) => body(new Etcd(member), "leaderStats"));
+    return (await Promise.all(responses)).find((response) => response.followers)?.followers;
   };
   assert.equal(Object.keys(await eventually("a leader", followers)).length, 2);
 }

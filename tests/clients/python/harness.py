@@ -1,4 +1,4 @@
-"""What the programs of this folder share: how they are started, and how they ask for trouble.
+"""What the programs of this directory share: how they are started, and how they request faults.
 
 Each program is started by a test of `crates/testing/e2e` with the client addresses of three members as its
 last arguments. On its standard output it may say `kill N`, `kill leader` or `start N`; on its
@@ -17,7 +17,7 @@ from typing import NoReturn, TypeVar
 Found = TypeVar("Found")
 Error = TypeVar("Error", bound=BaseException)
 
-# How long an answer or an event may take on a loaded machine, in seconds.
+# How long a response or an event may take on a loaded machine, in seconds.
 TIMEOUT = 30
 
 
@@ -31,9 +31,9 @@ def members() -> list[tuple[str, int]]:
 def ask(what: str) -> int:
     """Asks for `what` to happen and waits until it has; the number of the member."""
     print(what, flush=True)
-    answer = sys.stdin.readline().split()
-    assert answer[:1] == ["done"], answer
-    return int(answer[1])
+    response = sys.stdin.readline().split()
+    assert response[:1] == ["done"], response
+    return int(response[1])
 
 
 def eventually(

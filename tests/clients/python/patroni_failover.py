@@ -100,10 +100,10 @@ class Node:
 
         def probe() -> bool | None:
             assert self.process.poll() is None, f"{self.name} has ended"
-            answer = subprocess.run(
+            response = subprocess.run(
                 [f"{POSTGRES}/psql", "-XAtq", "--command", statement, url],
                 env={"PGPASSWORD": PASSWORD}, capture_output=True, text=True, check=False)
-            return answer.stdout.strip() == expected or None
+            return response.stdout.strip() == expected or None
 
         eventually(f"{statement} on {self.name}", probe, STEP_TIMEOUT, pause=0.25)
 

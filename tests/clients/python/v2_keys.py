@@ -39,7 +39,7 @@ def in_background(
 
     def result() -> object:
         thread.join(TIMEOUT)
-        assert results, "no answer"
+        assert results, "no response"
         value, error = results[0]
         if error is not None:
             raise error

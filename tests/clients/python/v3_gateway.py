@@ -95,8 +95,8 @@ def a_watch_is_resumed_on_another_member() -> None:
 def log_in(one: Etcd3Client, name: str, password: str = "secret") -> None:
     """The library knows nothing of auth, so applications put the token into its session."""
     one.session.headers.pop("Authorization", None)
-    answer = one.post(one.get_url("/auth/authenticate"), json={"name": name, "password": password})
-    one.session.headers["Authorization"] = answer["token"]
+    response = one.post(one.get_url("/auth/authenticate"), json={"name": name, "password": password})
+    one.session.headers["Authorization"] = response["token"]
 
 
 def users_log_in_again() -> None:

@@ -80,11 +80,11 @@ def transactions_choose() -> None:
     assert one.put_if_not_exists("/txn/a", "1") and not one.put_if_not_exists("/txn/a", "2")
     assert one.replace("/txn/a", "1", "3") and not one.replace("/txn/a", "1", "4")
     of = one.transactions
-    succeeded, answers = one.transaction(
+    succeeded, responses = one.transaction(
         compare=[of.value("/txn/a") == "3", of.version("/txn/a") > 1, of.version("/txn/b") == 0],
         success=[of.put("/txn/b", "x"), of.get("/txn/a"), of.delete("/txn/a")],
         failure=[of.put("/txn/never", "x")])
-    assert succeeded and len(answers) == 3 and answers[1][0][0] == b"3"
+    assert succeeded and len(responses) == 3 and responses[1][0][0] == b"3"
     nested = of.txn(compare=[of.version("/txn/b") == 0], success=[of.put("/txn/c", "then")],
                     failure=[of.put("/txn/c", "else")])
     succeeded, _ = one.transaction(compare=[of.mod("/txn/b") < 1], success=[], failure=[nested])
@@ -143,7 +143,7 @@ def leases_end_with_their_keys() -> None:
     for _ in range(5):
         # Through each member, of which two have to ask the leader.
         for number in range(3):
-            assert [answer.TTL for answer in client(number).refresh_lease(short.id)] == [2]
+            assert [response.TTL for response in client(number).refresh_lease(short.id)] == [2]
         time.sleep(0.5)
     assert one.get("/lease/a")[0] == b"1" and time.monotonic() - began > 2
     gone = [shown(event) for event in events_of(watch, 2)]

@@ -61,9 +61,9 @@ impl Addresses {
 /// another, and their order as text is that of their numbers.
 fn candidate() -> Ipv4Addr {
     let step = NEXT.fetch_add(1, Ordering::Relaxed);
-    let place = std::process::id().wrapping_mul(509).wrapping_add(step);
+    let position = std::process::id().wrapping_mul(509).wrapping_add(step);
     let octet = |value: u32| u8::try_from(100 + value % 150).unwrap_or(100);
-    Ipv4Addr::new(127, octet(place / (150 * 150)), octet(place / 150), octet(place))
+    Ipv4Addr::new(127, octet(position / (150 * 150)), octet(position / 150), octet(position))
 }
 
 fn try_claim(host: Ipv4Addr) -> Option<TcpListener> {

@@ -216,7 +216,7 @@ impl Spec {
         Etcd { spec: self.clone(), process, log_start: usize::try_from(before).unwrap_or(0) }
     }
 
-    /// Starts the process and waits until it answers `GET /health` with 200.
+    /// Starts the process and waits until it responds to `GET /health` with 200.
     ///
     /// # Panics
     /// If the process ends or is not healthy in time.
@@ -334,7 +334,7 @@ impl Etcd {
         log.get(self.log_start..).unwrap_or_default().to_owned()
     }
 
-    /// Whether the server answers `GET /health` with 200.
+    /// Whether the server responds to `GET /health` with 200.
     #[must_use]
     pub fn is_healthy(&self) -> bool {
         // While the server starts, the kernel already accepts connections, but nothing responds to

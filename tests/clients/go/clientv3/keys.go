@@ -61,10 +61,10 @@ func transactionsChoose(ctx context.Context) {
 	put := clientv3.OpPut("txn", "1")
 	Equal(Must(client.Txn(ctx).If(isAbsent).Then(put).Commit()).Succeeded, true)
 	nested := clientv3.OpTxn([]clientv3.Cmp{isOne}, []clientv3.Op{clientv3.OpPut("txn", "2")}, nil)
-	answer := Must(client.Txn(ctx).If(isAbsent).Else(nested, clientv3.OpGet("txn")).Commit())
-	Equal(answer.Succeeded, false)
-	Equal(answer.Responses[0].GetResponseTxn().Succeeded, true)
-	Equal(string(answer.Responses[1].GetResponseRange().Kvs[0].Value), "2")
+	reply := Must(client.Txn(ctx).If(isAbsent).Else(nested, clientv3.OpGet("txn")).Commit())
+	Equal(reply.Succeeded, false)
+	Equal(reply.Responses[0].GetResponseTxn().Succeeded, true)
+	Equal(string(reply.Responses[1].GetResponseRange().Kvs[0].Value), "2")
 	Fails(ErrorOf(client.Txn(ctx).Then(put, put).Commit()), rpctypes.ErrDuplicateKey)
 }
 

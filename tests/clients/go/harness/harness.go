@@ -18,7 +18,7 @@ import (
 // Timeout is how long one case may take on a busy machine.
 const Timeout = 3 * time.Minute
 
-// An attempt that reached a dead leader gets no answer, so it is given up after this time.
+// An attempt that reached a dead leader gets no response, so it is given up after this time.
 const attemptTimeMax = 10 * time.Second
 
 // Members holds the client addresses of the three members.

@@ -113,13 +113,13 @@ fn keep(mut client: Client, lease: i64, is_over: Arc<AtomicBool>) -> JoinHandle<
     tokio::spawn(async move {
         while !is_over.load(Ordering::Relaxed) {
             let opened = timeout(ATTEMPT, client.lease_keep_alive(lease)).await;
-            let Ok(Ok((mut keeper, mut answers))) = opened else {
+            let Ok(Ok((mut keeper, mut replies))) = opened else {
                 sleep(PAUSE).await;
                 continue;
             };
             while !is_over.load(Ordering::Relaxed) && keeper.keep_alive().await.is_ok() {
-                let Ok(Ok(Some(answer))) = timeout(ATTEMPT, answers.message()).await else { break };
-                ensure!(answer.ttl() == TTL, "renewed to {} s", answer.ttl());
+                let Ok(Ok(Some(reply))) = timeout(ATTEMPT, replies.message()).await else { break };
+                ensure!(reply.ttl() == TTL, "renewed to {} s", reply.ttl());
                 sleep(Duration::from_millis(500)).await;
             }
         }

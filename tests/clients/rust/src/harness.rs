@@ -1,7 +1,7 @@
 //! How this program is started, and how it asks for trouble.
 //!
 //! The arguments are the client addresses of three members. Lines on standard output ask for
-//! something (`kill N`, `kill leader`, `start N`) or tell what is done; the answer to a request is
+//! something (`kill N`, `kill leader`, `start N`) or tell what is done; the response to a request is
 //! `done N` on standard input, when it has happened.
 
 use std::io::{Write, stdin, stdout};
@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use etcd_client::{Client, ConnectOptions, Error};
 
-/// How long an answer or an event may take on a loaded machine.
+/// How long a response or an event may take on a loaded machine.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client of all members, which the library balances over.
@@ -57,18 +57,18 @@ pub fn tell(what: &str) {
 /// Asks for something to happen and waits until it has.
 pub async fn ask(what: &str) -> Result<usize> {
     say(what);
-    let answer = tokio::task::spawn_blocking(|| {
+    let response = tokio::task::spawn_blocking(|| {
         let mut line = String::new();
         stdin().read_line(&mut line).map(|_| line)
     });
-    let line = answer.await.context("wait for an answer")?.context("read an answer")?;
-    let number = line.trim().strip_prefix("done ").context("no answer")?;
+    let line = response.await.context("wait for a response")?.context("read a response")?;
+    let number = line.trim().strip_prefix("done ").context("no response")?;
     number.parse().context("number of a member")
 }
 
 fn say(line: &str) {
     let mut output = stdout().lock();
-    // Who started this has gone when nobody listens; the answer will be missing then.
+    // Who started this has gone when nobody listens; the response will be missing then.
     let _ = writeln!(output, "{line}").and_then(|()| output.flush());
 }
 
@@ -77,9 +77,9 @@ pub async fn within<T>(what: &str, work: impl Future<Output = T>) -> Result<T> {
     tokio::time::timeout(TIMEOUT, work).await.with_context(|| format!("waited in vain for {what}"))
 }
 
-/// The answer is this refusal: code as a number, and text.
-pub fn refused<T>(answer: Result<T, Error>, code: i32, text: &str) -> Result<()> {
-    match answer {
+/// The response is this refusal: code as a number, and text.
+pub fn refused<T>(response: Result<T, Error>, code: i32, text: &str) -> Result<()> {
+    match response {
         Err(Error::GRpcStatus(status)) => {
             let found = (status.code() as i32, status.message());
             ensure!(found == (code, text), "expected {code} {text:?}, found {found:?}");

@@ -66,7 +66,7 @@ pub async fn ranges_take_options() -> Result<()> {
     for (number, (options, expected)) in rows.into_iter().enumerate() {
         let key = if number == 2 { "range/a" } else { "range/" };
         let mut one = connect_one(usize::from(number != 6)).await?;
-        // A member that may lag answers what is asked for locally; it has to have seen the writes.
+        // A member that may lag serves what is asked for locally; it has to have seen the writes.
         if number == 6 {
             let _ = one.get(key, None).await?;
         }

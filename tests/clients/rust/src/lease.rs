@@ -31,12 +31,12 @@ pub async fn leases_end_with_their_keys() -> Result<()> {
     while began.elapsed() < TTL + TTL / 2 {
         for number in 0..3 {
             // The library renews once when it opens the stream, and here once more.
-            let (mut keeper, mut answers) =
+            let (mut keeper, mut responses) =
                 connect_one(number).await?.lease_keep_alive(lease).await?;
             renewed = Instant::now();
             keeper.keep_alive().await?;
-            let answer = within("a renewal", answers.message()).await??;
-            ensure!(answer.context("the stream has ended")?.ttl() == 2);
+            let response = within("a renewal", responses.message()).await??;
+            ensure!(response.context("the stream has ended")?.ttl() == 2);
         }
     }
     let gone = next(&mut watch).await?;

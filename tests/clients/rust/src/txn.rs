@@ -23,9 +23,9 @@ pub async fn transactions_choose() -> Result<()> {
         .or_else(vec![TxnOp::put("txn/b", "else", None)]);
     let done = client.txn(txn.clone()).await?;
     ensure!(done.succeeded());
-    let answers = done.op_responses();
-    let TxnOpResponse::Get(found) = &answers[1] else { anyhow::bail!("a range was expected") };
-    ensure!(found.kvs()[0].value() == b"2" && answers.len() == 3);
+    let responses = done.op_responses();
+    let TxnOpResponse::Get(found) = &responses[1] else { anyhow::bail!("a range was expected") };
+    ensure!(found.kvs()[0].value() == b"2" && responses.len() == 3);
     ensure!(!client.txn(txn).await?.succeeded());
     ensure!(client.get("txn/b", None).await?.kvs()[0].value() == b"else");
     let nested = Txn::new()

@@ -7,8 +7,8 @@ use crate::harness::{catch_up, connect, connect_one, tell, within};
 
 /// The next response of a stream.
 pub async fn next(stream: &mut WatchStream) -> Result<WatchResponse> {
-    let answer = within("a response of a watch", stream.message()).await??;
-    answer.context("the stream has ended")
+    let reply = within("a response of a watch", stream.message()).await??;
+    reply.context("the stream has ended")
 }
 
 /// The next events of a stream, from as many responses as they come in.
@@ -82,8 +82,8 @@ pub async fn one_stream_carries_many_watches() -> Result<()> {
     seen.sort_unstable();
     ensure!(seen == [1, 7], "{seen:?}");
     stream.cancel(1).await?;
-    let answer = next(&mut stream).await?;
-    ensure!(answer.canceled() && answer.watch_id() == 1, "{answer:?}");
+    let reply = next(&mut stream).await?;
+    ensure!(reply.canceled() && reply.watch_id() == 1, "{reply:?}");
     let put = client.put("many/a", "y", None).await?;
     let event = next(&mut stream).await?;
     ensure!(event.watch_id() == 0 && event.events().len() == 1, "{event:?}");
@@ -106,7 +106,7 @@ pub async fn a_compacted_start_is_told() -> Result<()> {
     let options = WatchOptions::new().with_start_revision(first);
     let mut stream = client.watch("old", Some(options)).await?;
     ensure!(next(&mut stream).await?.created());
-    let answer = next(&mut stream).await?;
-    ensure!(answer.canceled() && answer.compact_revision() == first + 1, "{answer:?}");
+    let reply = next(&mut stream).await?;
+    ensure!(reply.canceled() && reply.compact_revision() == first + 1, "{reply:?}");
     Ok(())
 }

@@ -2,7 +2,7 @@
 //! compares the errors in its log with those on Go's etcd. `.ci/run --full` runs these tests.
 //!
 //! Owns:       the processes of the members and of kube-apiserver.
-//! Uses:       one folder for each release of Kubernetes, in the folder `KUBERNETES_DIR`; curl.
+//! Uses:       one directory for each release of Kubernetes, in `KUBERNETES_DIR`; curl.
 //! Source:     internals/clients.md.
 
 mod api_server;
@@ -45,8 +45,8 @@ fn errors_on(server: Program, release: &str) -> Vec<String> {
     cluster.spawn_all();
     (0..3).for_each(|number| wait_healthy(&cluster, number));
 
-    let folder = PathBuf::from(std::env::var_os("KUBERNETES_DIR").expect("see .ci/full"));
-    let program = folder.join(release).join("bin/kube-apiserver");
+    let releases = PathBuf::from(std::env::var_os("KUBERNETES_DIR").expect("see .ci/full"));
+    let program = releases.join(release).join("bin/kube-apiserver");
     let api = ApiServer::start(&program, &cluster, &authority, &files);
     if server == Program::Ours {
         for member in cluster.members() {

@@ -1,8 +1,8 @@
 //! Users, roles, passwords and tokens.
 
 mod access;
+pub(crate) mod access_matrix;
 mod client_logins;
-pub(crate) mod grid;
 mod model;
 #[cfg(feature = "slow")]
 mod root_password;

@@ -43,7 +43,7 @@ const ROUND_KILLS_MAX: u64 = 50;
 type Stats = BTreeMap<String, usize>;
 
 #[test]
-fn histories_under_faults_pass_the_checks_of_the_simulation() {
+fn histories_stay_consistent_under_random_faults() {
     let seconds = setting("ETCH_FAULTS_SECONDS").unwrap_or(0);
     let mut kills_left = setting("ETCH_FAULTS_KILLS");
     let (began, mut total) = (Instant::now(), Stats::new());

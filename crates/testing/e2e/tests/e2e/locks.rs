@@ -16,7 +16,7 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 
 #[test]
-fn a_command_runs_only_during_its_turn() {
+fn a_command_runs_only_while_the_lock_is_held() {
     let sandbox = Sandbox::new("locks-commands");
     let etcd = sandbox.single("m").start();
     let shell =
@@ -43,10 +43,10 @@ fn a_hundred_waiters_get_the_lock_in_order_although_the_leader_is_killed() {
         });
     }
     let mut released_at = 0;
-    for (place, waiter) in waiters.iter_mut().enumerate() {
+    for (sandbox, waiter) in waiters.iter_mut().enumerate() {
         let lock = waiter.next();
-        assert!(number(&lock["header"]["revision"]) >= released_at.max(1), "{place}: {lock}");
-        if place == 50 {
+        assert!(number(&lock["header"]["revision"]) >= released_at.max(1), "{sandbox}: {lock}");
+        if sandbox == 50 {
             cluster.member_mut(leader).kill9();
         }
         let unlock =
@@ -102,8 +102,9 @@ fn calls_that_lose_their_leader_succeed_or_ask_for_a_retry() {
     {
         if !response["code"].is_null() {
             assert_eq!(response["code"], UNAVAILABLE, "{name}: {response}");
-            let answered = || Some(root.call(name, request)).filter(|it| it["code"] != UNAVAILABLE);
-            let response = eventually("the repeated call", TIMEOUT, answered);
+            let responded =
+                || Some(root.call(name, request)).filter(|it| it["code"] != UNAVAILABLE);
+            let response = eventually("the repeated call", TIMEOUT, responded);
             // A change of users or roles is refused if its first attempt took effect after all.
             assert!(response["code"].is_null() || response["code"] == 9, "{name}: {response}");
         }

@@ -7,7 +7,7 @@ mod watches;
 use e2e::Etcdctl;
 
 fn etcdctl(server: impl ToString, line: &str) -> String {
-    let words: Vec<_> =
+    let arguments: Vec<_> =
         line.split(' ').chain(["--command-timeout=20s", "--dial-timeout=20s"]).collect();
-    Etcdctl::ours(vec![server.to_string()]).run(&words).success()
+    Etcdctl::ours(vec![server.to_string()]).run(&arguments).success()
 }

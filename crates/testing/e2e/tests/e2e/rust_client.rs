@@ -35,7 +35,7 @@ fn the_examples_can_run_twice() {
 }
 
 #[test]
-fn pages_show_one_revision_and_report_its_compaction() {
+fn pagination_reads_one_revision_and_reports_its_compaction() {
     with_client(async |_, etcd| {
         for key in ["\0", "a", "a\0", "b", "c"] {
             etcd.put_value(key, "old").await?;

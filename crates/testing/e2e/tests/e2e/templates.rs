@@ -1,4 +1,4 @@
-//! `etcdctl template` and the link `confd`: files from keys. Numbers in the names of rows and tests
+//! `etcdctl template` and the link `confd`: files from keys. Numbers in the names of rows
 //! are those of the checklist of service discovery.
 
 #[cfg(feature = "real")]

@@ -31,14 +31,14 @@ const SECURE_PORT: u16 = 2378;
 /// The time that the server gives a client for the TLS handshake, with a margin.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 
-pub(crate) struct Place {
+pub(crate) struct TlsSandbox {
     pub(crate) addresses: Addresses,
     pub(crate) directory: TempDir,
     pub(crate) host: Ipv4Addr,
     pub(crate) authority: Authority,
 }
 
-impl Place {
+impl TlsSandbox {
     pub(crate) fn new(label: &str) -> Self {
         let (addresses, directory) = (Addresses::new(), TempDir::new(label));
         let host = addresses.claim();
@@ -91,14 +91,14 @@ impl Place {
 }
 
 #[test]
-fn everything_is_also_served_over_tls() {
-    let place = Place::new("tls-both");
-    let own = place.host.to_string();
-    let server = place.server(&place.identity()).set("host-whitelist", own).start();
-    for to in [server.client(), place.secure()] {
-        let plain = place.tunnel(to, None, Alpn::Http1);
+fn all_apis_are_served_over_tls() {
+    let sandbox = TlsSandbox::new("tls-both");
+    let own = sandbox.host.to_string();
+    let server = sandbox.server(&sandbox.identity()).set("host-whitelist", own).start();
+    for to in [server.client(), sandbox.secure()] {
+        let plain = sandbox.tunnel(to, None, Alpn::Http1);
         let written = http::form(plain.entry, "PUT", "/v2/keys/a?prevExist=false", "value=1");
-        assert!(matches!(written.expect("an answer").status, 201 | 412));
+        assert!(matches!(written.expect("a response").status, 201 | 412));
         for (path, part) in [
             ("/v2/keys/a", "\"value\":\"1\""),
             ("/version", "etcdserver"),
@@ -106,12 +106,12 @@ fn everything_is_also_served_over_tls() {
             ("/metrics", "etcd_server_has_leader 1"),
             ("/v2/members", "\"clientURLs\":[\"https://"),
         ] {
-            let reply = http::get(plain.entry, path).expect("an answer");
+            let reply = http::get(plain.entry, path).expect("a response");
             assert_eq!(reply.status, 200, "{path}: {}", reply.body);
             assert!(reply.body.contains(part), "{path}: {}", reply.body);
         }
         assert_eq!(plain.failures(), Vec::<String>::new());
-        let grpc = place.tunnel(to, None, Alpn::Http2);
+        let grpc = sandbox.tunnel(to, None, Alpn::Http2);
         let client = e2e::Client::new(grpc.entry);
         let value = "x".repeat(300_000);
         client.put("k", &value);
@@ -123,9 +123,9 @@ fn everything_is_also_served_over_tls() {
     // attack the server through a browser, and over TLS such a page has no valid certificate.
     let mut plain = http::connect(server.client()).expect("connect");
     plain.write_all(b"GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").expect("write");
-    assert_eq!(http::read_response(&mut plain).expect("an answer").status, 421);
+    assert_eq!(http::read_response(&mut plain).expect("a response").status, 421);
     // On the port that accepts only TLS, unencrypted requests get no response, as in etcd.
-    assert!(http::get(place.secure(), "/version").is_err());
+    assert!(http::get(sandbox.secure(), "/version").is_err());
     let text = "tls: first record does not look like a TLS handshake";
     server.wait_log(text, START_TIMEOUT);
     server.wait_log("serving client traffic securely", START_TIMEOUT);
@@ -133,17 +133,17 @@ fn everything_is_also_served_over_tls() {
 
 #[test]
 fn clients_without_a_valid_certificate_are_refused() {
-    let place = Place::new("tls-clients");
-    let ca = place.authority.ca.to_string_lossy().into_owned();
-    let server = place.server(&place.identity()).set("trusted-ca-file", ca).start();
-    let stranger = Authority::new(place.directory.path(), "stranger").client("mallory");
-    let alice = place.authority.client("alice");
+    let sandbox = TlsSandbox::new("tls-clients");
+    let ca = sandbox.authority.ca.to_string_lossy().into_owned();
+    let server = sandbox.server(&sandbox.identity()).set("trusted-ca-file", ca).start();
+    let stranger = Authority::new(sandbox.directory.path(), "stranger").client("mallory");
+    let alice = sandbox.authority.client("alice");
     for (client, expected) in [
         (None, Some("remote error: tls: certificate required")),
         (Some(&stranger), Some("remote error: tls: unknown certificate authority")),
         (Some(&alice), None),
     ] {
-        let tunnel = place.tunnel(place.secure(), client, Alpn::Http1);
+        let tunnel = sandbox.tunnel(sandbox.secure(), client, Alpn::Http1);
         let reply = http::get(tunnel.entry, "/v2/keys/");
         let failures = tunnel.failures();
         assert_eq!(failures.first().map(String::as_str), expected);
@@ -153,19 +153,19 @@ fn clients_without_a_valid_certificate_are_refused() {
 }
 
 #[test]
-fn an_incomplete_handshake_delays_nobody_and_is_closed() {
-    let place = Place::new("tls-half");
-    let server = place.server(&place.identity()).start();
+fn an_incomplete_handshake_does_not_delay_other_clients_and_is_closed() {
+    let sandbox = TlsSandbox::new("tls-half");
+    let server = sandbox.server(&sandbox.identity()).start();
     let open = |bytes: &[u8]| {
-        let mut stream = http::connect(place.secure()).expect("connect");
+        let mut stream = http::connect(sandbox.secure()).expect("connect");
         stream.set_read_timeout(Some(HANDSHAKE_TIMEOUT)).expect("set time-out");
         stream.write_all(bytes).expect("write");
         stream
     };
     let mut halves: Vec<_> = (0..40).map(|_| open(b"\x16\x03\x01\x01")).collect();
     let mut silent = open(b"");
-    let tunnel = place.tunnel(place.secure(), None, Alpn::Http1);
-    assert_eq!(http::get(tunnel.entry, "/health").expect("an answer").status, 200);
+    let tunnel = sandbox.tunnel(sandbox.secure(), None, Alpn::Http1);
+    assert_eq!(http::get(tunnel.entry, "/health").expect("a response").status, 200);
     for stream in &mut halves {
         assert_eq!(stream.read(&mut [0; 64]).expect("an end, no time-out"), 0);
     }
@@ -178,21 +178,21 @@ fn an_incomplete_handshake_delays_nobody_and_is_closed() {
 
 #[test]
 fn a_renewed_certificate_needs_no_restart() {
-    let place = Place::new("tls-renewed");
-    let identity = place.identity();
-    let mut server = place.server(&identity).start();
-    let grpc = place.tunnel(place.secure(), None, Alpn::Http2);
+    let sandbox = TlsSandbox::new("tls-renewed");
+    let identity = sandbox.identity();
+    let mut server = sandbox.server(&identity).start();
+    let grpc = sandbox.tunnel(sandbox.secure(), None, Alpn::Http2);
     let client = e2e::Client::new(grpc.entry);
     client.put("k", "1");
-    let other = Authority::new(place.directory.path(), "next");
-    identity.replace_with(&other.server("renewed", &[&place.host.to_string()]));
+    let other = Authority::new(sandbox.directory.path(), "next");
+    identity.replace_with(&other.server("renewed", &[&sandbox.host.to_string()]));
     client.put("k", "2");
-    let old = place.tunnel(place.secure(), None, Alpn::Http1);
+    let old = sandbox.tunnel(sandbox.secure(), None, Alpn::Http1);
     assert!(http::get(old.entry, "/health").is_err());
     assert_eq!(old.failures(), ["x509: certificate signed by unknown authority"]);
     let settings = ClientSettings { ca: Some(other.ca), ..ClientSettings::default() };
-    let new = Tunnel::new(place.addresses.claim(), place.secure(), &settings, Alpn::Http1);
-    assert_eq!(http::get(new.entry, "/health").expect("an answer").status, 200);
+    let new = Tunnel::new(sandbox.addresses.claim(), sandbox.secure(), &settings, Alpn::Http1);
+    assert_eq!(http::get(new.entry, "/health").expect("a response").status, 200);
     let _ = server.terminate();
 }
 
@@ -210,9 +210,9 @@ fn debians_etcdctl_speaks_https() {
 #[cfg(feature = "real")]
 #[test]
 fn debians_etcdctl_speaks_https_with_grpc() {
-    let place = Place::new("tls-etcdctl-v3");
-    let (_server, files) = place.guarded(["cacert", "cert", "key"]);
-    let endpoint = format!("https://{}", place.secure());
+    let sandbox = TlsSandbox::new("tls-etcdctl-v3");
+    let (_server, files) = sandbox.guarded(["cacert", "cert", "key"]);
+    let endpoint = format!("https://{}", sandbox.secure());
     let v3 = Etcdctl::new(Program::GoEtcdctl34, Api::V3, vec![endpoint]);
     let files: Vec<&str> = files.iter().map(String::as_str).collect();
     assert_eq!(v3.run(&[&files[..], &["put", "a", "1"]].concat()).success(), "OK\n");
@@ -220,9 +220,9 @@ fn debians_etcdctl_speaks_https_with_grpc() {
 }
 
 fn v2_commands_over_https(label: &str, program: Program) {
-    let place = Place::new(label);
-    let (_server, files) = place.guarded(["ca-file", "cert-file", "key-file"]);
-    let endpoint = format!("https://{}", place.secure());
+    let sandbox = TlsSandbox::new(label);
+    let (_server, files) = sandbox.guarded(["ca-file", "cert-file", "key-file"]);
+    let endpoint = format!("https://{}", sandbox.secure());
     let v2 = Etcdctl::new(program, Api::V2, vec![endpoint]);
     let files: Vec<&str> = files.iter().map(String::as_str).collect();
     assert_eq!(v2.run(&[&files[..], &["set", "/a", "1"]].concat()).success(), "1\n");

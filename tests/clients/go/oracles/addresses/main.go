@@ -1,7 +1,7 @@
 // Says what Go's package net, and etcd's check of URLs, make of texts.
 //
 // The arguments are a question ("address", "url" or "srv") and a file with a JSON list of texts.
-// The output is a JSON list with an answer for each, or null where Go refuses the text.
+// The output is a JSON list with a response for each, or null where Go refuses the text.
 package main
 
 import (

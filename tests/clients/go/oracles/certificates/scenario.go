@@ -377,6 +377,6 @@ func varyBytes(s *scenario) {
 			d.add(odd[0], false, odd[1])
 		}
 	}
-	place, change := s.Float64(), pick(s, byte(1)<<s.IntN(8), byte(1+s.IntN(255)))
-	d.damage = func(content []byte) { content[int(place*float64(len(content)))] ^= change }
+	position, change := s.Float64(), pick(s, byte(1)<<s.IntN(8), byte(1+s.IntN(255)))
+	d.damage = func(content []byte) { content[int(position*float64(len(content)))] ^= change }
 }

@@ -16,7 +16,7 @@ fn guarded() -> impl Iterator<Item = &'static Method> {
 }
 
 #[test]
-fn item_131_every_method_needs_a_login_and_most_need_more() {
+fn every_method_requires_a_login_and_most_require_permissions() {
     let cluster = Cluster::with_options("auth-methods", &[Program::Ours], &[]);
     let guest = cluster.connect(0);
     guest.enable_auth().add_user("ann");
@@ -57,7 +57,7 @@ fn users_change_their_own_password_only_with_the_current_one() {
 
 /// The key `k` has the value `secret` only while auth is on, and nobody else may change it then.
 #[test]
-fn switching_auth_during_calls_leaks_nothing() {
+fn toggling_auth_during_calls_leaks_no_data() {
     const ROUNDS: usize = 8;
     let cluster = Cluster::with_options("auth-switch", &[Program::Ours], &[]);
     let guest = cluster.connect(0);
@@ -130,7 +130,7 @@ fn a_member_that_catches_up_by_snapshot_has_the_users() {
 }
 
 #[test]
-fn the_member_list_needs_a_login_unless_it_is_opened() {
+fn the_member_list_requires_a_login_by_default() {
     const LIST: &str = "cluster/member/list";
     for is_open in [false, true] {
         let option = [("auth-open-member-list", if is_open { "true" } else { "false" })];

@@ -81,7 +81,7 @@ fn nothing_fails_while_roles_are_added_on_go() {
 }
 
 #[test]
-fn a_watch_follows_its_password_file() {
+fn a_watch_picks_up_a_changed_password_file() {
     let (mut cluster, etcdctl) = start(Program::Ours, JWT);
     let address = cluster.member(0).client();
     let file = cluster.specs()[0].data_dir().with_extension("password");

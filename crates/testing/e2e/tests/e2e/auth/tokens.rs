@@ -5,7 +5,7 @@ use e2e::{Client, Cluster, Program, TIMEOUT, eventually};
 use super::refusal;
 
 #[test]
-fn items_119_129_tokens_work_at_once_on_all_members_and_passwords_are_not_logged() {
+fn tokens_work_immediately_on_all_members_and_passwords_are_not_logged() {
     let cluster = Cluster::with_options("auth-members", &[Program::Ours; 3], &[]);
     let members = cluster.connect_all();
     let root = members[0].enable_auth();
@@ -41,7 +41,7 @@ fn tokens_expire() {
 }
 
 #[test]
-fn a_renewed_key_ends_the_old_tokens() {
+fn rotating_the_signing_key_invalidates_old_tokens() {
     let directory = e2e::TempDir::new("auth-key");
     let (key, next) = (directory.join("key"), directory.join("next"));
     std::fs::write(&key, "first").and_then(|()| std::fs::write(&next, "second")).expect("write");
@@ -56,7 +56,7 @@ fn a_renewed_key_ends_the_old_tokens() {
 }
 
 #[test]
-fn a_jwt_outlives_other_changes_and_a_restart_but_not_its_password() {
+fn a_jwt_survives_a_restart_but_not_a_password_change() {
     let directory = e2e::TempDir::new("auth-jwt");
     let key = directory.join("key");
     std::fs::write(&key, "key").expect("write");
@@ -76,8 +76,8 @@ fn a_jwt_outlives_other_changes_and_a_restart_but_not_its_password() {
         root().ok(method, change);
         cluster.member_mut(0).terminate();
         cluster.member_mut(0).restart();
-        for caller in [root(), root().with_token(Some(go_token))] {
-            assert_eq!(refusal(&caller.call("auth/user/list", "{}")), expected, "{change}");
+        for client in [root(), root().with_token(Some(go_token))] {
+            assert_eq!(refusal(&client.call("auth/user/list", "{}")), expected, "{change}");
         }
     }
 }

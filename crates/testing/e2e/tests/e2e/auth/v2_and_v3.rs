@@ -20,7 +20,7 @@ fn status(server: SocketAddr, login: &str, request: &str, body: &str) -> u16 {
 }
 
 #[test]
-fn the_root_of_v3_outranks_everybody_in_v2() {
+fn the_v3_root_user_has_full_access_to_v2() {
     for (is_open, options) in [(false, &[][..]), (true, &[("enable-v2", "true")])] {
         let cluster = Cluster::with_options("auth-two-apis", &[Program::Ours], options);
         let server = cluster.member(0).client();
@@ -71,7 +71,7 @@ fn the_root_of_v3_outranks_everybody_in_v2() {
 }
 
 #[test]
-fn a_root_password_warns_of_an_open_v2() {
+fn setting_a_root_password_warns_if_v2_is_unprotected() {
     let directory = e2e::TempDir::new("auth-open-v2");
     let file = directory.join("password");
     std::fs::write(&file, "secret").expect("write");

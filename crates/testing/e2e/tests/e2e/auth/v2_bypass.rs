@@ -18,8 +18,8 @@ fn change(etcd: &Etcd, method: &str, path: &str, body: &str) {
 
 /// Starts a server with authentication enabled. User `boss` has the role `root`, like the user
 /// `root`. Guests have no permissions.
-fn guarded(place: &Sandbox) -> Etcd {
-    let etcd = place.single("v").start();
+fn guarded(sandbox: &Sandbox) -> Etcd {
+    let etcd = sandbox.single("v").start();
     change(&etcd, "PUT", "/users/root", r#"{"user":"root","password":"pw"}"#);
     change(&etcd, "PUT", "/users/boss", r#"{"user":"boss","password":"pw","roles":["root"]}"#);
     change(&etcd, "PUT", "/enable", "");
@@ -29,8 +29,8 @@ fn guarded(place: &Sandbox) -> Etcd {
 
 #[test]
 fn a_request_completed_after_its_user_lost_permissions_is_refused() {
-    let place = Sandbox::new("v2-auth-late");
-    let etcd = guarded(&place);
+    let sandbox = Sandbox::new("v2-auth-late");
+    let etcd = guarded(&sandbox);
     let server = etcd.client();
     let requests = [
         ("/v2/auth/users/evil", r#"{"user":"evil","password":"pw","roles":["root"]}"#),
@@ -57,7 +57,7 @@ fn a_request_completed_after_its_user_lost_permissions_is_refused() {
     change(&etcd, "DELETE", "/users/boss", "");
     for (stream, (path, _)) in begun.iter_mut().zip(requests) {
         stream.write_all(b"}").expect("send");
-        let reply = http::read_response(stream).expect("an answer");
+        let reply = http::read_response(stream).expect("a response");
         assert_eq!(reply.status, 401, "{path}: {reply:?}");
     }
     assert_no_panic(&etcd.log());
@@ -67,15 +67,15 @@ fn a_request_completed_after_its_user_lost_permissions_is_refused() {
 /// in its list may read the responses.
 #[test]
 fn pages_of_other_sites_get_no_cors_permission() {
-    let place = Sandbox::new("v2-origins");
-    let etcd = place.single("v").set("cors", "http://a:1,http://b:1").start();
+    let sandbox = Sandbox::new("v2-origins");
+    let etcd = sandbox.single("v").set("cors", "http://a:1,http://b:1").start();
     let server = etcd.client();
-    let index = http::form(server, "PUT", "/v2/keys/k", "value=v").expect("an answer");
+    let index = http::form(server, "PUT", "/v2/keys/k", "value=v").expect("a response");
     let index = index.header("X-Etcd-Index").expect("an index").to_owned();
     for path in ["/v2/keys/k".to_owned(), format!("/v2/keys/k?wait=true&waitIndex={index}")] {
         for (origin, allowed) in [("http://b:1", Some("http://b:1")), ("http://evil:1", None)] {
             let reply = http::request(server, "GET", &path, &[("Origin", origin)], "");
-            let reply = reply.expect("an answer");
+            let reply = reply.expect("a response");
             assert_eq!(reply.header("Access-Control-Allow-Origin"), allowed, "{path}: {reply:?}");
         }
     }
@@ -85,9 +85,9 @@ fn pages_of_other_sites_get_no_cors_permission() {
 /// `root` may download it.
 #[test]
 fn only_root_may_save_the_database() {
-    let place = Sandbox::new("v2-auth-save");
-    let etcd = guarded(&place);
-    let file = place.directory.join("saved.db");
+    let sandbox = Sandbox::new("v2-auth-save");
+    let etcd = guarded(&sandbox);
+    let file = sandbox.directory.join("saved.db");
     let file = file.to_str().expect("a path in UTF-8");
     let save = |user: &[&str]| {
         let etcdctl = etcd.etcdctl();

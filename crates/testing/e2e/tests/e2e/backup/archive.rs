@@ -20,7 +20,7 @@ const STATE: &str = "etcdctl $root get --prefix / -w fields | grep -v -e ID -e T
                      etcdctl $root user list; etcdctl $root role list; v2 ls -r --sort /; v2 get /owner";
 
 #[test]
-fn a_restore_has_all_that_the_cluster_had_at_that_time_although_its_writer_was_killed() {
+fn a_point_in_time_restore_is_complete_after_the_writer_is_killed() {
     let mut site = Operator::archiving("archive", &[Program::Ours; 3], |spec| {
         spec.set("auto-compaction-retention", "1s")
     });
@@ -56,7 +56,7 @@ fn a_restore_has_all_that_the_cluster_had_at_that_time_although_its_writer_was_k
 }
 
 #[test]
-fn a_history_is_continued_although_nothing_was_written_since_its_start() {
+fn restarts_without_writes_do_not_start_a_new_history() {
     let mut site =
         Operator::archiving("archive-idle", &[Program::Ours], |spec| spec.unset("archive-url"));
     let url = format!("file://{}", site.cluster.directory().join("archive").display());
@@ -71,7 +71,7 @@ fn a_history_is_continued_although_nothing_was_written_since_its_start() {
 }
 
 #[test]
-fn a_restored_cluster_with_the_same_flags_begins_a_new_history_and_both_restore() {
+fn a_restored_cluster_starts_a_new_history_and_keeps_the_old_one() {
     let mut site = Operator::archiving("archive-histories", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("etcdctl put /k first && etcdctl snapshot save first.db && etcdctl put /k lost && old=$(now)");
@@ -104,7 +104,7 @@ fn a_restored_cluster_with_the_same_flags_begins_a_new_history_and_both_restore(
 }
 
 #[test]
-fn an_archive_that_is_deleted_under_its_writer_gets_a_new_base() {
+fn a_deleted_archive_gets_a_new_base_snapshot() {
     let mut site = Operator::archiving("archive-deleted", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("etcdctl put /k kept && mv ${ARCHIVE#file://} away");
@@ -116,7 +116,7 @@ fn an_archive_that_is_deleted_under_its_writer_gets_a_new_base() {
 }
 
 #[test]
-fn verify_names_what_is_wrong_and_a_directory_that_cannot_be_written_shows_in_the_status() {
+fn verify_reports_corruption_and_status_reports_an_unwritable_directory() {
     let mut site = Operator::archiving("archive-damage", &[Program::Ours], |spec| spec);
     site.wait_archived();
     for value in 0..4 {
@@ -154,7 +154,7 @@ fn verify_names_what_is_wrong_and_a_directory_that_cannot_be_written_shows_in_th
 }
 
 #[test]
-fn a_base_is_written_on_request_and_a_drill_checks_the_replay() {
+fn a_base_snapshot_is_written_on_request_and_a_test_restore_verifies_it() {
     let mut site = Operator::archiving("archive-drill", &[Program::Ours; 3], |spec| {
         spec.set("archive-interval", "1h")
     });

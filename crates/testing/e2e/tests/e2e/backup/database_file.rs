@@ -56,7 +56,7 @@ fn follow_advice(sandbox: &Sandbox, stderr: &str, spec: &Spec, data_dir: &str) {
 }
 
 #[test]
-fn each_command_reports_a_longer_wal_and_its_advice_recovers_all_keys() {
+fn a_database_that_lags_its_wal_is_reported_with_working_advice() {
     let sandbox = Sandbox::new("etcdutl-lagging-database");
     let spec = member_with_lagging_database(&sandbox);
     let stderr = stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir=a/"]);
@@ -93,7 +93,7 @@ fn only_a_database_that_is_known_to_be_complete_gets_no_warning() {
 }
 
 #[test]
-fn a_delete_without_a_quorum_is_named_before_the_advice() {
+fn an_uncommitted_delete_in_the_wal_is_reported() {
     let sandbox = Sandbox::new("etcdutl-uncommitted");
     let options = [("election-timeout", "5000")];
     let mut cluster = Cluster::with_options("etcdutl-uncommitted-pair", &[Ours; 2], &options);

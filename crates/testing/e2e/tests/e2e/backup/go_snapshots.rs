@@ -26,9 +26,9 @@ fn write(etcd: &Etcd) {
 #[track_caller]
 fn seen(etcd: &Etcd) -> [Value; 3] {
     let client = Etcdctl::new(Program::GoEtcdctl351, Api::V3, vec![etcd.client_url()]);
-    let json = |words: &[&str]| -> Value {
-        let words = [words, &["-w", "json"]].concat();
-        serde_json::from_str(&client.ok(&words)).expect("JSON of etcdctl")
+    let json = |arguments: &[&str]| -> Value {
+        let arguments = [arguments, &["-w", "json"]].concat();
+        serde_json::from_str(&client.ok(&arguments)).expect("JSON of etcdctl")
     };
     let pairs = json(&["get", "", "--prefix"]);
     let hash = json(&["endpoint", "hashkv"]);
@@ -36,7 +36,7 @@ fn seen(etcd: &Etcd) -> [Value; 3] {
 }
 
 #[test]
-fn every_tool_restores_what_any_server_has() {
+fn go_and_etch_restore_each_others_snapshots() {
     let sandbox = Sandbox::new("etcdutl-travel");
     // The snapshot of each server is saved twice: with the client of the same release, and with
     // another client.
@@ -78,20 +78,20 @@ fn restore(sandbox: &Sandbox, tool: Program, file: &str, to: &str, spec: &e2e::S
     let setting = |name: &str| format!("--{name}={}", spec.setting(name).expect("it was set"));
     let settings = ["name", "initial-cluster", "initial-advertise-peer-urls"].map(setting);
     let data_dir = format!("--data-dir={to}");
-    let mut words = vec!["snapshot", "restore", file, &data_dir];
-    words.extend(settings.iter().map(String::as_str));
+    let mut arguments = vec!["snapshot", "restore", file, &data_dir];
+    arguments.extend(settings.iter().map(String::as_str));
     // These releases of Go's tools never increase revisions when they restore a snapshot. For equal
     // results, our tools must not do it either.
     if matches!(tool, Program::OurEtcdutl | Program::OurEtcdctl) {
-        words.push("--bump-revision=0");
+        arguments.push("--bump-revision=0");
     }
-    let _ = sandbox.run(tool, &words).success();
+    let _ = sandbox.run(tool, &arguments).success();
 }
 
 /// Go's servers must also accept a snapshot if our tool has increased its revisions during the
 /// restore.
 #[test]
-fn raised_revisions_are_served_by_go() {
+fn a_go_server_accepts_a_restore_with_bumped_revisions() {
     let sandbox = Sandbox::new("etcdutl-raised");
     let mut etcd = sandbox.member_with_v2(Program::Ours, "m").start();
     write(&etcd);
@@ -105,9 +105,9 @@ fn raised_revisions_are_served_by_go() {
         let setting = |name: &str| format!("--{name}={}", spec.setting(name).expect("it was set"));
         let settings = ["name", "initial-cluster", "initial-advertise-peer-urls"].map(setting);
         let data_dir = format!("--data-dir={to}");
-        let mut words = vec!["snapshot", "restore", "saved.db", &data_dir];
-        words.extend(settings.iter().map(String::as_str));
-        let _ = sandbox.run(Program::OurEtcdutl, &words).success();
+        let mut arguments = vec!["snapshot", "restore", "saved.db", &data_dir];
+        arguments.extend(settings.iter().map(String::as_str));
+        let _ = sandbox.run(Program::OurEtcdutl, &arguments).success();
         let spec = spec.clone().program(server);
         let spec = spec.set("data-dir", sandbox.directory.join(&to).to_string_lossy());
         let spec = if server == Program::GoEtcd351 { spec.unset("enable-v2") } else { spec };

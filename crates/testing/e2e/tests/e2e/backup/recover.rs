@@ -13,7 +13,7 @@ fn alone(sandbox: &Sandbox, directory: &std::path::Path, name: &str) -> Spec {
 }
 
 #[test]
-fn two_of_three_members_are_gone() {
+fn a_cluster_is_recovered_from_one_of_three_members() {
     let mut cluster =
         Cluster::with_options("etcdutl-recover", &[Program::Ours; 3], &[("enable-v2", "true")]);
     let sandbox = Sandbox::new("etcdutl-recovered");
@@ -60,8 +60,8 @@ fn two_of_three_members_are_gone() {
             format!("--initial-advertise-peer-urls={urls}"),
         ];
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-        let words = [&["recover"], &sources[..], &flags, more].concat();
-        let done = Etcdctl::offline(Program::OurEtcdutl).run_in(&directory, &words);
+        let arguments = [&["recover"], &sources[..], &flags, more].concat();
+        let done = Etcdctl::offline(Program::OurEtcdutl).run_in(&directory, &arguments);
         assert_eq!(done.exit, Exit::Code(0), "{done:?}");
         let said = format!("recovered {name} from m0.etcd, which has the longest log; ");
         assert!(done.stderr.starts_with(&said), "{done:?}");

@@ -41,7 +41,7 @@ fn assert_restored(site: &mut Operator, value: &str) {
 }
 
 #[test]
-fn a_time_is_restored_once_and_a_flag_that_is_left_set_loses_nothing() {
+fn a_restore_flag_that_stays_set_does_not_roll_back_twice() {
     let mut site = site("loss-time");
     let (time, history) = (site.ok("now"), site.json("etcdctl archive status")["history"].clone());
     site.ok("etcdctl put /k wrong");
@@ -73,7 +73,7 @@ fn all_members_start_from_the_same_snapshot_although_one_has_another_file() {
 
 #[cfg(feature = "real")]
 #[test]
-fn a_snapshot_of_go_is_restored_again_only_on_request_and_above_all_revisions() {
+fn a_go_snapshot_is_restored_a_second_time_only_on_request() {
     let mut site = site("loss-go");
     let go = e2e::Cluster::start_with("loss-go-source", &[Program::GoEtcd34], |_, spec| spec);
     site.ok(&format!("go={}; via $go put /k go && via $go snapshot save go.db", go.endpoints()[0]));
@@ -104,7 +104,7 @@ fn a_recovery_from_a_lagging_survivor_replaces_the_old_history() {
 }
 
 #[test]
-fn a_drill_of_the_same_state_does_not_block_its_restore() {
+fn an_earlier_test_restore_does_not_block_the_real_one() {
     let mut site = site("loss-drill");
     site.ok("via $M0 get /k && via $M0 snapshot save s.db && etcdutl snapshot restore s.db --data-dir ../drill.etcd");
     let spec = site.cluster.describe_outsider("drill");

@@ -52,8 +52,9 @@ fn watchers_notice_a_restore_unless_revisions_are_kept() {
         (Program::OurEtcdctl, "chosen", &["--bump-revision=7", "--mark-compacted"], 7),
     ] {
         let data_dir = format!("--data-dir={name}");
-        let words = [&["snapshot", "restore", "saved.db", &data_dir], &cluster[..], more].concat();
-        let done = sandbox.run(tool, &words);
+        let arguments =
+            [&["snapshot", "restore", "saved.db", &data_dir], &cluster[..], more].concat();
+        let done = sandbox.run(tool, &arguments);
         assert_eq!((done.exit, done.stdout.as_str()), (Exit::Code(0), ""), "{done:?}");
         let raised = revision + raised_by;
         let said = match raised_by {

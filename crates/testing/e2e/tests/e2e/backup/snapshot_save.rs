@@ -11,7 +11,7 @@ const KEYS: usize = 64;
 const VALUE_BYTES: usize = 4096;
 
 #[test]
-fn item_137_a_database_is_saved_completely_or_not_at_all() {
+fn a_snapshot_is_saved_completely_or_not_at_all() {
     let sandbox = Sandbox::new("snapshot-save");
     let etcd = sandbox.single("m0").start();
     let client = etcd.connect();
@@ -33,7 +33,7 @@ fn item_137_a_database_is_saved_completely_or_not_at_all() {
 
     let part = PathBuf::from(format!("{path}.part"));
     let dead = format!("http://{}:1", etcd.client().ip());
-    // The client must use the first endpoint that answers.
+    // The client must use the first endpoint that responds.
     let saved = run(vec![dead.clone(), etcd.client_url()], &["snapshot", "save", path]);
     assert_eq!(saved.stderr, format!("the snapshot is from {}\n", etcd.client_url()));
     let _ = saved.success();

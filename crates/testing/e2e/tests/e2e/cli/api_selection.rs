@@ -8,7 +8,7 @@ use e2e::{Cluster, Exit, Program, Shell};
 const CHOICE: &str = "using the v2 API";
 
 #[test]
-fn the_store_with_the_key_answers() {
+fn etcdctl_chooses_the_api_whose_store_has_the_key() {
     let cluster = Cluster::start("etcdctl-choice", Program::Ours, 1);
     let home = cluster.directory().join("home");
     let shell = Shell::new(home, Program::OurEtcdctl, &cluster.endpoints().join(","));

@@ -34,7 +34,7 @@ fn script(directory: &TempDir, program: Program, shell: &str) -> String {
 }
 
 #[test]
-fn fish_completes() {
+fn completion_works_in_fish() {
     let directory = TempDir::new("completion");
     let script = script(&directory, Program::OurEtcdctl, "fish");
     for (line, expected) in COMPLETIONS {
@@ -46,7 +46,7 @@ fn fish_completes() {
 }
 
 #[test]
-fn zsh_completes() {
+fn completion_works_in_zsh() {
     // zsh's own functions work only in its line editor. These print the candidates instead.
     let functions = "compdef() {}; compadd() { print -l -- $@ }; _files() {}
         _describe() { print -l -- ${${(P)2}%%:*} }";
@@ -63,7 +63,7 @@ fn zsh_completes() {
 }
 
 #[test]
-fn the_scripts_of_all_programs_have_valid_syntax() {
+fn the_scripts_of_all_binaries_have_valid_syntax() {
     let directory = TempDir::new("completion");
     for program in PROGRAMS {
         for shell in ["bash", "zsh", "fish"] {

@@ -56,18 +56,18 @@ fn commands_log_in_again(label: &str, program: Program) {
 }
 
 #[test]
-fn commands_outlive_the_restart_of_our_member() {
+fn running_commands_survive_a_server_restart() {
     commands_log_in_again("etcdctl-restart", Program::Ours);
 }
 
 #[cfg(feature = "real")]
 #[test]
-fn commands_outlive_the_restart_of_a_member_of_go() {
+fn running_commands_survive_the_restart_of_a_go_server() {
     commands_log_in_again("etcdctl-restart-go", Program::GoEtcd34);
 }
 
 #[test]
-fn a_mirror_fits_its_transactions_to_the_destination() {
+fn make_mirror_respects_the_transaction_limits_of_the_destination() {
     let (_source, shell) = start("mirror-source", Program::Ours, &[]);
     // Each transaction of the source writes 50 keys of 16 kB.
     let fill = |batch: &str| {
@@ -130,7 +130,7 @@ fn no_summary_prints_control_characters() {
 /// With TLS, Go's server sends the headers of a response before it refuses an unknown method.
 #[cfg(feature = "real")]
 #[test]
-fn a_server_of_go_is_searched_over_tls() {
+fn search_works_with_a_go_server_over_tls() {
     let (addresses, directory) = (e2e::Addresses::new(), e2e::TempDir::new("search-tls"));
     let host = addresses.claim();
     let authority = e2e::certificates::Authority::new(directory.path(), "ca");

@@ -1,4 +1,4 @@
-//! Runs `etcdctl` commands while the first of three endpoints is in trouble.
+//! Runs `etcdctl` commands while the first of three endpoints is unavailable.
 //!
 //! Invariants: the other two endpoints have a quorum. Go's client picks endpoints at random, so ours
 //!             must succeed in every cell in which Go's can.
@@ -47,7 +47,7 @@ enum Mode {
 struct Access {
     directory: TempDir,
     flags: String,
-    /// The first one is in trouble.
+    /// The first one is unavailable.
     endpoints: Vec<String>,
     peer: String,
 }
@@ -182,13 +182,13 @@ macro_rules! states {
             use super::*;
 
             #[test]
-            fn sample() {
+            fn common_commands_succeed() {
                 assert_eq!(failures(Program::OurEtcdctl, State::$state, Mode::$mode, "+"), []);
             }
 
             #[cfg(feature = "real")]
             #[test]
-            fn all_commands_as_on_go() {
+            fn all_commands_work_as_on_go() {
                 compare(State::$state);
             }
         }
@@ -196,13 +196,13 @@ macro_rules! states {
 }
 
 states! {
-    down: Down, Auth;
-    paused: Paused, Plain;
-    learner: Learner, Auth;
-    partitioned: Partitioned, Tls;
-    starting_late: StartingLate, Tls;
-    restarting: Restarting, Plain;
-    removed: Removed, Plain;
+    first_is_down: Down, Auth;
+    first_is_paused: Paused, Plain;
+    first_is_a_learner: Learner, Auth;
+    first_is_partitioned: Partitioned, Tls;
+    first_is_starting_late: StartingLate, Tls;
+    first_is_restarting: Restarting, Plain;
+    first_is_removed: Removed, Plain;
 }
 
 #[cfg(feature = "real")]
@@ -223,7 +223,7 @@ fn compare(state: State) {
 }
 
 #[test]
-fn a_learner_gives_its_status_with_auth_and_is_named_when_it_rejects() {
+fn a_learner_serves_its_status_and_explains_rejected_requests() {
     let (_cluster, access) = start(State::Learner, Mode::Auth);
     let run = |script| access.run(Program::OurEtcdctl, "", script);
     assert_eq!(run("ok endpoint status --cluster").success().lines().count(), 3);

@@ -1,4 +1,4 @@
-//! Makes typical user mistakes, and checks that each gets Go's message and exit code, plus a hint
+//! Makes typical user errors, and checks that each gets Go's message and exit code, plus a hint
 //! with the cause or the fix.
 //!
 //! Source:     decision 0055.
@@ -7,10 +7,10 @@ use e2e::etcd::{client_url, peer_url};
 use e2e::{Addresses, Cluster, Etcd, Exit, Program, Shell, TIMEOUT, TempDir, metrics};
 
 /// A command line, its exit code, a part of Go's message, and a part of the hints.
-type Mistake<'a> = (&'a str, i32, &'a str, &'a str);
+type Case<'a> = (&'a str, i32, &'a str, &'a str);
 
-/// Mistakes that are noticed before any request.
-const TYPED: &[Mistake] = &[
+/// Errors that are noticed before any request.
+const TYPED: &[Case] = &[
     ("etcdctl gte k", 1, "unknown command \"gte\"", "did you mean `get`?"),
     ("etcdctl delete k", 1, "unknown command", "did you mean `del` or `user delete`"),
     ("etcdctl mkdri /d", 1, "unknown command", "did you mean `mkdir`?"),
@@ -49,8 +49,8 @@ const TYPED: &[Mistake] = &[
     ("etcdctl set", 1, "key required", "usage: etcdctl set <key>"),
 ];
 
-/// Mistakes with a member on which auth is enabled. `$ROOT` and `$USER` log in.
-const REFUSED: &[Mistake] = &[
+/// Errors with a member on which auth is enabled. `$ROOT` and `$USER` log in.
+const REFUSED: &[Case] = &[
     ("etcdctl put k v", 1, "user name is empty", "--user NAME:PASSWORD"),
     ("etcdctl endpoint health", 1, "user name is empty", "--user NAME:PASSWORD"),
     ("etcdctl snapshot save s.db", 5, "user name is empty", "--user NAME:PASSWORD"),
@@ -86,7 +86,8 @@ const COMMANDS: &[&str] = &[
     "auth status --user root:r",
 ];
 /// Commands that wait indefinitely.
-const PATIENT_COMMANDS: &[&str] = &["watch k --prefix", "lease keep-alive 1f", "make-mirror $DEAD"];
+const LONG_RUNNING_COMMANDS: &[&str] =
+    &["watch k --prefix", "lease keep-alive 1f", "make-mirror $DEAD"];
 /// A short command timeout, with a long dial timeout so that the diagnosis can finish.
 const QUICKLY: &str = "--command-timeout=200ms --dial-timeout=30s";
 
@@ -96,7 +97,7 @@ fn shell(directory: &TempDir, endpoints: &str) -> Shell {
 
 /// Runs a command line, and returns what is wrong with its result. An expected exit code of `None`
 /// matches any non-zero code.
-fn judge(
+fn verify(
     shell: &Shell,
     line: &str,
     code: Option<i32>,
@@ -112,11 +113,11 @@ fn judge(
 }
 
 #[track_caller]
-fn check(shell: &Shell, mistakes: &[Mistake]) {
-    let judged = mistakes
+fn check(shell: &Shell, cases: &[Case]) {
+    let output = cases
         .iter()
-        .map(|(line, code, message, hint)| judge(shell, line, Some(*code), message, hint));
-    let wrong: String = judged.flatten().collect();
+        .map(|(line, code, message, hint)| verify(shell, line, Some(*code), message, hint));
+    let wrong: String = output.flatten().collect();
     assert!(wrong.is_empty(), "{wrong}");
 }
 
@@ -125,15 +126,15 @@ fn check(shell: &Shell, mistakes: &[Mistake]) {
 fn check_hint(shell: &Shell, lines: impl Iterator<Item = String>, hint: &str) {
     let wrong: String = std::thread::scope(|scope| {
         let threads: Vec<_> =
-            lines.map(|line| scope.spawn(move || judge(shell, &line, None, "", hint))).collect();
+            lines.map(|line| scope.spawn(move || verify(shell, &line, None, "", hint))).collect();
         threads.into_iter().filter_map(|thread| thread.join().expect("no panic")).collect()
     });
     assert!(wrong.is_empty(), "{wrong}");
 }
 
 #[test]
-fn mistakes_in_typing() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("mistakes-typed"));
+fn usage_errors_get_a_hint() {
+    let (addresses, directory) = (Addresses::new(), TempDir::new("hints-typed"));
     let shell = shell(&directory, &client_url(addresses.claim()));
     check(&shell, TYPED);
     let help = shell.ok("etcdctl get --help");
@@ -143,10 +144,9 @@ fn mistakes_in_typing() {
 }
 
 #[test]
-fn refused_requests() {
-    let cluster = Cluster::start_with("mistakes-refused", &[Program::Ours], |_, it| {
-        it.set("bcrypt-cost", "4")
-    });
+fn rejected_requests_get_a_hint() {
+    let cluster =
+        Cluster::start_with("hints-refused", &[Program::Ours], |_, it| it.set("bcrypt-cost", "4"));
     let mut shell = shell(cluster.directory(), &cluster.endpoints()[0]);
     shell.export("E", &cluster.endpoints()[0]);
     shell.export("ROOT", "--user=root:r");
@@ -162,8 +162,8 @@ fn refused_requests() {
 }
 
 #[test]
-fn wrong_endpoints_and_certificates() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("mistakes-endpoints"));
+fn wrong_endpoints_and_certificates_get_a_hint() {
+    let (addresses, directory) = (Addresses::new(), TempDir::new("hints-endpoints"));
     let (host, dead) = (addresses.claim(), client_url(addresses.claim()));
     let authority = e2e::certificates::Authority::new(directory.path(), "ca");
     let server = authority.server("server", &[&host.to_string()]);
@@ -208,11 +208,12 @@ fn wrong_endpoints_and_certificates() {
 
 #[test]
 fn commands_that_wait_say_why() {
-    let (addresses, directory) = (Addresses::new(), TempDir::new("mistakes-waiting"));
+    let (addresses, directory) = (Addresses::new(), TempDir::new("hints-waiting"));
     let dead = client_url(addresses.claim());
     let mut shell = shell(&directory, &dead);
     shell.export("DEAD", &dead);
-    let started = PATIENT_COMMANDS.iter().map(|command| shell.start(&format!("etcdctl {command}")));
+    let started =
+        LONG_RUNNING_COMMANDS.iter().map(|command| shell.start(&format!("etcdctl {command}")));
     for mut process in started.collect::<Vec<_>>() {
         process.wait_log("nothing is listening");
         assert!(process.log().starts_with(&format!("hint: waiting for {dead}: dial tcp")));
@@ -221,8 +222,8 @@ fn commands_that_wait_say_why() {
 }
 
 #[test]
-fn members_that_are_down() {
-    let cluster = Cluster::describe("mistakes-down", &[Program::Ours; 3], |_, spec| spec);
+fn unavailable_members_get_a_hint() {
+    let cluster = Cluster::describe("hints-down", &[Program::Ours; 3], |_, spec| spec);
     let mut members = [0, 1].map(|number| cluster.specs()[number].spawn());
     members.iter_mut().for_each(|member| member.wait_ready(TIMEOUT));
     let shell = shell(cluster.directory(), &cluster.endpoints()[0]);

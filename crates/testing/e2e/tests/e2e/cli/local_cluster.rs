@@ -9,14 +9,14 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 /// A shell that runs `etcd local-cluster`, and the commands that its output recommends.
-struct Place {
+struct Workspace {
     shell: Shell,
     host: Ipv4Addr,
     _addresses: Addresses,
     _directory: TempDir,
 }
 
-impl Place {
+impl Workspace {
     fn new(label: &str) -> Self {
         let (addresses, directory) = (Addresses::new(), TempDir::new(label));
         let host = addresses.claim();
@@ -65,13 +65,13 @@ fn is_running(process: Pid) -> bool {
 }
 
 #[test]
-fn three_members_with_one_command() {
-    let place = Place::new("local-cluster");
-    let host = place.host;
-    let mut cluster = place.start(&format!("--host {host}"));
+fn one_command_starts_three_members() {
+    let workspace = Workspace::new("local-cluster");
+    let host = workspace.host;
+    let mut cluster = workspace.start(&format!("--host {host}"));
     let urls = format!("http://{host}:2379,http://{host}:22379,http://{host}:32379");
     assert!(cluster.log().contains(&urls), "{}", cluster.log());
-    assert_eq!(place.use_it(&cluster, "etcdctl put greeting hello"), "OK\n");
+    assert_eq!(workspace.use_it(&cluster, "etcdctl put greeting hello"), "OK\n");
 
     // Kills one member. The other two must continue, and the command that the output recommends
     // must start the killed member again.
@@ -84,13 +84,13 @@ fn three_members_with_one_command() {
         command.split_once('\n').map(|(command, _)| command.to_owned())
     });
     assert!(cluster.log().contains("ended (signal: 9 (SIGKILL))"), "{}", cluster.log());
-    assert_eq!(place.use_it(&cluster, "etcdctl get --print-value-only greeting"), "hello\n");
-    let mut restarted = place.shell.start(&again);
+    assert_eq!(workspace.use_it(&cluster, "etcdctl get --print-value-only greeting"), "hello\n");
+    let mut restarted = workspace.shell.start(&again);
     eventually("the member again", TIMEOUT, || {
         assert_eq!(restarted.exit(), None, "{}", restarted.log());
         restarted.log().contains("export ETCDCTL_ENDPOINTS=").then_some(())
     });
-    let health = place.use_it(&cluster, "etcdctl endpoint health 2>&1");
+    let health = workspace.use_it(&cluster, "etcdctl endpoint health 2>&1");
     assert_eq!(health.matches(" is healthy").count(), 3, "{health}");
     restarted.signal(Signal::SIGINT);
     assert_eq!(restarted.wait(TIMEOUT), Exit::Signal(Signal::SIGINT as i32));
@@ -100,8 +100,8 @@ fn three_members_with_one_command() {
     cluster.signal(Signal::SIGINT);
     assert_eq!(cluster.wait(TIMEOUT), Exit::Signal(Signal::SIGINT as i32));
     assert!(!members.into_iter().any(is_running), "a member still runs");
-    let mut cluster = place.start("");
-    assert_eq!(place.use_it(&cluster, "etcdctl get --print-value-only greeting"), "hello\n");
+    let mut cluster = workspace.start("");
+    assert_eq!(workspace.use_it(&cluster, "etcdctl get --print-value-only greeting"), "hello\n");
 
     // If the process of `etcd local-cluster` is killed, the processes of its members must end too.
     let members = children(cluster.id());
@@ -115,11 +115,11 @@ fn three_members_with_one_command() {
 
 #[test]
 fn a_cluster_that_cannot_start_leaves_nothing_running() {
-    let place = Place::new("local-cluster-refused");
-    let host = place.host;
+    let workspace = Workspace::new("local-cluster-refused");
+    let host = workspace.host;
     let run = |flags: &str| {
         let line = format!("$ETCD local-cluster --data-dir here --host {host} {flags}");
-        let finished = place.shell.run(&line);
+        let finished = workspace.shell.run(&line);
         assert_eq!(finished.exit, Exit::Code(1), "{finished:?}");
         finished.stderr
     };
@@ -128,7 +128,7 @@ fn a_cluster_that_cannot_start_leaves_nothing_running() {
     let text =
         format!("{host}:22380 is in use: {}", crate::configuration::first_start::port_user());
     assert!(error.starts_with(&text) && error.contains("--ports"), "{error}");
-    assert!(!place.shell.home().join("here").exists(), "files were made before the ports");
+    assert!(!workspace.shell.home().join("here").exists(), "files were made before the ports");
     drop(taken);
 
     // The members refuse a heartbeat interval of 0, so the cluster cannot start.

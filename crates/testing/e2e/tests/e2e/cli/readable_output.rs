@@ -29,7 +29,7 @@ async fn put(client: &client::v3::Client, key: &str, value: &[u8]) -> i64 {
 }
 
 #[test]
-fn objects_of_kubernetes_are_readable() {
+fn kubernetes_objects_are_decoded() {
     let cluster = Cluster::start("stored-objects", Program::Ours, 1);
     let etcdctl = cluster.etcdctl();
     let revision = with_client(&cluster, async |client| put(&client, POD_KEY, POD).await);
@@ -74,7 +74,7 @@ fn the_end_of_a_compaction_is_logged() {
 }
 
 #[test]
-fn sizes_of_subtrees() {
+fn du_prints_the_sizes_of_subtrees() {
     let cluster = Cluster::start("stored-sizes", Program::Ours, 1);
     let etcdctl = cluster.etcdctl();
     with_client(&cluster, async |client| {
@@ -135,13 +135,13 @@ fn search(name: &str, program: Program, expected_note: &str) {
 }
 
 #[test]
-fn the_server_searches() {
+fn search_runs_on_the_server() {
     search("stored-search", Program::Ours, "");
 }
 
 #[cfg(feature = "real")]
 #[test]
-fn etcdctl_searches_what_another_server_has() {
+fn search_falls_back_to_the_client_with_a_go_server() {
     let note =
         "this server cannot search: etcdctl reads all keys of the range and searches them itself\n";
     search("stored-search-go", Program::GoEtcd351, note);
@@ -161,7 +161,7 @@ fn ended(server: SocketAddr) -> Option<()> {
 /// neither the server nor the client holds the whole result in memory, and a client can cancel the
 /// search before its end.
 #[test]
-fn a_large_search_comes_in_parts_of_one_revision() {
+fn a_large_search_is_streamed_from_one_revision() {
     const VALUE_BYTES: usize = 200_000;
     let cluster = Cluster::start("stored-parts", Program::Ours, 1);
     let server = cluster.member(0).client();

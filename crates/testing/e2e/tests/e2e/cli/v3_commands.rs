@@ -20,7 +20,7 @@ use e2e::{Addresses, Cluster, Program, Shell};
 
 use normal::Normal;
 
-/// Defines a module of tests for each transcript. The test `ours` runs our client with our server.
+/// Defines a module of tests for each transcript. The first test runs our client with our server.
 /// The other tests need Go's programs.
 macro_rules! transcripts {
     ($($name:ident),* $(,)?) => {$(
@@ -28,19 +28,19 @@ macro_rules! transcripts {
             use super::{Program, check};
 
             #[test]
-            fn ours() {
+            fn output_matches_the_transcript() {
                 check(stringify!($name), Program::Ours, Program::OurEtcdctl);
             }
 
             #[cfg(feature = "real")]
             #[test]
-            fn ours_with_go_server() {
+            fn output_matches_with_a_go_server() {
                 check(stringify!($name), Program::GoEtcd351, Program::OurEtcdctl);
             }
 
             #[cfg(feature = "real")]
             #[test]
-            fn on_go() {
+            fn output_matches_on_go() {
                 check(stringify!($name), Program::GoEtcd351, Program::GoEtcdctl351);
             }
         }
@@ -88,8 +88,8 @@ fn check(name: &str, server: Program, client: Program) {
 /// `first N` kills its command after N lines. Whatever the command prints or returns after them
 /// would race with the signal.
 fn races_with_its_end(step: &Step, side: Side) -> bool {
-    let mut words = step.command.split(' ').skip_while(|word| *word != "first");
-    let Some(Ok(lines)) = words.nth(1).map(str::parse::<usize>) else { return false };
+    let mut arguments = step.command.split(' ').skip_while(|word| *word != "first");
+    let Some(Ok(lines)) = arguments.nth(1).map(str::parse::<usize>) else { return false };
     let Output { stdout, stderr, code } = step.expected(side);
     let is_killed = stdout.lines().count() >= lines || stdout.contains("HELP");
     is_killed && (*code != 0 || !stderr.is_empty())

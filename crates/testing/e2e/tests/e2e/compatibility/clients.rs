@@ -31,47 +31,47 @@ const PROGRAM_TIMEOUT: Duration = Duration::from_secs(360);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
-fn python_etcd() {
+fn the_python_etcd_library_works() {
     run("clients-v2", Program::Ours, &python("v2_keys.py"));
 }
 
 #[test]
-fn python_etcd_on_go() {
+fn the_python_etcd_library_works_on_go() {
     run("clients-v2-go", Program::GoEtcd34, &python("v2_keys.py"));
 }
 
 #[test]
-fn python_etcd3() {
+fn the_python_etcd3_library_works() {
     run("clients-v3", Program::Ours, &python("v3_keys.py"));
 }
 
 #[test]
-fn python_etcd3_on_go() {
+fn the_python_etcd3_library_works_on_go() {
     run("clients-v3-go", Program::GoEtcd351, &python("v3_keys.py"));
 }
 
 #[test]
-fn grpcio_with_three_addresses() {
+fn grpcio_works_with_three_addresses() {
     run("clients-addresses", Program::Ours, &python("v3_addresses.py"));
 }
 
 #[test]
-fn node_etcd() {
+fn the_node_etcd_library_works() {
     run("clients-node", Program::Ours, &node("v2_keys.js"));
 }
 
 #[test]
-fn node_etcd_on_go() {
+fn the_node_etcd_library_works_on_go() {
     run("clients-node-go", Program::GoEtcd34, &node("v2_keys.js"));
 }
 
 #[test]
-fn rust_etcd_client() {
+fn the_rust_etcd_client_library_works() {
     run("clients-rust", Program::Ours, &[Program::ClientsRust.path()]);
 }
 
 #[test]
-fn rust_etcd_client_on_go() {
+fn the_rust_etcd_client_library_works_on_go() {
     run("clients-rust-go", Program::GoEtcd351, &[Program::ClientsRust.path()]);
 }
 
@@ -91,8 +91,8 @@ fn node(script: &str) -> [PathBuf; 2] {
 
 /// Runs a client program against members whose elections are quick enough for leases of 2 seconds.
 #[track_caller]
-fn run(label: &str, server: Program, words: &[PathBuf]) {
-    run_with(label, server, words, |spec| {
+fn run(label: &str, server: Program, arguments: &[PathBuf]) {
+    run_with(label, server, arguments, |spec| {
         let spec = spec.set("heartbeat-interval", "50").set("election-timeout", "500");
         // The client programs rely on a v2 event history that is as long as that of Go's servers.
         if spec.runs(Program::Ours) { spec.set("v2-history-events", "1000") } else { spec }
@@ -102,12 +102,12 @@ fn run(label: &str, server: Program, words: &[PathBuf]) {
 /// Starts a cluster of three members, and a client program for it. Kills and starts members as the
 /// program requests, until the program ends successfully.
 #[track_caller]
-fn run_with(label: &str, server: Program, words: &[PathBuf], adjust: impl Fn(Spec) -> Spec) {
+fn run_with(label: &str, server: Program, arguments: &[PathBuf], adjust: impl Fn(Spec) -> Spec) {
     let mut cluster =
         Cluster::start_with(label, &[server; 3], |_, spec| adjust(spec.set("bcrypt-cost", "4")));
     let _ = cluster.wait_leader(LEADER_TIMEOUT);
     let errors = cluster.directory().join("program.stderr");
-    let mut program = ClientProgram::start(&cluster, words, &errors);
+    let mut program = ClientProgram::start(&cluster, arguments, &errors);
     let deadline = Instant::now() + PROGRAM_TIMEOUT;
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
@@ -115,41 +115,41 @@ fn run_with(label: &str, server: Program, words: &[PathBuf], adjust: impl Fn(Spe
             Ok(line) => program.execute(&mut cluster, line),
             Err(RecvTimeoutError::Disconnected) => break,
             Err(RecvTimeoutError::Timeout) => {
-                panic!("still running:\n{}", program.told(&errors))
+                panic!("still running:\n{}", program.received(&errors))
             }
         }
     }
     let status = program.child.wait().expect("wait for the program");
-    assert!(status.success(), "{status}:\n{}", program.told(&errors));
+    assert!(status.success(), "{status}:\n{}", program.received(&errors));
     assert!(!program.output.is_empty(), "the program printed nothing");
 }
 
 /// A running client program and its output so far.
 struct ClientProgram {
     child: Child,
-    answers: ChildStdin,
+    responses: ChildStdin,
     lines: Receiver<String>,
     output: Vec<String>,
 }
 
 impl ClientProgram {
     #[track_caller]
-    fn start(cluster: &Cluster, words: &[PathBuf], errors: &std::path::Path) -> Self {
+    fn start(cluster: &Cluster, arguments: &[PathBuf], errors: &std::path::Path) -> Self {
         let addresses = cluster.members().iter().map(|member| member.client().to_string());
-        let mut child = Command::new(&words[0])
-            .args(&words[1..])
+        let mut child = Command::new(&arguments[0])
+            .args(&arguments[1..])
             .args(addresses)
             // Without this variable, Python would write compiled files into the repository.
             .env("PYTHONDONTWRITEBYTECODE", "1")
             // Node.js needs this variable to find its libraries, because they are not beside the
             // script.
-            .env("NODE_PATH", words[0].with_file_name("node_modules"))
+            .env("NODE_PATH", arguments[0].with_file_name("node_modules"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(File::create(errors).expect("create the file for errors"))
             .spawn()
-            .unwrap_or_else(|error| panic!("start {}: {error}", words[0].display()));
-        let answers = child.stdin.take().expect("a pipe");
+            .unwrap_or_else(|error| panic!("start {}: {error}", arguments[0].display()));
+        let responses = child.stdin.take().expect("a pipe");
         let output = BufReader::new(child.stdout.take().expect("a pipe"));
         let (sender, lines) = mpsc::channel();
         thread::spawn(move || {
@@ -159,34 +159,34 @@ impl ClientProgram {
                 }
             }
         });
-        Self { child, answers, lines, output: Vec::new() }
+        Self { child, responses, lines, output: Vec::new() }
     }
 
     /// Kills or starts a member if this line of the program's output requests it. All other lines
     /// are only stored.
     #[track_caller]
     fn execute(&mut self, cluster: &mut Cluster, line: String) {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let number = match words[..] {
+        let arguments: Vec<&str> = line.split_whitespace().collect();
+        let number = match arguments[..] {
             ["kill", "leader"] => Some(cluster.wait_leader(LEADER_TIMEOUT)),
             ["kill" | "start", number] => Some(number.parse().expect("number of a member")),
             _ => None,
         };
         if let Some(number) = number {
             let member = cluster.member_mut(number);
-            if words[0] == "kill" {
+            if arguments[0] == "kill" {
                 member.kill9()
             } else {
                 member.restart()
             }
             // Writing fails if the program has ended in the meantime. The test notices that later
             // by the exit status.
-            let _ = writeln!(self.answers, "done {number}");
+            let _ = writeln!(self.responses, "done {number}");
         }
         self.output.push(line);
     }
 
-    fn told(&self, errors: &std::path::Path) -> String {
+    fn received(&self, errors: &std::path::Path) -> String {
         let errors = std::fs::read(errors).unwrap_or_default();
         format!("{}\n{}", self.output.join("\n"), String::from_utf8_lossy(&errors))
     }

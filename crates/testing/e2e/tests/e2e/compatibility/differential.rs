@@ -26,7 +26,7 @@ mod schema;
 mod services;
 mod v2;
 mod v2_admin;
-mod v2_own;
+mod v2_placeholders;
 mod v2_reply;
 mod v2_requests;
 mod v3;
@@ -45,21 +45,21 @@ const OPERATIONS: u32 = 1000;
 const SEEDS: [u64; 2] = [1, 2];
 
 #[test]
-fn v2_replies_equal_those_of_3_4() {
+fn v2_responses_match_etcd_3_4() {
     let programs = [Program::GoEtcd34, Program::Ours];
     let new = |server: &Etcd| v2::Server::new(server.client());
     differential("v2", &programs, new, v2_requests::Requests::new);
 }
 
 #[test]
-fn v3_replies_equal_those_of_3_4_and_3_5() {
+fn v3_responses_match_etcd_3_4_and_3_5() {
     let programs = [Program::GoEtcd34, Program::GoEtcd351, Program::Ours];
     let new = |server: &Etcd| v3::Server::new(server.client());
     differential("v3", &programs, new, v3_requests::Requests::new);
 }
 
 #[test]
-fn services_with_auth_answer_like_3_5_over_grpc_and_as_json() {
+fn services_with_auth_match_etcd_3_5_over_grpc_and_json() {
     let programs = [Program::GoEtcd351, Program::Ours];
     differential("services", &programs, services::Server::new, services::Requests::new);
 }

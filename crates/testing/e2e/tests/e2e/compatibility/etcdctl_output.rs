@@ -36,8 +36,8 @@ macro_rules! compared {
     };
 }
 
-compared!(servers, SERVERS: v2, v2_watches, v3_keys, v3_watches, v3_leases, v3_cluster, down);
-compared!(clients, CLIENTS: v2, v2_watches, v2_auth);
+compared!(is_equal_for_go_and_etch_servers, SERVERS: v2, v2_watches, v3_keys, v3_watches, v3_leases, v3_cluster, members_down);
+compared!(is_equal_for_go_and_etch_clients, CLIENTS: v2, v2_watches, v2_auth);
 
 #[track_caller]
 fn compare(name: &str, [first, second]: Runs) {

@@ -12,6 +12,6 @@ use std::path::PathBuf;
 
 /// The path of the oracle for `subject`, which `.ci/clients` builds.
 fn oracle(subject: &str) -> PathBuf {
-    let folder = std::env::var_os("CLIENTS_DIR").expect("CLIENTS_DIR is set (see .ci/clients)");
-    PathBuf::from(folder).join(format!("oracle-{subject}"))
+    let directory = std::env::var_os("CLIENTS_DIR").expect("CLIENTS_DIR is set (see .ci/clients)");
+    PathBuf::from(directory).join(format!("oracle-{subject}"))
 }

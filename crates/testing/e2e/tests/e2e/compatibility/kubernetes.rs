@@ -7,7 +7,7 @@ use e2e::v3::json::{UNAVAILABLE, number};
 use e2e::{Cluster, Program, http};
 use proto::etcdserverpb::{StatusRequest, StatusResponse};
 
-/// Kubernetes depends on the version that etcd reports. kube-apiserver answers consistent reads
+/// Kubernetes depends on the version that etcd reports. kube-apiserver responds to consistent reads
 /// from its cache if the version is 3.5.13 or later. kubeadm refuses an external etcd before
 /// 3.5.24. Both programs accept only versions that consist of digits and dots.
 #[test]
@@ -33,7 +33,7 @@ fn the_first_line_of_the_version_has_one_colon() {
 }
 
 #[test]
-fn reads_and_terms_never_go_back_and_a_stop_breaks_streams() {
+fn revisions_and_terms_never_decrease_and_a_shutdown_ends_streams() {
     let mut cluster = Cluster::start("kubernetes-reads", Program::Ours, 3);
     let members = cluster.connect_all();
     let mut terms = [1; 3];

@@ -2,7 +2,7 @@
 //!
 //! Owns:       nothing that outlives a single test.
 //! Uses:       the test harness; the servers of all four releases.
-//! Never:      reads a file itself: the other program starts on it, and must answer the same.
+//! Never:      reads a file itself: the other program starts on it, and must return the same.
 //! Invariants: no member ends unless a test stops or removes it.
 
 /// Defines a module with one test for each release.
@@ -164,15 +164,15 @@ fn join(cluster: &mut Cluster, through: usize, program: Program) -> Value {
 /// Promotes the member that has joined last.
 #[track_caller]
 fn promote(cluster: &mut Cluster, through: usize, id: &Value) {
-    let caller = cluster.connect(through);
+    let client = cluster.connect(through);
     eventually("the promotion", TIMEOUT, || {
-        caller.call("cluster/member/promote", json!({ "ID": id })).get("members").cloned()
+        client.call("cluster/member/promote", json!({ "ID": id })).get("members").cloned()
     });
     cluster.members_mut().last_mut().expect("the new member").wait_ready(TIMEOUT);
 }
 
 /// Returns clients of the members with these numbers.
-fn callers(cluster: &Cluster, numbers: &[usize]) -> Vec<Client> {
+fn clients(cluster: &Cluster, numbers: &[usize]) -> Vec<Client> {
     numbers.iter().map(|number| cluster.connect(*number)).collect()
 }
 

@@ -6,36 +6,39 @@ use e2e::{Etcd, Exit, Finished, Program, Sandbox, Spec, TIMEOUT, http};
 
 /// A configuration file. In its text, `HOST` stands for its address and `DIR` for its directory.
 struct File {
-    place: Sandbox,
+    sandbox: Sandbox,
     path: PathBuf,
     host: std::net::Ipv4Addr,
 }
 
 impl File {
     fn new(text: &str) -> Self {
-        let place = Sandbox::new("check-config");
-        let file =
-            Self { path: place.directory.join("etcd.yml"), host: place.addresses.claim(), place };
+        let sandbox = Sandbox::new("check-config");
+        let file = Self {
+            path: sandbox.directory.join("etcd.yml"),
+            host: sandbox.addresses.claim(),
+            sandbox,
+        };
         file.write(text);
         file
     }
 
     fn write(&self, text: &str) {
-        let directory = self.place.directory.path().to_string_lossy();
+        let directory = self.sandbox.directory.path().to_string_lossy();
         let text = text.replace("HOST", &self.host.to_string()).replace("DIR", &directory);
         std::fs::write(&self.path, text).expect("write");
     }
 
     fn run(&self, word: &str) -> Finished {
         let mut command =
-            Spec::new(Program::Ours).current_dir(self.place.directory.path()).command();
+            Spec::new(Program::Ours).current_dir(self.sandbox.directory.path()).command();
         command.arg(word).arg(&self.path);
         e2e::etcdctl::run(command, "", TIMEOUT)
     }
 
     fn start(&self) -> Etcd {
         let server =
-            self.place.single("log").set("config-file", self.path.to_string_lossy()).spawn();
+            self.sandbox.single("log").set("config-file", self.path.to_string_lossy()).spawn();
         server.wait_log("ready to serve client requests", TIMEOUT);
         server
     }
@@ -45,7 +48,7 @@ const GOOD: &str = "name: a\ndata-dir: DIR/data\nlisten-client-urls: http://HOST
     listen-peer-urls: http://HOST:2380\ninitial-advertise-peer-urls: http://HOST:2380\n";
 
 #[test]
-fn what_cannot_start_does_not_pass() {
+fn a_file_that_the_server_rejects_fails_the_check() {
     let mut passed = Vec::new();
     for (bad, cause) in [
         ("initial-cluster: b=http://HOST:2380", "couldn't find local name"),
@@ -70,7 +73,7 @@ fn what_cannot_start_does_not_pass() {
     ] {
         let file = File::new(&format!("{GOOD}{bad}\n"));
         let checked = file.run("check-config");
-        assert!(!file.place.directory.join("data").exists(), "{bad}");
+        assert!(!file.sandbox.directory.join("data").exists(), "{bad}");
         if checked.exit != Exit::Code(1) || !checked.stderr.contains(cause) {
             passed.push(format!("{bad}: {:?} {}", checked.exit, checked.stderr));
         }
@@ -138,7 +141,7 @@ fn the_file_of_a_running_member_passes_with_its_warnings() {
 }
 
 #[test]
-fn the_example_of_the_guide_draws_no_warning() {
+fn the_example_in_the_guide_passes_without_warnings() {
     let guide = include_str!("../../../../../../docs/guides/configuration.md");
     let example = guide.split("```").find_map(|it| it.strip_prefix("yaml\n")).expect("an example");
     let file = File::new(&example.replace("127.0.0.1", "HOST").replace("/var/lib", "DIR"));

@@ -4,20 +4,20 @@ use e2e::{Cluster, Etcdctl, Exit, Program, Sandbox, Spec, TIMEOUT, eventually, h
 
 #[test]
 fn a_file_replaces_all_other_settings() {
-    let place = Sandbox::new("config-file");
-    let (host, file) = (place.addresses.claim(), place.directory.join("etcd.yml"));
+    let sandbox = Sandbox::new("config-file");
+    let (host, file) = (sandbox.addresses.claim(), sandbox.directory.join("etcd.yml"));
     let text = format!(
         "name: filed\ndata-dir: {}\nlisten-client-urls: https://{host}:2379\n\
          listen-client-http-urls: http://{host}:2382\nlisten-metrics-urls: http://{host}:2381\n\
          listen-peer-urls: http://{host}:2380\nclient-transport-security:\n  auto-tls: true\n",
-        place.directory.join("data").display()
+        sandbox.directory.join("data").display()
     );
     std::fs::write(&file, text).expect("write");
     let mut check = Spec::new(Program::Ours).command();
     check.arg("check-config").arg(&file);
     assert!(e2e::etcdctl::run(check, "", TIMEOUT).success().contains("--auto-tls=\"true\""));
-    assert!(!place.directory.join("data").exists());
-    let server = place.single("ignored").set("config-file", file.to_string_lossy()).spawn();
+    assert!(!sandbox.directory.join("data").exists());
+    let server = sandbox.single("ignored").set("config-file", file.to_string_lossy()).spawn();
     server.wait_log("ready to serve client requests", TIMEOUT);
     assert!(server.log().contains(r#""starting an etcd server","name":"filed""#));
     for (port, path, status) in
@@ -40,21 +40,21 @@ fn a_file_replaces_all_other_settings() {
 
 /// Otherwise a liveness probe would kill each member while it waits for the others.
 #[test]
-fn probes_are_answered_without_a_quorum() {
+fn health_probes_respond_without_a_quorum() {
     let cluster = Cluster::describe("probes", &[Program::Ours; 3], |_, spec| spec);
     let address = std::net::SocketAddr::from((cluster.hosts()[0], 2381));
     let _member =
         cluster.specs()[0].clone().set("listen-metrics-urls", format!("http://{address}")).spawn();
-    assert_eq!(eventually("an answer", TIMEOUT, || http::get(address, "/livez").ok()).status, 200);
-    assert_eq!(http::get(address, "/health").expect("an answer").status, 503);
+    assert_eq!(eventually("a response", TIMEOUT, || http::get(address, "/livez").ok()).status, 200);
+    assert_eq!(http::get(address, "/health").expect("a response").status, 503);
 }
 
 #[test]
-fn bad_files_are_refused_with_their_cause() {
-    let place = Sandbox::new("bad-files");
-    let file = place.directory.join("etcd.conf");
+fn invalid_files_are_refused_with_their_cause() {
+    let sandbox = Sandbox::new("bad-files");
+    let file = sandbox.directory.join("etcd.conf");
     // If a file were accepted, the member would listen only on its own address.
-    let host = place.addresses.claim();
+    let host = sandbox.addresses.claim();
     let yaml = format!(
         "listen-client-urls: http://{host}:2379\nadvertise-client-urls: http://{host}:2379\n\
          listen-peer-urls: http://{host}:2380\n"
@@ -78,14 +78,14 @@ fn bad_files_are_refused_with_their_cause() {
         (&variables, "ETCD_DATA_DIR", "line 4: expected NAME=value"),
     ] {
         std::fs::write(&file, format!("{good}{bad}\n")).expect("write");
-        for words in [["check-config"], ["--config-file"]] {
+        for arguments in [["check-config"], ["--config-file"]] {
             let mut command =
-                Spec::new(Program::Ours).current_dir(place.directory.path()).command();
-            command.args(words).arg(&file);
+                Spec::new(Program::Ours).current_dir(sandbox.directory.path()).command();
+            command.args(arguments).arg(&file);
             let done = e2e::etcdctl::run(command, "", TIMEOUT);
             assert!(done.stderr.replace("\\\"", "\"").contains(cause), "{cause}: {done:?}");
             assert_eq!(done.exit, Exit::Code(1), "{bad}");
         }
     }
-    assert!(!place.directory.join("default.etcd").exists());
+    assert!(!sandbox.directory.join("default.etcd").exists());
 }

@@ -20,7 +20,7 @@ fn messages(log: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_start_begins_with_the_version_and_ends_with_the_endpoint() {
+fn the_startup_log_begins_with_the_version_and_ends_with_the_endpoint() {
     let sandbox = Sandbox::new("first-start");
     let etcd = sandbox.single("m").start();
     etcd.wait_log("clients can connect", TIMEOUT);
@@ -117,7 +117,7 @@ fn on_terminal(mut command: Command) -> String {
 }
 
 #[test]
-fn the_log_on_a_terminal_is_for_people() {
+fn the_log_is_human_readable_on_a_terminal() {
     let (addresses, directory) = (Addresses::new(), TempDir::new("terminal"));
     let host = addresses.claim();
     // This port is in use, so the server cannot start. Before it notices this, it writes the first

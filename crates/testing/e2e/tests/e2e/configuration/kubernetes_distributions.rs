@@ -25,10 +25,10 @@ fn the_flags_of_kubeadm_work_under_their_old_and_new_names() {
     let new =
         [("feature-gates", "InitialCorruptCheck=true"), ("watch-progress-notify-interval", "5s")];
     for flags in [old, new] {
-        let place = Sandbox::new("kubeadm");
-        let host = place.addresses.claim();
+        let sandbox = Sandbox::new("kubeadm");
+        let host = sandbox.addresses.claim();
         let spec = Spec::new(Program::Ours)
-            .member("m", host, place.directory.path())
+            .member("m", host, sandbox.directory.path())
             .set("listen-metrics-urls", format!("http://{host}:2381"));
         let member = spec.set_all(&flags).start();
         assert_started(&member, host, "5s");
@@ -39,9 +39,9 @@ fn the_flags_of_kubeadm_work_under_their_old_and_new_names() {
 
 #[test]
 fn the_file_of_rke2_is_accepted() {
-    let place = Sandbox::new("rke2");
-    let (host, file) = (place.addresses.claim(), place.directory.join("config"));
-    let authority = Authority::new(place.directory.path(), "ca");
+    let sandbox = Sandbox::new("rke2");
+    let (host, file) = (sandbox.addresses.claim(), sandbox.directory.join("config"));
+    let authority = Authority::new(sandbox.directory.path(), "ca");
     let identity = authority.server("m", &[&host.to_string()]);
     let security = format!(
         "\n  cert-file: {}\n  client-cert-auth: true\n  key-file: {}\n  trusted-ca-file: {}",
@@ -59,9 +59,9 @@ fn the_file_of_rke2_is_accepted() {
          listen-peer-urls: https://{host}:2380\nlog-outputs:\n- stderr\nlogger: zap\nname: m\n\
          peer-transport-security:{security}\nsnapshot-count: 10000\n\
          socket-options:\n  reuse-address: true\n  reuse-port: true\n",
-        place.directory.join("data").display()
+        sandbox.directory.join("data").display()
     );
     std::fs::write(&file, text).expect("write");
-    let member = place.single("ignored").set("config-file", file.to_string_lossy()).spawn();
+    let member = sandbox.single("ignored").set("config-file", file.to_string_lossy()).spawn();
     assert_started(&member, host, "5000000000ns");
 }

@@ -11,7 +11,7 @@ use e2e::{Exit, Program, TIMEOUT, TempDir, etcdctl, eventually, http};
 use nix::sys::signal::Signal;
 
 #[test]
-fn localhost_ipv6_and_unix_sockets_serve() {
+fn a_member_listens_on_localhost_ipv6_and_unix_sockets() {
     let directory = TempDir::new("listeners");
     let socket = directory.join("clients.sock");
     let urls = format!("http://localhost:2379,http://[::1]:12379,unix://{}", socket.display());
@@ -24,7 +24,7 @@ fn localhost_ipv6_and_unix_sockets_serve() {
     let mut command = Command::new("unshare");
     command.args(["--net", "sh", "-c", &server]);
     let mut etcd = Process::spawn("listeners", command, &directory.join("l.log"));
-    eventually("an answer on the Unix socket", TIMEOUT, || {
+    eventually("a response on the Unix socket", TIMEOUT, || {
         let mut stream = UnixStream::connect(&socket).ok()?;
         stream.write_all(b"GET /health HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").ok()?;
         http::read_response(&mut stream).ok().filter(|reply| reply.status == 200)

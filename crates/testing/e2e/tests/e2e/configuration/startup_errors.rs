@@ -13,8 +13,8 @@ pub(crate) const REFUSAL: Duration = Duration::from_secs(30);
 #[test]
 fn the_error_names_a_port_in_use() {
     for port in [2379, 2380] {
-        let place = Sandbox::new("port-in-use");
-        let spec = place.single("p");
+        let sandbox = Sandbox::new("port-in-use");
+        let spec = sandbox.single("p");
         let url = spec.setting("listen-client-urls").expect("set").replace("http://", "");
         let host = url.split(':').next().expect("a host");
         let _taken = TcpListener::bind((host, port)).expect("bind");
@@ -27,12 +27,12 @@ fn the_error_names_a_port_in_use() {
 
 #[test]
 fn a_second_server_on_the_same_directory_is_refused() {
-    let place = Sandbox::new("two-servers");
-    let spec = place.single("first");
+    let sandbox = Sandbox::new("two-servers");
+    let spec = sandbox.single("first");
     let etcd = spec.start();
     let mut acknowledged = Acknowledged::default();
     acknowledged.write_some(etcd.client(), "before", 5);
-    let second = place.single("second").set("data-dir", spec.data_dir().to_string_lossy());
+    let second = sandbox.single("second").set("data-dir", spec.data_dir().to_string_lossy());
     let (exit, log) = second.run_to_end(REFUSAL);
     assert_refused(exit, &log, "another process");
     acknowledged.write_some(etcd.client(), "after", 5);
@@ -42,14 +42,14 @@ fn a_second_server_on_the_same_directory_is_refused() {
 #[test]
 fn the_data_directory_is_named_after_the_member() {
     for (name, directory) in [(Some("named"), "named.etcd"), (None, "default.etcd")] {
-        let place = Sandbox::new("default-dir");
-        let mut spec = place.single(name.unwrap_or("default")).unset("data-dir");
+        let sandbox = Sandbox::new("default-dir");
+        let mut spec = sandbox.single(name.unwrap_or("default")).unset("data-dir");
         if name.is_none() {
             spec = spec.unset("name");
         }
-        let spec = spec.current_dir(place.directory.path());
+        let spec = spec.current_dir(sandbox.directory.path());
         let etcd = spec.start();
-        let member = place.directory.join(directory).join("member");
+        let member = sandbox.directory.join(directory).join("member");
         assert!(member.join("snap/db").is_file() && member.join("wal").is_dir(), "{directory}");
         assert_no_panic(&etcd.log());
     }
@@ -57,8 +57,8 @@ fn the_data_directory_is_named_after_the_member() {
 
 #[test]
 fn a_data_directory_that_is_a_file_is_refused() {
-    let place = Sandbox::new("dir-is-file");
-    let spec = place.single("f");
+    let sandbox = Sandbox::new("dir-is-file");
+    let spec = sandbox.single("f");
     std::fs::write(spec.data_dir(), b"a file").expect("write");
     let (exit, log) = spec.run_to_end(REFUSAL);
     assert_no_panic(&log);

@@ -18,12 +18,12 @@ use proto::etcdserverpb::{
 
 /// Maximum time for a response. The server's own timeout for a request is 7 s; the rest is for a
 /// busy machine.
-const ANSWER: Duration = Duration::from_secs(12);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(12);
 /// Number of requests of each kind that must be acknowledged before the leader is killed, and again
 /// after that.
 const ENOUGH: u64 = 5;
 /// The errors that etcd returns if the result of a request is unknown, or if there was no leader.
-const ANSWERS: [&str; 5] = [
+const EXPECTED_ERRORS: [&str; 5] = [
     "etcdserver: request timed out",
     "etcdserver: request timed out, possibly due to previous leader failure",
     "etcdserver: request timed out, possibly due to connection lost",
@@ -60,7 +60,7 @@ struct Site<'a> {
 }
 
 #[test]
-fn requests_of_every_kind_survive_a_leader_killed_in_their_middle() {
+fn in_flight_requests_succeed_or_fail_with_a_documented_error() {
     let mut cluster = Cluster::start("leader-lost", Program::Ours, 3);
     let leader = cluster.wait_leader(TIMEOUT);
     let server = cluster.member((leader + 1) % 3).client();
@@ -105,15 +105,17 @@ fn ask(site: &Site<'_>, name: &str, kind: Kind, count: &AtomicU64) -> BTreeSet<u
             break;
         }
         let began = Instant::now();
-        let answer = kind(site, number);
-        assert!(began.elapsed() < ANSWER, "{name} {number}: {answer:?}");
-        match answer {
+        let response = kind(site, number);
+        assert!(began.elapsed() < RESPONSE_TIMEOUT, "{name} {number}: {response:?}");
+        match response {
             Ok(true) => {
                 acknowledged.insert(number);
                 count.fetch_add(1, Ordering::Relaxed);
             }
             Ok(false) => {}
-            Err(text) => assert!(ANSWERS.contains(&text.as_str()), "{name} {number}: {text}"),
+            Err(text) => {
+                assert!(EXPECTED_ERRORS.contains(&text.as_str()), "{name} {number}: {text}")
+            }
         }
     }
     acknowledged
@@ -214,14 +216,14 @@ fn revoke(site: &Site<'_>, number: u64) -> Result<bool, String> {
 fn keep_alive(site: &Site<'_>, _: u64) -> Result<bool, String> {
     let mut stream = site.client.stream(typed::KEEP_ALIVE, &[]);
     stream.send(&LeaseKeepAliveRequest { id: site.lease });
-    match stream.receive(ANSWER) {
+    match stream.receive(RESPONSE_TIMEOUT) {
         Received::Message(bytes) => {
             let reply = LeaseKeepAliveResponse::decode(bytes).expect("a response");
             assert_eq!(reply.ttl, 600);
             Ok(true)
         }
         Received::End(Err(failure)) => Err(text(failure)),
-        other => panic!("a renewal without an answer: {other:?}"),
+        other => panic!("a renewal without a response: {other:?}"),
     }
 }
 
@@ -238,7 +240,7 @@ fn leases(site: &Site<'_>, _: u64) -> Result<bool, String> {
 /// Checks the response to a v2 request. Returns an error if it is a v2 error with code 300. Any
 /// other response must have the HTTP status `status`.
 fn v2_reply(reply: std::io::Result<http::Response>, status: u16) -> Result<bool, String> {
-    let reply = reply.expect("an answer");
+    let reply = reply.expect("a response");
     if reply.status == status {
         return Ok(true);
     }

@@ -78,9 +78,9 @@ fn no_request_to_another_member_fails_when_the_leader_stops() {
             });
         };
         std::thread::scope(|scope| {
-            for (place, count) in counts.iter().enumerate() {
-                let (name, kind) = KINDS[place / servers.len()];
-                let (server, stop) = (servers[place % servers.len()], &stop);
+            for (position, count) in counts.iter().enumerate() {
+                let (name, kind) = KINDS[position / servers.len()];
+                let (server, stop) = (servers[position % servers.len()], &stop);
                 scope.spawn(move || {
                     let client = Client::new(server);
                     let id = id_of(&client);
@@ -88,8 +88,8 @@ fn no_request_to_another_member_fails_when_the_leader_stops() {
                         if stop.load(Ordering::Relaxed) {
                             break;
                         }
-                        let answer = kind(&client, id, number);
-                        assert_eq!(answer, Ok(()), "round {round}, {name} {number}");
+                        let response = kind(&client, id, number);
+                        assert_eq!(response, Ok(()), "round {round}, {name} {number}");
                         count.fetch_add(1, Ordering::Relaxed);
                     }
                 });
@@ -107,7 +107,7 @@ fn no_request_to_another_member_fails_when_the_leader_stops() {
 }
 
 #[test]
-fn the_removal_of_the_leader_is_answered_by_every_member() {
+fn the_leader_can_be_removed_through_any_member() {
     for asked in 0..3 {
         let cluster = Cluster::start("remove-leader", Program::Ours, 3);
         let leader = cluster.wait_leader(TIMEOUT);
@@ -125,7 +125,7 @@ fn the_removal_of_the_leader_is_answered_by_every_member() {
                 .unary::<MemberRemoveResponse>("/etcdserverpb.Cluster/MemberRemove", &request)
             {
                 Err(failure) if failure.message == "etcdserver: unhealthy cluster" => None,
-                answer => Some(answer),
+                response => Some(response),
             }
         });
         assert_eq!(removed.expect("the removal").members.len(), 2);
@@ -142,7 +142,7 @@ fn the_removal_of_the_leader_is_answered_by_every_member() {
 
 /// Reads that a follower can answer only with the help of the leader.
 const READS: [fn(&Client, SocketAddr) -> bool; 5] = [
-    |client, _| range(client, false, &[]).is_ok_and(|answer| answer.count == 1),
+    |client, _| range(client, false, &[]).is_ok_and(|response| response.count == 1),
     |client, _| {
         let range = RangeRequest { key: Bytes::from_static(b"key"), ..RangeRequest::default() };
         let read = RequestOp { request: Some(Request::RequestRange(range)) };
@@ -157,7 +157,9 @@ const READS: [fn(&Client, SocketAddr) -> bool; 5] = [
         // The lease 7 does not exist. A follower must ask the leader to be sure of that.
         client.time_to_live(7).is_ok_and(|lease| lease.ttl == -1)
     },
-    |_, server| http::get(server, "/v2/keys/?quorum=true").is_ok_and(|answer| answer.status == 200),
+    |_, server| {
+        http::get(server, "/v2/keys/?quorum=true").is_ok_and(|response| response.status == 200)
+    },
 ];
 
 fn range(
@@ -168,8 +170,8 @@ fn range(
     let key = Bytes::from_static(b"key");
     let request = RangeRequest { key, serializable, ..RangeRequest::default() };
     let request = request.encode_to_vec().into();
-    let answer = client.unary_bytes("/etcdserverpb.KV/Range", metadata, request)?;
-    Ok(RangeResponse::decode(answer).expect("an answer"))
+    let response = client.unary_bytes("/etcdserverpb.KV/Range", metadata, request)?;
+    Ok(RangeResponse::decode(response).expect("a response"))
 }
 
 #[test]
@@ -186,7 +188,7 @@ fn reads_wait_until_there_is_a_leader_again() {
     };
     signal_others(Signal::SIGSTOP);
     eventually("the loss of the leader", TIMEOUT, || {
-        let health = http::get(server, "/health").expect("an answer");
+        let health = http::get(server, "/health").expect("a response");
         health.body.contains("RAFT NO LEADER").then_some(())
     });
     std::thread::scope(|scope| {

@@ -9,9 +9,9 @@ use nix::sys::signal::Signal;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
-fn a_stopped_server_ends_by_the_signal_and_keeps_its_data() {
-    let place = Sandbox::new("signals");
-    let mut etcd = place.single("s").start();
+fn a_signal_stops_the_server_without_data_loss() {
+    let sandbox = Sandbox::new("signals");
+    let mut etcd = sandbox.single("s").start();
     let mut acknowledged = Acknowledged::default();
     for (round, signal) in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGKILL].iter().enumerate() {
         acknowledged.write_some(etcd.client(), &format!("round-{round}"), 10);
@@ -91,14 +91,14 @@ fn a_frozen_leader_returns_no_old_values_when_it_resumes() {
         assert!(acknowledged.write(server, &key, &value), "{key}");
     }
     cluster.member_mut(frozen).signal(Signal::SIGCONT);
-    // The suspended member still believes that it is the leader. Before it answers a read, it must
+    // The suspended member still believes that it is the leader. Before it responds to a read, it must
     // ask the other members whether it still leads.
     let thawed = cluster.member(frozen).client();
     let newest: Vec<String> = (0..5).map(|number| format!("new-{number}")).collect();
     for (number, value) in newest.iter().enumerate() {
         let is_new =
             until(TIMEOUT, || e2e::h2::range(thawed, &format!("3-before-{number}")).ok().flatten());
-        let reply = is_new.expect("an answer");
+        let reply = is_new.expect("a response");
         let is_new = reply.windows(value.len()).any(|part| part == value.as_bytes());
         assert!(is_new, "an old value of 3-before-{number} was served");
     }

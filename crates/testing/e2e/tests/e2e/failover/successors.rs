@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use crate::membership::commands::listed;
 
 #[test]
-fn a_stopping_leader_passes_over_a_frozen_follower() {
+fn a_stopping_leader_does_not_hand_over_to_a_frozen_follower() {
     let mut cluster =
         Cluster::with_options("successors", &[Program::Ours; 3], &[("election-timeout", "2000")]);
     let (leader, frozen, healthy) = eventually("a leader that outlasts a restart", TIMEOUT, || {

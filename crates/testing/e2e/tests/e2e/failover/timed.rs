@@ -21,7 +21,7 @@ const DEFAULT_KILLS: u64 = 5;
 const WRITES_BETWEEN: usize = 5;
 
 #[test]
-fn writes_go_on_soon_after_a_kill_and_none_runs_into_its_timeout() {
+fn writes_resume_soon_after_a_member_is_killed() {
     let mut cluster = Cluster::start("timed-kills", Program::Ours, 3);
     let servers = std::array::from_fn(|number| cluster.member(number).client());
     let mut gaps = Vec::new();
@@ -44,10 +44,10 @@ fn writes_go_on_soon_after_a_kill_and_none_runs_into_its_timeout() {
     assert!(gaps[gaps.len() / 2] <= 2 * ELECTION_TIMEOUT, "{gaps:?}");
 }
 
-/// Kills and restarts the member at offset `places` from the leader. Returns the time until another
+/// Kills and restarts the member at offset `positions` from the leader. Returns the time until another
 /// member acknowledged a new write.
-fn kill(cluster: &mut Cluster, load: &Load, places: usize) -> Duration {
-    let victim = (cluster.wait_leader(TIMEOUT) + places) % 3;
+fn kill(cluster: &mut Cluster, load: &Load, positions: usize) -> Duration {
+    let victim = (cluster.wait_leader(TIMEOUT) + positions) % 3;
     let killed = Instant::now();
     cluster.member_mut(victim).kill9();
     eventually("a write", TIMEOUT, || load.can_write((victim + 1) % 3).then_some(()));

@@ -37,7 +37,7 @@ pub(super) struct Seen {
 }
 
 /// Fails on a violation, and saves the history, because no seed can reproduce it.
-pub(super) fn judge(history: &[Record], seen: &[Seen]) {
+pub(super) fn assert_consistent(history: &[Record], seen: &[Seen]) {
     let Err(violation) = check(history, seen) else { return };
     let path = std::env::temp_dir().join(format!("etch-faults-{}.txt", std::process::id()));
     let saved = std::fs::write(&path, format!("{history:#?}\n{seen:#?}")).map(|()| &path);
@@ -48,16 +48,16 @@ pub(super) fn judge(history: &[Record], seen: &[Seen]) {
 pub(super) fn check(history: &[Record], seen: &[Seen]) -> Result<(), Violation> {
     recorded::check(history)?;
     seen.iter().try_for_each(|Seen { keys, events }| {
-        let (invariant, mistake) = match keys {
-            Keys::V3(keys) => ("watch of some keys", v3_mistake(history, keys, events)),
-            Keys::V2(keys) => ("v2 watch", v2_mistake(history, keys, events)),
+        let (invariant, error) = match keys {
+            Keys::V3(keys) => ("watch of some keys", v3_violation(history, keys, events)),
+            Keys::V2(keys) => ("v2 watch", v2_violation(history, keys, events)),
         };
-        mistake.map_or(Ok(()), |it| Err(Violation { invariant, detail: format!("{keys:?}: {it}") }))
+        error.map_or(Ok(()), |it| Err(Violation { invariant, detail: format!("{keys:?}: {it}") }))
     })
 }
 
 /// The events must be those that the watchers of all keys got for these keys.
-fn v3_mistake(history: &[Record], keys: &Range<u8>, events: &[Event]) -> Option<String> {
+fn v3_violation(history: &[Record], keys: &Range<u8>, events: &[Event]) -> Option<String> {
     let names: Vec<Bytes> = keys.clone().map(key_name).collect();
     let mut due = BTreeSet::new();
     for record in history {
@@ -71,7 +71,7 @@ fn v3_mistake(history: &[Record], keys: &Range<u8>, events: &[Event]) -> Option<
 }
 
 /// The events must be writes to these keys, in order, and all acknowledged ones must be among them.
-fn v2_mistake(history: &[Record], keys: &Range<u8>, events: &[Event]) -> Option<String> {
+fn v2_violation(history: &[Record], keys: &Range<u8>, events: &[Event]) -> Option<String> {
     let (mut sent, mut due) = (BTreeMap::new(), Vec::new());
     for record in history {
         match record {

@@ -32,14 +32,14 @@ fn a_missing_or_repeated_event_is_rejected() {
 }
 
 #[test]
-fn a_write_without_an_answer_may_happen_once_after_its_call() {
-    let (put, told) = (|| sent(3, Action::Put("c".into())), || event(4, Some("c"), "b"));
+fn an_unacknowledged_write_may_take_effect_at_most_once() {
+    let (put, received) = (|| sent(3, Action::Put("c".into())), || event(4, Some("c"), "b"));
     assert_eq!(verdict([put()]), Ok(()));
-    assert_eq!(verdict([put(), told()]), Ok(()));
-    assert_eq!(verdict([put(), told(), event(5, Some("c"), "c")]), Err("exactly once"));
-    assert_eq!(verdict([put(), Record::Refused { id: 3 }, told()]), Err("refused requests"));
-    assert_eq!(verdict([told(), put()]), Err("linearizability"));
-    assert_eq!(verdict([told()]), Err("model"));
+    assert_eq!(verdict([put(), received()]), Ok(()));
+    assert_eq!(verdict([put(), received(), event(5, Some("c"), "c")]), Err("exactly once"));
+    assert_eq!(verdict([put(), Record::Refused { id: 3 }, received()]), Err("refused requests"));
+    assert_eq!(verdict([received(), put()]), Err("linearizability"));
+    assert_eq!(verdict([received()]), Err("model"));
     assert_eq!(verdict([sent(3, Action::Delete), event(4, None, "b")]), Ok(()));
     assert_eq!(verdict([event(4, None, "b")]), Err("model"));
 }
@@ -79,7 +79,7 @@ fn different_hashes_are_rejected() {
 #[test]
 fn a_watcher_of_some_keys_must_get_exactly_their_events() {
     let seen = |key, events: &[(i64, &str)]| {
-        let events = events.iter().map(|it| told(key_name(0), it)).collect();
+        let events = events.iter().map(|it| received(key_name(0), it)).collect();
         verdict_with([], &[Seen { keys: Keys::V3(key..key + 1), events }])
     };
     assert_eq!(seen(0, &[(2, "a"), (3, "b")]), Ok(()));
@@ -94,7 +94,7 @@ fn a_watcher_of_some_keys_must_get_exactly_their_events() {
 fn a_v2_watcher_must_get_each_acknowledged_write_once() {
     let seen = |key, events: &[(i64, &str)]| {
         let set = |id, value: &str| sent(id, Action::V2Set(value.into()));
-        let events = events.iter().map(|it| told("/0".into(), it)).collect();
+        let events = events.iter().map(|it| received("/0".into(), it)).collect();
         let seen = Seen { keys: Keys::V2(key..key + 1), events };
         verdict_with([set(3, "x"), wrote(3, 9), set(4, "y")], &[seen])
     };
@@ -126,7 +126,7 @@ fn verdict_with(rest: impl IntoIterator<Item = Record>, seen: &[Seen]) -> Result
     checker::check(&history, seen).map_err(|violation| violation.invariant)
 }
 
-fn told(key: bytes::Bytes, (revision, value): &(i64, &str)) -> Event {
+fn received(key: bytes::Bytes, (revision, value): &(i64, &str)) -> Event {
     Event { revision: *revision, key, value: Some((*value).to_owned()) }
 }
 

@@ -8,7 +8,7 @@ use e2e::{Cluster, Program, http};
 const KILLS: u32 = 16;
 
 #[test]
-fn a_founding_member_may_be_killed_at_any_time() {
+fn a_member_killed_during_bootstrap_can_restart() {
     let began = Instant::now();
     let mut cluster = Cluster::start("founding", Program::Ours, 1);
     let whole_start = began.elapsed();

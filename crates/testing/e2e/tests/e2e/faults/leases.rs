@@ -45,8 +45,8 @@ impl<'a> Holder<'a> {
 
     /// Renews or queries each lease, and replaces those that have expired.
     pub(super) fn turn(&mut self) {
-        for (place, renewals) in RENEWALS.into_iter().enumerate() {
-            self.leases[place] = match self.leases[place].take() {
+        for (position, renewals) in RENEWALS.into_iter().enumerate() {
+            self.leases[position] = match self.leases[position].take() {
                 Some(lease) => self.tend(lease),
                 None => self.grant(renewals),
             };
@@ -97,7 +97,7 @@ impl<'a> Holder<'a> {
 
     /// Returns whether the lease exists, or `None` if the member does not respond.
     fn ask(&self, lease: &Lease) -> Option<bool> {
-        let told = self.client.time_to_live(lease.id).ok()?;
-        Some(told.granted_ttl != 0)
+        let received = self.client.time_to_live(lease.id).ok()?;
+        Some(received.granted_ttl != 0)
     }
 }

@@ -105,7 +105,7 @@ pub(crate) fn run(
     let begins: Vec<i64> = watchers[WATCHED.len()..].iter().map(|it| it.compacted).collect();
     let seen = watchers.into_iter().filter_map(Watcher::into_seen);
     let seen: Vec<_> = seen.chain(pollers.map(Poller::into_seen)).collect();
-    checker::judge(&load.recorder.records(), &seen);
+    checker::assert_consistent(&load.recorder.records(), &seen);
     assert_eq!(begins, [compacted; MEMBERS], "late watchers are told of the last compaction");
     eventually("all leases to expire", TIMEOUT, || {
         sleep(leases::PAUSE);
@@ -134,7 +134,7 @@ impl Load {
         self.acknowledged.each_ref().map(|count| count.load(Relaxed))
     }
 
-    /// Returns the longest time that a v3 client has waited for an answer or an error.
+    /// Returns the longest time that a v3 client has waited for a response or an error.
     pub(crate) fn longest_wait(&self) -> Duration {
         Duration::from_millis(self.longest_wait_ms.load(Relaxed))
     }
@@ -215,7 +215,7 @@ impl Load {
         }
     }
 
-    /// Reads every key of both APIs at every member. Returns the revision in the last answer.
+    /// Reads every key of both APIs at every member. Returns the revision in the last response.
     fn read_all_keys(&self) -> i64 {
         let mut revision = 0;
         for connection in self.servers.map(|server| Connection::new(server, v3::TIMEOUT)) {
@@ -233,7 +233,7 @@ impl Load {
     fn record_hashes(&self, revision: i64) -> i64 {
         let (clients, request) = (self.servers.map(e2e::Client::new), HashKvRequest { revision });
         let ask = |it: &e2e::Client| it.unary("/etcdserverpb.Maintenance/HashKV", &request).ok();
-        // A compaction that got no answer may still be on its way.
+        // A compaction that got no response may still be on its way.
         let replies = eventually("hashes after the same compaction", TIMEOUT, || {
             let replies: Vec<HashKvResponse> = clients.iter().map(ask).collect::<Option<_>>()?;
             let compacted = replies[0].compact_revision;

@@ -31,7 +31,7 @@ struct Outcome {
 }
 
 #[test]
-fn a_lock_has_one_holder_and_no_more_leases_are_lost_than_by_go() {
+fn locks_stay_exclusive_and_etch_loses_no_more_leases_than_go() {
     contender::run_if_child();
     let test = &std::thread::current().name().expect("the test's name").to_owned();
     let duration = Duration::from_secs(setting("ETCH_FAULTS_SECONDS").unwrap_or(0));
@@ -65,7 +65,7 @@ fn round(program: Program, schedule: &Schedule, test: &str) -> Outcome {
     members.iter_mut().for_each(|member| member.etcd.wait_ready(TIMEOUT));
     let mut locks: [_; LOCKS] =
         std::array::from_fn(|lock| Kind::ALL.map(|kind| Contender::spawn(kind, lock, test)));
-    let caller = Client::new(network::server(0));
+    let client = Client::new(network::server(0));
     let bystanders = &Bystanders::default();
     let is_over = &AtomicBool::new(false);
     let began = Instant::now();
@@ -74,13 +74,13 @@ fn round(program: Program, schedule: &Schedule, test: &str) -> Outcome {
         for member in 0..MEMBERS {
             scope.spawn(move || bystanders.renew(member, is_over));
         }
-        bystanders.grant(&caller);
+        bystanders.grant(&client);
         let mut run = |step| {
             println!("  {program:?} at {:.1?}: {step:?}", began.elapsed());
             run_step(step, &mut members, &mut locks, bystanders);
         };
         schedule.connected.iter().for_each(&mut run);
-        let lost_leases = bystanders.count_lost(&caller);
+        let lost_leases = bystanders.count_lost(&client);
         schedule.partitioned.iter().for_each(run);
         lost_leases
     });
@@ -88,7 +88,7 @@ fn round(program: Program, schedule: &Schedule, test: &str) -> Outcome {
     let histories =
         locks.each_ref().map(|lock| Vec::from_iter(lock.iter().flat_map(Contender::tenures)));
     let mut violations = Vec::from_iter(histories.iter().flat_map(|it| history::overlaps(it)));
-    violations.extend(histories.iter().flatten().filter_map(|it| it.check_token(&caller).err()));
+    violations.extend(histories.iter().flatten().filter_map(|it| it.check_token(&client).err()));
     Outcome { tenures: histories.iter().map(Vec::len).sum(), lost_leases, violations }
 }
 

@@ -3,9 +3,9 @@
 use parking_lot::{Mutex, MutexGuard};
 use sim::recorded::{Call, Record, Reply};
 
-use super::requests::{Connection, NoReply};
+use super::requests::{Connection, RequestError};
 
-/// Records in the order of real time. A request is recorded before it is sent and an answer after
+/// Records in the order of real time. A request is recorded before it is sent and a response after
 /// it has arrived, so a slow client never makes a correct cluster look wrong.
 #[derive(Default)]
 pub(super) struct Recorder(Mutex<Vec<Record>>);
@@ -17,8 +17,8 @@ impl Recorder {
         let outcome = connection.send(call);
         match &outcome {
             Ok(reply) => self.add(Record::Responded { id, reply: reply.clone() }),
-            Err(NoReply::Refused) => self.add(Record::Refused { id }),
-            Err(NoReply::Unknown) => {}
+            Err(RequestError::Refused) => self.add(Record::Refused { id }),
+            Err(RequestError::Unknown) => {}
         }
         outcome.ok()
     }

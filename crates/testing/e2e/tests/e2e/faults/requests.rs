@@ -20,14 +20,14 @@ use types::EtcdError;
 
 const V2_KEY_NOT_FOUND: u64 = 100;
 
-/// Why a call has no answer.
-pub(super) enum NoReply {
+/// Why a call has no response.
+pub(super) enum RequestError {
     /// The member promises that the request is not in the log.
     Refused,
     Unknown,
 }
 
-impl From<v3::Failure> for NoReply {
+impl From<v3::Failure> for RequestError {
     fn from(failure: v3::Failure) -> Self {
         let refusals = [EtcdError::NoLeader, EtcdError::RequestTooManyRequests];
         let is_refusal = refusals.iter().any(|error| error.text() == failure.message);
@@ -47,7 +47,7 @@ impl Connection {
         Self { grpc: e2e::Client::new(server).with_timeout(timeout), server, timeout }
     }
 
-    pub(super) fn send(&self, call: &Call) -> Result<Reply, NoReply> {
+    pub(super) fn send(&self, call: &Call) -> Result<Reply, RequestError> {
         let key = call.key;
         match &call.action {
             Action::Put(value) => {
@@ -62,28 +62,29 @@ impl Connection {
             }
             Action::V2Set(value) => {
                 let (path, form) = (format!("/v2/keys/{key}"), format!("value={value}"));
-                v2_reply(http::form(self.server, "PUT", &path, &form)).ok_or(NoReply::Unknown)
+                v2_reply(http::form(self.server, "PUT", &path, &form)).ok_or(RequestError::Unknown)
             }
             Action::V2Read => {
                 let path = format!("/v2/keys/{key}?quorum=true");
-                v2_reply(http::get_within(self.server, &path, self.timeout)).ok_or(NoReply::Unknown)
+                v2_reply(http::get_within(self.server, &path, self.timeout))
+                    .ok_or(RequestError::Unknown)
             }
         }
     }
 
-    fn read(&self, request: &RangeRequest) -> Result<Reply, NoReply> {
+    fn read(&self, request: &RangeRequest) -> Result<Reply, RequestError> {
         let read = self.grpc.range(request)?;
         let found = read.kvs.first().map(found);
         Ok(Reply { revision: revision(read.header), has_written: false, found })
     }
 
-    fn delete(&self, key: u8) -> Result<Reply, NoReply> {
+    fn delete(&self, key: u8) -> Result<Reply, RequestError> {
         let request = DeleteRangeRequest { key: key_name(key), ..Default::default() };
         let DeleteRangeResponse { header, deleted, .. } = self.grpc.delete(&request)?;
         Ok(Reply { revision: revision(header), has_written: deleted > 0, found: None })
     }
 
-    fn swap(&self, key: u8, expected: &str, value: &str) -> Result<Reply, NoReply> {
+    fn swap(&self, key: u8, expected: &str, value: &str) -> Result<Reply, RequestError> {
         let request = TxnRequest {
             compare: vec![Compare {
                 result: CompareResult::Equal.into(),

@@ -5,7 +5,7 @@ use e2e::{Operator, TempDir, http, metrics};
 use serde_json::{Value, json};
 
 #[test]
-fn it_has_reads_and_refusals_but_no_values_passwords_or_tokens_and_a_key_forges_no_record() {
+fn reads_and_denials_are_logged_without_secrets_or_log_injection() {
     let directory = TempDir::new("audit-log");
     let path = directory.join("audit.log");
     let mut site = Operator::start("audit", 1, &[("audit-log", &path.to_string_lossy())]);
@@ -53,7 +53,7 @@ fn it_has_reads_and_refusals_but_no_values_passwords_or_tokens_and_a_key_forges_
 }
 
 #[test]
-fn it_names_members_leases_roles_and_routes_even_in_rejected_calls() {
+fn records_name_the_affected_member_lease_role_or_route() {
     let directory = TempDir::new("audit-subjects");
     let path = directory.join("audit.log");
     let mut site = Operator::start("subjects", 1, &[("audit-log", &path.to_string_lossy())]);

@@ -6,7 +6,7 @@ use e2e::{Operator, TIMEOUT, eventually, http};
 const WHO: &[&str] = &["action", "key", "user", "cause"];
 
 #[test]
-fn all_members_tell_the_same_authors_also_after_a_restart_a_compaction_and_a_restore() {
+fn authors_are_replicated_and_survive_restart_compaction_and_restore() {
     let mut site = Operator::start("authors", 3, &[]);
     site.ok("via $M0 put /app/a 1 && via $M1 put /app/b 2 && first=$(now) && via $M2 put /app/a 3");
     site.ok(
@@ -41,8 +41,8 @@ fn all_members_tell_the_same_authors_also_after_a_restart_a_compaction_and_a_res
         assert_eq!(site.json(&format!("via {member} history --v2 --prefix /")), in_v2);
     }
     // More revisions than fit into one row of stamps, so that the compaction rewrites a row.
-    let caller = site.cluster.connect(0);
-    (0..200).for_each(|_| drop(caller.ok("kv/put", r#"{"key":`/other`}"#)));
+    let client = site.cluster.connect(0);
+    (0..200).for_each(|_| drop(client.ok("kv/put", r#"{"key":`/other`}"#)));
     site.ok("via $M0 compaction 200 --physical && via $M0 snapshot save saved.db");
     site.fails("via $M0 get /app/a --at $first", &["is not known", "the oldest known time"]);
     assert_eq!(site.json("etcdctl history --from saved.db --prefix /app/")[0], all[1]);
@@ -51,7 +51,7 @@ fn all_members_tell_the_same_authors_also_after_a_restart_a_compaction_and_a_res
 }
 
 #[test]
-fn users_see_the_authors_of_their_keys_only_and_expiry_has_no_user() {
+fn users_see_only_the_authors_of_their_keys_and_expiry_has_no_author() {
     let mut site = Operator::start("authors-auth", 1, &[]);
     let root = site.cluster.connect(0).enable_auth();
     root.add_user("ann");
@@ -98,7 +98,7 @@ fn v2_users_are_recorded_and_see_their_keys_only() {
 }
 
 #[test]
-fn recording_can_be_turned_off_and_does_not_lower_the_largest_value() {
+fn recording_is_optional_and_does_not_reduce_the_value_size_limit() {
     // The same member for both settings: the request ID counts towards the limit, and its encoded
     // size depends on the member ID.
     let mut site = Operator::start("authors-off", 1, &[("max-request-bytes", "2000")]);

@@ -4,17 +4,18 @@ use e2e::v3::json::parse;
 use e2e::{Client, http};
 use tls::Alpn;
 
-use crate::tls::Place;
+use crate::tls::TlsSandbox;
 
 #[test]
-fn certificate_and_address_are_recorded_on_each_way_in() {
-    let place = Place::new("tls-authors");
-    let spec = place
-        .server(&place.identity())
-        .set("trusted-ca-file", place.authority.ca.to_string_lossy());
-    let (server, ann) = (spec.set("console-write", "true").start(), place.authority.client("ann"));
+fn the_certificate_name_and_client_address_are_recorded_for_each_api() {
+    let sandbox = TlsSandbox::new("tls-authors");
+    let spec = sandbox
+        .server(&sandbox.identity())
+        .set("trusted-ca-file", sandbox.authority.ca.to_string_lossy());
+    let (server, ann) =
+        (spec.set("console-write", "true").start(), sandbox.authority.client("ann"));
     let [new, old] =
-        [Alpn::Http2, Alpn::Http1].map(|alpn| place.tunnel(place.secure(), Some(&ann), alpn));
+        [Alpn::Http2, Alpn::Http1].map(|alpn| sandbox.tunnel(sandbox.secure(), Some(&ann), alpn));
     Client::new(new.entry).ok("kv/put", r#"{"key":`/grpc`}"#);
     Client::new(old.entry).through_gateway(true).ok("kv/put", r#"{"key":`/gateway`}"#);
     let from_console = [("content-type", "application/json")];

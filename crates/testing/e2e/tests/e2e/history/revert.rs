@@ -16,16 +16,16 @@ fn hinted(stderr: &str, purpose: &str) -> String {
 
 /// Writes keys `/many/000` and so on.
 fn fill(site: &Operator, count: usize) {
-    let caller = site.cluster.connect(0);
+    let client = site.cluster.connect(0);
     for first in (0..count).step_by(10) {
         let put = |number| json!({"request_put": {"key": expand(&format!("`/many/{number:03}`")).trim_matches('"')}});
-        caller
+        client
             .ok("kv/txn", json!({"success": (first..first + 10).map(put).collect::<Vec<Value>>()}));
     }
 }
 
 #[test]
-fn it_shows_first_names_lost_leases_and_can_be_undone() {
+fn revert_previews_changes_reports_lost_leases_and_can_be_undone() {
     let mut site = Operator::start("revert", 1, &[]);
     site.ok("kept=$(etcdctl lease grant 600 | cut -d' ' -f2) lost=$(etcdctl lease grant 600 | cut -d' ' -f2)");
     site.ok(
@@ -74,24 +74,24 @@ fn it_shows_first_names_lost_leases_and_can_be_undone() {
 }
 
 #[test]
-fn on_a_terminal_it_asks_and_only_yes_writes() {
+fn revert_asks_for_confirmation_on_a_terminal() {
     let mut site = Operator::start("revert-asks", 1, &[]);
     site.ok("etcdctl put /k old && etcdctl put /k new");
-    for (answer, expected) in
+    for (response, expected) in
         [("\n", "/k new"), ("no\n", "/k new"), ("\x04", "/k new"), ("Y\n", "/k old")]
     {
         let terminal = nix::pty::openpty(None, None).expect("a terminal");
         let mut keyboard = File::from(terminal.master);
-        keyboard.write_all(answer.as_bytes()).expect("type");
+        keyboard.write_all(response.as_bytes()).expect("type");
         let mut command = site.cluster.etcdctl().command(&["revert", "/k", "--to-revision=2"]);
         command.stdin(terminal.slave.try_clone().expect("copy")).stderr(terminal.slave);
         assert!(command.output().expect("run etcdctl").status.success());
-        assert_eq!(site.keys("/"), expected, "{answer:?}");
+        assert_eq!(site.keys("/"), expected, "{response:?}");
     }
 }
 
 #[test]
-fn it_stops_at_keys_that_have_changed_since_it_looked_and_resumes() {
+fn revert_stops_at_concurrently_changed_keys_and_can_resume() {
     let mut site = Operator::start("revert-resume", 1, &[("max-txn-ops", "50")]);
     fill(&site, 300);
     site.ok("before=$(now) && etcdctl del --prefix /many/ && etcdctl put /many/250 wrong");
@@ -121,7 +121,7 @@ fn it_stops_at_keys_that_have_changed_since_it_looked_and_resumes() {
 }
 
 #[test]
-fn an_archive_or_a_snapshot_reaches_behind_a_compaction() {
+fn compacted_changes_can_be_reverted_from_an_archive_or_snapshot() {
     let mut site = Operator::archiving("revert-from", &[Program::Ours], |spec| spec);
     site.wait_archived();
     fill(&site, 100);
@@ -156,7 +156,7 @@ fn an_archive_or_a_snapshot_reaches_behind_a_compaction() {
 }
 
 #[test]
-fn a_key_that_has_or_had_a_lease_is_named_and_left_alone() {
+fn leased_keys_are_reported_and_skipped() {
     let mut site = Operator::start("revert-leased", 1, &[]);
     site.ok("held=\"--lease $(etcdctl lease grant 600 | cut -d' ' -f2)\"");
     site.ok("plain() { etcdctl put $1 $2; }; leased() { etcdctl put $1 $2 $held; }; absent() { etcdctl del $1; }");
@@ -182,7 +182,7 @@ fn several_prefixes_are_reverted_together() {
 }
 
 #[test]
-fn a_value_at_the_size_limit_is_reverted_and_a_larger_one_stops_nothing() {
+fn a_value_at_the_size_limit_is_reverted_and_a_larger_one_is_skipped() {
     let mut site = Operator::start("revert-large", 1, &[("max-request-bytes", "2000")]);
     site.ok("size=1980; until printf %${size}s | etcdctl put /big; do size=$((size - 1)); done; etcdctl put /small 1");
     let line = "etcdctl del --prefix / && etcdctl revert --prefix / --to-revision 3 --yes";

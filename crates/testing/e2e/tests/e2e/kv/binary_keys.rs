@@ -60,9 +60,9 @@ fn is_in((key, end): &(Vec<u8>, Vec<u8>), found: &[u8]) -> bool {
 }
 
 #[test]
-fn every_byte_is_a_key_a_value_and_an_end() {
-    let place = Sandbox::new("odd-keys");
-    let etcd = place.single("o").start();
+fn keys_values_and_range_ends_may_contain_any_byte() {
+    let sandbox = Sandbox::new("odd-keys");
+    let etcd = sandbox.single("o").start();
     let client = etcd.connect();
     let ranges = ranges();
     let mut watches = watch_all(&client, &ranges);

@@ -29,21 +29,21 @@ fn held_bytes(etcd: &Etcd) -> u64 {
 }
 
 #[test]
-fn values_beyond_the_limit_come_from_the_database() {
-    let place = Sandbox::new("value-memory");
-    let mut etcd = place.single("m").set("value-memory-bytes", LIMIT_BYTES.to_string()).start();
+fn values_beyond_the_memory_limit_are_read_from_disk() {
+    let sandbox = Sandbox::new("value-memory");
+    let mut etcd = sandbox.single("m").set("value-memory-bytes", LIMIT_BYTES.to_string()).start();
     for number in 0..VALUES {
         etcd.connect().put(format!("k/{number:03}"), value(number));
     }
 
     // The values before key 50 exceed the limit, so this one is on disk.
-    let caller = etcd.connect();
-    let page = caller.ok("etch/find", json!({"pattern": "50xx", "searches_values": true}));
+    let client = etcd.connect();
+    let page = client.ok("etch/find", json!({"pattern": "50xx", "searches_values": true}));
     assert_eq!(page["entries"][0]["bytes"], "5000", "{page}");
-    let mut watch = caller.open("watch", r#"{"create_request":{"key":`k/050`,"prev_kv":true}}"#);
+    let mut watch = client.open("watch", r#"{"create_request":{"key":`k/050`,"prev_kv":true}}"#);
     assert_eq!(watch.next()["created"], true);
-    let before = caller.ok("kv/range", r#"{"key":`k/050`}"#)["kvs"][0].clone();
-    let put = caller.ok("kv/put", r#"{"key":`k/050`,"ignore_value":true,"prev_kv":true}"#);
+    let before = client.ok("kv/range", r#"{"key":`k/050`}"#)["kvs"][0].clone();
+    let put = client.ok("kv/put", r#"{"key":`k/050`,"ignore_value":true,"prev_kv":true}"#);
     let event = &watch.next()["events"][0];
     assert_eq!((&put["prev_kv"], &event["prev_kv"]), (&before, &before));
     assert_eq!(event["kv"]["value"], before["value"]);
@@ -52,7 +52,7 @@ fn values_beyond_the_limit_come_from_the_database() {
     let key = format!("lock/{lease:x}").into();
     let contender = PutRequest { key, value: value(7), lease, ..PutRequest::default() };
     etcd.connect().put_all(vec![contender]).expect("a put");
-    let locks = caller.ok("etch/locks", "{}");
+    let locks = client.ok("etch/locks", "{}");
     let excerpt = &locks["locks"][0]["contenders"][0]["excerpt"];
     assert!(excerpt.is_string() && text(excerpt).starts_with("7xxx"), "{locks}");
 
@@ -135,9 +135,9 @@ fn hash(client: &Client, revision: i64) -> u32 {
 }
 
 #[test]
-fn a_large_delete_is_one_revision_in_front_of_later_writes() {
-    let place = Sandbox::new("large-delete");
-    let mut etcd = place.single("m").start();
+fn a_large_delete_is_atomic_and_ordered_before_later_writes() {
+    let sandbox = Sandbox::new("large-delete");
+    let mut etcd = sandbox.single("m").start();
     for way in WAYS {
         let client = etcd.connect();
         let lease = fill(&client, DELETE_KEYS);
@@ -156,7 +156,7 @@ fn a_large_delete_is_one_revision_in_front_of_later_writes() {
         let expected = keys.map(|key| (at, key)).chain([(at + 1, "f".into())]);
         assert!(found.into_iter().eq(expected), "{way:?}");
 
-        // Now the member dies as soon as it has answered.
+        // Now the member dies as soon as it has responded.
         let lease = fill(&client, DELETE_KEYS);
         let again = check_response(way, delete(&client, way, lease), DELETE_KEYS);
         etcd.kill_and_restart();
@@ -171,12 +171,12 @@ fn a_large_delete_is_one_revision_in_front_of_later_writes() {
 
 /// With `--nocapture`, this prints the longest put beside a delete of `ETCH_DELETE_KEYS` keys.
 #[test]
-fn puts_go_on_beside_a_large_delete() {
+fn puts_continue_during_a_large_delete() {
     let keys = std::env::var("ETCH_DELETE_KEYS").map_or(Ok(DELETE_KEYS), |keys| keys.parse());
     let keys = keys.expect("ETCH_DELETE_KEYS is a number");
     for way in WAYS {
-        let place = Sandbox::new("beside-delete");
-        let etcd = place.single("m").start();
+        let sandbox = Sandbox::new("beside-delete");
+        let etcd = sandbox.single("m").start();
         let (client, other) = (etcd.connect(), etcd.connect());
         let lease = fill(&client, keys);
         // The member keeps the events only if somebody watches something.
@@ -215,8 +215,8 @@ fn puts_go_on_beside_a_large_delete() {
 
 #[test]
 fn paused_snapshot_downloads_all_finish() {
-    let place = Sandbox::new("paused-snapshots");
-    let etcd = place.single("m").start();
+    let sandbox = Sandbox::new("paused-snapshots");
+    let etcd = sandbox.single("m").start();
     for number in 0..6 {
         etcd.connect().try_put(format!("{number}"), vec![1; 1 << 20]).expect("put");
     }

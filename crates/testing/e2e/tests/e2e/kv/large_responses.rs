@@ -8,7 +8,7 @@ use tokio_tungstenite::tungstenite::{self, Message};
 use crate::maintenance::put_request;
 
 #[test]
-fn json_lists_equal_their_single_keys_in_every_position() {
+fn keys_in_a_large_json_response_match_individual_reads() {
     let cluster = Cluster::start("large-json", Program::Ours, 1);
     let server = cluster.member(0).client();
     let post = |path: &str, body: &Value| {
@@ -46,7 +46,7 @@ fn json_lists_equal_their_single_keys_in_every_position() {
 }
 
 #[test]
-fn a_v2_listing_equals_its_single_keys() {
+fn keys_in_a_large_v2_listing_match_individual_reads() {
     let cluster = Cluster::start("large-v2", Program::Ours, 1);
     let server = cluster.member(0).client();
     let set = |letter: char| {

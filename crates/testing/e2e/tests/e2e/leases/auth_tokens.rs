@@ -52,7 +52,7 @@ fn renew(stream: &mut Stream, id: i64) -> Result<i64, String> {
 }
 
 #[test]
-fn renewals_go_on_after_their_token_has_expired() {
+fn renewals_continue_after_their_token_has_expired() {
     let site = Site::start("4s");
     let ann = site.guest.login("ann");
     let mut stream = site.stream(&ann);
@@ -66,7 +66,7 @@ fn renewals_go_on_after_their_token_has_expired() {
 }
 
 #[test]
-fn renewals_go_on_for_as_long_as_their_user_may() {
+fn renewals_continue_until_the_user_loses_permission() {
     let site = Site::start("1h");
     let as_root = |name, request: &str| site.guest.login("root").ok(name, request);
     let ann = site.guest.login("ann");
@@ -82,7 +82,7 @@ fn renewals_go_on_for_as_long_as_their_user_may() {
 }
 
 #[test]
-fn renewals_end_with_their_user() {
+fn renewals_end_when_their_user_is_deleted() {
     let cluster = Cluster::with_options("auth-renewals-user", &[Program::Ours], &[]);
     let site = Site { guest: cluster.connect(0), cluster };
     let root = site.guest.enable_auth();

@@ -6,7 +6,7 @@ use e2e::{Cluster, Program, TIMEOUT, eventually, metrics};
 use serde_json::json;
 
 #[test]
-fn a_new_leader_continues_from_the_checkpoint_of_a_lease_unless_it_was_renewed() {
+fn a_new_leader_uses_the_checkpointed_ttl_unless_the_lease_was_renewed() {
     let cluster = Cluster::with_options("checkpoints", &[Program::Ours; 2], &[]);
     let members = cluster.connect_all();
     move_leader(&members, 0);

@@ -97,11 +97,11 @@ fn a_restart_of_all_members_restarts_the_ttl() {
     });
     let holder = holder(&cluster);
     assert_eq!(holder.count_local("a"), Ok(1));
-    let told = eventually("an answer of the new leader", AGREEMENT_TIMEOUT, || {
+    let received = eventually("a response of the new leader", AGREEMENT_TIMEOUT, || {
         holder.time_to_live(id).ok()
     });
-    assert!(told.ttl <= ttl_seconds() + 1, "{told:?}");
-    assert_eq!((told.granted_ttl, told.keys), (ttl_seconds(), vec!["a/1".into()]));
+    assert!(received.ttl <= ttl_seconds() + 1, "{received:?}");
+    assert_eq!((received.granted_ttl, received.keys), (ttl_seconds(), vec!["a/1".into()]));
     let gone = gone(&holder, "a", TTL + LATE + AGREEMENT_TIMEOUT);
     assert!(gone >= restarted + TTL, "revoked {:?} after the restart", gone - restarted);
 }

@@ -111,7 +111,7 @@ fn check(program: Program, auth: Auth, roles: &[Role]) {
     let target = |role: &Role| {
         let server = cluster.member((leader + *role as usize) % 3).client();
         let connect = |_| Client::new(server).with_token(writer.token.as_deref());
-        Target { role: *role, server, callers: (0..CONNECTIONS).map(connect).collect() }
+        Target { role: *role, server, clients: (0..CONNECTIONS).map(connect).collect() }
     };
     let targets: Vec<_> = roles.iter().map(target).collect();
     // The speed of the binary and the machine decides how many ranges are needed.
@@ -147,14 +147,14 @@ fn apply_entry(writer: &Client, ranges: u128) -> Duration {
     sent.elapsed()
 }
 
-fn wait_applied(caller: &Client) {
-    eventually("a linearizable get", TIMEOUT, || caller.call(GET.0, GET.1).get("header").map(drop));
+fn wait_applied(client: &Client) {
+    eventually("a linearizable get", TIMEOUT, || client.call(GET.0, GET.1).get("header").map(drop));
 }
 
 /// Asserts that all holders keep their leases during `entry`, and returns its result.
 fn renew_during(targets: &[Target], entry: impl FnOnce() -> Duration) -> Duration {
     use Connection::{Dedicated, NewForEachRenewal, SharedWithRequests};
-    let catch_up = || targets.iter().for_each(|target| wait_applied(&target.callers[0]));
+    let catch_up = || targets.iter().for_each(|target| wait_applied(&target.clients[0]));
     catch_up();
     let is_over = &AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -188,26 +188,26 @@ fn renew_during(targets: &[Target], entry: impl FnOnce() -> Duration) -> Duratio
 struct Target {
     role: Role,
     server: SocketAddr,
-    callers: Vec<Client>,
+    clients: Vec<Client>,
 }
 
 impl Target {
     /// Grants a lease with a key, so that renewing it needs a permission.
     fn grant(&self) -> i64 {
-        let id = number(&self.callers[0].ok("lease/grant", json!({"TTL": TTL.as_secs()}))["ID"]);
-        self.callers[0].ok("kv/put", format!(r#"{{"key":`ann/{id}`,"lease":"{id}"}}"#));
+        let id = number(&self.clients[0].ok("lease/grant", json!({"TTL": TTL.as_secs()}))["ID"]);
+        self.clients[0].ok("kv/put", format!(r#"{{"key":`ann/{id}`,"lease":"{id}"}}"#));
         id.cast_signed()
     }
 
     /// Renews a lease until `is_over`, and once afterwards. Like a client, it gives up after a TTL.
     fn hold(&self, id: i64, connection: Connection, is_over: &AtomicBool) -> Result<(), String> {
-        let shared = &self.callers[0];
+        let shared = &self.clients[0];
         let open = || {
-            let caller = match connection {
+            let client = match connection {
                 Connection::SharedWithRequests => shared.clone(),
                 _ => Client::new(self.server).with_token(shared.token.as_deref()),
             };
-            caller.stream("/etcdserverpb.Lease/LeaseKeepAlive", &[])
+            client.stream("/etcdserverpb.Lease/LeaseKeepAlive", &[])
         };
         let mut stream = open();
         loop {
@@ -235,9 +235,9 @@ impl Target {
     fn send_requests(&self) -> (Vec<Responses>, Vec<TcpStream>) {
         let mut calls = Vec::new();
         let mut sockets = Vec::new();
-        for caller in &self.callers {
-            let gateway = caller.through_gateway(true);
-            calls.extend(GRPC_REQUESTS.iter().map(|(name, body)| caller.open(name, body)));
+        for client in &self.clients {
+            let gateway = client.through_gateway(true);
+            calls.extend(GRPC_REQUESTS.iter().map(|(name, body)| client.open(name, body)));
             calls.extend(GATEWAY_REQUESTS.iter().map(|(name, body)| gateway.open(name, body)));
             for path in HTTP_PATHS {
                 let mut socket = http::connect(self.server).expect("connect");

@@ -21,7 +21,7 @@ const EXPIRY_SECONDS: u64 = 5;
 const GRACE: Duration = Duration::from_secs(4);
 
 #[test]
-fn five_thousand_leases_end_in_the_same_second() {
+fn five_thousand_leases_expire_together_on_one_member() {
     check(1, Duration::from_secs(14), Duration::from_secs(10));
 }
 

@@ -1,4 +1,4 @@
-//! Tests that every member answers lease requests, and that it returns the remaining TTLs that the
+//! Tests that every member responds to lease requests, and that it returns the remaining TTLs that the
 //! leader knows.
 
 use std::net::SocketAddr;
@@ -38,18 +38,18 @@ fn every_member_grants_renews_lists_and_revokes() {
             keep_alive.send(id);
         }
         for (id, ttl) in [(id, 60), (4711, 0), (id, 60)] {
-            let answer = keep_alive.response();
-            assert_eq!((answer.id, answer.ttl), (id, ttl), "through m{number}");
-            assert_eq!(answer.header.expect("header").revision, header.revision);
+            let response = keep_alive.response();
+            assert_eq!((response.id, response.ttl), (id, ttl), "through m{number}");
+            assert_eq!(response.header.expect("header").revision, header.revision);
         }
         keep_alive.stream.half_close();
         assert_eq!(keep_alive.end(TIMEOUT), Ok(()), "half-close ends well");
 
         for other in &holders {
-            let told = other.time_to_live(id).expect("time to live");
-            assert_eq!((told.id, told.granted_ttl), (id, 60));
-            assert!((50..=60).contains(&told.ttl), "{told:?}");
-            assert_eq!(told.keys, [key.as_str()]);
+            let received = other.time_to_live(id).expect("time to live");
+            assert_eq!((received.id, received.granted_ttl), (id, 60));
+            assert!((50..=60).contains(&received.ttl), "{received:?}");
+            assert_eq!(received.keys, [key.as_str()]);
             let unknown = other.time_to_live(4711).expect("no error");
             assert_eq!((unknown.ttl, unknown.granted_ttl, unknown.id), (-1, 0, 4711));
         }
@@ -59,13 +59,13 @@ fn every_member_grants_renews_lists_and_revokes() {
         assert_eq!(again.code, Code::NotFound);
         assert_eq!(again.message, "etcdserver: requested lease not found");
         // As in etcd 3.7, the leader renews a known lease without waiting for apply. If it lags
-        // behind the member that has answered the revoke, the revision of its response shows that.
+        // behind the member that has responded the revoke, the revision of its response shows that.
         for (asked, other) in holders.iter().enumerate() {
             let mut keep_alive = other.keep_alive(&[]);
             keep_alive.send(id);
-            let answer = keep_alive.response();
-            let lags = answer.header.expect("header").revision < revoked.revision;
-            assert!(answer.ttl == 0 || (asked == leader && lags), "m{asked}: {answer:?}");
+            let response = keep_alive.response();
+            let lags = response.header.expect("header").revision < revoked.revision;
+            assert!(response.ttl == 0 || (asked == leader && lags), "m{asked}: {response:?}");
         }
     }
     // The leader lists leases in the order in which they expire.
@@ -135,9 +135,9 @@ fn streams_that_require_a_leader_end_without_one() {
     let mut wanting = holder.keep_alive(&[("hasleader", "true")]);
     wanting.send(id);
     assert_eq!(wanting.response().ttl, 60);
-    let mut patient = holder.keep_alive(&[]);
-    patient.send(id);
-    assert_eq!(patient.response().ttl, 60);
+    let mut renewals = holder.keep_alive(&[]);
+    renewals.send(id);
+    assert_eq!(renewals.response().ttl, 60);
     for number in (0..3).filter(|number| *number != left) {
         cluster.member_mut(number).kill9();
     }
@@ -148,6 +148,6 @@ fn streams_that_require_a_leader_end_without_one() {
     // The keep-alive stream that does not require a leader is still open. It works again when one
     // of the killed members is back.
     cluster.member_mut(leader).restart();
-    patient.send(id);
-    assert_eq!(patient.response().ttl, 60);
+    renewals.send(id);
+    assert_eq!(renewals.response().ttl, 60);
 }

@@ -58,10 +58,10 @@ fn check(faults: &[Fault]) {
         |(at, ms)| Member::spawn_with(at, Storage::MachineDisk, &[("election-timeout", ms)]);
     let mut members = Vec::from_iter(ELECTION_TIMEOUTS_MS.into_iter().enumerate().map(spawn));
     members.iter_mut().for_each(|member| member.etcd.wait_ready(TIMEOUT));
-    let callers = Vec::from_iter(members.iter().map(|member| member.etcd.connect()));
-    move_leader(&callers, 0);
-    let old = &callers[0];
-    let other = &callers[1];
+    let clients = Vec::from_iter(members.iter().map(|member| member.etcd.connect()));
+    move_leader(&clients, 0);
+    let old = &clients[0];
+    let other = &clients[1];
     let deadline = Instant::now() + TTL;
     for id in [OVERDUE, RENEWED] {
         old.ok("lease/grant", json!({"ID": id, "TTL": TTL.as_secs()}));

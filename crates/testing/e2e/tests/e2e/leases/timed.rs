@@ -12,12 +12,12 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(20);
 const TTL_SECONDS: i64 = 30;
 
 #[test]
-fn a_leader_with_a_slow_disk_hands_over_and_renewals_go_on() {
+fn a_leader_with_a_slow_disk_hands_over_and_renewals_continue() {
     assert_eq!(elections(1, 1_200), 1);
 }
 
 #[test]
-fn the_leader_stays_and_renewals_go_on_while_all_disks_are_slow() {
+fn the_leader_stays_and_renewals_continue_while_all_disks_are_slow() {
     assert_eq!(elections(3, 2_000), 0);
 }
 

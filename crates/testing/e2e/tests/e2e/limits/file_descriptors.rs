@@ -10,18 +10,18 @@ use e2e::{Acknowledged, Exit, Process, Sandbox, Spec, TIMEOUT, eventually, http}
 const DESCRIPTORS: usize = 200;
 
 /// Returns a member that needs a descriptor for a `.snap` file every five entries.
-fn busy_with_files(place: &Sandbox) -> Spec {
-    place.single("m").set("snapshot-count", "5")
+fn busy_with_files(sandbox: &Sandbox) -> Spec {
+    sandbox.single("m").set("snapshot-count", "5")
 }
 
 #[test]
 fn too_many_connections_leave_descriptors_for_files() {
-    let place = Sandbox::new("many-clients");
-    let spec = busy_with_files(&place);
+    let sandbox = Sandbox::new("many-clients");
+    let spec = busy_with_files(&sandbox);
     let (wanted, mut command) = (spec.command(), Command::new("sh"));
     command.args(["-c", &format!("ulimit -n {DESCRIPTORS} && exec \"$@\""), "sh"]);
     command.arg(wanted.get_program()).args(wanted.get_args());
-    let mut member = Process::spawn("etcd", command, &place.directory.join("m.log"));
+    let mut member = Process::spawn("etcd", command, &sandbox.directory.join("m.log"));
     let [server, peers]: [SocketAddr; 2] = ["listen-client-urls", "listen-peer-urls"].map(|flag| {
         spec.setting(flag).expect("a URL")["http://".len()..].parse().expect("an address")
     });
@@ -42,8 +42,8 @@ fn too_many_connections_leave_descriptors_for_files() {
 
 #[test]
 fn a_member_that_cannot_open_a_file_stops_and_loses_nothing() {
-    let place = Sandbox::new("no-descriptors");
-    let mut member = busy_with_files(&place).start();
+    let sandbox = Sandbox::new("no-descriptors");
+    let mut member = busy_with_files(&sandbox).start();
     let mut connection = http::connect(member.client()).expect("connect");
     let mut lines = BufReader::new(connection.try_clone().expect("a second handle")).lines();
     let mut acknowledged = Acknowledged::default();

@@ -15,9 +15,9 @@ const REPLIES: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(7);
 
 #[test]
-fn an_idle_member_returns_the_memory_of_a_large_reply() {
-    let place = Sandbox::new("freed");
-    let etcd = place.single("f").start();
+fn an_idle_member_returns_the_memory_of_a_large_response() {
+    let sandbox = Sandbox::new("freed");
+    let etcd = sandbox.single("f").start();
     let pages = std::fs::read_to_string(format!("/proc/{}/smaps_rollup", etcd.id())).expect("sums");
     let huge = pages.lines().find_map(|line| line.strip_prefix("AnonHugePages:"));
     assert_eq!(huge.map(str::trim), Some("0 kB"), "a small member has no huge pages");
@@ -45,10 +45,10 @@ fn an_idle_member_returns_the_memory_of_a_large_reply() {
 }
 
 #[test]
-fn only_a_large_database_asks_for_huge_pages_and_they_are_off_after_the_start() {
+fn huge_pages_are_used_only_while_loading_a_large_database() {
     let has_huge_pages = std::fs::exists("/sys/kernel/mm/transparent_hugepage").expect("sysfs");
-    let place = Sandbox::new("huge");
-    let mut etcd = place.single("h").start();
+    let sandbox = Sandbox::new("huge");
+    let mut etcd = sandbox.single("h").start();
     for (database_mib, is_large) in [(127, false), (128, true)] {
         etcd.terminate();
         let path = etcd.spec().data_dir().join("member/snap/db");

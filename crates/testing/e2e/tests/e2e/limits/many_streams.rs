@@ -232,14 +232,14 @@ fn fifty_thousand_renewals_wait_for_a_leader() {
 
 /// Number of responses on a watch stream, by kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Answers {
+struct ResponseCounts {
     created: usize,
     events: usize,
     progress: usize,
     canceled: usize,
 }
 
-impl AddAssign<WatchResponse> for Answers {
+impl AddAssign<WatchResponse> for ResponseCounts {
     fn add_assign(&mut self, response: WatchResponse) {
         let kind = match response {
             WatchResponse { canceled: true, .. } => &mut self.canceled,
@@ -269,7 +269,7 @@ impl Watches {
         let mut watches = Self { streams: streams.collect(), connection };
         let create = WatchCreateRequest { key: "k".into(), ..WatchCreateRequest::default() };
         watches.ask(|_| vec![RequestUnion::CreateRequest(create.clone())]);
-        watches.wait(Answers { created: WATCHERS, ..Answers::default() });
+        watches.wait(ResponseCounts { created: WATCHERS, ..ResponseCounts::default() });
         watches
     }
 
@@ -288,23 +288,23 @@ impl Watches {
 
     /// Reads until every watch stream has received exactly the expected responses.
     #[track_caller]
-    fn wait(&mut self, wanted: Answers) {
-        let mut answers: BTreeMap<u32, Answers> = BTreeMap::new();
+    fn wait(&mut self, wanted: ResponseCounts) {
+        let mut responses: BTreeMap<u32, ResponseCounts> = BTreeMap::new();
         let mut done = 0;
         while done < self.streams.len() {
             let (stream, messages) = self.connection.receive();
-            let answers = answers.entry(stream).or_default();
+            let responses = responses.entry(stream).or_default();
             for message in messages {
                 let Received::Message(message) = message else { panic!("stream {stream} ended") };
-                *answers += WatchResponse::decode(&message[..]).expect("a watch response");
-                done += usize::from(*answers == wanted);
+                *responses += WatchResponse::decode(&message[..]).expect("a watch response");
+                done += usize::from(*responses == wanted);
             }
         }
     }
 }
 
 #[test]
-fn two_hundred_thousand_watches_on_eight_connections() {
+fn eight_connections_carry_two_hundred_thousand_watches() {
     let sandbox = Sandbox::new("many-watches");
     let etcd = sandbox.single("b").start();
     let server = etcd.client();
@@ -328,7 +328,7 @@ fn two_hundred_thousand_watches_on_eight_connections() {
     std::thread::scope(|scope| {
         for mut watches in all {
             scope.spawn(move || {
-                watches.wait(Answers { events: WATCHERS, ..Answers::default() });
+                watches.wait(ResponseCounts { events: WATCHERS, ..ResponseCounts::default() });
                 // On a single stream, the test requests the progress of each watcher and then
                 // cancels that watcher.
                 watches.streams.truncate(1);
@@ -337,7 +337,7 @@ fn two_hundred_thousand_watches_on_eight_connections() {
                     vec![RequestUnion::ProgressRequest(WatchProgressRequest {}), cancel]
                 });
                 let (progress, canceled) = (WATCHERS, WATCHERS);
-                watches.wait(Answers { progress, canceled, ..Answers::default() });
+                watches.wait(ResponseCounts { progress, canceled, ..ResponseCounts::default() });
                 watches.connection.read();
             });
         }
@@ -346,7 +346,7 @@ fn two_hundred_thousand_watches_on_eight_connections() {
 }
 
 #[test]
-fn the_grpc_proxy_takes_4000_renewals_on_one_stream() {
+fn the_grpc_proxy_accepts_4000_renewals_on_one_stream() {
     let cluster = Cluster::start("many-proxied-renewals", Program::Ours, 1);
     let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
     let ids: Vec<i64> = (1..=40).collect();
@@ -366,7 +366,7 @@ fn the_grpc_proxy_takes_4000_renewals_on_one_stream() {
 }
 
 #[test]
-fn the_grpc_proxy_takes_3000_watches_on_one_stream_and_does_not_copy_their_event_at_once() {
+fn the_grpc_proxy_serves_3000_watches_on_one_stream_in_bounded_memory() {
     const COUNT: usize = 3000;
     const VALUE_BYTES: usize = 32 << 10;
     let cluster = Cluster::start("many-proxied-watches", Program::Ours, 1);
@@ -384,10 +384,10 @@ fn the_grpc_proxy_takes_3000_watches_on_one_stream_and_does_not_copy_their_event
     let create = h2::frame(DATA, 0, stream, &h2::message(&create.encode_to_vec()));
     connection.send(&[head, create.repeat(COUNT)].concat());
     let mut watches = Watches { connection, streams: vec![stream] };
-    watches.wait(Answers { created: COUNT, ..Answers::default() });
+    watches.wait(ResponseCounts { created: COUNT, ..ResponseCounts::default() });
     let before = peak_bytes();
     assert!(h2::put(cluster.member(0).client(), "k", &[0; VALUE_BYTES]).expect("a put"));
-    watches.wait(Answers { events: COUNT, ..Answers::default() });
+    watches.wait(ResponseCounts { events: COUNT, ..ResponseCounts::default() });
     let grown = peak_bytes().saturating_sub(before);
     println!("an event for {COUNT} watches: {grown} bytes");
     assert!(grown < COUNT * VALUE_BYTES / 4, "{grown} bytes");

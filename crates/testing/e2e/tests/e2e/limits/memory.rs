@@ -60,7 +60,7 @@ fn a_small_store_with_many_writes_fits_into_256_mib_while_a_follower_catches_up(
 }
 
 #[test]
-fn leaked_watches_hurt_only_their_owner_who_is_named() {
+fn a_client_that_leaks_watches_is_limited_and_reported() {
     with_little_memory(|| {
         let cluster = Cluster::start("leak", Program::Ours, 1);
         let member = cluster.member(0);
@@ -96,7 +96,7 @@ fn leaked_watches_hurt_only_their_owner_who_is_named() {
 }
 
 #[test]
-fn stalled_v2_senders_give_way_when_memory_is_short() {
+fn stalled_v2_uploads_are_dropped_when_memory_is_short() {
     with_little_memory(|| {
         let cluster = Cluster::start("stalled", Program::Ours, 1);
         let server = cluster.member(0).client();
@@ -128,7 +128,7 @@ fn stalled_v2_senders_give_way_when_memory_is_short() {
 }
 
 #[test]
-fn stalled_readers_give_way_only_when_memory_is_short() {
+fn stalled_readers_are_dropped_only_when_memory_is_short() {
     with_little_memory(|| {
         let cluster = Cluster::start("readers", Program::Ours, 1);
         let member = cluster.member(0);
@@ -177,9 +177,9 @@ fn idle_connections_keep_no_copy_of_a_large_response() {
 fn thread_pools_are_sized_for_the_memory_unless_the_flag_is_set() {
     with_little_memory(|| {
         for (variable, flag, cores) in [("3", "0", 3), ("64", "0", 4), ("3", "9", 9)] {
-            let place = e2e::Sandbox::new("cores");
+            let sandbox = e2e::Sandbox::new("cores");
             let etcd =
-                place.single("m").env("GOMAXPROCS", variable).env("ETCD_CORES", flag).start();
+                sandbox.single("m").env("GOMAXPROCS", variable).env("ETCD_CORES", flag).start();
             etcd.wait_log("ready to serve client requests", TIMEOUT);
             let log = etcd.log();
             let line =

@@ -14,7 +14,7 @@ const CONNECTIONS: u32 = 3;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
-fn a_flood_without_quorum_is_answered_and_leaves_no_effects() {
+fn a_request_flood_without_a_quorum_gets_responses_and_the_member_recovers() {
     let mut cluster = Cluster::start("flood", Program::Ours, 3);
     let mut acknowledged = Acknowledged::default();
     let leader = cluster.wait_leader(TIMEOUT);
@@ -29,7 +29,7 @@ fn a_flood_without_quorum_is_answered_and_leaves_no_effects() {
     let floods: Vec<_> = (0..CONNECTIONS).map(flood).collect();
     for flood in floods {
         let ended = flood.join().expect("no panic").expect("the connection is open");
-        assert_eq!(ended, CALLS, "calls without an answer");
+        assert_eq!(ended, CALLS, "calls without a response");
     }
     for number in &others {
         cluster.member_mut(*number).signal(Signal::SIGCONT);

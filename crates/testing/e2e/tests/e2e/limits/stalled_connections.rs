@@ -14,9 +14,9 @@ const OF_EACH: usize = 40;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
-fn incomplete_requests_delay_nobody_and_are_closed() {
-    let place = Sandbox::new("half-open");
-    let etcd = place.single("h").start();
+fn incomplete_requests_do_not_delay_other_clients_and_are_closed() {
+    let sandbox = Sandbox::new("half-open");
+    let etcd = sandbox.single("h").start();
     let silent = hold(etcd.client(), &[b""]);
     let chunks: [&[u8]; 4] = [
         &h2::PREFACE[..10],
@@ -39,9 +39,9 @@ fn incomplete_requests_delay_nobody_and_are_closed() {
 }
 
 #[test]
-fn stalled_request_bodies_delay_nobody() {
-    let place = Sandbox::new("half-sent");
-    let mut etcd = place.single("h").start();
+fn stalled_request_bodies_do_not_delay_other_clients() {
+    let sandbox = Sandbox::new("half-sent");
+    let mut etcd = sandbox.single("h").start();
     let headers =
         h2::frame(h2::HEADERS, h2::END_HEADERS, 1, &h2::call_headers("/etcdserverpb.KV/Put"));
     let half_message = [&headers[..], &h2::frame(h2::DATA, 0, 1, &h2::message(&[0; 64])[..20])];
@@ -67,9 +67,9 @@ fn stalled_request_bodies_delay_nobody() {
 }
 
 #[test]
-fn incomplete_peer_requests_delay_nobody() {
-    let place = Sandbox::new("half-open-peer");
-    let mut etcd = place.single("h").start();
+fn incomplete_peer_requests_do_not_delay_other_clients() {
+    let sandbox = Sandbox::new("half-open-peer");
+    let mut etcd = sandbox.single("h").start();
     let chunks: [&[u8]; 3] = [
         b"",
         b"POST /raft HTTP/1.1\r\nHost: a\r\n",

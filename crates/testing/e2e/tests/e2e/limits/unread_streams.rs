@@ -88,9 +88,9 @@ fn watch_unread(server: SocketAddr, window_is_large: bool) -> TcpStream {
 }
 
 #[test]
-fn a_hundred_watch_streams_that_nobody_reads() {
-    let place = Sandbox::new("unread");
-    let etcd = place.single("u").set("unsafe-no-fsync", "true").start();
+fn unread_watch_streams_use_bounded_memory() {
+    let sandbox = Sandbox::new("unread");
+    let etcd = sandbox.single("u").set("unsafe-no-fsync", "true").start();
     let (client, reader) = (etcd.connect(), etcd.connect());
     // These writes fill everything that grows only at first: recent log entries in memory, rows
     // that wait to be committed to the database, and the allocator's reserve. After that, the
@@ -105,11 +105,11 @@ fn a_hundred_watch_streams_that_nobody_reads() {
     let mut good = reader.watch("busy/", "busy0", 0);
     let reading = std::thread::spawn(move || read(&mut good));
     let beside = write(&client);
-    let told = reading.join().expect("the reader was told everything");
+    let received = reading.join().expect("the reader was told everything");
     let grown = etcd.resident_bytes().saturating_sub(before);
     println!("alone {alone:?}, beside {STREAMS} unread streams {beside:?}, {grown} bytes more");
-    assert_eq!(told.len(), WRITES, "a reader beside them");
-    assert!(told.is_sorted_by(|a, b| a + 1 == *b), "{told:?}");
+    assert_eq!(received.len(), WRITES, "a reader beside them");
+    assert!(received.is_sorted_by(|a, b| a + 1 == *b), "{received:?}");
     assert!(grown < GROWTH_MAX_BYTES, "{grown} bytes more");
     assert!(beside < alone * SLOWER_MAX + SLOWER_GRACE, "{beside:?} instead of {alone:?}");
     let full = etcd.resident_bytes();
@@ -123,17 +123,17 @@ fn a_hundred_watch_streams_that_nobody_reads() {
 
 /// Reads as many events as there are writes. Returns the revisions of these events.
 fn read(stream: &mut Stream) -> Vec<i64> {
-    let mut told = Vec::new();
-    while told.len() < WRITES {
-        told.extend(typed::events(stream).iter().map(|kv| kv.mod_revision));
+    let mut received = Vec::new();
+    while received.len() < WRITES {
+        received.extend(typed::events(stream).iter().map(|kv| kv.mod_revision));
     }
-    told
+    received
 }
 
 #[test]
-fn renewals_whose_answers_nobody_reads() {
-    let place = Sandbox::new("unread-renewals");
-    let etcd = place.single("u").start();
+fn unread_renewal_responses_use_bounded_memory() {
+    let sandbox = Sandbox::new("unread-renewals");
+    let etcd = sandbox.single("u").start();
     let client = etcd.connect();
     let id = client.grant(600).expect("a lease");
     let request: bytes::Bytes = LeaseKeepAliveRequest { id }.encode_to_vec().into();
@@ -164,8 +164,8 @@ fn renewals_whose_answers_nobody_reads() {
 
 #[test]
 fn unread_v2_streams_are_closed() {
-    let place = Sandbox::new("unread-v2");
-    let etcd = place.single("u").set("unsafe-no-fsync", "true").start();
+    let sandbox = Sandbox::new("unread-v2");
+    let etcd = sandbox.single("u").set("unsafe-no-fsync", "true").start();
     let server = etcd.client();
     let target = "/v2/keys/busy?wait=true&recursive=true&stream=true";
     let head = format!("GET {target} HTTP/1.1\r\nHost: {server}\r\n\r\n");
@@ -200,13 +200,13 @@ fn unread_v2_streams_are_closed() {
         let _ = stream.read_to_end(&mut bytes);
         let text = String::from_utf8_lossy(&bytes);
         let events = text.lines().filter(|line| line.starts_with("{\"action\""));
-        let told: Vec<u64> = events
+        let received: Vec<u64> = events
             .filter_map(|line| line.split("\"modifiedIndex\":").nth(1)?.split(',').next())
             .filter_map(|index| index.parse().ok())
             .collect();
-        let count = told.len();
+        let count = received.len();
         assert!((100..V2_WRITES).contains(&count), "{count} events before the cut");
-        assert!(told.is_sorted_by(|a, b| a + 1 == *b), "{told:?}");
+        assert!(received.is_sorted_by(|a, b| a + 1 == *b), "{received:?}");
         assert!(!text.ends_with("\r\n0\r\n\r\n"), "ended as if it were complete");
     }
     eventually("no watchers", TIMEOUT, || (watchers() == 0).then_some(()));

@@ -20,7 +20,7 @@ async fn assert_survives(session: &Session, case: &str) {
 }
 
 #[test]
-fn a_lock_is_lost_before_the_next_holder_gets_it() {
+fn a_holder_notices_its_loss_before_the_next_one_acquires_the_lock() {
     with_site(async |site| {
         let case = async |(name, latency)| {
             let link = site.link().await;
@@ -41,7 +41,7 @@ fn a_lock_is_lost_before_the_next_holder_gets_it() {
 }
 
 #[test]
-fn a_session_without_a_first_renewal_expires_for_good_and_wins_nothing() {
+fn a_session_that_is_never_renewed_expires_and_acquires_nothing() {
     with_site(async |site| {
         let link = site.link().await;
         link.delay_responses(TTL / 10);
@@ -118,7 +118,7 @@ fn renewals_resume_after_somebody_else_has_kept_the_lease() {
 }
 
 #[test]
-fn renewals_with_long_breaks_report_a_loss_without_a_network() {
+fn infrequent_renewals_report_expiry_during_a_network_outage() {
     with_site(async |site| {
         let link = site.link().await;
         let other = Session::new(&site.etcd, TTL_SECONDS).await?;

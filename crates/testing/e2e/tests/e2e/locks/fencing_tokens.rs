@@ -31,7 +31,7 @@ const LEADERS: &[Holder] =
     &[Holder::Command(Program::OurEtcdctl, &["elect", "l", "me"]), Holder::Election];
 
 #[test]
-fn tokens_rise_across_all_kinds_of_holders() {
+fn tokens_increase_across_all_kinds_of_clients() {
     assert_rising(HOLDERS);
     assert_rising(LEADERS);
 }

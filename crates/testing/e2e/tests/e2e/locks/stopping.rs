@@ -93,7 +93,7 @@ fn without_the_kill_flag_a_command_may_finish_its_cleanup() {
 }
 
 #[test]
-fn a_command_is_guarded_from_its_first_instruction() {
+fn a_command_is_supervised_from_the_moment_it_starts() {
     with_site(async |site| {
         let link = site.link().await;
         let shell = shell(site, &link);
@@ -126,7 +126,7 @@ fn a_revocation_stops_the_command_but_no_other_child() {
 }
 
 #[test]
-fn slow_responses_and_a_slow_shutdown_stop_nothing() {
+fn slow_responses_and_a_slow_shutdown_do_not_kill_the_command() {
     with_site(async |site| {
         let link = site.link().await;
         let shell = shell(site, &link);

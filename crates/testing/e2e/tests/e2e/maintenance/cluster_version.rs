@@ -6,7 +6,7 @@ use e2e::{Cluster, Program, TIMEOUT, eventually, http};
 use super::{put_request, wait_for};
 
 #[test]
-fn clients_see_3_7_unless_a_flag_says_otherwise_and_peers_never_do() {
+fn version_3_7_is_reported_to_clients_by_default_but_not_to_peers() {
     const OLD: &str = r#"{"etcdserver":"3.5.33","etcdcluster":"3.4.0"}"#;
     const NEW: &str = r#"{"etcdserver":"3.7.1","etcdcluster":"3.4.0","storage":"3.5.0"}"#;
     for (options, expected) in [(&[][..], NEW), (&[("report-peer-version", "true")], OLD)] {
@@ -15,10 +15,10 @@ fn clients_see_3_7_unless_a_flag_says_otherwise_and_peers_never_do() {
             (cluster.member(0), |at, path| http::get(at, path).expect("a response").body);
         assert_eq!(get(member.client(), "/version"), expected);
         assert_eq!(get(member.peer(), "/version"), OLD);
-        let (caller, expected) = (member.connect(), parse(expected));
+        let (client, expected) = (member.connect(), parse(expected));
         let server = &expected["etcdserver"];
-        assert_eq!(caller.status()["version"], *server);
-        assert_eq!(caller.ok("maintenance/snapshot", "{}")["version"], expected["storage"]);
+        assert_eq!(client.status()["version"], *server);
+        assert_eq!(client.ok("maintenance/snapshot", "{}")["version"], expected["storage"]);
         assert!(get(member.client(), "/metrics").contains(&format!("server_version={server}")));
     }
 }

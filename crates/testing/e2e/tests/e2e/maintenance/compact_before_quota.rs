@@ -62,7 +62,7 @@ fn read_at(member: &Client, revision: u64) -> u64 {
 
 #[cfg(feature = "real")]
 #[test]
-fn a_writer_sends_twenty_quotas_beside_a_go_member_and_a_watcher() {
+fn writing_twenty_times_the_quota_succeeds_in_a_mixed_cluster() {
     let cluster = start(&[Program::Ours, Program::Ours, Program::GoEtcd37], 0, 16 * MIB);
     let members = cluster.connect_all();
     for leader in [0, 2] {
@@ -74,7 +74,7 @@ fn a_writer_sends_twenty_quotas_beside_a_go_member_and_a_watcher() {
 }
 
 #[test]
-fn followers_make_room_for_many_writers_and_large_values_if_the_leader_lacks_the_flag() {
+fn followers_compact_if_the_leader_lacks_the_flag() {
     let cluster = start(&[Program::Ours; 3], 1, 8 * MIB);
     let followers = [1, 2].map(|number| cluster.member(number).client());
     overwrite(&followers.repeat(16), 50_000, 16 * MIB);
@@ -92,7 +92,7 @@ fn a_member_that_catches_up_raises_no_alarm() {
 }
 
 #[test]
-fn recent_history_stays_and_the_log_names_the_writer() {
+fn recent_history_is_kept_and_the_busiest_writer_is_logged() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);
     let (server, member) = (cluster.member(0), cluster.connect(0));
     overwrite(&[server.client()], 50_000, 5 * MIB / 2);
@@ -113,7 +113,7 @@ fn recent_history_stays_and_the_log_names_the_writer() {
 }
 
 #[test]
-fn live_data_fills_the_quota_without_a_compaction_until_keys_are_deleted() {
+fn live_data_triggers_no_compaction_until_keys_are_deleted() {
     let mut cluster = start(&[Program::Ours], 0, 4 * MIB);
     let address = cluster.member(0).client();
     let (client, member) = (Client::new(address), Client::new(address));

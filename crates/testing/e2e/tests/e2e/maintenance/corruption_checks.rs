@@ -53,7 +53,7 @@ fn the_initial_check_stops_only_the_member_that_differs() {
 }
 
 #[test]
-fn the_regular_check_raises_the_alarm() {
+fn the_periodic_check_raises_the_alarm() {
     let mut cluster = diverged("hash-regular", &[("corrupt-check-time", "200ms")]);
     *cluster.member_mut(2) = cluster.specs()[2].spawn();
     assert_last_is_blamed(&cluster);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{purge, put_request};
 
 #[test]
-fn defragmenting_shrinks_the_file_while_writes_go_on() {
+fn defragmenting_shrinks_the_file_while_writes_continue() {
     let mut cluster = Cluster::with_options("defragment", &[Program::Ours], &[]);
     let member = cluster.connect(0);
     for number in 0..200 {
@@ -66,7 +66,7 @@ fn fill_and_halve(member: &Client, keys_max: usize) -> Value {
 }
 
 #[test]
-fn a_full_store_takes_writes_again_after_half_of_its_keys_are_deleted() {
+fn a_full_store_accepts_writes_again_after_half_of_its_keys_are_deleted() {
     let options = [("quota-backend-bytes", "2000000"), ("quota-alarm", "manual")];
     // Without `physical`, the defragmentation has to wait for the compaction.
     for physical in [true, false] {

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::put_request;
 
 #[test]
-fn the_revision_of_a_compaction_keeps_its_hash() {
+fn the_hash_at_a_compacted_revision_stays_available() {
     let cluster = Cluster::with_options("kept-hash", &[Program::Ours], &[]);
     let member = cluster.connect(0);
     let hash = |revision: u64| {

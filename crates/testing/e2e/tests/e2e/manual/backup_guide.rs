@@ -23,7 +23,7 @@ fn normal(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_four_bad_days_end_well() {
+fn the_recovery_procedures_work_as_printed() {
     let (addresses, directory) = (Addresses::new(), TempDir::new("backup-guide"));
     let mut names = Vec::from(HOSTS.map(|host| (host, addresses.claim().to_string())));
     let shell = Shell::new(directory.join("shell"), Program::OurEtcdctl, "");

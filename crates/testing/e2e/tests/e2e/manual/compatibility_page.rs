@@ -83,7 +83,7 @@ fn read(path: &str) -> String {
 
 /// With `ETCH_BLESS=1`, this test writes the page.
 #[test]
-fn the_page_is_current_and_has_all_that_the_references_list() {
+fn the_page_is_up_to_date_and_complete() {
     let mut sections = server::sections();
     sections.extend(tools::sections());
     let unexplained: Vec<String> = sections.iter_mut().flat_map(Section::add_absent).collect();

@@ -210,7 +210,7 @@ fn a_subscriber_gets_each_message_once() {
 }
 
 #[test]
-fn all_continue_when_the_last_one_has_arrived() {
+fn the_barrier_opens_when_the_last_process_arrives() {
     let scripts = Scripts::new("barrier");
     let arrive = || scripts.shell.start("$E/coordination/barrier.sh start 3");
     let mut first = [arrive(), arrive()];
@@ -254,7 +254,7 @@ fn the_monitor_reports_who_starts_and_stops() {
 /// Each example script must work without the others, because users copy single scripts. If the
 /// cluster is not running yet, the script must say so and wait.
 #[test]
-fn each_script_works_alone_and_says_that_it_has_no_cluster() {
+fn each_script_is_self_contained_and_reports_an_unreachable_cluster() {
     let addresses = Addresses::new();
     let nobody = Scripts::at("alone", &e2e::etcd::client_url(addresses.claim()));
     let served = Scripts::new("alone-served");
@@ -287,7 +287,7 @@ fn each_script_works_alone_and_says_that_it_has_no_cluster() {
 /// `lead.sh` contains a copy of the code in `with-lock.sh`, so that users can copy `lead.sh` alone.
 /// Both copies must be equal.
 #[test]
-fn the_lock_is_the_same_in_both_scripts() {
+fn the_lock_and_election_scripts_share_identical_lock_code() {
     let scripts = Scripts::new("same-lock");
     let lock = |script: &str| {
         let text = scripts.shell.ok(&format!("cat $E/{script}"));

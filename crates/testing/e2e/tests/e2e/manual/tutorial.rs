@@ -40,14 +40,14 @@ const FAULTS_OF_DEBIAN: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn original_with_our_programs() {
+fn the_classic_v2_tutorial_works() {
     follow(Transcript::read(ORIGINAL), Program::Ours, Program::OurEtcdctl);
 }
 
 /// Runs the classic tutorial as users typed it when it was written: without the variable
 /// `ETCDCTL_API`.
 #[test]
-fn original_without_a_variable() {
+fn the_classic_v2_tutorial_works_without_setting_etcdctl_api() {
     let mut page = Transcript::read(ORIGINAL);
     let first_key = page.steps.iter().find(|step| step.command.contains("etcdctl set "));
     let first_key = first_key.expect("a key is set").line;
@@ -64,13 +64,13 @@ fn original_without_a_variable() {
 
 #[cfg(feature = "real")]
 #[test]
-fn original_with_debians_client() {
+fn the_classic_v2_tutorial_works_with_the_go_client() {
     follow(Transcript::read(ORIGINAL), Program::Ours, Program::GoEtcdctl34);
 }
 
 #[cfg(feature = "real")]
 #[test]
-fn original_on_go() {
+fn the_classic_v2_tutorial_works_on_go() {
     let mut page = Transcript::read(ORIGINAL);
     // Go's server may stop before it responds to its own removal. With `--no-sync`, the client uses
     // the first member, which stays, instead of a random one.
@@ -81,12 +81,12 @@ fn original_on_go() {
 }
 
 #[test]
-fn ours_in_english() {
+fn the_v2_tutorial_works_as_printed() {
     follow(Transcript::read(ENGLISH), Program::Ours, Program::OurEtcdctl);
 }
 
 #[test]
-fn ours_in_chinese_has_the_same_commands() {
+fn the_chinese_v2_tutorial_has_the_same_commands() {
     let [english, chinese] = [ENGLISH, CHINESE].map(Transcript::read);
     assert_eq!(english.settings, chinese.settings);
     for (english, chinese) in english.steps.iter().zip(&chinese.steps) {
@@ -96,14 +96,14 @@ fn ours_in_chinese_has_the_same_commands() {
 }
 
 #[test]
-fn the_v3_tutorial() {
+fn the_v3_tutorial_works_as_printed() {
     follow(Transcript::read("docs/guides/tutorial-v3.md"), Program::Ours, Program::OurEtcdctl);
 }
 
 /// Tests a unit file from old packages. It sets three options twice, and systemd waits until the
 /// server reports that it is ready.
 #[test]
-fn old_unit_file_starts_the_server() {
+fn an_old_systemd_unit_starts_the_server() {
     let sandbox = Sandbox::new("unit");
     let socket = UnixDatagram::bind(sandbox.directory.join("notify")).expect("bind a socket");
     socket.set_read_timeout(Some(START_TIMEOUT)).expect("set a time-out");

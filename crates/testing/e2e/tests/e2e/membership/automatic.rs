@@ -97,7 +97,7 @@ fn the_join_secret_changes_without_a_restart() {
 }
 
 #[test]
-fn each_member_replaces_itself_with_certificates_and_auth() {
+fn a_wiped_member_rejoins_with_tls_and_auth() {
     let directory = TempDir::new("auto-ca");
     let authority = Authority::new(directory.path(), "ca");
     let mut cluster = start("auto-lost", 3, |spec| {
@@ -125,7 +125,7 @@ fn each_member_replaces_itself_with_certificates_and_auth() {
 }
 
 #[test]
-fn neither_a_live_member_nor_a_manual_cluster_admits_a_newcomer() {
+fn a_newcomer_cannot_replace_a_live_member_or_join_a_manual_cluster() {
     for (state, text) in
         [("auto", "is alive"), ("new", "does not run with --initial-cluster-state=auto")]
     {
@@ -147,7 +147,7 @@ fn neither_a_live_member_nor_a_manual_cluster_admits_a_newcomer() {
 }
 
 #[test]
-fn retired_members_stay_out_and_their_volumes_are_set_aside_when_they_return() {
+fn retired_members_stay_out_and_rejoin_without_their_old_data() {
     let mut cluster = start("auto-retire", 3, |spec| spec.set("strict-reconfig-check", "false"));
     etcdctl(cluster.member(0), "put kept yes");
     cluster.member_mut(2).terminate();
@@ -167,7 +167,7 @@ fn retired_members_stay_out_and_their_volumes_are_set_aside_when_they_return() {
 }
 
 #[test]
-fn a_lost_majority_waits_for_the_flag_that_it_names() {
+fn recovery_from_a_lost_majority_requires_an_explicit_flag() {
     let mut cluster = start("auto-majority", 5, |spec| spec);
     etcdctl(cluster.member(0), "put kept yes");
     assert_whole(&cluster, "");
@@ -185,7 +185,7 @@ fn a_lost_majority_waits_for_the_flag_that_it_names() {
 }
 
 #[test]
-fn empty_members_with_an_archive_wait_restore_or_start_empty_as_told() {
+fn flags_decide_whether_empty_members_restore_from_the_archive() {
     let archive = TempDir::new("auto-store");
     let url = format!("file://{}", archive.path().display());
     let mut cluster = start("auto-archive", 3, |spec| spec.set("archive-url", &url));

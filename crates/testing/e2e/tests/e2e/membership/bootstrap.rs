@@ -26,7 +26,7 @@ fn a_cluster_is_rebuilt_member_by_member() {
 }
 
 #[test]
-fn an_added_member_refuses_to_found_a_cluster() {
+fn an_added_member_refuses_to_bootstrap_a_new_cluster() {
     let mut cluster = Cluster::start("added-as-new", Program::Ours, 1);
     let first = cluster.connect(0);
     let (peer, spec) = cluster.describe_joiner(Program::Ours);

@@ -16,7 +16,7 @@ fn force_new_cluster_does_not_split_a_new_cluster() {
 }
 
 #[test]
-fn members_with_different_tokens_do_not_mix() {
+fn members_with_different_cluster_tokens_reject_each_other() {
     let programs = [Program::Ours; 2];
     let token =
         |number, spec: e2e::Spec| spec.set("initial-cluster-token", format!("token-{number}"));
@@ -33,14 +33,14 @@ fn members_with_different_tokens_do_not_mix() {
 }
 
 #[test]
-fn joining_needs_a_cluster_that_fits() {
-    let place = Sandbox::new("join");
-    let nobody = place.single("alone").set("initial-cluster-state", "existing");
+fn joining_fails_if_the_cluster_is_unreachable_or_lists_other_members() {
+    let sandbox = Sandbox::new("join");
+    let nobody = sandbox.single("alone").set("initial-cluster-state", "existing");
     let (exit, log) = nobody.run_to_end(REFUSAL);
     assert_refused(exit, &log, "cannot fetch cluster info from peer urls");
 
-    let running = place.single("running").start();
-    let joiner = place.single("joiner");
+    let running = sandbox.single("running").start();
+    let joiner = sandbox.single("joiner");
     let both = format!(
         "{},{}",
         running.spec().setting("initial-cluster").expect("set"),
@@ -76,7 +76,7 @@ fn a_member_that_lost_its_directory_is_refused() {
 }
 
 #[test]
-fn a_member_without_quorum_waits_and_logs_it() {
+fn a_member_without_a_quorum_stays_unhealthy_and_can_be_stopped() {
     let cluster = Cluster::describe("no-quorum", &[Program::Ours; 3], |_, spec| spec);
     let mut etcd = cluster.specs()[0].spawn();
     let health = until(REFUSAL, || http::get(etcd.peer(), "/version").ok());

@@ -6,8 +6,8 @@ use e2e::{Cluster, Etcd, Exit, Spec, TIMEOUT, eventually, http};
 #[track_caller]
 pub(crate) fn etcdctl(member: &Etcd, line: &str) -> String {
     let tool = member.etcdctl();
-    let words: Vec<&str> = line.split(' ').collect();
-    eventually(line, TIMEOUT, || Some(tool.run(&words)).filter(|it| it.exit == Exit::Code(0)))
+    let arguments: Vec<&str> = line.split(' ').collect();
+    eventually(line, TIMEOUT, || Some(tool.run(&arguments)).filter(|it| it.exit == Exit::Code(0)))
         .stdout
 }
 

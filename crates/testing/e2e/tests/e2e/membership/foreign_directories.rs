@@ -5,7 +5,7 @@ use e2e::{Cluster, Etcd, Exit, Program, Spec, TIMEOUT};
 use super::commands::{assert_works, etcdctl, listed, restart_as};
 
 #[test]
-fn the_directory_of_another_cluster_disturbs_nobody() {
+fn a_directory_from_another_cluster_does_not_disturb_this_one() {
     let mut cluster = Cluster::start("own", Program::Ours, 3);
     let mut other = Cluster::start("other", Program::Ours, 2);
     etcdctl(other.member(0), "put foreign yes");
@@ -25,7 +25,7 @@ fn the_directory_of_another_cluster_disturbs_nobody() {
 }
 
 #[test]
-fn a_member_that_was_removed_while_it_was_down_ends_at_each_start() {
+fn a_member_removed_while_down_exits_at_each_start() {
     let lenient = |_, spec: Spec| spec.set("strict-reconfig-check", "false");
     let mut cluster = Cluster::start_with("removed", &[Program::Ours; 3], lenient);
     let id = listed(cluster.member(2), "m2").remove(0);

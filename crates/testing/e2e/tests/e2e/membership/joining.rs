@@ -6,11 +6,11 @@ use e2e::{Cluster, Program, Sandbox, TIMEOUT, eventually};
 use super::commands::{assert_works, etcdctl, listed, restart_as};
 
 #[test]
-fn members_meet_in_a_v3_cluster() {
-    let place = Sandbox::new("discovery-v3");
-    let service = place.single("service").start();
+fn members_bootstrap_through_v3_discovery() {
+    let sandbox = Sandbox::new("discovery-v3");
+    let service = sandbox.single("service").start();
     let member = |name| {
-        let spec = place.single(name).unset("initial-cluster");
+        let spec = sandbox.single(name).unset("initial-cluster");
         spec.set("discovery-endpoints", service.client_url()).set("discovery-token", "t")
     };
     let (exit, log) = member("early").run_to_end(TIMEOUT);

@@ -6,7 +6,7 @@ use e2e::{Cluster, Program, TIMEOUT, eventually};
 use crate::maintenance::put_request;
 
 #[test]
-fn items_138_141_146_leaders_move_learners_are_promoted_and_hashes_agree() {
+fn a_promoted_learner_can_lead_and_has_the_same_hashes() {
     let mut cluster = Cluster::with_options("promote", &[Program::Ours; 2], &[]);
     let members = cluster.connect_all();
     move_leader(&members, 0);

@@ -12,7 +12,7 @@ use crate::tls::peers::{issue, secure};
 const RESTARTS: usize = 5;
 
 #[test]
-fn from_one_member_to_five_and_back() {
+fn a_cluster_grows_to_five_members_and_shrinks_under_load() {
     let directory = TempDir::new("resize-tls");
     let authority = Authority::new(directory.path(), "ca");
     let with_tls = |spec: Spec| secure(spec.clone(), &issue(&authority, &spec), &authority.ca);

@@ -63,7 +63,7 @@ fn members_wait_for_a_silent_name_server() {
 }
 
 #[test]
-fn a_member_founds_no_cluster_from_records_that_lack_it() {
+fn a_member_missing_from_the_srv_records_does_not_bootstrap() {
     with_name_server("srv-wrong", |mut cluster, publish| {
         publish(&[cluster.addresses().claim()]);
         cluster.spawn_all();
@@ -74,14 +74,14 @@ fn a_member_founds_no_cluster_from_records_that_lack_it() {
     });
 }
 
-/// Answers one DNS question (RFC 1035, RFC 2782), unless `hosts` is `None`. The names
+/// Answers one DNS query (RFC 1035, RFC 2782), unless `hosts` is `None`. The names
 /// of the hosts are their addresses.
 fn answer(socket: &UdpSocket, hosts: Option<&[Ipv4Addr]>) -> std::io::Result<()> {
-    let mut question = [0; 1024];
-    let (_, client) = socket.recv_from(&mut question)?;
+    let mut query = [0; 1024];
+    let (_, client) = socket.recv_from(&mut query)?;
     let Some(hosts) = hosts else { return Ok(()) };
-    let name = question[12..].split(|byte| *byte == 0).next().unwrap_or_default();
-    let mut reply = question[..12 + name.len() + 5].to_vec();
+    let name = query[12..].split(|byte| *byte == 0).next().unwrap_or_default();
+    let mut reply = query[..12 + name.len() + 5].to_vec();
     reply[2..12].copy_from_slice(&[0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0]);
     let counted = |bytes: &[u8]| [&bytes.len().to_le_bytes()[..1], bytes].concat();
     for host in hosts.iter().filter(|_| name.starts_with(&counted(b"_etcd-server"))) {

@@ -15,7 +15,7 @@ fn with_standby(label: &str, voters: usize) -> Cluster {
 }
 
 #[test]
-fn a_wiped_voter_returns_past_a_live_or_dead_standby() {
+fn a_wiped_voter_rejoins_whether_the_standby_is_up_or_down() {
     let mut cluster = with_standby("learners-wiped", 3);
     let standby = listed(cluster.member(3), "m3");
     for number in [1, 2] {

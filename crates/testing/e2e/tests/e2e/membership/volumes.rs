@@ -1,4 +1,4 @@
-//! Old, copied, moved and damaged data directories.
+//! Old, copied, moved and corrupt data directories.
 
 use std::fs;
 
@@ -61,7 +61,7 @@ fn grown(label: &str) -> Cluster {
 }
 
 #[test]
-fn a_drill_with_copied_secrets_waits_and_becomes_a_cluster_of_its_own() {
+fn a_test_cluster_with_copied_secrets_stays_separate() {
     let mut original = start("drill", 3, |spec| spec);
     etcdctl(original.member(0), "put kept yes");
     assert_whole(&original, "");
@@ -84,7 +84,7 @@ fn a_drill_with_copied_secrets_waits_and_becomes_a_cluster_of_its_own() {
 }
 
 #[test]
-fn a_copy_stays_out_while_its_original_runs() {
+fn a_copied_volume_cannot_join_while_the_original_runs() {
     for state in ["auto", "new"] {
         let mut cluster = start("copy", 3, |spec| spec.set("initial-cluster-state", state));
         back_up(cluster.member_mut(0));
@@ -201,7 +201,7 @@ fn a_member_without_its_log_rejoins_or_salvages_its_database() {
 }
 
 #[test]
-fn a_retired_member_stays_out_if_it_is_unlisted_or_told_to() {
+fn a_retired_member_does_not_rejoin_if_unlisted_or_forbidden() {
     let mut cluster = start("retired", 3, |spec| spec.set("strict-reconfig-check", "false"));
     etcdctl(cluster.member(0), "member retire m1 m2");
     let list = format!("m0=http://{}", cluster.member(0).peer());
@@ -235,7 +235,7 @@ fn a_standby_keeps_the_writes_that_its_sole_voter_has_lost() {
 }
 
 #[test]
-fn a_member_that_lists_only_itself_can_move_and_its_old_copy_stays_out() {
+fn a_member_can_change_its_address_and_its_old_copy_cannot_rejoin() {
     let mut cluster = start("moving", 3, |spec| spec);
     etcdctl(cluster.member(0), "put kept yes");
     back_up(cluster.member_mut(2));

@@ -43,7 +43,7 @@ fn a_lost_quorum_is_found_although_nobody_can_log_in() {
 }
 
 #[test]
-fn endpoints_that_lead_elsewhere_are_named() {
+fn foreign_and_unreachable_endpoints_are_reported() {
     let [one, mut other] =
         ["doctor-a", "doctor-b"].map(|it| Cluster::with_options(it, &[Program::Ours], &[]));
     let endpoints = [one.endpoints(), other.endpoints()].concat();

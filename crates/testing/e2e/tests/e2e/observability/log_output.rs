@@ -93,7 +93,7 @@ fn members_serve_and_stop_while_nobody_reads_their_standard_error() {
 }
 
 #[test]
-fn a_reader_gets_every_line_until_the_end() {
+fn no_log_line_is_lost_at_exit() {
     let cluster = Cluster::describe("late-reader", &[Program::Ours], |_, spec| spec);
     let mut member = Piped::unread(&cluster.specs()[0]);
     let server = SocketAddr::from((cluster.hosts()[0], 2379));
@@ -113,7 +113,7 @@ fn a_reader_gets_every_line_until_the_end() {
 }
 
 #[test]
-fn a_start_with_few_file_descriptors_says_so() {
+fn a_low_file_descriptor_limit_is_logged_at_startup() {
     const WARNING: &str = "few file descriptors are left";
     let cluster = Cluster::describe("few-descriptors", &[Program::Ours], |_, spec| spec);
     for (limit, is_warned) in [("200", true), ("4096", false)] {

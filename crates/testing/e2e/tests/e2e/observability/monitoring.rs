@@ -25,7 +25,7 @@ fn dashboard_queries() -> Vec<String> {
 }
 
 #[test]
-fn every_metric_in_use_exists() {
+fn every_metric_in_the_dashboard_and_alerts_exists() {
     let cluster = Cluster::start_with("monitored", &[Program::Ours; 2], |_, spec| {
         let url = spec.setting("listen-client-urls").expect("a URL");
         let dns = url.replace("http://", "").replace(":2379", ":8053");
@@ -44,11 +44,11 @@ fn every_metric_in_use_exists() {
         metrics.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
     shown.insert(ONLY_WITH_TLS);
     let queries = read("alerts.yml") + &dashboard_queries().join(" ");
-    let words = queries.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    let arguments = queries.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let is_metric = |word: &&str| {
         ["etcd_", "grpc_server_", "process_", "os_", "go_"].iter().any(|it| word.starts_with(it))
     };
-    let used: BTreeSet<&str> = words.filter(is_metric).collect();
+    let used: BTreeSet<&str> = arguments.filter(is_metric).collect();
     assert!(used.len() > 25, "{used:?}");
     let needs_linux = |name: &&str| name.starts_with("process_") || name.starts_with("os_fd_");
     let absent = used.iter().copied().filter(|name| platform::IS_PORTABLE && needs_linux(name));

@@ -17,10 +17,10 @@ const READY: &str = "ready to serve client requests";
 fn a_run_without_failures_logs_no_warnings() {
     // The servers get high time limits, because the speed of the machine does not matter in this
     // test.
-    let patient = |_: usize, spec: Spec| {
+    let long_timeouts = |_: usize, spec: Spec| {
         spec.set("warning-unary-request-duration", "60s").set("warning-apply-duration", "60s")
     };
-    let mut cluster = Cluster::start_with("quiet", &[Program::Ours; 3], patient);
+    let mut cluster = Cluster::start_with("quiet", &[Program::Ours; 3], long_timeouts);
     let mut acknowledged = Acknowledged::default();
     acknowledged.write_some(cluster.member(0).client(), "first", 10);
     acknowledged.assert_all_on(cluster.member(2).client());

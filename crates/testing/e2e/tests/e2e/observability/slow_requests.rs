@@ -32,7 +32,7 @@ fn writes_are_logged_with_all_stages() {
 }
 
 #[test]
-fn requests_that_time_out_without_a_quorum_say_so() {
+fn timeouts_without_a_quorum_are_logged_with_their_cause() {
     let mut cluster =
         Cluster::with_options("no-quorum", &[Program::Ours; 2], &[("unsafe-no-fsync", "true")]);
     let leader = cluster.wait_leader(TIMEOUT);

@@ -27,7 +27,7 @@ const NAMES: &[&str] = &[
 ];
 
 /// Reads the values of the compared metrics. `None` means that the server does not have a metric.
-fn figures(etcd: &Etcd) -> BTreeMap<&'static str, Option<f64>> {
+fn numbers(etcd: &Etcd) -> BTreeMap<&'static str, Option<f64>> {
     let text = metrics::page(etcd.client());
     let value = |name: &str| {
         let line = text.lines().find(|line| line.split(' ').next() == Some(name));
@@ -58,7 +58,7 @@ fn compact(etcd: &Etcd) {
 }
 
 #[test]
-fn the_store_counts_as_go_does() {
+fn store_metrics_match_those_of_a_go_server() {
     let sandbox = Sandbox::new("figures");
     let [mut go, mut ours] = [Program::GoEtcd351, Program::Ours].map(|program| {
         let name = format!("{program:?}").to_lowercase();
@@ -68,7 +68,7 @@ fn the_store_counts_as_go_does() {
         // Both servers update some metrics slightly after the response to a request.
         let mut last = Default::default();
         let found = e2e::until(TIMEOUT, || {
-            last = (figures(go), figures(ours));
+            last = (numbers(go), numbers(ours));
             (last.0 == last.1).then_some(())
         });
         assert_eq!(last.0, last.1, "{moment}");
@@ -79,7 +79,7 @@ fn the_store_counts_as_go_does() {
         load(server);
     }
     same("after puts and deletes", &go, &ours);
-    assert_eq!(figures(&ours)["etcd_debugging_mvcc_keys_total"], Some(3.0));
+    assert_eq!(numbers(&ours)["etcd_debugging_mvcc_keys_total"], Some(3.0));
     for server in [&go, &ours] {
         compact(server);
     }

@@ -6,16 +6,16 @@ use e2e::wait::SetAtEnd;
 use e2e::{Operator, http};
 
 #[test]
-fn it_sums_the_requests_of_all_members_and_names_those_that_do_not_answer() {
+fn top_sums_requests_over_members_and_lists_unreachable_ones() {
     let mut site = Operator::start("top", 3, &[]);
-    let (callers, v2, is_done) =
+    let (clients, v2, is_done) =
         (site.cluster.connect_all(), site.cluster.member(2).client(), AtomicBool::new(false));
     let load = std::thread::scope(|scope| {
         let _end = SetAtEnd(&is_done);
         scope.spawn(|| {
             while !is_done.load(Ordering::Relaxed) {
-                for (caller, key) in [(&callers[0], "a"), (&callers[1], "b"), (&callers[1], "c")] {
-                    caller.ok("kv/range", format!(r#"{{"key":`/registry/pods/{key}`}}"#));
+                for (client, key) in [(&clients[0], "a"), (&clients[1], "b"), (&clients[1], "c")] {
+                    client.ok("kv/range", format!(r#"{{"key":`/registry/pods/{key}`}}"#));
                 }
                 http::get(v2, "/v2/keys/old/config/k").expect("a reply");
             }

@@ -112,7 +112,7 @@ fn traceparent(flags: &str) -> String {
 }
 
 #[test]
-fn a_sampled_parent_gets_the_call_and_its_stages() {
+fn a_sampled_request_exports_spans_for_its_stages() {
     let runtime = Runtime::new().expect("a runtime");
     let (collector, address) = Collector::start(&runtime);
     let cluster = traced_member(address, "0");
@@ -131,7 +131,7 @@ fn a_sampled_parent_gets_the_call_and_its_stages() {
 }
 
 #[test]
-fn an_outage_of_the_collector_loses_only_its_own_spans() {
+fn exporting_resumes_after_a_collector_outage() {
     let runtime = Runtime::new().expect("a runtime");
     let (collector, address) = Collector::start(&runtime);
     let cluster = traced_member(address, "1000000");

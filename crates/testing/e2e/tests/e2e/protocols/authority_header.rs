@@ -148,7 +148,7 @@ fn is_served(body: Option<String>) -> bool {
 }
 
 #[test]
-fn members_and_proxies_take_what_clients_send() {
+fn members_and_proxies_accept_the_values_that_real_clients_send() {
     let cluster = start("authorities", Program::Ours, "*");
     let member = cluster.member(0).client();
     let (grpc, v2) = (Proxy::start("grpc-proxy", &cluster, &[]), v2_proxy(&cluster));
@@ -169,7 +169,7 @@ fn members_and_proxies_take_what_clients_send() {
 }
 
 #[test]
-fn what_names_no_host_does_not_pass_for_loopback() {
+fn a_value_without_a_host_is_not_treated_as_loopback() {
     let cluster = start("authorities-guard", Program::Ours, "localhost,::1");
     let member = cluster.member(0).client();
     // The whitelist applies only without TLS, so with TLS only the console's guard decides.
@@ -228,7 +228,7 @@ fn the_v2_proxy_counts_refused_requests() {
 
 #[cfg(feature = "real")]
 #[test]
-fn generated_authorities_are_judged_as_by_go() {
+fn generated_values_are_validated_as_in_go() {
     use rand::seq::IndexedRandom as _;
     use rand::{Rng as _, SeedableRng as _};
 
@@ -255,14 +255,14 @@ fn generated_authorities_are_judged_as_by_go() {
         let [go, ours] = clusters.each_ref().map(|cluster| {
             let server = SocketAddr::new(cluster.member(0).client().ip(), port);
             let mut connection = Connection::open(server);
-            let judge = |authority: &Vec<u8>| {
+            let check = |authority: &Vec<u8>| {
                 let is_served = is_served(connection.ask(authority, path));
                 if !is_served {
                     connection = Connection::open(server);
                 }
                 is_served
             };
-            authorities.iter().map(judge).collect::<Vec<bool>>()
+            authorities.iter().map(check).collect::<Vec<bool>>()
         });
         let served = go.iter().filter(|is_served| **is_served).count();
         assert!((COUNT / 2..COUNT).contains(&served), "Go serves {served} at {port}{path}");

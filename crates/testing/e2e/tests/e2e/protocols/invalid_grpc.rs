@@ -69,8 +69,8 @@ fn code(reply: &e2e::v3::RawReply) -> Code {
 
 #[test]
 fn malformed_messages_end_only_their_own_call() {
-    let place = Sandbox::new("bad-calls-v3");
-    let etcd = place.single("b").start();
+    let sandbox = Sandbox::new("bad-calls-v3");
+    let etcd = sandbox.single("b").start();
     let mut others = OtherStreams::new(etcd.connect());
     let good = h2::message(&h2::put_request(b"bad", b"x"));
     let large = [&[0, 0, 0x2d, 0xc6, 0xc0][..], &[7; 1000]].concat();
@@ -109,8 +109,8 @@ fn malformed_messages_end_only_their_own_call() {
 
 #[test]
 fn broken_messages_in_the_middle_of_a_stream_end_that_stream_only() {
-    let place = Sandbox::new("bad-streams");
-    let etcd = place.single("b").start();
+    let sandbox = Sandbox::new("bad-streams");
+    let etcd = sandbox.single("b").start();
     let client = etcd.connect();
     let mut others = OtherStreams::new(client.clone());
     let broken: [&[u8]; 5] =
@@ -140,9 +140,9 @@ fn assert_ended(stream: &mut Stream, bytes: &[u8]) {
 }
 
 #[test]
-fn services_and_methods_that_do_not_exist() {
-    let place = Sandbox::new("no-method");
-    let etcd = place.single("b").start();
+fn unknown_services_and_methods_are_rejected() {
+    let sandbox = Sandbox::new("no-method");
+    let etcd = sandbox.single("b").start();
     let mut others = OtherStreams::new(etcd.connect());
     let cases = [
         ("/etcdserverpb.KV/Nothing", "unknown method Nothing for service etcdserverpb.KV"),
@@ -168,8 +168,8 @@ fn services_and_methods_that_do_not_exist() {
 
 #[test]
 fn metadata_may_contain_any_bytes() {
-    let place = Sandbox::new("metadata");
-    let etcd = place.single("b").start();
+    let sandbox = Sandbox::new("metadata");
+    let etcd = sandbox.single("b").start();
     let mut others = OtherStreams::new(etcd.connect());
     let request = h2::message(&h2::put_request(b"metadata", b"x"));
     let values: [&[u8]; 6] =
@@ -198,8 +198,8 @@ fn metadata_may_contain_any_bytes() {
 
 #[test]
 fn requests_beyond_the_limits_have_specific_errors() {
-    let place = Sandbox::new("beyond");
-    let etcd = place.single("b").start();
+    let sandbox = Sandbox::new("beyond");
+    let etcd = sandbox.single("b").start();
     let mut others = OtherStreams::new(etcd.connect());
     let client = others.client.clone();
     let put = |number: usize| proto::etcdserverpb::PutRequest {

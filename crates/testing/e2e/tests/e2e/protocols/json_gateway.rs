@@ -3,7 +3,7 @@
 //! Source:     etcd's v3 API.
 
 #[cfg(feature = "real")]
-mod spellings;
+mod parsing;
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -21,7 +21,7 @@ fn begin(server: SocketAddr, path: &str, length: usize) -> TcpStream {
 }
 
 #[test]
-fn items_150_151_152_154_spellings_and_statuses() {
+fn field_spellings_and_http_statuses_match_etcd() {
     let cluster = Cluster::with_options("gateway-table", &[Program::Ours], &[]);
     let nested =
         |depth| r#"{"success":[{"request_txn":"#.repeat(depth) + "{}" + &"}]}".repeat(depth);
@@ -66,7 +66,7 @@ fn items_150_151_152_154_spellings_and_statuses() {
 }
 
 #[test]
-fn a_misspelt_word_changes_nothing_and_base64_may_have_line_ends() {
+fn misspelt_enum_values_are_rejected_and_base64_may_contain_newlines() {
     let cluster = Cluster::with_options("gateway-words", &[Program::Ours], &[]);
     let post = |path: &str, body: &str| {
         let (server, path) = (cluster.member(0).client(), format!("/v3/{path}"));
@@ -90,7 +90,7 @@ fn a_misspelt_word_changes_nothing_and_base64_may_have_line_ends() {
 }
 
 #[test]
-fn slow_bodies_work_and_cut_or_huge_ones_change_nothing() {
+fn slow_bodies_are_accepted_and_truncated_or_huge_ones_write_nothing() {
     let cluster = Cluster::with_options("gateway-bodies", &[Program::Ours], &[]);
     let (server, body) = (cluster.member(0).client(), expand(r#"{"key":`a`}"#));
     let mut cut = begin(server, "kv/put", body.len() + 1);
@@ -116,7 +116,7 @@ fn slow_bodies_work_and_cut_or_huge_ones_change_nothing() {
 }
 
 #[test]
-fn item_153_each_response_is_a_chunk_and_a_watch_ends_with_its_connection() {
+fn each_watch_response_is_one_chunk_and_disconnecting_cancels_the_watch() {
     let cluster = Cluster::with_options("gateway-chunks", &[Program::Ours], &[]);
     let (server, body) = (cluster.member(0).client(), r#"{"create_request":{}}"#.repeat(3));
     let mut socket = begin(server, "watch", body.len());

@@ -20,20 +20,20 @@ fn exchange(server: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     // Writing may fail, because the server may close the connection before it has read everything.
     let _ = stream.write_all(bytes);
     let _ = stream.shutdown(std::net::Shutdown::Write);
-    let mut answer = Vec::new();
-    if let Err(error) = stream.read_to_end(&mut answer) {
+    let mut response = Vec::new();
+    if let Err(error) = stream.read_to_end(&mut response) {
         use std::io::ErrorKind::{TimedOut, WouldBlock};
         let is_held = matches!(error.kind(), TimedOut | WouldBlock);
         let start = String::from_utf8_lossy(&bytes[..bytes.len().min(60)]);
         assert!(!is_held, "neither answered nor closed: {start:?}");
     }
-    answer
+    response
 }
 
 #[test]
-fn bytes_that_are_no_http() {
-    let place = Sandbox::new("no-http");
-    let etcd = place.single("b").start();
+fn non_http_bytes_do_not_harm_the_server() {
+    let sandbox = Sandbox::new("no-http");
+    let etcd = sandbox.single("b").start();
     let long_header = format!("GET / HTTP/1.1\r\nHost: a\r\nX: {}\r\n\r\n", "y".repeat(2_000_000));
     let many_headers = format!("GET / HTTP/1.1\r\n{}\r\n", "A: b\r\n".repeat(50_000));
     let long_path = format!("GET /{} HTTP/1.1\r\nHost: a\r\n\r\n", "y".repeat(2_000_000));
@@ -62,9 +62,9 @@ fn bytes_that_are_no_http() {
 }
 
 #[test]
-fn frames_that_break_the_rules() {
-    let place = Sandbox::new("bad-frames");
-    let etcd = place.single("b").start();
+fn invalid_http2_frames_do_not_harm_the_server() {
+    let sandbox = Sandbox::new("bad-frames");
+    let etcd = sandbox.single("b").start();
     let put = h2::call_headers("/etcdserverpb.KV/Put");
     let oversized = [&[0xff, 0xff, 0xff, h2::DATA, 0, 0, 0, 0, 1][..], &[0; 20_000]].concat();
     let flood = frame(h2::HEADERS, 0, 1, &put);
@@ -115,9 +115,9 @@ fn reset_flood(headers: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn calls_that_break_the_rules() {
-    let place = Sandbox::new("bad-calls");
-    let etcd = place.single("b").start();
+fn invalid_grpc_calls_do_not_harm_the_server() {
+    let sandbox = Sandbox::new("bad-calls");
+    let etcd = sandbox.single("b").start();
     let good = h2::message(&h2::put_request(b"bad", b"x"));
     let put = "/etcdserverpb.KV/Put";
     let messages: [(&str, Vec<u8>); 11] = [
@@ -137,8 +137,8 @@ fn calls_that_break_the_rules() {
         let mut bytes = [h2::PREFACE, &frame(h2::SETTINGS, 0, 0, &[])].concat();
         bytes.extend(frame(h2::HEADERS, END_HEADERS, 1, &h2::call_headers(path)));
         bytes.extend(frame(h2::DATA, END_STREAM, 1, &message));
-        let answer = exchange(etcd.client(), &bytes);
-        assert!(!answer.is_empty(), "{path} {message:?}");
+        let response = exchange(etcd.client(), &bytes);
+        assert!(!response.is_empty(), "{path} {message:?}");
         let is_done = h2::range_has(etcd.client(), "bad", b"x").expect("range");
         assert!(!is_done, "executed: {path} {message:?}");
     }
@@ -146,9 +146,9 @@ fn calls_that_break_the_rules() {
 }
 
 #[test]
-fn requests_that_are_too_large() {
-    let place = Sandbox::new("too-large");
-    let etcd = place.single("b").start();
+fn oversized_requests_are_rejected() {
+    let sandbox = Sandbox::new("too-large");
+    let etcd = sandbox.single("b").start();
     let largest_that_fits = vec![b'v'; 1_572_864 - 64];
     let above_the_limit = vec![b'v'; 1_572_864 + 64];
     let above_the_message_limit = vec![b'v'; 3_000_000];
@@ -168,9 +168,9 @@ fn requests_that_are_too_large() {
 }
 
 #[test]
-fn peers_that_break_the_rules() {
-    let place = Sandbox::new("bad-peers");
-    let etcd = place.single("b").start();
+fn invalid_peer_requests_do_not_harm_the_server() {
+    let sandbox = Sandbox::new("bad-peers");
+    let etcd = sandbox.single("b").start();
     etcd.wait_log("ready to serve client requests", TIMEOUT);
     let log = etcd.log();
     let cluster = field(&log, "cluster-id");

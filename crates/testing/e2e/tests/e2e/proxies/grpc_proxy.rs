@@ -44,8 +44,8 @@ fn a_namespace_hides_all_other_keys() {
     for method in
         ["Browse/Events", "History/Changes", "History/Moment", "Load/Top", "Archive/Status"]
     {
-        let answer = client.unary_bytes(&format!("/etch.{method}"), &[], Vec::new().into());
-        assert_eq!(answer.map_err(|it| it.code).err(), Some(Code::Unimplemented), "{method}");
+        let response = client.unary_bytes(&format!("/etch.{method}"), &[], Vec::new().into());
+        assert_eq!(response.map_err(|it| it.code).err(), Some(Code::Unimplemented), "{method}");
     }
     for (method, size, code) in [
         ("Put", 0, Code::InvalidArgument),
@@ -53,14 +53,14 @@ fn a_namespace_hides_all_other_keys() {
         ("Put", 1000, Code::ResourceExhausted),
         ("%50ut", 0, Code::Unimplemented),
     ] {
-        let answer =
+        let response =
             client.unary_bytes(&format!("/etcdserverpb.KV/{method}"), &[], vec![255; size].into());
-        assert_eq!(answer.unwrap_err().code, code);
+        assert_eq!(response.unwrap_err().code, code);
     }
 }
 
 #[test]
-fn the_cache_follows_writes() {
+fn writes_invalidate_the_cache() {
     let cluster = Cluster::start("proxies", Program::Ours, 1);
     for flags in [&[][..], &["--experimental-serializable-ordering"]] {
         let proxy = Proxy::start("grpc-proxy", &cluster, flags);
@@ -80,7 +80,7 @@ fn the_cache_follows_writes() {
 }
 
 #[test]
-fn users_share_neither_answers_nor_watches() {
+fn users_share_neither_cached_responses_nor_watches() {
     let cluster =
         Cluster::start_with("proxies", &[Program::Ours], |_, it| it.set("bcrypt-cost", "4"));
     let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
@@ -106,10 +106,10 @@ fn users_share_neither_answers_nor_watches() {
         (("authorization", &guest), false),
         (("other", "x"), false),
     ] {
-        let answer =
+        let response =
             client.unary_bytes("/etcdserverpb.KV/Range", &[header], range.encode_to_vec().into());
         let (stream, created) = watch(&client, &[header], 0);
-        assert_eq!((answer.is_ok(), !created.canceled), (is_allowed, is_allowed), "{header:?}");
+        assert_eq!((response.is_ok(), !created.canceled), (is_allowed, is_allowed), "{header:?}");
         streams.push(stream);
     }
     assert_eq!(proxy.metric("watchers_coalescing"), 1);
@@ -118,7 +118,7 @@ fn users_share_neither_answers_nor_watches() {
 }
 
 #[test]
-fn renewals_do_not_wait_for_each_other_at_a_distant_member() {
+fn renewals_are_pipelined_over_a_slow_link() {
     const TIME_LIMIT: Duration = Duration::from_secs(20);
     with_site(async |site| {
         let link = site.link().await;

@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use super::etcdctl;
 
 #[test]
-fn both_skip_a_dead_endpoint_and_follow_a_restart() {
+fn both_proxies_skip_a_dead_endpoint_and_reconnect_after_a_restart() {
     let mut cluster = Cluster::start("proxies", Program::Ours, 1);
     let endpoints = format!("{}:2379,{}", cluster.addresses().claim(), cluster.endpoints()[0]);
     let gateway = Proxy::start("gateway", &cluster, &["--endpoints", &endpoints]);
@@ -38,7 +38,7 @@ fn both_skip_a_dead_endpoint_and_follow_a_restart() {
 }
 
 #[test]
-fn registered_proxies_are_the_members() {
+fn the_member_list_shows_registered_proxies() {
     let cluster = Cluster::start("proxies", Program::Ours, 1);
     let flags = ["--resolver-prefix=p", "--resolver-ttl=600", "--advertise-client-url=HOST:2379"];
     let [first, mut second] = [(); 2].map(|()| Proxy::start("grpc-proxy", &cluster, &flags));
@@ -54,7 +54,7 @@ fn registered_proxies_are_the_members() {
 }
 
 #[test]
-fn tls_on_both_sides() {
+fn the_proxy_uses_tls_to_clients_and_members() {
     let cluster = Cluster::start("proxies", Program::Ours, 1);
     let (authority, host) =
         (Authority::new(cluster.directory().path(), "a"), cluster.addresses().claim());
@@ -80,7 +80,7 @@ fn tls_on_both_sides() {
 }
 
 #[test]
-fn auto_tls() {
+fn auto_tls_serves_with_a_generated_certificate() {
     let cluster = Cluster::start("proxies", Program::Ours, 1);
     let proxy = Proxy::start("grpc-proxy", &cluster, &["--auto-tls"]);
     // A client that hangs up is no cause for a warning.
@@ -99,7 +99,7 @@ fn auto_tls() {
 }
 
 #[test]
-fn bad_settings_are_named() {
+fn invalid_settings_are_reported() {
     let (addresses, directory) = (Addresses::new(), TempDir::new("proxies"));
     let own = format!("{}:2379", addresses.claim());
     let endpoint = format!("{}:2379", addresses.claim());

@@ -50,7 +50,7 @@ fn wait_shared(proxy: &Proxy, count: u64) {
 }
 
 #[test]
-fn watches_and_leases_outlive_their_member() {
+fn watches_and_leases_survive_the_loss_of_a_member() {
     let mut cluster = Cluster::start("proxies", Program::Ours, 3);
     let leader = cluster.wait_leader(TIMEOUT);
     let victim = (leader + 1) % 3;
@@ -100,7 +100,7 @@ fn the_watches_of_a_stream_are_limited_in_bytes() {
 }
 
 #[test]
-fn a_slow_watcher_delays_nobody_and_misses_nothing() {
+fn a_slow_watcher_does_not_delay_other_clients_and_misses_nothing() {
     let cluster = Cluster::start("proxies", Program::Ours, 1);
     let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
     let [client, other] = [(); 2].map(|()| Client::new(proxy.address));

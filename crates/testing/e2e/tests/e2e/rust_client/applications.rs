@@ -39,7 +39,7 @@ async fn a_test_server_cleans_up_and_explains_a_failed_start() {
 }
 
 #[tokio::test]
-async fn errors_have_kinds() {
+async fn errors_are_classified_by_kind() {
     let server = start(&["--quota-backend-bytes=500000"]).await;
     let etcd = server.client().await.unwrap();
     let revision = etcd.put_value("k", "v").await.unwrap();
@@ -136,7 +136,7 @@ async fn certificates_come_from_memory_and_a_wrong_ca_is_named() {
 }
 
 #[tokio::test]
-async fn once_auth_is_enabled_the_user_counts_and_not_the_certificate() -> Result<(), Error> {
+async fn a_password_login_takes_precedence_over_the_certificate() -> Result<(), Error> {
     let directory = TempDir::new("client-auth");
     let (server, pem) = start_with_tls(&Authority::new(directory.path(), "ca")).await;
     let client = async |name, password| {

@@ -40,7 +40,7 @@ async fn revisions(mut watcher: Watcher) -> Vec<i64> {
 
 /// Kills each member once, so that the member to which the watch is connected is killed too.
 #[test]
-fn a_watch_outlives_its_members() {
+fn a_watch_survives_killed_members() {
     let mut cluster = Cluster::start("etcdctl-watch", Program::Ours, 3);
     run(async {
         let client = client(&cluster);
@@ -75,7 +75,7 @@ fn a_watch_outlives_its_members() {
 }
 
 #[test]
-fn a_lease_outlives_its_members() {
+fn a_lease_survives_killed_members() {
     let mut cluster = Cluster::start("etcdctl-lease", Program::Ours, 3);
     run(async {
         let client = client(&cluster);
@@ -110,7 +110,7 @@ async fn wait_for_sessions(client: &Client, name: &str, count: i64) {
         // The first response confirms the watch. Each later response reports a change, after which
         // the sessions are counted again.
         let _ = changes.next().await.expect("a response");
-        if client.range(request.clone()).await.expect("an answer").count == count {
+        if client.range(request.clone()).await.expect("a response").count == count {
             return;
         }
     }
@@ -126,8 +126,8 @@ fn other() -> Program {
 fn a_lock_has_one_holder() {
     let cluster = Cluster::start("etcdctl-lock", Program::Ours, 1);
     let etcdctl = e2e::Etcdctl::new(other(), e2e::Api::V3, cluster.endpoints());
-    let start = |words: &[&str]| {
-        let mut command = etcdctl.command(words);
+    let start = |arguments: &[&str]| {
+        let mut command = etcdctl.command(arguments);
         command.stdout(std::process::Stdio::piped()).spawn().expect("etcdctl starts")
     };
     run(async {

@@ -120,20 +120,20 @@ async fn the_same_history_raises_no_alarm(program: Program) {
 }
 
 #[tokio::test]
-async fn watchers() {
+async fn a_watcher_detects_a_replaced_cluster() {
     the_same_history_raises_no_alarm(Program::Ours).await;
     a_watcher_reports_it_once(Program::Ours).await;
 }
 
 #[cfg(feature = "real")]
 #[tokio::test]
-async fn watchers_of_a_go_member() {
+async fn a_watcher_detects_a_replaced_go_cluster() {
     the_same_history_raises_no_alarm(Program::GoEtcd37).await;
     a_watcher_reports_it_once(Program::GoEtcd37).await;
 }
 
 #[tokio::test]
-async fn a_user_with_one_key_gets_only_true_alarms() {
+async fn a_restricted_user_can_tell_a_restart_from_a_replaced_cluster() {
     let users = "user add root:r; role add root; user grant-role root root; user add u:p; \
         role add u; user grant-role u u; role grant-permission u readwrite m/a; auth enable";
     let mut site = Site::start(Program::Ours);
@@ -150,7 +150,7 @@ async fn a_user_with_one_key_gets_only_true_alarms() {
 
 /// Programs rely on this after a restore with `--mark-compacted`.
 #[tokio::test]
-async fn a_compaction_is_still_reported_as_one() {
+async fn a_compaction_is_not_reported_as_a_replaced_cluster() {
     let mut site = Site::start(Program::Ours);
     site.run("put x 1; put m/a 1");
     let mut events = site.client().events(op::watch_prefix("m/", 1));
@@ -160,7 +160,7 @@ async fn a_compaction_is_still_reported_as_one() {
 }
 
 #[tokio::test]
-async fn a_mirror_shows_each_new_history() {
+async fn a_mirror_reloads_when_the_cluster_is_replaced() {
     let mut site = Site::start(Program::Ours);
     site.run("put m/listed 1");
     let mirror = site.client().mirror("m/").await.unwrap();
@@ -197,7 +197,7 @@ async fn quiet_followers_are_confirmed(program: Program) {
 }
 
 #[tokio::test]
-async fn confirmations() {
+async fn an_idle_mirror_is_confirmed_to_be_current() {
     tokio::join!(quiet_followers_are_confirmed(Program::Ours), async {
         if cfg!(feature = "real") {
             quiet_followers_are_confirmed(Program::GoEtcd37).await;
@@ -206,7 +206,7 @@ async fn confirmations() {
 }
 
 #[tokio::test]
-async fn a_restored_snapshot_ends_events_and_reloads_a_mirror() {
+async fn a_snapshot_restore_ends_event_streams_and_reloads_mirrors() {
     let mut site = Site::start(Program::Ours);
     let snapshot = site.cluster.directory().join("snapshot.db");
     site.run(&format!("put m/a 1; snapshot save {}; put m/lost 1", snapshot.display()));
@@ -257,13 +257,13 @@ async fn behind_a_proxy_that_stays(program: Program) {
 
 #[cfg(feature = "slow")]
 #[tokio::test]
-async fn behind_our_proxy() {
+async fn a_replaced_cluster_is_detected_through_our_proxy() {
     behind_a_proxy_that_stays(Program::Ours).await;
 }
 
 #[cfg(feature = "real")]
 #[tokio::test]
-async fn behind_a_go_proxy() {
+async fn a_replaced_cluster_is_detected_through_a_go_proxy() {
     behind_a_proxy_that_stays(Program::GoEtcd34).await;
 }
 

@@ -29,12 +29,12 @@ async fn calls_go_on_and_no_event_is_lost(program: Program) -> Result<(), Error>
 }
 
 #[tokio::test]
-async fn of_our_member() {
+async fn an_unread_stream_blocks_no_call_and_loses_no_event() {
     calls_go_on_and_no_event_is_lost(Program::Ours).await.unwrap();
 }
 
 #[cfg(feature = "real")]
 #[tokio::test]
-async fn of_a_go_member() {
+async fn an_unread_stream_from_a_go_server_blocks_no_call_and_loses_no_event() {
     calls_go_on_and_no_event_is_lost(Program::GoEtcd34).await.unwrap();
 }

@@ -17,7 +17,7 @@ done
 "#;
 
 #[test]
-fn the_default_address_is_that_of_the_route_to_the_cluster() {
+fn the_default_address_is_the_one_that_routes_to_the_cluster() {
     let directory = TempDir::new("service-address");
     let mut shell = Shell::new(directory.join("home"), Program::OurEtcdctl, "127.0.0.1:2379");
     shell.export("SERVER", &Program::Ours.path().to_string_lossy());

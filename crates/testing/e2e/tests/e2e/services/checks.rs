@@ -41,7 +41,7 @@ fn an_instance_is_registered_while_its_check_passes() {
 }
 
 #[test]
-fn a_check_that_hangs_is_killed_with_all_that_it_has_started() {
+fn a_hanging_check_is_killed_with_its_child_processes() {
     let site = Site::start("service-hang", Program::Ours);
     let command = "cmd:test -e hang || exit 0; sleep 120 & echo $! >> sleepers; wait";
     let flags = format!("--port 80 --check-timeout 300ms --check '{command}'");
@@ -58,7 +58,7 @@ fn a_check_that_hangs_is_killed_with_all_that_it_has_started() {
 }
 
 #[test]
-fn http_and_grpc_with_and_without_tls() {
+fn http_and_grpc_checks_work_with_and_without_tls() {
     let mut cluster = Cluster::describe("service-checks", &[Program::Ours], |_, spec| spec);
     let host = cluster.hosts()[0];
     let authority = Authority::new(cluster.directory().path(), "ca");

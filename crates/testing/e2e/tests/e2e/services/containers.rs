@@ -20,10 +20,10 @@ use serde_json::Value;
 type Entries = BTreeMap<String, String>;
 
 /// Builds the command for the host `node1` from space-separated arguments.
-fn command(engine: &Path, words: &str) -> Command {
+fn command(engine: &Path, arguments: &str) -> Command {
     let etcdctl = Etcdctl::ours(Vec::new());
     let mut command = etcdctl.command(&["service", "containers", "--hostname=node1"]);
-    command.args(words.split_whitespace()).env("DOCKER_HOST", engine);
+    command.args(arguments.split_whitespace()).env("DOCKER_HOST", engine);
     command.env_remove("DOCKER_TLS_VERIFY");
     command
 }

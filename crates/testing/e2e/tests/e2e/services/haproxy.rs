@@ -69,7 +69,7 @@ const INSTANCES: [(&str, u64); 7] = [
 
 struct Request {
     sent: Instant,
-    /// The instance that HAProxy has chosen; or the error, if HAProxy has not answered.
+    /// The instance that HAProxy has chosen; or the error, if HAProxy has not responded.
     server: String,
     is_served: bool,
 }
@@ -88,7 +88,7 @@ impl Drop for Balancer {
 }
 
 #[test]
-fn a_stop_loses_no_request_and_the_dead_get_none_after_the_bound() {
+fn a_graceful_stop_loses_no_request_and_dead_instances_are_removed_in_time() {
     let cluster = Cluster::start_with("service-haproxy", &[Program::Ours; 3], |_, spec| {
         spec.set("heartbeat-interval", "50").set("election-timeout", "500")
     });
@@ -114,7 +114,7 @@ fn a_stop_loses_no_request_and_the_dead_get_none_after_the_bound() {
             scope.spawn(|| load((host, 8000).into(), &requests, &is_over));
         }
         wait_all_serve(&requests);
-        let (deadlines, living) = cause_trouble(&mut site, host, runs);
+        let (deadlines, living) = stop_instances(&mut site, host, runs);
         let enough = requests.lock().len() + 50;
         eventually("requests", TIMEOUT, || (requests.lock().len() > enough).then_some(()));
         is_over.store(true, Ordering::Relaxed);
@@ -146,7 +146,7 @@ fn wait_all_serve(requests: &Mutex<Vec<Request>>) {
 }
 
 /// Returns the time until which each instance may lose requests, and the surviving processes.
-fn cause_trouble(
+fn stop_instances(
     site: &mut Site,
     host: Ipv4Addr,
     runs: [Process; 7],
@@ -202,8 +202,8 @@ fn load(balancer: SocketAddr, requests: &Mutex<Vec<Request>>, is_over: &AtomicBo
     while !is_over.load(Ordering::Relaxed) {
         let sent = Instant::now();
         let (server, is_served) = match e2e::http::get(balancer, "/") {
-            Ok(answer) => {
-                (answer.header("x-server").unwrap_or("none").into(), answer.status == 200)
+            Ok(response) => {
+                (response.header("x-server").unwrap_or("none").into(), response.status == 200)
             }
             Err(error) => (error.to_string(), false),
         };

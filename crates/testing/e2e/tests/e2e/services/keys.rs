@@ -6,13 +6,13 @@ use nix::sys::signal::Signal;
 use super::{Site, wait_for};
 
 #[test]
-fn layouts_lists_and_watches() {
+fn registered_instances_can_be_listed_and_watched() {
     check_keys(&Site::start("service-keys", Program::Ours));
 }
 
 #[cfg(feature = "real")]
 #[test]
-fn layouts_lists_and_watches_against_gos_etcd() {
+fn registered_instances_can_be_listed_and_watched_with_a_go_server() {
     let cluster = e2e::Cluster::start_with("service-keys-go", &[Program::GoEtcd34], |_, spec| {
         spec.set("heartbeat-interval", "20").set("election-timeout", "100")
     });
@@ -59,11 +59,11 @@ web/a
 
     // A refresh sends no value, and must not lose it.
     let v2_key = || e2e::http::get(site.cluster.member(0).client(), "/v2/keys/services/web/a");
-    let first = v2_key().expect("an answer").body;
+    let first = v2_key().expect("a response").body;
     let expiration =
         |body: &str| body.split('"').skip_while(|it| *it != "expiration").nth(2).map(str::to_owned);
     let renewed = e2e::eventually("a refresh", TIMEOUT, || {
-        Some(v2_key().expect("an answer").body)
+        Some(v2_key().expect("a response").body)
             .filter(|body| expiration(body) != expiration(&first))
     });
     assert!(renewed.contains(r#""value":"[fd00::5]:80""#), "{renewed}");
@@ -77,7 +77,7 @@ web/a
 }
 
 #[test]
-fn a_refusal_is_explained_once_and_outlasted() {
+fn a_denied_registration_is_logged_once_and_retried() {
     let cluster =
         e2e::Cluster::with_options("service-auth", &[Program::Ours], &[("bcrypt-cost", "4")]);
     let site = Site::of(cluster);
@@ -106,7 +106,7 @@ fn a_refusal_is_explained_once_and_outlasted() {
 }
 
 #[test]
-fn other_registries_are_written_listed_and_rendered() {
+fn key_layouts_of_other_registries_are_written_listed_and_rendered() {
     let site = Site::start("service-layouts", Program::Ours);
     let flags = "--address 10.0.0.1 --port 80 --id a --check none --meta version=v2 --scheme grpc";
     let layouts = ["go-zero", "kratos", "traefik", "grpc=/g", "registrator"];

@@ -32,7 +32,7 @@ const OUTAGES: [Outage; 4] =
     [Outage::Partition(2379), Outage::Pause, Outage::Kill, Outage::Partition(2380)];
 
 #[test]
-fn no_healthy_instance_leaves_and_a_dead_one_does() {
+fn an_etcd_outage_removes_only_dead_instances() {
     let count = std::env::var("ETCH_DISCOVERY_OUTAGES").map_or(3, |it| it.parse().unwrap());
     isolated(|| {
         run("ip", ["link", "set", "lo", "up"]);
@@ -131,7 +131,7 @@ enum Watch {
 }
 
 #[test]
-fn keys_that_return_between_two_reads_are_kept_only_if_they_expire_again() {
+fn keys_that_reappear_get_a_grace_period_only_if_they_expire_again() {
     std::thread::scope(|scope| {
         for watch in [Watch::Intact, Watch::Broken, Watch::Compacted] {
             for sees_expiry in [false, true] {

@@ -32,7 +32,7 @@ fn start(site: &Site, flags: &str) -> Process {
 }
 
 #[test]
-fn the_entry_goes_before_a_stop_reaches_the_process() {
+fn an_instance_is_deregistered_before_its_process_is_stopped() {
     let site = site();
     for (signal, name) in
         [(Signal::SIGTERM, "TERM"), (Signal::SIGINT, "INT"), (Signal::SIGQUIT, "QUIT")]
@@ -75,7 +75,7 @@ fn sighup_is_passed_on_as_a_reload() {
 }
 
 #[test]
-fn it_ends_as_its_process_does_and_leaves_nothing() {
+fn run_exits_with_the_status_of_its_process_and_cleans_up() {
     let site = site();
     for (command, code, error) in [
         ("true", 0, ""),
@@ -116,7 +116,7 @@ fn after_kill_9_the_process_stops_and_a_successor_takes_the_entry_over() {
 }
 
 #[test]
-fn it_starts_and_stops_while_the_cluster_is_away() {
+fn run_starts_and_stops_while_the_cluster_is_unreachable() {
     let mut site = site();
     site.cluster.member_mut(0).kill9();
     let flags = "--port 80 --check none --drain 0s --command-timeout 200ms --user web:w";
@@ -134,7 +134,7 @@ fn it_starts_and_stops_while_the_cluster_is_away() {
 }
 
 #[test]
-fn an_images_own_stop_signal_is_drained() {
+fn a_custom_stop_signal_also_drains_the_instance() {
     let site = site();
     for (stop, sent) in
         [("WINCH", Signal::SIGWINCH), ("USR1", Signal::SIGUSR1), ("WINCH", Signal::SIGTERM)]
@@ -148,7 +148,7 @@ fn an_images_own_stop_signal_is_drained() {
 }
 
 #[test]
-fn a_second_copy_that_cannot_bind_leaves_the_entry() {
+fn a_duplicate_that_fails_to_start_does_not_deregister_the_original() {
     let site = site();
     let listener = std::net::TcpListener::bind((site.cluster.addresses().claim(), 0)).unwrap();
     let address = listener.local_addr().unwrap();

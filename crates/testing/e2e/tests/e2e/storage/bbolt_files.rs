@@ -3,10 +3,10 @@
 //!
 //! Owns:       the database files that it writes.
 //! Uses:       `writer` (writes random contents from a seed), `rows` (reads the contents with our
-//!             engine) and `damage` (damages files); Go's programs.
+//!             engine) and `corruption` (corrupts files); Go's programs.
 //! Never:      checks fewer than two hundred files.
-//! Invariants: the test fails if Go refuses an undamaged file or reads other contents than our
-//!             engine, and if it accepts a damaged one.
+//! Invariants: the test fails if Go refuses an intact file or reads other contents than our
+//!             engine, and if it accepts a corrupt one.
 //! Source:     internals/disk-formats.md.
 
 mod corruption;
@@ -47,7 +47,7 @@ fn status(path: &Path) -> Finished {
 }
 
 #[test]
-fn sampled_files_pass_the_check_of_bbolt() {
+fn random_databases_pass_the_bbolt_check() {
     let directory = TempDir::new("bbolt");
     let (next, end) = (AtomicU64::new(first_seed()), first_seed() + SAMPLES);
     std::thread::scope(|scope| {
@@ -58,7 +58,7 @@ fn sampled_files_pass_the_check_of_bbolt() {
                     if seed >= end {
                         return;
                     }
-                    judge(seed, directory.path());
+                    check(seed, directory.path());
                 }
             });
         }
@@ -67,7 +67,7 @@ fn sampled_files_pass_the_check_of_bbolt() {
 
 /// Writes the file for a seed. Asserts that Go's `etcdutl` accepts the file and reads the same rows
 /// as our engine.
-fn judge(seed: u64, directory: &Path) {
+fn check(seed: u64, directory: &Path) {
     let sample = writer::write(seed, directory)
         .unwrap_or_else(|error| panic!("seed {seed}: our engine: {error}"));
     let finished = status(&sample.path);
@@ -82,7 +82,7 @@ fn judge(seed: u64, directory: &Path) {
 }
 
 #[test]
-fn a_go_server_on_a_copy_answers_the_same() {
+fn a_go_server_reads_the_same_data_from_our_database() {
     let (directory, addresses) = (TempDir::new("bbolt-served"), Addresses::new());
     for seed in first_seed()..first_seed() + SERVED {
         let sample = writer::write(seed, directory.path())
@@ -148,7 +148,7 @@ fn check_written_on(go: &mut Etcd, client: &Etcdctl) {
 }
 
 #[test]
-fn damaged_files_fail_the_same_check() {
+fn corrupt_databases_fail_the_bbolt_check() {
     let directory = TempDir::new("bbolt-damage");
     for damage in corruption::ALL {
         let (seed, damaged) = corruption::apply(damage, first_seed(), directory.path());

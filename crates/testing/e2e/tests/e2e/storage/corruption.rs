@@ -1,6 +1,6 @@
 //! Tests missing, truncated and changed files in a data directory.
 //!
-//! Invariants: a member either starts with all acknowledged data, or names the damaged file and
+//! Invariants: a member either starts with all acknowledged data, or names the corrupt file and
 //!             exits with code 1.
 
 use std::fs::File;
@@ -19,32 +19,32 @@ const FLIPS: u64 = 15;
 /// The data directory of a killed server. It contains raft snapshots, and log entries after the
 /// last snapshot.
 struct StoppedMember {
-    place: Sandbox,
+    sandbox: Sandbox,
     spec: Spec,
     acknowledged: Acknowledged,
 }
 
 impl StoppedMember {
     fn new(label: &str) -> Self {
-        let place = Sandbox::new(label);
+        let sandbox = Sandbox::new(label);
         let spec =
-            place.single("d").set("snapshot-count", "20").set("snapshot-catchup-entries", "5");
+            sandbox.single("d").set("snapshot-count", "20").set("snapshot-catchup-entries", "5");
         let mut acknowledged = Acknowledged::default();
         let mut etcd = spec.start();
         acknowledged.write_some(etcd.client(), "early", 40);
         etcd.wait_log("saved snapshot", TIMEOUT);
         acknowledged.write_some(etcd.client(), "late", 15);
         etcd.kill9();
-        Self { place, spec, acknowledged }
+        Self { sandbox, spec, acknowledged }
     }
 
     /// Copies the data directory, and returns the copy's path and the settings of a server that
     /// uses it.
     fn copy(&self, label: &str) -> (PathBuf, Spec) {
-        let copy = self.place.directory.join(format!("{label}.etcd"));
+        let copy = self.sandbox.directory.join(format!("{label}.etcd"));
         copy_tree(&self.spec.data_dir(), &copy);
         let spec = self.spec.clone().set("data-dir", copy.to_string_lossy());
-        (copy.join("member"), spec.log_file(self.place.directory.join(format!("{label}.log"))))
+        (copy.join("member"), spec.log_file(self.sandbox.directory.join(format!("{label}.log"))))
     }
 
     /// Starts a server, which must either have all acknowledged data or refuse to start.
@@ -80,7 +80,7 @@ enum Outcome {
 }
 
 #[test]
-fn files_that_are_missing_or_cut_off() {
+fn missing_or_truncated_files_cause_no_silent_data_loss() {
     let stopped = StoppedMember::new("missing");
     let refused = |label: &str, damage: &dyn Fn(&Path), text: &str| {
         let (member, spec) = stopped.copy(label);
@@ -98,7 +98,7 @@ fn files_that_are_missing_or_cut_off() {
 }
 
 #[test]
-fn snapshot_files_that_are_damaged_or_missing() {
+fn corrupt_or_missing_snap_files_cause_no_silent_data_loss() {
     let stopped = StoppedMember::new("snap");
     let (member, spec) = stopped.copy("flipped");
     let newest = newest_snap(&member.join("snap"));
@@ -117,7 +117,7 @@ fn snapshot_files_that_are_damaged_or_missing() {
 }
 
 #[test]
-fn a_byte_of_the_log_that_changed() {
+fn a_flipped_wal_byte_causes_no_silent_data_loss() {
     let stopped = StoppedMember::new("wal-flip");
     let log = only(&stopped.spec.data_dir().join("member/wal"), "wal");
     let records = records(&log);
@@ -138,7 +138,7 @@ fn a_byte_of_the_log_that_changed() {
 }
 
 #[test]
-fn a_byte_of_the_database_that_changed() {
+fn a_flipped_database_byte_causes_no_silent_data_loss() {
     let stopped = StoppedMember::new("db-flip");
     let size = std::fs::metadata(stopped.spec.data_dir().join("member/snap/db")).expect("db").len();
     for step in 0..FLIPS {
@@ -150,11 +150,11 @@ fn a_byte_of_the_database_that_changed() {
 }
 
 #[test]
-fn one_damaged_meta_page_of_two() {
+fn a_corrupt_meta_page_causes_no_silent_data_loss() {
     let stopped = StoppedMember::new("meta");
-    // The database has two meta pages. If the newer one is damaged, the database returns to the
+    // The database has two meta pages. If the newer one is corrupt, the database returns to the
     // state of the previous commit. That may be too old for the newest `.snap` file, and then the
-    // server refuses to start. If the older meta page is damaged, nothing is lost.
+    // server refuses to start. If the older meta page is corrupt, nothing is lost.
     let outcomes = [0, 1].map(|page| {
         let (member, spec) = stopped.copy(&format!("meta-{page}"));
         flip(&member.join("snap/db"), page * 4096 + 40);
@@ -175,9 +175,9 @@ const LARGE_BYTES: usize = 1_400_000;
 const LARGE_COUNT: usize = 94;
 
 #[test]
-fn segments_of_the_log_that_are_missing() {
-    let place = Sandbox::new("segments");
-    let spec = place.single("d").set("unsafe-no-fsync", "true");
+fn missing_wal_segments_are_detected() {
+    let sandbox = Sandbox::new("segments");
+    let spec = sandbox.single("d").set("unsafe-no-fsync", "true");
     let mut etcd = spec.start();
     let mut acknowledged = Acknowledged::default();
     for number in 0..LARGE_COUNT {
@@ -187,14 +187,14 @@ fn segments_of_the_log_that_are_missing() {
         assert!(acknowledged.write(etcd.client(), &format!("3-{}", number % 4), &value));
     }
     assert_eq!(etcd.terminate(), Exit::Signal(15));
-    let stopped = StoppedMember { place, spec, acknowledged };
+    let stopped = StoppedMember { sandbox, spec, acknowledged };
     let segments = files(&stopped.spec.data_dir().join("member/wal"), "wal");
     assert_eq!(segments.len(), 3, "{segments:?}");
     // Without the second segment the log begins after the snapshot, and without the third it ends
     // before the state of the database.
     for missing in [1, 2] {
         let name = segments[missing].file_name().expect("a name");
-        let moved = stopped.place.directory.join("moved.wal");
+        let moved = stopped.sandbox.directory.join("moved.wal");
         std::fs::rename(&segments[missing], &moved).expect("move segment away");
         let (exit, log) = stopped.spec.run_to_end(TIMEOUT);
         assert_no_panic(&log);

@@ -15,9 +15,9 @@ const VALUE_BYTES: usize = 100_000;
 
 #[test]
 fn a_full_disk_stops_the_member_and_loses_nothing() {
-    let place = Sandbox::new("disk-full");
-    let mount = Mount::new(&place.directory.join("small"), SMALL);
-    let spec = place.single("f").set("data-dir", mount.0.join("f.etcd").to_string_lossy());
+    let sandbox = Sandbox::new("disk-full");
+    let mount = Mount::new(&sandbox.directory.join("small"), SMALL);
+    let spec = sandbox.single("f").set("data-dir", mount.0.join("f.etcd").to_string_lossy());
     let mut etcd = spec.start();
     let mut acknowledged = Acknowledged::default();
     let value = "v".repeat(VALUE_BYTES);
@@ -57,11 +57,11 @@ fn a_cluster_continues_when_the_disk_of_one_member_is_full() {
     let mount_point = e2e::TempDir::new("disk-full-one");
     let mount = Mount::new(&mount_point.join("small"), SMALL);
     let small = mount.0.join("m2.etcd");
-    let place = |number, spec: e2e::Spec| match number {
+    let sandbox = |number, spec: e2e::Spec| match number {
         2 => spec.set("data-dir", small.to_string_lossy()),
         _ => spec,
     };
-    let mut cluster = Cluster::start_with("disk-full-one", &[Program::Ours; 3], place);
+    let mut cluster = Cluster::start_with("disk-full-one", &[Program::Ours; 3], sandbox);
     let mut acknowledged = Acknowledged::default();
     let value = "v".repeat(VALUE_BYTES);
     let server = cluster.member(0).client();

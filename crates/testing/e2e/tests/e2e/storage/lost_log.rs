@@ -6,7 +6,7 @@
 //! Source:     docs/internals/simulation.md, "Faults".
 
 #[cfg(feature = "real")]
-mod beside_go;
+mod go_leader;
 #[cfg(feature = "real")]
 mod restored;
 
@@ -17,7 +17,7 @@ use e2e::tempdir::copy_tree;
 use e2e::{Cluster, Program};
 
 const PUTS: i64 = 5;
-const SAYS_IT: &str = "this member has lost log entries that it had acknowledged";
+const LOSS_MESSAGE: &str = "this member has lost log entries that it had acknowledged";
 
 /// Replaces the directory of a stopped member by the copy that was made earlier.
 fn put_back(cluster: &Cluster, number: usize) {
@@ -86,7 +86,7 @@ fn an_idle_leader_sends_a_member_its_lost_entries() {
     cluster.member_mut(old).kill9();
     put_back(&cluster, old);
     cluster.member_mut(old).restart();
-    cluster.member(old).wait_log(SAYS_IT, Duration::from_secs(10));
+    cluster.member(old).wait_log(LOSS_MESSAGE, Duration::from_secs(10));
     cluster.member(old).wait_log("has recovered its lost log entries", Duration::from_secs(10));
     assert_eq!(cluster.leader(), Some(leader), "no election was needed");
     assert_all_there(&cluster);
@@ -109,7 +109,7 @@ fn a_former_leader_does_not_lead_without_its_log() {
 /// Two members have lost log entries that the third member knows to be committed. The third member
 /// must stop and keep these entries. Its log output must say which entries only this member has.
 #[test]
-fn the_last_copy_is_kept_and_reported() {
+fn the_only_member_with_committed_entries_stops_and_keeps_them() {
     let mut cluster = start("lost-last");
     let leader = cluster.wait_leader(START_TIMEOUT);
     for number in 0..PUTS {

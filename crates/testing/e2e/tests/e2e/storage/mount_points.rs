@@ -31,7 +31,7 @@ fn assert_keeps_data(spec: &Spec) {
 }
 
 #[test]
-fn root_can_mount_any_directory_of_a_member() {
+fn any_data_subdirectory_can_be_a_mount_point() {
     let sandbox = Sandbox::new("mounts");
     let tmpfs: fn(&Path) -> Mount = |path| Mount::new(path, "size=300m");
     // Unlike tmpfs, ext4 has a directory `lost+found`, as most disks do.
@@ -61,7 +61,7 @@ fn root_can_mount_any_directory_of_a_member() {
 /// The directory that contains a mount point usually belongs to root, so the server cannot write to
 /// that directory.
 #[test]
-fn root_can_give_mount_points_to_another_user() {
+fn an_unprivileged_server_can_use_mount_points() {
     let sandbox = Sandbox::new("mounts-user");
     let spec = sandbox.single("u");
     let wal = sandbox.directory.join("wal");

@@ -4,7 +4,7 @@ use e2e::etcd::STOP_TIMEOUT;
 use e2e::{Exit, Sandbox, TIMEOUT, eventually, http};
 
 #[test]
-fn the_error_names_the_old_database() {
+fn a_database_older_than_the_raft_snapshot_is_reported() {
     let sandbox = Sandbox::new("old-database");
     let spec = sandbox.single("m");
     let spec = spec.set("snapshot-count", "10");

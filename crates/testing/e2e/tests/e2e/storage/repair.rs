@@ -1,4 +1,4 @@
-//! Tests members that fetch the content of damaged files from their peers.
+//! Tests members that fetch the content of corrupt files from their peers.
 
 use std::io::Read as _;
 use std::path::PathBuf;
@@ -78,7 +78,7 @@ fn a_start_repairs_the_log_and_the_database() {
 
 #[cfg(feature = "real")]
 #[test]
-fn go_members_supply_the_data() {
+fn corrupt_files_are_repaired_from_go_members() {
     repairs_at_the_start("repair-go", Program::GoEtcd351);
 }
 
@@ -93,7 +93,7 @@ fn the_scrub_repairs_a_running_leader() {
 }
 
 #[test]
-fn a_member_that_the_quorum_needs_serves_on() {
+fn a_corrupt_member_keeps_serving_while_the_quorum_needs_it() {
     let (mut cluster, mut acknowledged) = start("repair-waits", Program::Ours);
     cluster.member_mut(1).terminate();
     damage(cluster.member(0), LOG);

@@ -23,9 +23,9 @@ fn text(path: &Path) -> String {
 }
 
 /// Returns a member whose log is on the test's own disk, and all else on the returned mount.
-fn beside_its_log(place: &Sandbox) -> (Spec, Mount) {
-    let spec = place.single("m").set("wal-dir", text(&place.directory.join("wal")));
-    let mount = Mount::new(&place.directory.join("small"), SMALL);
+fn beside_its_log(sandbox: &Sandbox) -> (Spec, Mount) {
+    let spec = sandbox.single("m").set("wal-dir", text(&sandbox.directory.join("wal")));
+    let mount = Mount::new(&sandbox.directory.join("small"), SMALL);
     (spec.set("data-dir", text(&mount.0.join("data"))), mount)
 }
 
@@ -65,7 +65,7 @@ fn assert_found_no_room(done: &Finished) {
 }
 
 #[test]
-fn a_first_start_without_room_can_be_repeated() {
+fn a_first_start_on_a_full_disk_can_be_retried() {
     for (options, cause) in [
         ("ro", READ_ONLY),
         ("size=4k", NO_SPACE),
@@ -74,9 +74,9 @@ fn a_first_start_without_room_can_be_repeated() {
         ("nr_inodes=5", NO_SPACE),
         ("nr_inodes=6", NO_SPACE),
     ] {
-        let place = Sandbox::new("first-start");
-        let mount = Mount::new(&place.directory.join("small"), &format!("{MEDIUM},{options}"));
-        let spec = place.single("m").set("data-dir", text(&mount.0.join("data")));
+        let sandbox = Sandbox::new("first-start");
+        let mount = Mount::new(&sandbox.directory.join("small"), &format!("{MEDIUM},{options}"));
+        let spec = sandbox.single("m").set("data-dir", text(&mount.0.join("data")));
         let (exit, log) = spec.run_to_end(TIMEOUT);
         assert_refused(exit, &log, cause);
         mount.remount(&format!("rw,{LARGE}"));
@@ -85,10 +85,10 @@ fn a_first_start_without_room_can_be_repeated() {
 }
 
 #[test]
-fn a_certificate_that_found_no_room_is_made_again() {
-    let place = Sandbox::new("full-auto-tls");
-    let mount = Mount::new(&place.directory.join("small"), "size=4k");
-    let spec = place.single("m").set("data-dir", text(&mount.0.join("data")));
+fn a_certificate_truncated_by_a_full_disk_is_regenerated() {
+    let sandbox = Sandbox::new("full-auto-tls");
+    let mount = Mount::new(&sandbox.directory.join("small"), "size=4k");
+    let spec = sandbox.single("m").set("data-dir", text(&mount.0.join("data")));
     let plain = spec.setting("listen-client-urls").expect("a URL");
     let both = format!("{plain},{}", plain.replace("http:", "https:").replace("2379", "2381"));
     let spec = spec.set("listen-client-urls", both).set("auto-tls", "true");
@@ -99,9 +99,9 @@ fn a_certificate_that_found_no_room_is_made_again() {
 }
 
 #[test]
-fn no_room_for_a_commit_of_the_database() {
-    let place = Sandbox::new("full-commit");
-    let (spec, mount) = beside_its_log(&place);
+fn a_full_disk_during_a_database_commit_loses_no_data() {
+    let sandbox = Sandbox::new("full-commit");
+    let (spec, mount) = beside_its_log(&sandbox);
     let (mut etcd, mut acknowledged) = started(&spec);
     mount.fill();
     write_until_stop(&mut etcd, &mut acknowledged, 100_000, ["commit database", NO_SPACE]);
@@ -110,9 +110,9 @@ fn no_room_for_a_commit_of_the_database() {
 }
 
 #[test]
-fn no_room_for_a_snap_file() {
-    let place = Sandbox::new("full-snap");
-    let (spec, mount) = beside_its_log(&place);
+fn a_full_disk_while_writing_a_snap_file_loses_no_data() {
+    let sandbox = Sandbox::new("full-snap");
+    let (spec, mount) = beside_its_log(&sandbox);
     let spec = spec.set("snapshot-count", "30");
     let (mut etcd, mut acknowledged) = started(&spec);
     mount.use_up_inodes();
@@ -122,10 +122,10 @@ fn no_room_for_a_snap_file() {
 }
 
 #[test]
-fn no_room_for_the_next_segment_of_the_log() {
-    let place = Sandbox::new("full-log");
-    let mount = Mount::new(&place.directory.join("wal"), "size=72m");
-    let spec = place.single("m").set("wal-dir", text(&mount.0));
+fn a_full_disk_while_creating_a_wal_segment_loses_no_data() {
+    let sandbox = Sandbox::new("full-log");
+    let mount = Mount::new(&sandbox.directory.join("wal"), "size=72m");
+    let spec = sandbox.single("m").set("wal-dir", text(&mount.0));
     let (mut etcd, mut acknowledged) = started(&spec);
     write_until_stop(&mut etcd, &mut acknowledged, 1_000_000, ["write log", NO_SPACE]);
     mount.remount(LARGE);
@@ -135,8 +135,8 @@ fn no_room_for_the_next_segment_of_the_log() {
 /// The defragmentation moves pages within the file, so it helps when the disk is nearly full.
 #[test]
 fn a_defragmentation_needs_no_second_file() {
-    let place = Sandbox::new("full-defrag");
-    let (spec, mount) = beside_its_log(&place);
+    let sandbox = Sandbox::new("full-defrag");
+    let (spec, mount) = beside_its_log(&sandbox);
     let (mut etcd, mut acknowledged) = started(&spec);
     mount.use_up_inodes();
     assert!(etcd.etcdctl().ok(&["defrag"]).contains("Finished"));
@@ -146,16 +146,16 @@ fn a_defragmentation_needs_no_second_file() {
 }
 
 #[test]
-fn no_room_for_the_snapshot_of_the_leader() {
-    let place = Sandbox::new("full-received");
-    let mount = Mount::new(&place.directory.join("small"), SMALL);
+fn a_full_disk_while_receiving_a_snapshot_loses_no_data() {
+    let sandbox = Sandbox::new("full-received");
+    let mount = Mount::new(&sandbox.directory.join("small"), SMALL);
     let mut cluster = Cluster::start_with("full-received", &[Program::Ours; 3], |number, spec| {
         let spec = spec.set("snapshot-count", "10").set("snapshot-catchup-entries", "1");
         if number < 2 {
             return spec;
         }
         spec.set("data-dir", text(&mount.0.join("data")))
-            .set("wal-dir", text(&place.directory.join("wal")))
+            .set("wal-dir", text(&sandbox.directory.join("wal")))
     });
     cluster.member_mut(2).terminate();
     let (server, mut acknowledged) = (cluster.member(0).client(), Acknowledged::default());
@@ -173,12 +173,12 @@ fn no_room_for_the_snapshot_of_the_leader() {
 }
 
 #[test]
-fn a_full_disk_for_messages_stops_nothing() {
-    let place = Sandbox::new("full-messages");
-    let mount = Mount::new(&place.directory.join("small"), SMALL);
+fn a_full_disk_for_log_output_does_not_stop_the_member() {
+    let sandbox = Sandbox::new("full-messages");
+    let mount = Mount::new(&sandbox.directory.join("small"), SMALL);
     mount.fill();
     std::fs::write(mount.0.join("etcd.log"), "").expect("an empty file");
-    let spec = place.single("m").set("log-outputs", text(&mount.0.join("etcd.log")));
+    let spec = sandbox.single("m").set("log-outputs", text(&mount.0.join("etcd.log")));
     let (mut etcd, acknowledged) = started(&spec);
     acknowledged.assert_all_on(etcd.client());
     mount.remount(LARGE);
@@ -188,11 +188,11 @@ fn a_full_disk_for_messages_stops_nothing() {
 }
 
 #[test]
-fn the_tools_leave_no_half_files() {
-    let place = Sandbox::new("full-tools");
-    let (etcd, mut acknowledged) = started(&place.single("m"));
-    let mount = Mount::new(&place.directory.join("small"), "size=8k");
-    let (backup, restored) = (text(&place.directory.join("backup")), text(&mount.0.join("data")));
+fn the_tools_leave_no_partial_files() {
+    let sandbox = Sandbox::new("full-tools");
+    let (etcd, mut acknowledged) = started(&sandbox.single("m"));
+    let mount = Mount::new(&sandbox.directory.join("small"), "size=8k");
+    let (backup, restored) = (text(&sandbox.directory.join("backup")), text(&mount.0.join("data")));
     let assert_fails = |done: Finished| {
         assert_found_no_room(&done);
         let left: Vec<_> = std::fs::read_dir(&mount.0).expect("list").collect();
@@ -209,13 +209,13 @@ fn the_tools_leave_no_half_files() {
     mount.remount("size=400m");
     let _ = restore().success();
     acknowledged.0.retain(|key, _| key.starts_with('3'));
-    assert_recovers(&place.single("restored").set("data-dir", &restored), &mut acknowledged);
+    assert_recovers(&sandbox.single("restored").set("data-dir", &restored), &mut acknowledged);
 }
 
 #[test]
-fn a_defragmentation_by_the_tool_keeps_the_database_if_its_copy_finds_no_room() {
-    let place = Sandbox::new("full-offline");
-    let (spec, mount) = beside_its_log(&place);
+fn offline_defragmentation_on_a_full_disk_keeps_the_database() {
+    let sandbox = Sandbox::new("full-offline");
+    let (spec, mount) = beside_its_log(&sandbox);
     let (mut etcd, mut acknowledged) = started(&spec);
     etcd.terminate();
     mount.fill();
@@ -228,13 +228,13 @@ fn a_defragmentation_by_the_tool_keeps_the_database_if_its_copy_finds_no_room() 
 
 /// After an error of its device, ext4 turns read-only under the processes that use it.
 #[test]
-fn a_disk_that_turns_read_only() {
+fn a_disk_that_turns_read_only_loses_no_data() {
     // A copy of the mount in the namespace of another test would keep it read-only.
     with_own_mounts(|| {
-        let place = Sandbox::new("read-only");
-        let path = place.directory.join("disk");
+        let sandbox = Sandbox::new("read-only");
+        let path = sandbox.directory.join("disk");
         let mount = Mount::ext4(&path);
-        let spec = place.single("m").set("data-dir", text(&path.join("data")));
+        let spec = sandbox.single("m").set("data-dir", text(&path.join("data")));
         let (mut etcd, mut acknowledged) = started(&spec);
         mount.remount("abort");
         write_until_stop(

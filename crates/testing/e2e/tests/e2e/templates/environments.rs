@@ -25,17 +25,17 @@ const AS_ROOT: &[Row] = &[
 ];
 
 #[test]
-fn mounts_owners_and_disks() {
+fn bind_mounts_file_owners_and_disk_errors_are_handled() {
     check(&member(), AS_ROOT);
 }
 
 #[test]
-fn go_34_with_v2() {
+fn rendering_survives_an_outage_of_go_3_4_with_v2() {
     files_stay_and_everything_resumes(Program::GoEtcd34, true);
 }
 
 #[test]
-fn go_351_without_v2() {
+fn rendering_survives_an_outage_of_go_3_5_without_v2() {
     files_stay_and_everything_resumes(Program::GoEtcd351, false);
 }
 

@@ -31,7 +31,7 @@ fn is_running(line: &str) -> bool {
 }
 
 #[test]
-fn checklist_80_a_change_restarts_the_child() {
+fn a_change_restarts_the_child() {
     let cluster = member();
     let host = Host::new(&cluster);
     let mut running = start(&host, "/restart", ":", "-exec-splay 50ms");
@@ -42,7 +42,7 @@ fn checklist_80_a_change_restarts_the_child() {
 }
 
 #[test]
-fn checklist_80_a_change_signals_the_child_and_other_signals_pass() {
+fn a_change_signals_the_child_and_other_signals_are_forwarded() {
     let cluster = member();
     let host = Host::new(&cluster);
     let traps = r#"for s in HUP USR1; do trap "echo $s >> log" $s; done; trap "exit 9" USR2"#;
@@ -55,7 +55,7 @@ fn checklist_80_a_change_signals_the_child_and_other_signals_pass() {
 }
 
 #[test]
-fn checklist_81_a_child_that_ignores_the_signal_is_killed() {
+fn a_child_that_ignores_the_signal_is_killed() {
     let cluster = member();
     let (host, began) = (Host::new(&cluster), Instant::now());
     let running = start(&host, "/deaf", r#"trap "" INT"#, "-exec-kill-timeout 400ms");
@@ -76,7 +76,7 @@ fn the_child_is_stopped_if_etcdctl_is_killed() {
 }
 
 #[test]
-fn checklist_82_the_exit_code_is_that_of_the_child() {
+fn etcdctl_exits_with_the_code_of_the_child() {
     #[rustfmt::skip]
     check(&member(), &[
         ("82", "echo x > t; etcdctl template -template t:a -exec 'cat a; exit 7'; echo $?", "x|7", ""),

@@ -79,7 +79,7 @@ const COMMAND_LINES: &[Row] = &[
 ];
 
 #[rustfmt::skip]
-const TROUBLE: &[Row] = &[
+const FAILURES: &[Row] = &[
     ("directory", r#"mkdir out/a; resource a x; once"#, "exit 1", "Cannot write out/a: it is a directory"),
     ("no directory", r#"resource a x 'dest = "no/a"'; once"#, "exit 1", "there is no directory "),
     ("pipe", r#"mkfifo out/a; resource a x; once"#, "exit 1", "it is not a regular file"),
@@ -113,22 +113,22 @@ const TROUBLE: &[Row] = &[
 ];
 
 #[test]
-fn the_checklist() {
+fn confd_resources_and_templates_are_rendered() {
     check(&member(), CHECKLIST);
 }
 
 #[test]
-fn command_lines_and_backends() {
+fn flags_and_backends_are_accepted_or_rejected() {
     check(&member(), COMMAND_LINES);
 }
 
 #[test]
-fn trouble_with_files_and_commands() {
-    check(&member(), TROUBLE);
+fn unusual_files_and_failing_commands_are_handled() {
+    check(&member(), FAILURES);
 }
 
 #[test]
-fn a_user_needs_the_right_to_one_spelling_of_a_key() {
+fn a_permitted_key_is_readable_with_or_without_a_leading_slash() {
     let script = r#"put /app/name shop
         { etcdctl user add root:r; etcdctl user grant-role root root; etcdctl user add u:p; etcdctl role add r
           etcdctl role grant-permission r read /app/ --prefix; etcdctl user grant-role u r; etcdctl auth enable; } >&2

@@ -69,12 +69,12 @@ pub(super) fn files_stay_and_everything_resumes(program: Program, has_v2: bool) 
 }
 
 #[test]
-fn files_stay_and_everything_resumes_on_etch() {
+fn files_are_kept_during_an_outage_and_rendering_resumes() {
     files_stay_and_everything_resumes(Program::Ours, true);
 }
 
 #[test]
-fn a_user_with_few_rights_and_a_token_that_is_lost() {
+fn a_restricted_user_keeps_rendering_after_losing_its_token() {
     let mut cluster = Cluster::start_with("templates", &[Program::Ours], |_, spec| {
         spec.set("bcrypt-cost", "4").unset("enable-v2")
     });
@@ -104,7 +104,7 @@ fn a_user_with_few_rights_and_a_token_that_is_lost() {
 }
 
 #[test]
-fn certificates_from_the_settings_of_confd_or_of_etcdctl() {
+fn tls_can_be_configured_with_confd_or_etcdctl_settings() {
     let directory = TempDir::new("templates");
     let authority = Authority::new(directory.path(), "ca");
     let client = authority.client("client");
@@ -133,7 +133,7 @@ fn certificates_from_the_settings_of_confd_or_of_etcdctl() {
 }
 
 #[test]
-fn neither_store_hides_the_other() {
+fn v2_and_v3_keys_do_not_hide_each_other() {
     let script = r#"resource a '{{getvs "/mixed/*/*"}}' 'keys = "/mixed"'
         put /mixed/web/a v3; put /mixed/both/a lost; set2 /mixed/both/a won; set2 /mixed/db/a v2; once; cat out/a"#;
     check(&member(), &[("mixed", script, "exit 0|[v2 v3 won]", "")]);

@@ -22,7 +22,7 @@ fn put_all(cluster: &Cluster, pairs: impl IntoIterator<Item = (String, String)>)
 }
 
 #[test]
-fn checklist_34_resources_and_templates_are_read_again() {
+fn changed_resources_and_templates_are_reloaded() {
     let cluster = member();
     for mode in ["-interval 1", "-watch"] {
         let host = Host::new(&cluster);
@@ -50,7 +50,7 @@ fn keys_are_read_at_each_interval() {
 }
 
 #[test]
-fn checklist_35_36_37_78_changes_are_merged_and_reloaded_once() {
+fn a_burst_of_changes_causes_one_reload() {
     let cluster = member();
     let host = Host::new(&cluster);
     host.sh(r#"for n in a b; do
@@ -67,7 +67,7 @@ fn checklist_35_36_37_78_changes_are_merged_and_reloaded_once() {
 }
 
 #[test]
-fn checklist_79_steady_changes_are_written_after_the_longer_wait() {
+fn continuous_changes_are_written_after_the_maximum_wait() {
     let cluster = member();
     let host = Host::new(&cluster);
     host.sh(r#"printf '{{keyOrDefault "/steady" "none"}}' > t"#);
@@ -87,7 +87,7 @@ fn checklist_79_steady_changes_are_written_after_the_longer_wait() {
 }
 
 #[test]
-fn failures_are_repeated_and_what_hangs_holds_nothing_back() {
+fn failures_are_retried_and_a_hanging_command_blocks_no_other_template() {
     let cluster = member();
     let host = Host::new(&cluster);
     host.sh(r#"resource a x 'check_cmd = "sleep 100"'

@@ -8,7 +8,7 @@ use e2e::http;
 use tls::{Alpn, ClientSettings};
 use tokio::io::AsyncReadExt;
 
-use super::Place;
+use super::TlsSandbox;
 
 /// Returns the first message of a client.
 fn client_hello() -> Vec<u8> {
@@ -32,11 +32,11 @@ fn say(mut stream: TcpStream, bytes: &[u8]) {
 }
 
 #[test]
-fn hanging_up_is_no_failure_and_failures_warn_at_a_bounded_rate() {
+fn disconnects_are_not_logged_and_failure_warnings_are_rate_limited() {
     const FAILURES: usize = 50;
-    let place = Place::new("tls-quiet");
-    let server = place.server(&place.identity()).set("log-level", "debug").start();
-    let (connect, hello) = (|| http::connect(place.secure()).expect("connect"), client_hello());
+    let sandbox = TlsSandbox::new("tls-quiet");
+    let server = sandbox.server(&sandbox.identity()).set("log-level", "debug").start();
+    let (connect, hello) = (|| http::connect(sandbox.secure()).expect("connect"), client_hello());
     for sent in [&[][..], &hello[..20], &hello] {
         say(connect(), sent);
     }

@@ -96,7 +96,7 @@ fn an_orderly_stop_of_the_leader_logs_no_warning_but_a_crash_does() {
 }
 
 #[test]
-fn members_with_bad_certificates_are_refused() {
+fn members_with_invalid_certificates_are_refused() {
     let (mut cluster, authority, directory) = start("peer-tls-bad", &[Program::Ours; 3]);
     let (spec, foreign) = (cluster.specs()[2].clone(), Authority::new(directory.path(), "foreign"));
     let hosts = [host(&spec), SOURCE];
@@ -158,7 +158,7 @@ fn a_member_with_a_revoked_certificate_is_refused() {
 }
 
 #[test]
-fn the_authority_is_exchanged_while_members_run() {
+fn the_ca_is_rotated_without_a_restart() {
     let (mut cluster, old, directory) = start("peer-tls-renewed", &[Program::Ours; 2]);
     std::fs::write(&old.ca, &old.pem[..100]).expect("write");
     let first = cluster.member(0);

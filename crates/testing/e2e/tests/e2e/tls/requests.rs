@@ -8,12 +8,12 @@ use e2e::h2::{
 };
 use tls::Alpn;
 
-use super::{Place, proxy};
+use super::{TlsSandbox, proxy};
 use crate::protocols::raw_http::targets::REQUESTS;
 
 /// Sends all requests with unescaped targets on one connection.
 #[track_caller]
-fn tell(entry: SocketAddr) {
+fn check_requests(entry: SocketAddr) {
     let mut connection = h2::open(entry).expect("connect");
     let mut stream = 1;
     for (line, _, part) in REQUESTS {
@@ -56,13 +56,13 @@ fn tell(entry: SocketAddr) {
 
 #[test]
 fn unescaped_characters_are_accepted_over_http2() {
-    let place = Place::new("tls-raw");
-    let member = place.server(&place.identity()).start();
-    tell(place.tunnel(place.secure(), None, Alpn::Http2).entry);
+    let sandbox = TlsSandbox::new("tls-raw");
+    let member = sandbox.server(&sandbox.identity()).start();
+    check_requests(sandbox.tunnel(sandbox.secure(), None, Alpn::Http2).entry);
     drop(member);
-    let place = Place::new("tls-raw-proxy");
-    let member = place.server(&place.identity()).start();
-    let proxy = proxy::start(&place, &member);
-    let client = place.authority.client("someone");
-    tell(place.tunnel(proxy.client(), Some(&client), Alpn::Http2).entry);
+    let sandbox = TlsSandbox::new("tls-raw-proxy");
+    let member = sandbox.server(&sandbox.identity()).start();
+    let proxy = proxy::start(&sandbox, &member);
+    let client = sandbox.authority.client("someone");
+    check_requests(sandbox.tunnel(proxy.client(), Some(&client), Alpn::Http2).entry);
 }

@@ -9,12 +9,12 @@ use tls::Alpn;
 use tokio_tungstenite::tungstenite;
 
 use super::tunnel::Tunnel;
-use super::{HANDSHAKE_TIMEOUT, Place, SECURE_PORT};
+use super::{HANDSHAKE_TIMEOUT, SECURE_PORT, TlsSandbox};
 
 const LEAKED: u8 = 7;
 const VALID: u8 = 8;
 
-impl Place {
+impl TlsSandbox {
     fn numbered(&self, name: &str, serial: u8) -> Identity {
         self.authority.issue(name, &[], |it| {
             it.serial_number = Some(vec![serial].into());
@@ -50,9 +50,9 @@ fn responds(connection: &mut TcpStream) -> bool {
 
 #[test]
 fn every_port_closes_only_the_revoked_connections() {
-    let place = Place::new("tls-revoked");
-    let host = place.host;
-    let _server = place
+    let sandbox = TlsSandbox::new("tls-revoked");
+    let host = sandbox.host;
+    let _server = sandbox
         .server_with_crl()
         .set("listen-peer-urls", format!("http://{host}:2380,https://{host}:2381"))
         .set("listen-metrics-urls", format!("https://{host}:2382"))
@@ -68,11 +68,11 @@ fn every_port_closes_only_the_revoked_connections() {
         "--proxy=on --initial-cluster=a=http://{host}:2380 --listen-client-urls=https://{host}:2385"
     );
     let _proxies = [("v3", v3), ("v2", v2)]
-        .map(|(name, it)| place.spawn(name, Program::Ours, &format!("{it} {files}")));
-    let clients = [place.numbered("leaked", LEAKED), place.numbered("valid", VALID)];
+        .map(|(name, it)| sandbox.spawn(name, Program::Ours, &format!("{it} {files}")));
+    let clients = [sandbox.numbered("leaked", LEAKED), sandbox.numbered("valid", VALID)];
     let [leaked, valid] = clients.map(|client| {
         [SECURE_PORT, 2381, 2382, 2383, 2384, 2385].map(|port| {
-            let tunnel = place.tunnel((host, port).into(), Some(&client), Alpn::Http1);
+            let tunnel = sandbox.tunnel((host, port).into(), Some(&client), Alpn::Http1);
             eventually(&format!("port {port}"), START_TIMEOUT, || {
                 http::get(tunnel.entry, "/version").ok()
             });
@@ -84,7 +84,7 @@ fn every_port_closes_only_the_revoked_connections() {
         tungstenite::client("ws://localhost/v3/watch", connect(&leaked[0])).expect("a WebSocket");
     let [mut closed, mut kept] = [&leaked, &valid].map(|it| it.each_ref().map(connect));
     assert_eq!(closed.each_mut().map(responds), [true; 6]);
-    place.revoke(LEAKED);
+    sandbox.revoke(LEAKED);
     eventually("the revoked connections to close", HANDSHAKE_TIMEOUT, || {
         let open = closed.each_mut().map(responds);
         assert_eq!(kept.each_mut().map(responds), [true; 6]);
@@ -96,53 +96,53 @@ fn every_port_closes_only_the_revoked_connections() {
 
 #[test]
 fn long_running_clients_reconnect_with_their_renewed_certificate() {
-    let place = Place::new("tls-renewed-clients");
-    let host = place.host;
-    let server = place.server_with_crl().start();
-    let identity = place.numbered("app", LEAKED);
-    let member = format!("--endpoints=https://{}", place.secure());
+    let sandbox = TlsSandbox::new("tls-renewed-clients");
+    let host = sandbox.host;
+    let server = sandbox.server_with_crl().start();
+    let identity = sandbox.numbered("app", LEAKED);
+    let member = format!("--endpoints=https://{}", sandbox.secure());
     let v3 = format!("{member} --cacert=ca.ca.pem --cert=app.pem --key=app.key");
     let proxy = format!("grpc-proxy start {v3} --listen-addr={host}:2384");
-    let proxy = place.spawn("proxy", Program::Ours, &proxy);
+    let proxy = sandbox.spawn("proxy", Program::Ours, &proxy);
     let watches =
         [("v3", format!("{v3} watch k")), ("proxied", format!("--endpoints={host}:2384 watch k"))]
-            .map(|(name, arguments)| (name, place.spawn(name, Program::OurEtcdctl, &arguments)));
-    let caller = server.connect();
+            .map(|(name, arguments)| (name, sandbox.spawn(name, Program::OurEtcdctl, &arguments)));
+    let client = server.connect();
     let assert_seen = |value: &str| {
         for (name, watch) in &watches {
             eventually(&format!("{value} in {name}"), HANDSHAKE_TIMEOUT, || {
-                caller.ok("kv/put", format!(r#"{{"key":`k`,"value":`{value}`}}"#));
+                client.ok("kv/put", format!(r#"{{"key":`k`,"value":`{value}`}}"#));
                 watch.log().contains(value).then_some(())
             });
         }
     };
     assert_seen("value-1");
-    identity.replace_with(&place.numbered("renewed", VALID));
-    place.revoke(LEAKED);
+    identity.replace_with(&sandbox.numbered("renewed", VALID));
+    sandbox.revoke(LEAKED);
     server.wait_log("closing connection with a revoked certificate", HANDSHAKE_TIMEOUT);
     assert_seen("value-2");
 
     // With a common name, all clients of the proxy would act as that user.
-    identity.replace_with(&place.authority.client("root"));
-    place.revoke(VALID);
+    identity.replace_with(&sandbox.authority.client("root"));
+    sandbox.revoke(VALID);
     proxy.wait_log("non empty Common Name (root)");
 }
 
 #[test]
 fn a_connector_uses_the_latest_valid_files() {
-    let place = Place::new("tls-connector");
-    let _server = place.server_with_crl().start();
-    let identity = place.numbered("app", LEAKED);
-    let tunnel = place.tunnel(place.secure(), Some(&identity), Alpn::Http1);
+    let sandbox = TlsSandbox::new("tls-connector");
+    let _server = sandbox.server_with_crl().start();
+    let identity = sandbox.numbered("app", LEAKED);
+    let tunnel = sandbox.tunnel(sandbox.secure(), Some(&identity), Alpn::Http1);
     let works = || http::get(tunnel.entry, "/version").is_ok();
-    let renewed = place.numbered("renewed", VALID);
+    let renewed = sandbox.numbered("renewed", VALID);
     let pem = std::fs::read(&renewed.cert).expect("read");
     // Even the complete certificate does not match the old key.
     for length in [0, pem.len() / 2, pem.len()] {
         std::fs::write(&identity.cert, &pem[..length]).expect("write");
         assert!(works(), "{length}");
     }
-    place.revoke(LEAKED);
+    sandbox.revoke(LEAKED);
     assert!(!works());
     identity.replace_with(&renewed);
     assert!(works());

@@ -22,7 +22,7 @@ fn listed(etcd: &Etcd) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn every_byte_is_part_of_a_key_and_a_value() {
+fn keys_and_values_may_contain_any_byte() {
     let sandbox = Sandbox::new("v2-odd");
     let mut etcd = sandbox.single("m").start();
     let server = etcd.client();
@@ -34,7 +34,7 @@ fn every_byte_is_part_of_a_key_and_a_value() {
         let (key, value) = (format!("/odd/k{}k", text(byte)), format!("v{}v", text(byte)));
         let is_new = expected.insert(key.clone(), value.clone()).is_none();
         let set = http::form(server, "PUT", &path(byte), &format!("value=v%{byte:02X}v"));
-        let set = set.expect("an answer");
+        let set = set.expect("a response");
         assert_eq!(set.status, if is_new { 201 } else { 200 }, "{byte:#x}: {set:?}");
         let node = &serde_json::from_str::<Value>(&set.body).expect("JSON")["node"];
         assert_eq!((&node["key"], &node["value"]), (&key.into(), &value.clone().into()));
@@ -47,7 +47,7 @@ fn every_byte_is_part_of_a_key_and_a_value() {
     etcd.kill_and_restart();
     assert_eq!(listed(&etcd), expected);
     for byte in bytes().filter(|byte| *byte <= 0x80) {
-        let gone = http::request(server, "DELETE", &path(byte), &[], "").expect("an answer");
+        let gone = http::request(server, "DELETE", &path(byte), &[], "").expect("a response");
         assert_eq!(gone.status, 200, "{byte:#x}: {gone:?}");
     }
     assert_eq!(listed(&etcd), BTreeMap::new());

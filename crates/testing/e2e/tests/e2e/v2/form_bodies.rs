@@ -38,8 +38,8 @@ fn begin(server: SocketAddr, key: &str, length: usize) -> io::Result<TcpStream> 
 
 #[test]
 fn forms_beyond_ten_mebibytes_are_refused() {
-    let place = Sandbox::new("v2-large");
-    let etcd = place.single("v").start();
+    let sandbox = Sandbox::new("v2-large");
+    let etcd = sandbox.single("v").start();
     let server = etcd.client();
     let before = etcd.resident_bytes();
     let body = format!("value={}", "v".repeat(FORM_MAX_BYTES + 1 - "value=".len()));
@@ -70,8 +70,8 @@ fn forms_beyond_ten_mebibytes_are_refused() {
 
 #[test]
 fn forms_with_malformed_escapes_have_specific_errors() {
-    let place = Sandbox::new("v2-escapes");
-    let etcd = place.single("v").start();
+    let sandbox = Sandbox::new("v2-escapes");
+    let etcd = sandbox.single("v").start();
     let server = etcd.client();
     let cases = [
         ("value=%zz", "invalid URL escape \\\"%zz\\\""),
@@ -93,9 +93,9 @@ fn forms_with_malformed_escapes_have_specific_errors() {
 }
 
 #[test]
-fn slow_bodies_are_accepted_and_delay_nobody() {
-    let place = Sandbox::new("v2-slow");
-    let etcd = place.single("v").start();
+fn slow_bodies_are_accepted_and_do_not_delay_other_clients() {
+    let sandbox = Sandbox::new("v2-slow");
+    let etcd = sandbox.single("v").start();
     let server = etcd.client();
     let length = "value=".len() + PIECES;
     let mut slow: Vec<TcpStream> = (0..SLOW)
@@ -125,15 +125,15 @@ fn slow_bodies_are_accepted_and_delay_nobody() {
 
 /// Closes the sending side of the connection directly after a request. Returns the status of the
 /// response.
-fn last_answer(stream: &mut TcpStream) -> u16 {
+fn last_status(stream: &mut TcpStream) -> u16 {
     stream.shutdown(Shutdown::Write).expect("half-close");
-    http::read_response(stream).expect("an answer").status
+    http::read_response(stream).expect("a response").status
 }
 
 #[test]
 fn half_closed_connections_execute_only_complete_requests_and_keep_no_watcher() {
-    let place = Sandbox::new("v2-half");
-    let mut etcd = place.single("v").start();
+    let sandbox = Sandbox::new("v2-half");
+    let mut etcd = sandbox.single("v").start();
     let server = etcd.client();
     // The server must not execute an incomplete request, and must close its connection.
     for number in 0..SLOW {
@@ -151,7 +151,7 @@ fn half_closed_connections_execute_only_complete_requests_and_keep_no_watcher() 
         let key = format!("whole/{number}");
         let mut stream = begin(server, &key, "value=whole".len()).expect("connect");
         stream.write_all(b"value=whole").expect("send");
-        assert_eq!(last_answer(&mut stream), 201, "{key}");
+        assert_eq!(last_status(&mut stream), 201, "{key}");
         for path in [
             &*format!("/v2/keys/{key}"),
             &format!("/v2/keys/{key}?quorum=true"),
@@ -161,7 +161,7 @@ fn half_closed_connections_execute_only_complete_requests_and_keep_no_watcher() 
             let mut stream = http::connect(server).expect("connect");
             let head = format!("GET {path} HTTP/1.1\r\nHost: {server}\r\n\r\n");
             stream.write_all(head.as_bytes()).expect("send");
-            assert_eq!(last_answer(&mut stream), 200, "{path}");
+            assert_eq!(last_status(&mut stream), 200, "{path}");
         }
     }
     // If the client of a long-poll has closed its sending side, the response must still end, with

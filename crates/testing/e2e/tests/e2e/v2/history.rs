@@ -56,27 +56,27 @@ struct Follower<'a> {
     servers: &'a [SocketAddr],
     member: usize,
     connection: Option<HttpConnection>,
-    told: Vec<u64>,
+    received: Vec<u64>,
     /// When this client received its last event.
     last_event: Instant,
 }
 
 impl<'a> Follower<'a> {
     fn new(servers: &'a [SocketAddr], member: usize) -> Self {
-        Self { servers, member, connection: None, told: Vec::new(), last_event: Instant::now() }
+        Self { servers, member, connection: None, received: Vec::new(), last_event: Instant::now() }
     }
 
     /// Processes an event, which must be the next change of the key that this client follows.
     #[track_caller]
     fn take(&mut self, event: &str) {
         let (index, previous) = link(event);
-        assert_eq!(previous, self.told.last().copied().unwrap_or(0), "missed before {event}");
-        self.told.push(index);
+        assert_eq!(previous, self.received.last().copied().unwrap_or(0), "missed before {event}");
+        self.received.push(index);
         self.last_event = Instant::now();
     }
 
     fn next_index(&self) -> u64 {
-        self.told.last().map_or(1, |last| last + 1)
+        self.received.last().map_or(1, |last| last + 1)
     }
 
     /// Waits for the next event with a long-poll. If the member fails, uses another member.
@@ -85,7 +85,7 @@ impl<'a> Follower<'a> {
             assert!(
                 self.last_event.elapsed() < CLIENT_TIME,
                 "nothing behind {:?}",
-                self.told.last()
+                self.received.last()
             );
             let target = format!("n?wait=true&waitIndex={}", self.next_index());
             let reply = self
@@ -111,7 +111,7 @@ impl<'a> Follower<'a> {
     /// arrived on streams.
     fn stream(&mut self, is_over: impl Fn(&[u64]) -> bool) -> usize {
         let mut streamed = 0;
-        while !is_over(&self.told) {
+        while !is_over(&self.received) {
             let Ok(mut stream) = Poll::open(self.server(), "/n?wait=true&stream=true") else {
                 self.member += 1;
                 continue;
@@ -127,12 +127,12 @@ impl<'a> Follower<'a> {
                 event = self.poll();
             }
             let mut is_live = false;
-            while !is_over(&self.told)
+            while !is_over(&self.received)
                 && let Ok(Some(event)) = stream.next()
             {
                 // A stream starts at its member's index, so it may repeat events seen through
                 // another member.
-                if self.told.binary_search(&modified_index(&event)).is_err() || is_live {
+                if self.received.binary_search(&modified_index(&event)).is_err() || is_live {
                     self.take(&event);
                     (streamed, is_live) = (streamed + 1, true);
                 }
@@ -150,20 +150,20 @@ fn watchers_miss_nothing_during_restarts() {
     cluster.wait_leader(TIMEOUT);
     let servers: Vec<SocketAddr> = cluster.members().iter().map(Etcd::client).collect();
     let (last, is_written) = (std::sync::atomic::AtomicU64::new(u64::MAX), AtomicBool::new(false));
-    let is_over = |told: &[u64]| told.last() >= Some(&last.load(Ordering::SeqCst));
+    let is_over = |received: &[u64]| received.last() >= Some(&last.load(Ordering::SeqCst));
     std::thread::scope(|scope| {
         let polling = scope.spawn(|| {
             let mut follower = Follower::new(&servers, 0);
-            while !is_over(&follower.told) {
+            while !is_over(&follower.received) {
                 let event = follower.poll();
                 follower.take(&event);
             }
-            follower.told
+            follower.received
         });
         let streaming = scope.spawn(|| {
             let mut follower = Follower::new(&servers, 1);
             let streamed = follower.stream(is_over);
-            (follower.told, streamed)
+            (follower.received, streamed)
         });
         let writing = scope.spawn(|| {
             std::thread::scope(|scope| {
@@ -196,12 +196,12 @@ fn watchers_miss_nothing_during_restarts() {
             try_put(servers[0], "n", "value=over");
             (polling.is_finished() && streaming.is_finished()).then_some(())
         });
-        let told = polling.join().expect("the polling client");
+        let received = polling.join().expect("the polling client");
         let (streamed, by_stream) = streaming.join().expect("the streaming client");
-        eprintln!("{} events, {by_stream} of them over streams", told.len());
-        let common = told.len().min(streamed.len());
+        eprintln!("{} events, {by_stream} of them over streams", received.len());
+        let common = received.len().min(streamed.len());
         assert!(common as u64 >= EVENTS && by_stream > common / 4, "{common}");
-        assert_eq!(told[..common], streamed[..common]);
+        assert_eq!(received[..common], streamed[..common]);
     });
 }
 

@@ -10,7 +10,7 @@ use super::poll::Poll;
 const CHILDREN: u64 = 10_000;
 
 #[test]
-fn ten_thousand_children_in_one_directory() {
+fn ten_thousand_children_are_listed_persisted_and_deleted() {
     let mut cluster = Cluster::start("v2-children", Program::Ours, 1);
     let before = index_of(cluster.member(0).client());
     write_many(cluster.member(0).client(), 0..CHILDREN, |key| format!("many/{key:05}?value={key}"));

@@ -98,12 +98,12 @@ fn between_running(source: Program, target: Option<Program>) {
 }
 
 #[test]
-fn a_running_cluster_gets_its_own_keys() {
+fn keys_are_migrated_within_a_running_cluster() {
     between_running(Program::Ours, None);
 }
 
 #[test]
-fn a_part_of_the_tree_ends_with_what_is_above_it() {
+fn a_migrated_subtree_inherits_the_ttl_of_its_parent() {
     let sandbox = Sandbox::new("v2-to-v3");
     let etcd = sandbox.member_with_v2(Program::Ours, "part").start();
     write_v2(etcd.client());
@@ -143,20 +143,20 @@ fn out_of_directory(source: Program, target: Program) {
 }
 
 #[test]
-fn a_stopped_member_gets_its_own_keys() {
+fn keys_are_migrated_from_a_data_directory() {
     out_of_directory(Program::Ours, Program::Ours);
 }
 
 #[cfg(feature = "real")]
 #[test]
-fn from_go_34_to_ours_and_to_go_351() {
+fn keys_are_migrated_from_a_running_go_server() {
     between_running(Program::GoEtcd34, Some(Program::Ours));
     between_running(Program::Ours, Some(Program::GoEtcd351));
 }
 
 #[cfg(feature = "real")]
 #[test]
-fn directories_of_go() {
+fn keys_are_migrated_from_a_go_data_directory() {
     out_of_directory(Program::GoEtcd34, Program::GoEtcd351);
     out_of_directory(Program::GoEtcd351, Program::Ours);
 }

@@ -22,7 +22,7 @@ fn watch(proxy: SocketAddr) -> TcpStream {
 }
 
 #[test]
-fn a_thousand_watches_and_the_end_of_the_members() {
+fn the_proxy_serves_a_thousand_watches_and_survives_member_failures() {
     let mut cluster = Cluster::start("proxied", Program::Ours, 3);
     let settings = [("proxy-failure-wait", "60000"), ("proxy-refresh-interval", "60000")];
     let proxy = cluster.describe_v2_proxy().set_all(&settings).start();
@@ -31,11 +31,12 @@ fn a_thousand_watches_and_the_end_of_the_members() {
         // When the headers of the response arrive, the member behind the proxy has registered the
         // watch.
         let mut begin = [0; 15];
-        stream.read_exact(&mut begin).expect("the head of an answer");
+        stream.read_exact(&mut begin).expect("the head of a response");
         assert_eq!(&begin, b"HTTP/1.1 200 OK");
     }
-    let told = http::form(proxy.client(), "PUT", "/v2/keys/news", "value=here").expect("an answer");
-    assert_eq!(told.status, 201);
+    let received =
+        http::form(proxy.client(), "PUT", "/v2/keys/news", "value=here").expect("a response");
+    assert_eq!(received.status, 201);
     for stream in &mut watches {
         let mut rest = String::new();
         stream.read_to_string(&mut rest).expect("the rest of the answer");
@@ -51,28 +52,28 @@ fn a_thousand_watches_and_the_end_of_the_members() {
             assert!((0..50).any(write), "the others take over");
             written.assert_all_on(proxy.client());
         }
-        let read = http::get(proxy.client(), "/v2/keys/news").expect("an answer");
+        let read = http::get(proxy.client(), "/v2/keys/news").expect("a response");
         assert_eq!(read.status, 200, "{}", read.body);
     }
     cluster.member_mut(2).kill9();
-    let unable = http::get(proxy.client(), "/v2/keys/news").expect("an answer");
+    let unable = http::get(proxy.client(), "/v2/keys/news").expect("a response");
     assert_eq!(unable.status, 502, "{}", unable.body);
-    let none = http::get(proxy.client(), "/v2/keys/news").expect("an answer");
+    let none = http::get(proxy.client(), "/v2/keys/news").expect("a response");
     assert_eq!(none.status, 503, "{}", none.body);
     assert_no_panic(&proxy.log());
 }
 
 #[test]
-fn a_frozen_member_is_skipped_if_reads_have_a_time_out() {
+fn a_frozen_member_is_skipped_if_reads_have_a_timeout() {
     let mut cluster = Cluster::start("frozen", Program::Ours, 3);
     let settings = [("proxy-read-timeout", "200"), ("proxy-failure-wait", "60000")];
     let proxy = cluster.describe_v2_proxy().set_all(&settings).start();
     let follower = (cluster.wait_leader(TIMEOUT) + 1) % 3;
     cluster.member_mut(follower).signal(Signal::SIGSTOP);
     let is_left_out = until(TIMEOUT, || {
-        let read = http::get(proxy.client(), "/v2/keys").expect("an answer");
+        let read = http::get(proxy.client(), "/v2/keys").expect("a response");
         assert_eq!(read.status, 200, "{}", read.body);
-        let listed = http::get(proxy.client(), "/v2/config/local/proxy").expect("an answer").body;
+        let listed = http::get(proxy.client(), "/v2/config/local/proxy").expect("a response").body;
         // The response lists the members in the order in which the proxy tries them. If the
         // suspended member is not the first one, the proxy may never send a request to it.
         let is_first = listed.contains(&format!("[\"{}", cluster.endpoints()[follower]));

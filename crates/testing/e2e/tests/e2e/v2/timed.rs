@@ -41,19 +41,21 @@ fn many_keys_expire_exactly_once_during_other_writes() {
     let mut writes = 0;
     let mut slowest = Duration::ZERO;
     let reading = std::thread::spawn(move || {
-        let mut told = Vec::new();
-        while (told.len() as u64) < keys {
+        let mut received = Vec::new();
+        while (received.len() as u64) < keys {
             match stream.next() {
                 // If writing the keys took less time than planned, this read may time out before
                 // the first key expires. The read is then repeated.
                 Err(error)
-                    if told.is_empty()
+                    if received.is_empty()
                         && error.kind() == ErrorKind::WouldBlock
                         && Instant::now() < deadline + TIMEOUT => {}
-                event => told.push(event.expect("a stream that is read stays").expect("no end")),
+                event => {
+                    received.push(event.expect("a stream that is read stays").expect("no end"))
+                }
             }
         }
-        (told, Instant::now())
+        (received, Instant::now())
     });
     let is_empty = || {
         let reply = http::get(server, "/v2/keys/storm").expect("the directory");
@@ -67,15 +69,15 @@ fn many_keys_expire_exactly_once_during_other_writes() {
         writes += 1;
         first = first.or((index > before + writes).then_some(began));
     }
-    let (told, ended) = reading.join().expect("a reader");
+    let (received, ended) = reading.join().expect("a reader");
     assert!(is_empty());
     let took = first.map(|first| ended.duration_since(first)).unwrap_or_default();
     eprintln!("{keys} keys went in {took:.1?}, {writes} writes beside them took up to {slowest:?}");
-    assert!(told.iter().all(|event| event.starts_with("{\"action\":\"expire\",")));
+    assert!(received.iter().all(|event| event.starts_with("{\"action\":\"expire\",")));
     assert!(slowest < SLOWEST, "a write took {slowest:?}");
-    let names: BTreeSet<&str> = told.iter().map(|event| key_of(event)).collect();
-    assert_eq!(names.len(), told.len(), "an event came twice");
-    assert!(told.is_sorted_by_key(|event| modified_index(event)), "events out of order");
+    let names: BTreeSet<&str> = received.iter().map(|event| key_of(event)).collect();
+    assert_eq!(names.len(), received.len(), "an event came twice");
+    assert!(received.is_sorted_by_key(|event| modified_index(event)), "events out of order");
     assert_eq!(index_of(server), before + keys + writes, "an index step for each");
 }
 

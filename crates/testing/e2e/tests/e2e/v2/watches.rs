@@ -40,7 +40,7 @@ fn past(server: SocketAddr, since: u64) -> String {
 }
 
 #[test]
-fn the_history_of_a_member_outlives_its_restarts() {
+fn the_event_history_survives_restarts() {
     let mut cluster = Cluster::start_with("v2-history", &[Program::Ours; 3], |_, spec| {
         spec.set("snapshot-count", "300").set("v2-history-events", HISTORY.to_string())
     });
@@ -77,7 +77,7 @@ fn the_history_of_a_member_outlives_its_restarts() {
 }
 
 #[test]
-fn a_long_poll_on_a_follower_outlives_the_leader() {
+fn a_long_poll_on_a_follower_survives_a_leader_failure() {
     let mut cluster = Cluster::start("v2-leader-kill", Program::Ours, 3);
     let leader = cluster.wait_leader(TIMEOUT);
     let follower = (leader + 1) % 3;
@@ -148,15 +148,15 @@ fn watchers_receive_removals_that_a_snapshot_skipped() {
     expected.push(removal);
     cluster.member_mut(behind).signal(nix::sys::signal::Signal::SIGCONT);
     cluster.member(behind).wait_log("installing snapshot", TIMEOUT);
-    let told: Vec<u64> = expected.iter().map(|_| stream.index()).collect();
-    assert_eq!(told, expected);
+    let received: Vec<u64> = expected.iter().map(|_| stream.index()).collect();
+    assert_eq!(received, expected);
     assert_eq!(inside.index(), removal, "it existed inside of what was removed");
     let next = put(server, "k", "value=after");
     assert_eq!(stream.index(), next, "the stream goes on");
 }
 
 #[test]
-fn stopping_the_server_cuts_the_body() {
+fn a_shutdown_aborts_open_watches() {
     let sandbox = Sandbox::new("v2-stop");
     let mut member = sandbox.single("m0").start();
     let index = put(member.client(), "past", "value=v");

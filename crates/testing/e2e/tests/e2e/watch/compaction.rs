@@ -41,8 +41,8 @@ const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted"
 
 #[test]
 fn a_slow_watcher_reports_every_compacted_gap() {
-    let place = Sandbox::new("slow-watch");
-    let etcd = place.single("c").set("unsafe-no-fsync", "true").start();
+    let sandbox = Sandbox::new("slow-watch");
+    let etcd = sandbox.single("c").set("unsafe-no-fsync", "true").start();
     let client = etcd.connect();
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
     let first = client.put("w", value.clone());
@@ -116,8 +116,8 @@ struct ReadResult {
 
 #[test]
 fn reads_of_many_keys_are_complete_or_refused() {
-    let place = Sandbox::new("long-range");
-    let etcd = place.single("c").set("unsafe-no-fsync", "true").start();
+    let sandbox = Sandbox::new("long-range");
+    let etcd = sandbox.single("c").set("unsafe-no-fsync", "true").start();
     let server = etcd.client();
     let client = Client::new(server);
     let mut history: Vec<BTreeSet<i64>> = vec![BTreeSet::new(); BLOCKS];

@@ -18,8 +18,8 @@ const WATCHER_BYTES: u64 = 4096;
 
 #[test]
 fn ten_thousand_idle_watches_get_their_event() {
-    let place = Sandbox::new("idle");
-    let etcd = place.single("i").start();
+    let sandbox = Sandbox::new("idle");
+    let etcd = sandbox.single("i").start();
     let clients: Vec<Client> = (0..CONNECTIONS).map(|_| etcd.connect()).collect();
     let before = etcd.resident_bytes();
     let mut streams: Vec<Stream> = (0..STREAMS)
@@ -49,14 +49,14 @@ fn ten_thousand_idle_watches_get_their_event() {
     }
     for (number, stream) in streams.iter_mut().enumerate() {
         let expected: Vec<String> = keys_of(number).collect();
-        let mut told = BTreeSet::new();
-        while told.len() < expected.len() {
+        let mut received = BTreeSet::new();
+        while received.len() < expected.len() {
             let response: WatchResponse = stream.next();
             assert_eq!(response.events.len(), 1, "{response:?}");
             let kv = typed::pair(response.events[0].kv.as_ref().expect("a pair"));
             let id = usize::try_from(response.watch_id).expect("one of ours");
             assert_eq!(kv.key, expected[id], "watcher {id}");
-            assert!(told.insert(id), "watcher {id} was told twice");
+            assert!(received.insert(id), "watcher {id} was told twice");
         }
     }
     assert_no_panic(&etcd.log());

@@ -61,9 +61,12 @@ fn read_until_progress(watch: &mut Stream, mut delivered: i64, revision: i64) ->
             delivered = changed;
         }
         if response.events.is_empty() && !response.created {
-            let told = response.header.expect("a header").revision;
-            assert!(told <= delivered, "progress {told} was told after the event of {delivered}");
-            if told >= revision {
+            let received = response.header.expect("a header").revision;
+            assert!(
+                received <= delivered,
+                "progress {received} was told after the event of {delivered}"
+            );
+            if received >= revision {
                 return delivered;
             }
         }

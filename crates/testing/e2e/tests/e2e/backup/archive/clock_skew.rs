@@ -19,7 +19,7 @@ fn site(label: &str, count: usize) -> Operator {
 }
 
 #[test]
-fn a_writer_that_was_ahead_for_a_moment_moves_no_later_restore() {
+fn a_brief_forward_jump_does_not_affect_later_restores() {
     let mut site = site("clock-jump", 1);
     site.ok("etcdctl put /k/first 1 && clock 0 +600 && etcdctl put /k/ahead 1");
     site.wait_for("etcdctl archive status", "revision 3 of 3");
@@ -37,7 +37,7 @@ fn a_writer_that_was_ahead_for_a_moment_moves_no_later_restore() {
 }
 
 #[test]
-fn a_start_a_month_ahead_deletes_nothing() {
+fn a_clock_a_month_ahead_deletes_no_backups() {
     let mut site = site("clock-month", 1);
     site.ok("etcdctl put /k 2 && etcdctl put /k 3");
     for (offset, bases) in [("+2d", "2"), ("+30d", "3"), ("+60d", "4")] {
@@ -49,7 +49,7 @@ fn a_start_a_month_ahead_deletes_nothing() {
 }
 
 #[test]
-fn a_former_leader_that_is_ahead_hides_no_outage() {
+fn a_fast_clock_on_a_former_leader_does_not_hide_an_outage() {
     let mut site = site("clock-status", 3);
     let leader = site.cluster.wait_leader(TIMEOUT);
     site.ok(&format!("clock {leader} +3600 && etcdctl put /k 1"));
@@ -63,7 +63,7 @@ fn a_former_leader_that_is_ahead_hides_no_outage() {
 }
 
 #[test]
-fn a_member_that_is_behind_adds_no_later_delete_to_a_restore() {
+fn a_slow_clock_does_not_add_a_later_delete_to_a_restore() {
     // The new leader and the member that takes the delete, counted from the slow one.
     for (writer, offset) in [(0, 0), (0, 1), (1, 0)] {
         let mut site = site("clock-behind", 3);

@@ -5,22 +5,22 @@ use e2e::{Operator, Program};
 use super::s3::metric;
 
 #[test]
-fn a_copied_member_leaves_the_history_of_its_idle_original_alone() {
+fn a_copy_does_not_modify_the_archive_of_the_original() {
     check("cp -r ../m0.etcd ../copy.etcd");
 }
 
 #[test]
-fn a_copied_member_leaves_a_history_without_addresses_alone() {
+fn a_copy_does_not_modify_an_archive_that_records_no_addresses() {
     check("cp -r ../m0.etcd ../copy.etcd && rm -f $dir/*/labels/address-*");
 }
 
 #[test]
-fn a_recovered_copy_leaves_the_history_of_its_idle_original_alone() {
+fn a_recovered_copy_does_not_modify_the_archive_of_the_original() {
     check("cp -r ../m0.etcd copied && etcdutl recover copied --data-dir ../copy.etcd");
 }
 
 #[test]
-fn a_moved_member_is_restored_without_a_choice() {
+fn a_changed_peer_url_does_not_make_a_restore_ambiguous() {
     let mut site = Operator::archiving("moved", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.restart(|spec| {

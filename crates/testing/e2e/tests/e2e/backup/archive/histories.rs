@@ -13,7 +13,7 @@ fn site(label: &str) -> Operator {
 }
 
 #[test]
-fn a_member_that_restarts_empty_neither_hides_nor_deletes_the_data() {
+fn a_wiped_member_neither_hides_nor_deletes_archived_data() {
     let mut site = site("histories-empty");
     site.restart(|spec| {
         std::fs::remove_dir_all(spec.data_dir()).expect("remove");
@@ -30,7 +30,7 @@ fn a_member_that_restarts_empty_neither_hides_nor_deletes_the_data() {
 }
 
 #[test]
-fn a_drill_is_not_taken_for_the_cluster_and_a_second_restore_passes_its_revisions() {
+fn a_test_restore_is_not_confused_with_the_real_cluster() {
     let mut site = site("histories-drill");
     site.ok("restore && etcdutl snapshot restore last.db --data-dir ../drill.etcd");
     let spec = site.cluster.describe_outsider("drill");
@@ -66,7 +66,7 @@ fn a_copy_that_advertises_the_same_address_gets_a_history_of_its_own() {
 }
 
 #[test]
-fn a_delete_in_a_gap_is_listed_or_else_the_gap_is_named() {
+fn a_delete_during_an_archive_gap_is_listed_or_the_gap_is_reported() {
     for is_compacted in [false, true] {
         let mut site = site("histories-gap");
         site.ok("etcdctl del /k");
@@ -89,7 +89,7 @@ fn a_delete_in_a_gap_is_listed_or_else_the_gap_is_named() {
 }
 
 #[test]
-fn a_restarted_member_knows_its_history_although_no_entry_proves_it() {
+fn a_restarted_member_continues_its_history_when_all_segments_are_missing() {
     let mut site = site("histories-bookmark");
     site.cluster.member_mut(0).kill9();
     site.ok("rm -r $dir/*/entries");

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use super::mock_s3::{MockS3, Mood};
+use super::mock_s3::{Behaviour, MockS3};
 use super::s3::{metric, site};
 
 #[test]
 fn one_hung_upload_does_not_stall_the_archive_until_its_timeout() {
     let s3 = MockS3::start();
-    s3.state().mood = Mood::Distant(Duration::ZERO);
+    s3.state().behaviour = Behaviour::Distant(Duration::ZERO);
     let mut site = site("s3-hung", &s3.url, &[]);
     site.wait_archived();
     s3.state().hangs_once = true;
@@ -19,9 +19,9 @@ fn one_hung_upload_does_not_stall_the_archive_until_its_timeout() {
 }
 
 #[test]
-fn a_slow_large_upload_finishes_and_is_repeated_only_until_the_speed_is_known() {
+fn a_slow_large_upload_finishes_with_few_retries() {
     let s3 = MockS3::start();
-    s3.state().mood = Mood::Slow(Duration::from_secs(3));
+    s3.state().behaviour = Behaviour::Slow(Duration::from_secs(3));
     let mut site = site("s3-large", &s3.url, &[]);
     site.ok("head -c 1400000 /dev/urandom | etcdctl put /k");
     site.wait_archived();
@@ -34,9 +34,9 @@ fn a_slow_large_upload_finishes_and_is_repeated_only_until_the_speed_is_known() 
 }
 
 #[test]
-fn a_listing_that_stalls_after_its_headers_is_repeated_soon() {
+fn a_stalled_listing_is_retried_soon() {
     let s3 = MockS3::start();
-    s3.state().mood = Mood::Distant(Duration::ZERO);
+    s3.state().behaviour = Behaviour::Distant(Duration::ZERO);
     s3.state().stalls_listing = true;
     let mut site = site("s3-stalled", &s3.url, &[]);
     let began = Instant::now();

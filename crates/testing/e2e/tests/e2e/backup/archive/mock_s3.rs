@@ -13,7 +13,7 @@ const PAGE_NAMES: usize = 1_000;
 const TIME: &str = "Thu, 24 Dec 2026 17:59:00 GMT";
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Mood {
+pub(super) enum Behaviour {
     /// Refuses some requests, and closes the connection after it has carried out some others.
     #[default]
     Flaky,
@@ -23,13 +23,13 @@ pub(super) enum Mood {
     Slow(Duration),
     /// Responds to each request after this time.
     Distant(Duration),
-    /// Reads requests, and answers none until its mood changes.
+    /// Reads requests, and answers none until its behaviour changes.
     Hanging,
 }
 
 #[derive(Default)]
 pub(super) struct State {
-    pub(super) mood: Mood,
+    pub(super) behaviour: Behaviour,
     /// By their names in the bucket `backups`.
     pub(super) objects: BTreeMap<String, Vec<u8>>,
     /// The connections whose requests are left unanswered.
@@ -78,11 +78,11 @@ fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> 
     let [method, target, _] = head.first()?.split(' ').collect::<Vec<_>>().try_into().ok()?;
     let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
-    let mood = state.lock().mood;
+    let behaviour = state.lock().behaviour;
     state.lock().parts_begun += u64::from(method == "PUT" && target.contains("/part-"));
     // The length of the pieces in which a body moves, and the time that each takes.
-    let pace = |length: usize| match mood {
-        Mood::Slow(time) if target.contains("/part-") && length > 1_000 => {
+    let pace = |length: usize| match behaviour {
+        Behaviour::Slow(time) if target.contains("/part-") && length > 1_000 => {
             (length / 100, time / 100)
         }
         _ => (usize::MAX, Duration::ZERO),
@@ -92,24 +92,27 @@ fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> 
         .inspect(|_| e2e::simulate_latency(delay))
         .try_for_each(|it| stream.read_exact(it))
         .ok()?;
-    if let Mood::Distant(latency) = mood {
+    if let Behaviour::Distant(latency) = behaviour {
         e2e::simulate_latency(latency);
     }
-    let is_flaky = mood == Mood::Flaky;
+    let is_flaky = behaviour == Behaviour::Flaky;
     let mut state = state.lock();
     state.requests += 1;
     let name = target.strip_prefix("/backups/").unwrap_or_default();
     let lacking = state.required.filter(|(_, text)| !head.concat().contains(text));
     let hangs =
         method == "PUT" && name.contains("/entries/") && std::mem::take(&mut state.hangs_once);
-    let (status, body) = match (state.mood, method) {
-        (mood, _) if hangs || mood == Mood::Hanging => {
+    let (status, body) = match (state.behaviour, method) {
+        (behaviour, _) if hangs || behaviour == Behaviour::Hanging => {
             return stream.get_ref().try_clone().map(|it| state.hanging.push(it)).ok().and(None);
         }
-        (mood, _) if mood == Mood::Refusing || (is_flaky && state.requests.is_multiple_of(31)) => {
+        (behaviour, _)
+            if behaviour == Behaviour::Refusing
+                || (is_flaky && state.requests.is_multiple_of(31)) =>
+        {
             (503, Vec::new())
         }
-        (Mood::RefusingUntil(end), _) if Instant::now() < end => (503, Vec::new()),
+        (Behaviour::RefusingUntil(end), _) if Instant::now() < end => (503, Vec::new()),
         (_, "PUT") if lacking.is_some() => (400, lacking?.0.into()),
         (_, "GET") if target.contains("list-type=2") => (200, list(&state.objects, target).into()),
         (_, "GET") => {

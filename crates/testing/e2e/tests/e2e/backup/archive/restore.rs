@@ -27,7 +27,7 @@ fn neither_a_corrupt_base_nor_an_interrupted_run_stops_a_restore() {
 }
 
 #[test]
-fn compacted_revisions_take_no_room() {
+fn compacted_revisions_take_no_space_in_the_restored_file() {
     let mut site = Operator::archiving("restored-size", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("for i in $(seq 20); do seq 30000 | etcdctl put /k; done && etcdctl compaction 21");
@@ -38,7 +38,7 @@ fn compacted_revisions_take_no_room() {
 }
 
 #[test]
-fn the_printed_commands_start_a_cluster_that_archives_and_can_undo_its_first_write() {
+fn the_printed_commands_start_a_working_cluster_with_an_archive() {
     let mut site = Operator::archiving("restored-commands", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("etcdctl put /k old && then=$(now) && etcdctl put /k undone");

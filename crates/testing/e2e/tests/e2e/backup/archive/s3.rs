@@ -7,7 +7,7 @@ use e2e::{Cluster, Operator, Program, TIMEOUT, eventually, metrics};
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
 
-use super::mock_s3::{MockS3, Mood};
+use super::mock_s3::{Behaviour, MockS3};
 
 /// Starts a member that archives to this endpoint. Static credentials prevent any role lookup.
 pub(super) fn site(label: &str, endpoint: &str, options: &[(&str, &str)]) -> Operator {
@@ -31,17 +31,17 @@ pub(super) fn metric(site: &Operator, name: &str) -> f64 {
 }
 
 #[test]
-fn a_store_that_hangs_or_refuses_delays_no_write_shows_in_the_metrics_and_catches_up() {
+fn an_outage_delays_no_write_and_the_archive_catches_up() {
     let s3 = MockS3::start();
     let mut site = site("s3-away", &s3.url, &[]);
     site.wait_archived();
-    s3.state().mood = Mood::Hanging;
+    s3.state().behaviour = Behaviour::Hanging;
     let away_since = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time").as_secs_f64();
     site.ok("etcdctl put /k 1");
     eventually("a request", TIMEOUT, || s3.state().hanging.first().map(drop));
     site.ok("etcdctl put /k 2 && between=$(now) && etcdctl put /k 3");
 
-    s3.state().mood = Mood::Refusing;
+    s3.state().behaviour = Behaviour::Refusing;
     s3.state().hanging.clear();
     eventually("the cause", TIMEOUT, || {
         site.run("etcdctl archive status").stdout.contains("503 Service").then_some(())
@@ -49,7 +49,7 @@ fn a_store_that_hangs_or_refuses_delays_no_write_shows_in_the_metrics_and_catche
     assert!(metric(&site, "etcd_archive_failures_total") > 0.0);
     assert!((1.0..away_since).contains(&metric(&site, "etcd_archive_safe_timestamp_seconds")));
 
-    s3.state().mood = Mood::Flaky;
+    s3.state().behaviour = Behaviour::Flaky;
     site.wait_archived();
     site.ok("etcdutl archive verify $ARCHIVE && etcdutl archive restore $ARCHIVE --to-time $between -o between.db");
     assert_eq!(site.changes("etcdctl history /k --from between.db", &["value"]), ["2", "1"]);
@@ -57,19 +57,19 @@ fn a_store_that_hangs_or_refuses_delays_no_write_shows_in_the_metrics_and_catche
 }
 
 #[test]
-fn five_thousand_objects_are_restored_despite_refusals_and_lost_answers() {
-    restore_segments(5_000, 2_500, Mood::Flaky);
+fn five_thousand_objects_are_restored_despite_errors_and_lost_responses() {
+    restore_segments(5_000, 2_500, Behaviour::Flaky);
 }
 
 /// With `ETCH_SEGMENTS`, this is the measurement of docs/performance.md.
 #[test]
-fn segments_are_restored_from_a_distant_store() {
+fn segments_are_restored_despite_high_latency() {
     let count = std::env::var("ETCH_SEGMENTS").map_or(300, |it| it.parse().expect("a number"));
-    restore_segments(count, 1_000, Mood::Distant(Duration::from_millis(30)));
+    restore_segments(count, 1_000, Behaviour::Distant(Duration::from_millis(30)));
 }
 
 /// Adds segments with one put each to a member's archive, and restores them.
-fn restore_segments(count: u64, per_group: u64, mood: Mood) {
+fn restore_segments(count: u64, per_group: u64, behaviour: Behaviour) {
     let s3 = MockS3::start();
     let mut site = site("s3-many", &s3.url, &[]);
     site.wait_archived();
@@ -107,7 +107,7 @@ fn restore_segments(count: u64, per_group: u64, mood: Mood) {
         s3.state().objects.insert(format!("prod/{}", object.name), object.content.into());
         last = id;
     }
-    s3.state().mood = mood;
+    s3.state().behaviour = behaviour;
     let began = Instant::now();
     let report = site.run("etcdutl archive restore $ARCHIVE -o all.db").stderr;
     println!("restored {count} segments in {:?}", began.elapsed());
@@ -117,7 +117,7 @@ fn restore_segments(count: u64, per_group: u64, mood: Mood) {
 }
 
 #[test]
-fn foreign_keys_and_seconds_of_refusals_stop_nothing() {
+fn unrelated_objects_and_brief_errors_are_tolerated() {
     let s3 = MockS3::start();
     for name in
         ["prod//snapshot.db", "prod/../a", "prod/.", "prod/", "prod/tab\t", "prod/bell&#7;/a"]
@@ -126,7 +126,7 @@ fn foreign_keys_and_seconds_of_refusals_stop_nothing() {
     }
     let mut site = site("s3-foreign", &s3.url, &[]);
     site.wait_archived();
-    s3.state().mood = Mood::RefusingUntil(Instant::now() + Duration::from_secs(7));
+    s3.state().behaviour = Behaviour::RefusingUntil(Instant::now() + Duration::from_secs(7));
     site.ok("restore");
 }
 
@@ -163,7 +163,7 @@ fn transfers_that_are_slow_but_steady_finish() {
     let mut site = site("s3-slow", &s3.url, &[]);
     site.wait_archived();
     site.ok("head -c 1500000 /dev/urandom | etcdctl put /k");
-    s3.state().mood = Mood::Slow(Duration::from_secs(32));
+    s3.state().behaviour = Behaviour::Slow(Duration::from_secs(32));
     site.restart(|spec| spec.set("archive-url", "s3://backups/slow"));
     site.cluster.member(0).wait_log("wrote a base", TIMEOUT);
     site.ok("{ etcdutl archive restore s3://backups/slow -o slow.db > /dev/null 2>&1 & }");

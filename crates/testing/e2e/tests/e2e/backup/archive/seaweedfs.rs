@@ -10,9 +10,9 @@ const CURL: &str = "curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user
     --header x-amz-content-sha256:UNSIGNED-PAYLOAD";
 
 #[test]
-fn others_can_read_what_is_written_there() {
+fn standard_tools_can_read_an_encrypted_archive_in_s3() {
     let sandbox = Sandbox::new("seaweedfs");
-    let (host, folder) = (sandbox.addresses.claim(), sandbox.directory.path().display());
+    let (host, directory) = (sandbox.addresses.claim(), sandbox.directory.path().display());
     std::fs::write(sandbox.directory.join("users.json"), USERS).expect("write");
     let mut weed = Command::new(std::env::var_os("CLIENTS_SEAWEEDFS").expect("see .ci/run"));
     weed.current_dir(sandbox.directory.path()).args([
@@ -24,11 +24,11 @@ fn others_can_read_what_is_written_there() {
     weed.args([
         "-master.volumeSizeLimitMB=64",
         "-volume.minFreeSpace=0",
-        &format!("-dir={folder}"),
+        &format!("-dir={directory}"),
     ]);
     weed.args(["-ip", "-ip.bind", "-s3.ip.bind"].map(|flag| format!("{flag}={host}")));
     weed.args(
-        ["-filer.localSocket", "-s3.localSocket"].map(|flag| format!("{flag}={folder}/{flag}")),
+        ["-filer.localSocket", "-s3.localSocket"].map(|flag| format!("{flag}={directory}/{flag}")),
     );
     let _server = Process::spawn("weed", weed, &sandbox.directory.join("weed.log"));
     let run = |line: String| {
@@ -52,7 +52,7 @@ fn others_can_read_what_is_written_there() {
     site.wait_archived();
     site.ok("etcdctl put /k confidential && before=$(now) && etcdctl del /k");
     site.wait_archived();
-    site.ok(&format!("cp {folder}/*.txt . && etcdutl archive verify $ARCHIVE && etcdutl archive verify $ARCHIVE --identity key.txt"));
+    site.ok(&format!("cp {directory}/*.txt . && etcdutl archive verify $ARCHIVE && etcdutl archive verify $ARCHIVE --identity key.txt"));
     site.fails(
         "AWS_SECRET_ACCESS_KEY=wrong etcdutl archive list $ARCHIVE",
         &["SignatureDoesNotMatch", "AWS_ACCESS_KEY_ID"],

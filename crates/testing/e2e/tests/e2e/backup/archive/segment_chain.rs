@@ -27,7 +27,7 @@ fn three_segments(label: &str) -> Operator {
 
 #[cfg(feature = "slow")]
 #[test]
-fn a_mount_that_is_away_and_returns_loses_nothing() {
+fn a_temporarily_missing_mount_loses_no_data() {
     let mut site = three_segments("chain-mount");
     site.while_paused("mv $dir mount");
     site.ok("etcdctl put /k 5");
@@ -38,7 +38,7 @@ fn a_mount_that_is_away_and_returns_loses_nothing() {
 }
 
 #[test]
-fn a_break_is_reported_until_it_is_repaired() {
+fn a_gap_between_segments_is_reported_until_it_is_repaired() {
     let mut site = three_segments("chain-segment");
     // A file in place of the `digests` directory blocks the digest, and thus the next base.
     site.while_paused(
@@ -61,7 +61,7 @@ fn a_segment_that_vanishes_is_written_again() {
 }
 
 #[test]
-fn a_restarted_writer_checks_the_chain_before_it_calls_anything_safe() {
+fn a_restarted_writer_checks_for_gaps_before_it_reports_data_as_safe() {
     let mut site = three_segments("chain-restart");
     site.cluster.member_mut(0).kill9();
     site.ok("rm $dir/*/entries/*/*-3-*");
@@ -71,7 +71,7 @@ fn a_restarted_writer_checks_the_chain_before_it_calls_anything_safe() {
 }
 
 #[test]
-fn a_new_key_restores_at_once_and_plaintext_never_follows() {
+fn a_new_encryption_key_works_immediately_and_encryption_is_never_dropped() {
     let mut site = Operator::archiving("chain-keys", &[Program::Ours], |spec| {
         spec.set("archive-recipient", KEYS[0].0)
     });

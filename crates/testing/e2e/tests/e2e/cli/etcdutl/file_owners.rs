@@ -26,15 +26,15 @@ fn give_to_server(path: &Path) {
 }
 
 #[track_caller]
-fn assert_of_server(dir: &Path, words: &str) {
+fn assert_of_server(dir: &Path, arguments: &str) {
     for path in tree(dir) {
         let file = path.metadata().expect("a file");
-        assert_eq!((file.uid(), file.gid()), SERVER, "{} after {words}", path.display());
+        assert_eq!((file.uid(), file.gid()), SERVER, "{} after {arguments}", path.display());
     }
 }
 
 #[test]
-fn what_root_writes_belongs_to_the_user_of_the_server() {
+fn files_written_by_root_are_owned_by_the_server_user() {
     let sandbox = Sandbox::new("etcdutl-owners");
     let mut etcd = sandbox.member_with_v2(Program::Ours, "m").start();
     etcd.etcdctl().ok(&["put", "k", "v"]);
@@ -51,7 +51,7 @@ fn what_root_writes_belongs_to_the_user_of_the_server() {
     ["m.etcd", "volume", "var"].iter().for_each(|dir| give_to_server(&sandbox.directory.join(dir)));
     let db = sandbox.directory.join("m.etcd/member/snap/db");
     std::fs::set_permissions(&db, PermissionsExt::from_mode(0o640)).expect("chmod");
-    for (words, dirs) in [
+    for (arguments, dirs) in [
         ("defrag --data-dir=m.etcd", &["m.etcd"][..]),
         ("backup --data-dir=m.etcd --backup-dir=b/1 --backup-wal-dir=log --with-v3", &["b", "log"]),
         ("recover m.etcd --data-dir=recovered", &["recovered"]),
@@ -60,9 +60,9 @@ fn what_root_writes_belongs_to_the_user_of_the_server() {
         ("v2-to-v3 --data-dir=b/1 --wal-dir=log", &["b", "log"]),
         ("migrate --data-dir=m.etcd --target-version=3.6 --force", &["m.etcd"]),
     ] {
-        let done = sandbox.run(Program::OurEtcdutl, &words.split(' ').collect::<Vec<_>>());
-        assert_eq!(done.exit, Exit::Code(0), "{words}: {done:?}");
-        dirs.iter().for_each(|dir| assert_of_server(&sandbox.directory.join(dir), words));
+        let done = sandbox.run(Program::OurEtcdutl, &arguments.split(' ').collect::<Vec<_>>());
+        assert_eq!(done.exit, Exit::Code(0), "{arguments}: {done:?}");
+        dirs.iter().for_each(|dir| assert_of_server(&sandbox.directory.join(dir), arguments));
     }
     assert_eq!(db.metadata().expect("the database").mode() & 0o777, 0o640);
 }
@@ -87,7 +87,7 @@ fn the_tools_write_into_mount_points() {
         &sandbox.directory.join("saved.db").to_string_lossy(),
     ]);
     etcd.terminate();
-    for words in [
+    for arguments in [
         "snapshot restore saved.db --data-dir=n.etcd",
         "recover m.etcd --data-dir=n.etcd",
         "backup --data-dir=m.etcd --backup-dir=n.etcd --with-v3",
@@ -100,11 +100,11 @@ fn the_tools_write_into_mount_points() {
             assert!(mount.expect("start mount").success());
             std::fs::create_dir(dir.join("lost+found")).expect("mkdir");
         }
-        let done = sandbox.run(Program::OurEtcdutl, &words.split(' ').collect::<Vec<_>>());
-        assert_eq!(done.exit, Exit::Code(0), "{words}: {done:?}");
+        let done = sandbox.run(Program::OurEtcdutl, &arguments.split(' ').collect::<Vec<_>>());
+        assert_eq!(done.exit, Exit::Code(0), "{arguments}: {done:?}");
         let mut etcd =
             sandbox.member_with_v2(Program::Ours, "n").set("force-new-cluster", "true").start();
-        assert_eq!(keys(&etcd).1, 1, "{words}");
+        assert_eq!(keys(&etcd).1, 1, "{arguments}");
         etcd.terminate();
     }
 }

@@ -8,12 +8,12 @@ use std::process::{Command, Stdio};
 use e2e::{Exit, Program, Sandbox, v2};
 
 #[test]
-fn a_closed_pipe_is_no_panic() {
-    for words in [&["completion", "bash"][..], &["help", "v2-to-v3"]] {
+fn a_closed_pipe_causes_no_panic() {
+    for arguments in [&["completion", "bash"][..], &["help", "v2-to-v3"]] {
         let (reader, writer) = std::io::pipe().expect("make a pipe");
         drop(reader);
         let mut child = Command::new(Program::OurEtcdutl.path())
-            .args(words)
+            .args(arguments)
             .stdout(writer)
             .stderr(Stdio::piped())
             .spawn()
@@ -21,12 +21,12 @@ fn a_closed_pipe_is_no_panic() {
         let mut stderr = String::new();
         child.stderr.take().expect("piped").read_to_string(&mut stderr).expect("read stderr");
         let status = child.wait().expect("wait for etcdutl");
-        assert_eq!((status.signal(), stderr.as_str()), (Some(13), ""), "{words:?}");
+        assert_eq!((status.signal(), stderr.as_str()), (Some(13), ""), "{arguments:?}");
     }
 }
 
 #[test]
-fn a_backup_is_summed_up_and_can_be_moved_to_v3() {
+fn a_v2_backup_prints_a_summary_and_can_be_migrated_to_v3() {
     let sandbox = Sandbox::new("etcdutl-backup");
     let mut etcd = sandbox.member_with_v2(Program::Ours, "m").start();
     for number in 0..40 {
@@ -60,7 +60,7 @@ fn a_backup_is_summed_up_and_can_be_moved_to_v3() {
 /// `etcdutl` 3.5, and end with the same exit code.
 #[cfg(feature = "real")]
 #[test]
-fn the_same_as_the_tool_of_go() {
+fn output_and_exit_codes_match_the_go_tool() {
     let sandbox = Sandbox::new("etcdutl-words");
     let mut etcd = sandbox.member_with_v2(Program::GoEtcd351, "m").start();
     etcd.etcdctl().ok(&["put", "a", "b"]);
@@ -104,9 +104,9 @@ fn the_same_as_the_tool_of_go() {
         "backup",
         "backup --data-dir=m.etcd",
     ] {
-        let words: Vec<&str> = line.split(' ').collect();
+        let arguments: Vec<&str> = line.split(' ').collect();
         let [ours, theirs] = [Program::OurEtcdutl, Program::GoEtcdutl351].map(|tool| {
-            let done = sandbox.run(tool, &words);
+            let done = sandbox.run(tool, &arguments);
             let _ = std::fs::remove_dir_all(path("new"));
             (done.exit, done.stdout, said(&done.stderr))
         });

@@ -3,7 +3,7 @@
 use e2e::{Cluster, Etcdctl, Exit, Program, http};
 
 #[test]
-fn v2_data_is_found_and_its_migration_names_the_missing_user() {
+fn v2_data_is_detected_and_migration_reports_a_missing_user() {
     let cluster = Cluster::with_options(
         "v2store",
         &[Program::Ours],

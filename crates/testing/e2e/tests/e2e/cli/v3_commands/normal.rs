@@ -52,8 +52,8 @@ impl Normal {
     pub(super) fn stderr(&mut self, bytes: &[u8]) -> String {
         let text = without_hints(&String::from_utf8_lossy(bytes));
         let mut lines: Vec<&str> = Vec::new();
-        let told = text.lines().take_while(|line| !line.starts_with(STACK));
-        for line in told.filter(|line| !NOISE.iter().any(|noise| line.starts_with(noise))) {
+        let received = text.lines().take_while(|line| !line.starts_with(STACK));
+        for line in received.filter(|line| !NOISE.iter().any(|noise| line.starts_with(noise))) {
             // Go's program prints some errors twice: those about flags and about names of commands.
             if !line.is_empty() && !lines.contains(&line) {
                 lines.push(line);
@@ -92,12 +92,12 @@ impl Normal {
                     if out.ends_with("  ") {
                         out.truncate(out.trim_end_matches(' ').len() + 1);
                     }
-                    let place = self.ids.iter().position(|known| *known == id);
-                    let place = place.unwrap_or_else(|| {
+                    let position = self.ids.iter().position(|known| *known == id);
+                    let position = position.unwrap_or_else(|| {
                         self.ids.push(id);
                         self.ids.len() - 1
                     });
-                    let _ = write!(out, "{mark}{place}");
+                    let _ = write!(out, "{mark}{position}");
                 }
                 None => out.push_str(word),
             }
@@ -175,7 +175,7 @@ fn number(bytes: &mut &[u8]) -> Option<u64> {
 }
 
 #[test]
-fn only_what_differs_is_replaced() {
+fn only_values_that_vary_between_runs_are_masked() {
     let mut normal = Normal::new(vec![("127.20.0.1".to_owned(), "m0".to_owned())]);
     for (text, expected) in [
         ("http://127.20.0.1:2379, 12\n", "http://m0:2379, 12\n"),

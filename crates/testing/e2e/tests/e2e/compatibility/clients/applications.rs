@@ -14,58 +14,58 @@ use super::{run_with, source};
 const ELECTION_TIMEOUT_MS: &str = "3000";
 
 #[test]
-fn go_clientv3_34() {
+fn the_go_client_3_4_works() {
     run("clients-go34", &[installed("clientv3-3.4")]);
 }
 
 #[test]
-fn go_clientv3_350() {
+fn the_go_client_3_5_0_works() {
     run("clients-go350", &[installed("clientv3-3.5.0")]);
 }
 
 #[test]
-fn go_clientv3_35() {
+fn the_go_client_3_5_works() {
     run("clients-go35", &[installed("clientv3-3.5")]);
 }
 
 #[test]
-fn go_clientv3_37() {
+fn the_go_client_3_7_works() {
     run("clients-go37", &[installed("clientv3-3.7")]);
 }
 
 #[test]
-fn kubernetes_storage() {
+fn the_kubernetes_storage_library_works() {
     run("clients-kubernetes", &[installed("kubernetes")]);
 }
 
 #[test]
-fn python_etcd3gw() {
+fn the_python_etcd3gw_library_works() {
     run("clients-etcd3gw", &[installed("venv/bin/python3"), source("python/v3_gateway.py")]);
 }
 
 #[test]
-fn python_aetcd() {
+fn the_python_aetcd_library_works() {
     run("clients-aetcd", &[installed("venv/bin/python3"), source("python/v3_asyncio.py")]);
 }
 
 #[test]
-fn node_etcd3() {
+fn the_node_etcd3_library_works() {
     run("clients-node3", &[installed("node/node"), source("node/v3_keys.js")]);
 }
 
 #[test]
-fn java_jetcd() {
+fn the_java_jetcd_library_works() {
     let classes = format!("{0}:{0}/*", installed("java").display());
     run("clients-jetcd", &["java", "-cp", classes.as_str(), "clients.Jetcd"].map(PathBuf::from));
 }
 
 #[test]
-fn patroni_v2() {
+fn patroni_fails_over_with_the_v2_api() {
     run("clients-patroni-v2", &patroni("etcd"));
 }
 
 #[test]
-fn patroni_v3() {
+fn patroni_fails_over_with_the_v3_api() {
     run("clients-patroni-v3", &patroni("etcd3"));
 }
 
@@ -86,10 +86,10 @@ fn path_in(variable: &str) -> PathBuf {
 }
 
 #[track_caller]
-fn run(label: &str, words: &[PathBuf]) {
+fn run(label: &str, arguments: &[PathBuf]) {
     let is_on_go = std::env::var_os("ETCH_CLIENTS_ON_GO").is_some();
     let server = if is_on_go { Program::GoEtcd351 } else { Program::Ours };
-    run_with(label, server, words, |spec| {
+    run_with(label, server, arguments, |spec| {
         let spec = spec.set("election-timeout", ELECTION_TIMEOUT_MS);
         if is_on_go { spec.set("enable-v2", "true") } else { spec }
     });

@@ -11,20 +11,20 @@ use serde_json::json;
 
 use super::applications::installed;
 use super::source;
-use crate::auth::grid::site::{Credential, Site};
+use crate::auth::access_matrix::site::{Credential, Site};
 
 #[test]
-fn with_simple_tokens() {
+fn clients_with_simple_tokens_survive_credential_changes() {
     run(Credential::Simple);
 }
 
 #[test]
-fn with_jwts() {
+fn clients_with_jwts_survive_credential_changes() {
     run(Credential::Jwt);
 }
 
 #[test]
-fn with_certificates_alone() {
+fn clients_with_certificates_survive_credential_changes() {
     run(Credential::Certificate);
 }
 

@@ -123,7 +123,7 @@ mod tests {
         field = 'kvs[*].lease'\ngo = '*'\nours = \"<absent>\"\nsource = 'api-v3.md 2.2'\nreason = 'x'\n";
 
     #[test]
-    fn a_row_allows_what_its_patterns_say() {
+    fn an_entry_accepts_only_differences_that_match_its_patterns() {
         let mut accepted = Accepted { rows: parse(ROW).expect("a row") };
         let mut difference =
             Difference { field: "kvs[3].lease".into(), go: "7".into(), ours: "<absent>".into() };
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_the_file_are_refused() {
+    fn a_malformed_list_of_differences_is_rejected() {
         for (from, to) in [
             ("reason = 'x'\n", ""),
             ("reason = 'x'", "reason = ''"),

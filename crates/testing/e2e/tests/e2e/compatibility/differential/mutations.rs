@@ -32,7 +32,7 @@ const LEASE_TTL_SECONDS: i64 = 600;
 const WATCH_ID: i64 = 7;
 
 #[test]
-fn changed_v2_replies_are_detected_on_go() {
+fn changed_v2_responses_are_detected_on_go() {
     // The changes affect digits, letters and values, both in headers and in bodies. Each row has a
     // name, a text near the changed byte, the byte's position relative to the start of this text,
     // and the bits to invert.
@@ -68,7 +68,7 @@ fn changed_v2_replies_are_detected_on_go() {
 }
 
 #[test]
-fn changed_v3_replies_are_detected_on_go() {
+fn changed_v3_responses_are_detected_on_go() {
     let table: [(&str, &[u8], isize, u8); 23] = [
         ("Range: header.revision", b"mutrange", -8, 1),
         ("Range: key", b"mutrange", 0, 0x20),

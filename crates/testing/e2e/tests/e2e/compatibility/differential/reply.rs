@@ -62,8 +62,8 @@ impl Reply {
         let mut paths: Vec<&String> = self.fields.keys().chain(ours.fields.keys()).collect();
         paths.sort();
         paths.dedup();
-        let is_answer = |reply: &Reply| reply.get("code").map(|code| code == "Ok");
-        if is_answer(self) != is_answer(ours) {
+        let is_response = |reply: &Reply| reply.get("code").map(|code| code == "Ok");
+        if is_response(self) != is_response(ours) {
             paths.retain(|path| path.starts_with("stream ") || *path == WHOLE);
             let outcome = |reply: &Reply| {
                 let text = |field| reply.get(field).unwrap_or_default().to_owned();

@@ -31,7 +31,7 @@ pub(super) fn method(path: &str) -> Option<MethodDescriptor> {
 
 /// Converts an encoded message of `etcdserverpb` to named fields. Malformed bytes become a single
 /// field.
-pub(super) fn take_apart(message: &str, bytes: &[u8]) -> Reply {
+pub(super) fn to_fields(message: &str, bytes: &[u8]) -> Reply {
     let message = api::descriptors().get_message_by_name(&format!("etcdserverpb.{message}"));
     let mut reply = Reply::default();
     if message.and_then(|message| walk(&message, bytes, "", &mut reply)).is_none() {
@@ -43,7 +43,7 @@ pub(super) fn take_apart(message: &str, bytes: &[u8]) -> Reply {
 /// Formats an encoded request on one line, such as `Put{key:a,lease:7}`.
 pub(super) fn line(path: &str, bytes: &[u8]) -> String {
     let Some(method) = method(path) else { return format!("{path}{{{}}}", readable(bytes)) };
-    let fields = take_apart(method.input().name(), bytes).to_string();
+    let fields = to_fields(method.input().name(), bytes).to_string();
     let fields: Vec<String> =
         fields.lines().map(|line| line.trim().replacen(": ", ":", 1)).collect();
     format!("{}{{{}}}", method.name(), fields.join(", "))
@@ -125,12 +125,12 @@ mod tests {
         let pair = proto::mvccpb::KeyValue { key: "a".into(), ..Default::default() };
         let kvs = vec![proto::StoredKeyValue(pair.encode_to_vec().into())];
         let reply = RangeResponse { header: Some(header), kvs, count: 1, more: true };
-        let apart = take_apart("RangeResponse", &reply.encode_to_vec());
+        let apart = to_fields("RangeResponse", &reply.encode_to_vec());
         assert_eq!(apart.get("header.cluster_id"), Some("(set)"));
         assert_eq!(apart.number("header.revision"), 9);
         assert_eq!(apart.get("kvs[000].key"), Some("\"a\""));
         assert_eq!(apart.get("more"), Some("1"));
         assert_eq!(line("/no/Method", b"\xff"), r"/no/Method{\xff}");
-        assert!(take_apart("RangeResponse", b"\x0a\xff").get("(not decoded)").is_some());
+        assert!(to_fields("RangeResponse", b"\x0a\xff").get("(not decoded)").is_some());
     }
 }

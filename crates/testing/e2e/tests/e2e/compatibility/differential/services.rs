@@ -3,7 +3,7 @@
 //!
 //! Never:      makes a write that 3.5.1 permits and 3.7 refuses, after which the servers would have
 //!             different data; waits for a lock. The scripts cover both. It also avoids two cases in
-//!             which Go's answer is arbitrary: a range that ends before it begins, and permissions
+//!             which Go's response is arbitrary: a range that ends before it begins, and permissions
 //!             of one role that begin at the same key.
 
 use std::collections::BTreeMap;
@@ -153,9 +153,9 @@ impl Side for Server {
 
     fn run(&mut self, operation: &Operation) -> Reply {
         let (method, request) = operation.call.split_once(' ').expect("a method and a request");
-        let caller = self.0[operation.user].through_gateway(operation.uses_gateway);
+        let client = self.0[operation.user].through_gateway(operation.uses_gateway);
         let mut reply = Reply::default();
-        flatten("", &caller.call(method, request), &mut reply);
+        flatten("", &client.call(method, request), &mut reply);
         reply
     }
 }

@@ -14,7 +14,7 @@ use e2e::http::{self, Response};
 
 use super::reply::{Reply, readable};
 use super::run::Side;
-use super::v2_own::{ServerValues, basic};
+use super::v2_placeholders::{ServerValues, basic};
 use super::v2_reply;
 
 /// Maximum time to wait for a response or an event that must arrive.
@@ -121,9 +121,9 @@ impl Server {
         let (target, body) = (self.own.fill_in(&request.target), self.own.fill_in(&request.body));
         match http::request(self.address, request.method, &target, &headers, &body) {
             Ok(response) if target.starts_with("/v2/keys") => {
-                v2_reply::take_apart(request, &response)
+                v2_reply::to_fields(request, &response)
             }
-            Ok(response) => self.own.take_out(&v2_reply::take_apart(request, &response)),
+            Ok(response) => self.own.take_out(&v2_reply::to_fields(request, &response)),
             Err(error) => failure(error.kind()),
         }
     }
@@ -140,7 +140,7 @@ impl Server {
                 return reply;
             }
         };
-        reply.merge("watch.", v2_reply::take_apart(&case.watch, &watch.head));
+        reply.merge("watch.", v2_reply::to_fields(&case.watch, &watch.head));
         for (number, request) in case.after.iter().enumerate() {
             reply.merge(&format!("after[{number}]."), self.plain(request));
         }

@@ -12,7 +12,7 @@ const ANY_VALUE: [&str; 4] = ["x-etcd-cluster-id", "x-raft-index", "x-raft-term"
 const IGNORED: &str = "date";
 
 /// Converts a complete HTTP response to named fields.
-pub(super) fn take_apart(request: &Request, response: &Response) -> Reply {
+pub(super) fn to_fields(request: &Request, response: &Response) -> Reply {
     let mut reply = Reply::default();
     reply.set("status", response.status.to_string());
     for (name, value) in &response.headers {
@@ -46,9 +46,9 @@ fn shape(text: &str, reply: &mut Reply) {
     for (path, value) in fields.fields() {
         // A hexadecimal ID can look like a number, such as 12e34.
         let is_id = matches!(path.rsplit('.').next(), Some("id" | "leader"));
-        let is_figure = !is_id && value.parse::<f64>().is_ok();
+        let is_number = !is_id && value.parse::<f64>().is_ok();
         let is_time = path.ends_with("startTime") || path.ends_with("uptime");
-        reply.set(path, if is_figure || is_time { "(figure)" } else { value });
+        reply.set(path, if is_number || is_time { "(figure)" } else { value });
     }
     let mut names = text.split("\":").map(|part| part.rsplit('"').next().unwrap_or_default());
     let names: Vec<&str> = names.by_ref().collect();
@@ -142,7 +142,7 @@ mod tests {
         let request = |target: &str| Request::new("GET", target, "");
         let of = |request: &Request, body: &str| {
             let headers = vec![("X-Etcd-Index".to_owned(), "7".to_owned())];
-            take_apart(request, &Response { status: 200, headers, body: body.to_owned() })
+            to_fields(request, &Response { status: 200, headers, body: body.to_owned() })
         };
         let one = r#"{"node":{"nodes":[{"key":"/a"},{"key":"/b","ttl":5}]}}"#;
         let other = r#"{"node":{"nodes":[{"key":"/b","ttl":4},{"key":"/a"}]}}"#;

@@ -118,7 +118,7 @@ impl Server {
                 reply.set("status", raw.status.to_string());
                 match (raw.body.split_at_checked(FRAME_HEADER_BYTES), schema::method(path)) {
                     (Some((_, message)), Some(method)) => {
-                        reply.merge("body.", schema::take_apart(method.output().name(), message));
+                        reply.merge("body.", schema::to_fields(method.output().name(), message));
                     }
                     _ => reply.set("body", readable(&raw.body)),
                 }
@@ -143,7 +143,7 @@ impl Server {
         for number in 0.. {
             match stream.receive(TIMEOUT) {
                 Received::Message(bytes) => {
-                    let one = schema::take_apart("LeaseKeepAliveResponse", &bytes);
+                    let one = schema::to_fields("LeaseKeepAliveResponse", &bytes);
                     reply.merge(&format!("answer[{number}]."), one);
                 }
                 other => {
@@ -182,7 +182,7 @@ impl Server {
         ]) {
             match received {
                 Received::Message(bytes) => {
-                    let response = schema::take_apart("WatchResponse", &bytes);
+                    let response = schema::to_fields("WatchResponse", &bytes);
                     self.oracle.saw_revision(response.number("header.revision"));
                     reply.merge(&format!("{name}."), response);
                 }
@@ -224,7 +224,7 @@ fn outcome_of(path: &str, request: &Bytes, outcome: Result<Bytes, Failure>) -> R
     let mut reply = match outcome {
         Ok(bytes) => {
             let message = schema::method(path).map(|it| it.output().name().to_owned());
-            schema::take_apart(&message.unwrap_or_default(), &bytes)
+            schema::to_fields(&message.unwrap_or_default(), &bytes)
         }
         Err(failure) => {
             let mut reply = Reply::default();

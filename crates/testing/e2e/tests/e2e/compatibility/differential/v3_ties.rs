@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn only_ties_are_sorted() {
+    fn only_pairs_with_equal_sort_keys_are_reordered() {
         let request =
             RangeRequest { sort_target: SortTarget::Version.into(), ..Default::default() };
         let settled = |names: &[(&str, i64)], more| {

@@ -209,11 +209,13 @@ impl Streams {
             is_half_closed: false,
         });
         open.stream.send(message);
-        let mut answers = Answers::default();
+        let mut responses = ResponseCounts::default();
         match &message.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
                 let created = |response: &WatchResponse| response.created;
-                let Some(response) = open.read(&mut answers, created) else { return answers.reply };
+                let Some(response) = open.read(&mut responses, created) else {
+                    return responses.reply;
+                };
                 if !response.canceled {
                     let now = response.header.map_or(0, |header| header.revision);
                     let watcher = Watcher::new(create, now, oracle.compacted);
@@ -229,14 +231,14 @@ impl Streams {
                     || open.compacted.remove(&cancel.watch_id) =>
             {
                 let id = cancel.watch_id;
-                open.read(&mut answers, |response| response.canceled && response.watch_id == id);
+                open.read(&mut responses, |response| response.canceled && response.watch_id == id);
             }
             _ => {
-                answers.progress_name = open.progress_name(oracle);
-                open.barrier(&mut answers);
+                responses.progress_name = open.progress_name(oracle);
+                open.barrier(&mut responses);
             }
         }
-        answers.finish()
+        responses.finish()
     }
 
     /// Closes the client's side of a watch stream.
@@ -250,27 +252,27 @@ impl Streams {
 
     /// Checks that a watch stream has received nothing unexpected, and closes it.
     pub(super) fn close(&mut self, number: u32) -> Reply {
-        let mut answers = Answers::default();
+        let mut responses = ResponseCounts::default();
         if let Some(mut open) = self.open.remove(&number)
             && !open.is_half_closed
         {
-            open.barrier(&mut answers);
+            open.barrier(&mut responses);
         }
-        answers.finish()
+        responses.finish()
     }
 
     /// Reads all events that the watchers on all streams must still receive.
     pub(super) fn settle(&mut self, oracle: &Oracle, reply: &mut Reply) {
         for (number, open) in &mut self.open {
-            let mut answers = Answers::default();
+            let mut responses = ResponseCounts::default();
             while open.waits(oracle) {
-                if open.read(&mut answers, |_| true).is_none() {
+                if open.read(&mut responses, |_| true).is_none() {
                     // The missing events have been reported. The watchers are removed, because
                     // waiting for them again would be useless.
                     open.watchers.clear();
                 }
             }
-            reply.merge(&format!("stream {number} "), answers.finish());
+            reply.merge(&format!("stream {number} "), responses.finish());
         }
     }
 }
@@ -285,17 +287,17 @@ impl Open {
     /// Reads responses until `wanted` is true for one of them, and returns that response.
     fn read(
         &mut self,
-        answers: &mut Answers,
+        responses: &mut ResponseCounts,
         wanted: impl Fn(&WatchResponse) -> bool,
     ) -> Option<WatchResponse> {
         loop {
             let received = self.stream.receive(TIMEOUT);
             let Received::Message(bytes) = &received else {
-                answers.reply.set("end", end_of(&received));
+                responses.reply.set("end", end_of(&received));
                 return None;
             };
             let response = WatchResponse::decode(bytes.clone()).unwrap_or_default();
-            answers.add(&response, bytes, self.watchers.get(&response.watch_id));
+            responses.add(&response, bytes, self.watchers.get(&response.watch_id));
             self.took(&response);
             if wanted(&response) {
                 return Some(response);
@@ -334,20 +336,20 @@ impl Open {
 
     /// Makes sure that all responses to earlier requests have been read: requests an invalid
     /// watcher, and reads until the error for this watcher arrives.
-    fn barrier(&mut self, answers: &mut Answers) {
+    fn barrier(&mut self, responses: &mut ResponseCounts) {
         let create = WatchCreateRequest {
             key: Bytes::from_static(b"b"),
             range_end: Bytes::from_static(b"a"),
             ..WatchCreateRequest::default()
         };
         self.stream.send(&request(RequestUnion::CreateRequest(create)));
-        self.read(answers, |response| response.cancel_reason == EMPTY_RANGE);
+        self.read(responses, |response| response.cancel_reason == EMPTY_RANGE);
     }
 }
 
 /// The responses on a watch stream, converted to named fields.
 #[derive(Default)]
-struct Answers {
+struct ResponseCounts {
     reply: Reply,
     progress_name: &'static str,
     controls: usize,
@@ -356,9 +358,9 @@ struct Answers {
     revisions: BTreeMap<i64, BTreeSet<i64>>,
 }
 
-impl Answers {
+impl ResponseCounts {
     fn add(&mut self, response: &WatchResponse, bytes: &Bytes, watcher: Option<&Watcher>) {
-        let apart = schema::take_apart("WatchResponse", bytes);
+        let apart = schema::to_fields("WatchResponse", bytes);
         let id = response.watch_id;
         if id == NO_WATCHER && !response.created && !response.canceled && response.events.is_empty()
         {
@@ -406,17 +408,17 @@ impl Answers {
 pub(super) fn refused(client: &Client, create: &WatchCreateRequest) -> Reply {
     let mut stream = open(client);
     stream.send(&request(RequestUnion::CreateRequest(create.clone())));
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let mut is_over = false;
     while !is_over {
         let received = stream.receive(TIMEOUT);
         let Received::Message(bytes) = &received else {
-            answers.push(end_of(&received));
+            responses.push(end_of(&received));
             break;
         };
         let response = WatchResponse::decode(bytes.clone()).unwrap_or_default();
         let WatchResponse { watch_id, created, canceled, compact_revision, .. } = response;
-        answers.push(format!(
+        responses.push(format!(
             "(id {watch_id}, created {created}, canceled {canceled}, compact_revision \
              {compact_revision}, {:?}, {} events)",
             response.cancel_reason,
@@ -425,7 +427,7 @@ pub(super) fn refused(client: &Client, create: &WatchCreateRequest) -> Reply {
         is_over = canceled;
     }
     let mut reply = Reply::default();
-    reply.set("answers", answers.join(" "));
+    reply.set("answers", responses.join(" "));
     reply
 }
 

@@ -81,7 +81,7 @@ fn either_deadline(text: String) -> String {
 fn by_command(words: &str, text: String) -> String {
     // The two clients print different help texts after an error.
     let text = match text.split_once("\n\nNAME:\n") {
-        Some((mistake, _)) if text.starts_with("Incorrect Usage") => mistake.to_owned(),
+        Some((error, _)) if text.starts_with("Incorrect Usage") => error.to_owned(),
         _ => text,
     };
     if words.contains("endpoint status") && !words.contains("json") && !words.contains("fields") {

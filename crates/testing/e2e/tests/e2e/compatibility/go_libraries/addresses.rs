@@ -43,26 +43,26 @@ fn address(rng: &mut StdRng) -> String {
     }
 }
 
-fn ask_go(network: &Network, question: &str, texts: &[String]) -> Vec<Value> {
+fn ask_go(network: &Network, query: &str, texts: &[String]) -> Vec<Value> {
     let input = network.directory.join("input.json");
     std::fs::write(&input, json!(texts).to_string()).expect("write");
     let mut oracle = Command::new(super::oracle("addresses"));
-    let judged = oracle.env("GODEBUG", "netdns=go").arg(question).arg(input).output();
-    let answers: Vec<Value> =
-        serde_json::from_slice(&judged.expect("oracle").stdout).expect("JSON");
-    assert_eq!(answers.len(), texts.len());
-    answers
+    let output = oracle.env("GODEBUG", "netdns=go").arg(query).arg(input).output();
+    let responses: Vec<Value> =
+        serde_json::from_slice(&output.expect("oracle").stdout).expect("JSON");
+    assert_eq!(responses.len(), texts.len());
+    responses
 }
 
-/// Fails if an answer differs, and `is_meant(text, ours, theirs)` does not excuse that.
+/// Fails if a response differs, and `is_meant(text, ours, theirs)` does not excuse that.
 #[track_caller]
 fn compare(
-    (texts, answers): (&[String], Vec<Value>),
+    (texts, responses): (&[String], Vec<Value>),
     ours: impl Fn(&str) -> Option<Value>,
     is_meant: impl Fn(&str, &Value, &Value) -> bool,
 ) {
-    assert!(answers.iter().filter(|it| !it.is_null()).count() > texts.len() / 10);
-    let differences = texts.iter().zip(&answers).filter_map(|(text, go)| {
+    assert!(responses.iter().filter(|it| !it.is_null()).count() > texts.len() / 10);
+    let differences = texts.iter().zip(&responses).filter_map(|(text, go)| {
         let ours = ours(text).unwrap_or_default();
         (ours != *go && !is_meant(text, &ours, go)).then(|| format!("{text}: Go {go}, we {ours}"))
     });
@@ -71,7 +71,7 @@ fn compare(
 }
 
 #[test]
-fn generated_addresses_lead_where_they_lead_in_go() {
+fn generated_addresses_resolve_as_in_go() {
     let zone = |name: &str| match name {
         "dns.test" | "under_score.test" => Reply::at(&["10.0.0.2", "fd00::2"]),
         _ => Reply::Unknown,
@@ -95,7 +95,7 @@ fn generated_addresses_lead_where_they_lead_in_go() {
 }
 
 #[test]
-fn generated_urls_mean_what_they_mean_to_go() {
+fn generated_urls_are_parsed_as_in_go() {
     with_network(
         "",
         "",

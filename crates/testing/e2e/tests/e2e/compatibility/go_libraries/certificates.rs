@@ -1,4 +1,4 @@
-//! Certificate chains, as Go's `crypto/x509` judges them.
+//! Certificate chains, as Go's `crypto/x509` validates them.
 //!
 //! The oracle generates the chains, half for clients and half for servers. Each goes through a
 //! handshake between our client and our server. `ETCH_CERTIFICATES_SEED` chooses other chains.
@@ -32,12 +32,12 @@ const REASONS: &[&str] = &[
 ];
 
 #[tokio::test]
-async fn chains_are_judged_as_go_judges_them() {
+async fn chains_are_validated_as_in_go() {
     let seed = std::env::var("ETCH_CERTIFICATES_SEED").unwrap_or_else(|_| "1".to_owned());
     let mut oracle = Command::new(super::oracle("certificates"));
-    let judged = oracle.args([&seed, &CHAINS.to_string()]).output().expect("run the oracle");
-    assert!(judged.status.success(), "{}", String::from_utf8_lossy(&judged.stderr));
-    let verdicts = serde_json::Deserializer::from_slice(&judged.stdout).into_iter();
+    let output = oracle.args([&seed, &CHAINS.to_string()]).output().expect("run the oracle");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let verdicts = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
     let verdicts: Vec<Value> = verdicts.map(|verdict| verdict.expect("JSON")).collect();
     assert_eq!(verdicts.len(), CHAINS);
     for reason in REASONS {
@@ -76,7 +76,7 @@ fn text<'a>(verdict: &'a Value, field: &str) -> &'a str {
 
 struct Files {
     directory: TempDir,
-    /// The certificate of the server while a client is judged.
+    /// The certificate of the server while a client is validated.
     server: Identity,
 }
 

@@ -37,7 +37,7 @@ fn samples(flag: &Flag) -> Vec<&'static str> {
         ("metrics", _) => "extensive basic",
         ("tls-min-version" | "tls-max-version", _) => "TLS1.2 TLS1.3",
         ("v2-deprecation", _) => "write-only gone",
-        (_, Kind::Choice(words)) => return [words, &[""]].concat(),
+        (_, Kind::Choice(parts)) => return [parts, &[""]].concat(),
         (_, Kind::Bool) => "true false",
         (_, Kind::Unsigned | Kind::Unsigned32 | Kind::Signed) => "7 9 0",
         (_, Kind::Duration) => "7s 9s 0s",
@@ -216,7 +216,7 @@ fn every_shared_flag_has_the_same_effective_value() {
 
 /// Go refuses these command lines, but etch 0.4 started with them.
 #[test]
-fn a_wrong_earlier_list_of_gates_is_skipped_with_a_warning() {
+fn an_overridden_invalid_feature_gate_list_only_warns() {
     for wrong in ["Unknown=true", "LeaseCheckpointPersist=true", "CompactHashCheck=true"] {
         let lists = ["InitialCorruptCheck=true", wrong, "LeaseCheckpoint=false"];
         let mut line = arguments(&lists.map(|list| ("feature-gates", list)));

@@ -75,8 +75,8 @@ fn gos(cases: &[(Vec<u8>, Dialect)]) -> Vec<Verdict> {
     };
     let input =
         json!({"Keys": keys, "Dot": DOT, "Cases": cases.iter().map(case).collect::<Vec<_>>()});
-    let folder = TempDir::new("templates");
-    let path = folder.path().join("input.json");
+    let directory = TempDir::new("templates");
+    let path = directory.path().join("input.json");
     std::fs::write(&path, input.to_string()).expect("the input is written");
     let output =
         Command::new(super::oracle("templates")).arg(path).output().expect("the oracle runs");

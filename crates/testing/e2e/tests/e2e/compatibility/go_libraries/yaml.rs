@@ -124,14 +124,14 @@ fn difference(text: &str, key: &str, go: &Value) -> Option<String> {
 }
 
 #[test]
-fn generated_files_mean_what_they_mean_to_go() {
+fn generated_files_are_parsed_as_in_go() {
     let rng = &mut StdRng::seed_from_u64(SEED);
     let (texts, keys): (Vec<String>, Vec<&str>) = (0..FILES).map(|_| file(rng)).unzip();
     let directory = TempDir::new("yaml");
     let input = directory.join("input.json");
     std::fs::write(&input, Value::from(texts.clone()).to_string()).expect("write");
-    let judged = Command::new(super::oracle("yaml")).arg(input).output().expect("run the oracle");
-    let verdicts: Vec<Value> = serde_json::from_slice(&judged.stdout).expect("verdicts");
+    let output = Command::new(super::oracle("yaml")).arg(input).output().expect("run the oracle");
+    let verdicts: Vec<Value> = serde_json::from_slice(&output.stdout).expect("verdicts");
     let taken = verdicts.iter().filter(|it| it["error"].is_null()).count();
     assert!(verdicts.len() == FILES && (FILES / 5..FILES * 4 / 5).contains(&taken), "{taken}");
     let cases = texts.iter().zip(keys).zip(&verdicts);

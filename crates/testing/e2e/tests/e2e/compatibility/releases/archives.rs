@@ -6,21 +6,21 @@ use e2e::{Operator, Program, TIMEOUT};
 use super::snapshots::{restore, tool_of};
 use super::{STEADY_LEADER, assert_equal_hashes, id_of, with_program};
 
-for_releases!(whoever_leads);
+for_releases!(archiving_works_with_a_go_or_etch_leader);
 
-fn whoever_leads(go: Program) {
+fn archiving_works_with_a_go_or_etch_leader(go: Program) {
     let mut site =
         Operator::archiving("release-archive", &[go, Program::Ours, Program::Ours], |spec| {
             spec.set(STEADY_LEADER.0, STEADY_LEADER.1)
         });
-    let callers = site.cluster.connect_all();
+    let clients = site.cluster.connect_all();
     site.wait_archived();
     for leader in [0, 1] {
-        let (old, id) = (site.cluster.wait_leader(TIMEOUT), number(&id_of(&callers[leader])));
+        let (old, id) = (site.cluster.wait_leader(TIMEOUT), number(&id_of(&clients[leader])));
         site.ok(&format!("via $M{old} move-leader {id:x} && via $M0 put /go {leader} && via $M2 put /etch {leader}"));
         site.wait_archived();
     }
-    assert_equal_hashes(&callers);
+    assert_equal_hashes(&clients);
     let changes = site.changes("etcdctl history --prefix /", &["key", "cause"]);
     assert_eq!(changes, ["/etch client", "/go -", "/etch client", "/go -"]);
 

@@ -1,13 +1,13 @@
-//! Checklist line 9: users, tokens, locks and promotions with a member of each program.
+//! Users, tokens, locks and promotions with a member of each program.
 
 use e2e::membership::{add_and_promote, move_leader};
 use e2e::{Client, Program, TIMEOUT, eventually};
 
 use super::{assert_equal_hashes, start_settled, start_with, swap};
 
-for_releases!(tokens_and_promotions_work_through_either_member);
-for_releases!(signed_tokens_are_accepted_by_either_member: go_35 = GoEtcd351, go_37 = GoEtcd37);
-for_releases!(users_move_with_the_directory);
+for_releases!(tokens_and_promotions_work_in_a_mixed_cluster);
+for_releases!(go_and_etch_accept_each_others_jwts: go_35 = GoEtcd351, go_37 = GoEtcd37);
+for_releases!(users_survive_switching_between_go_and_etch);
 
 #[track_caller]
 fn assert_permissions(user: &Client, name: &str) {
@@ -39,7 +39,7 @@ fn enable_auth(members: &[Client], through: usize) -> Vec<Client> {
     members.iter().map(|member| member.login("root")).collect()
 }
 
-fn tokens_and_promotions_work_through_either_member(go: Program) {
+fn tokens_and_promotions_work_in_a_mixed_cluster(go: Program) {
     let leader = usize::from(matches!(go, Program::GoEtcd34 | Program::GoEtcd36));
     let mut cluster = start_with("release-auth", &[Program::Ours, go], &[]);
     let members = cluster.connect_all();
@@ -61,7 +61,7 @@ fn tokens_and_promotions_work_through_either_member(go: Program) {
     add_and_promote(&mut cluster, &roots[1 - leader]);
 }
 
-fn signed_tokens_are_accepted_by_either_member(go: Program) {
+fn go_and_etch_accept_each_others_jwts(go: Program) {
     let directory = e2e::TempDir::new("release-jwt-keys");
     let keys = e2e::Authority::new(directory.path(), "ca").client("jwt");
     let (private, public) = (keys.key.display(), keys.cert.display());
@@ -73,7 +73,7 @@ fn signed_tokens_are_accepted_by_either_member(go: Program) {
     assert_tokens_travel(&members, "ann");
 }
 
-fn users_move_with_the_directory(go: Program) {
+fn users_survive_switching_between_go_and_etch(go: Program) {
     let mut cluster = start_settled("release-users", go, 1);
     let member = cluster.member_mut(0);
     member.connect().enable_auth().add_user("ann");

@@ -5,7 +5,7 @@ use e2e::Program;
 use super::{join, start_with, wait_cluster_version};
 
 #[test]
-fn a_cancellation_through_go_restores_the_version() {
+fn cancelling_a_downgrade_through_a_go_member_restores_the_version() {
     let mut cluster = start_with("release-cancel", &[Program::Ours], &[]);
     let etch = cluster.connect(0);
     etch.ok("etch/raise-version", r#"{"version":"3.7"}"#);
@@ -17,7 +17,7 @@ fn a_cancellation_through_go_restores_the_version() {
 }
 
 #[test]
-fn etcd_3_5_joins_after_a_lowering_and_prevents_the_next() {
+fn go_3_5_can_join_after_a_downgrade_and_blocks_another() {
     let mut cluster = start_with("release-lowered", &[Program::Ours], &[]);
     let etch = cluster.connect(0);
     etch.ok("etch/raise-version", r#"{"version":"3.6"}"#);

@@ -24,18 +24,18 @@ pub(super) struct Contents {
 impl Contents {
     #[track_caller]
     pub(super) fn of(member: &Etcd) -> Self {
-        let caller = member.connect();
-        let revision = revision(&caller);
-        let hash = |at: u64| caller.ok("maintenance/hashkv", json!({ "revision": at }));
+        let client = member.connect();
+        let revision = revision(&client);
+        let hash = |at: u64| client.ok("maintenance/hashkv", json!({ "revision": at }));
         let at = |at: u64| {
             let all = format!(r#"{{"key":`\0`,"range_end":`\0`,"revision":{at}}}"#);
-            let (hash, keys) = (hash(at), caller.ok("kv/range", all));
+            let (hash, keys) = (hash(at), client.ok("kv/range", all));
             assert!(hash["hash"].is_u64(), "{hash}");
             json!([at, hash["hash"], hash["compact_revision"], keys["kvs"]])
         };
         // Go's 3.5.1 has no hash for the compacted revision itself.
         let compacted = hash(revision)["compact_revision"].as_str().and_then(|it| it.parse().ok());
-        let lease = caller.ok("lease/timetolive", r#"{"ID":7,"keys":true}"#);
+        let lease = client.ok("lease/timetolive", r#"{"ID":7,"keys":true}"#);
         Self {
             revision,
             history: [at(revision), at(compacted.unwrap_or(0) + 1)],
@@ -44,7 +44,7 @@ impl Contents {
                 node(member, "?recursive=true&sorted=true")["nodes"].take(),
                 node(member, "_hidden"),
             ],
-            members: caller.ok("cluster/member/list", "{}")["members"].take(),
+            members: client.ok("cluster/member/list", "{}")["members"].take(),
         }
     }
 
@@ -58,13 +58,13 @@ impl Contents {
 /// Writes keys that begin with `tag`, and returns all that the member has then.
 #[track_caller]
 pub(super) fn write(member: &Etcd, tag: &str, with_v2: bool) -> Contents {
-    let caller = member.connect();
+    let client = member.connect();
     if with_v2 {
         write_v2(member, tag);
     } else {
-        (0..WRITES).for_each(|number| _ = caller.put(format!("{tag}/e{}", number % 10), "v"));
+        (0..WRITES).for_each(|number| _ = client.put(format!("{tag}/e{}", number % 10), "v"));
     }
-    write_v3(&caller, tag);
+    write_v3(&client, tag);
     let contents = Contents::of(member);
     // Comparing empty stores would prove nothing.
     assert!(contents.history.iter().all(|it| it[3][3].is_object()), "{contents:?}");
@@ -75,22 +75,22 @@ pub(super) fn write(member: &Etcd, tag: &str, with_v2: bool) -> Contents {
 
 /// Writes a history with overwrites, deletes, keys that are created again, a transaction, a lease,
 /// and a compaction in the middle.
-fn write_v3(caller: &Client, tag: &str) {
-    let call = |name, request: &str| caller.ok(name, request.replace('@', tag));
-    (0..8).for_each(|it| _ = caller.put(format!("{tag}/k{it}"), format!("value {it}")));
+fn write_v3(client: &Client, tag: &str) {
+    let call = |name, request: &str| client.ok(name, request.replace('@', tag));
+    (0..8).for_each(|it| _ = client.put(format!("{tag}/k{it}"), format!("value {it}")));
     call("kv/deleterange", r#"{"key":`@/k1`}"#);
     call("kv/deleterange", r#"{"key":`@/k2`,"range_end":`@/k5`}"#);
     call("kv/put", r#"{"key":`@/k1`,"value":`again`}"#);
-    let middle = revision(caller);
+    let middle = revision(client);
     let txn = r#"{"compare":[{"key":`@/k1`,"target":"VERSION","version":1}],"success":[
         {"request_put":{"key":`@/t1`,"value":`a`}},{"request_put":{"key":`@/t2`,"value":`b`}},
         {"request_delete_range":{"key":`@/k6`}},{"request_range":{"key":`@/k1`}}]}"#;
     assert_eq!(call("kv/txn", txn)["succeeded"], true);
-    [1, 3, 7].iter().for_each(|it| _ = caller.put(format!("{tag}/k{it}"), "over\nwritten"));
-    caller.ok("kv/compaction", json!({"revision": middle, "physical": true}));
+    [1, 3, 7].iter().for_each(|it| _ = client.put(format!("{tag}/k{it}"), "over\nwritten"));
+    client.ok("kv/compaction", json!({"revision": middle, "physical": true}));
     call("kv/deleterange", r#"{"key":`@/k7`}"#);
     // The lease may exist already.
-    caller.call("lease/grant", r#"{"ID":7,"TTL":9000}"#);
+    client.call("lease/grant", r#"{"ID":7,"TTL":9000}"#);
     call("kv/put", r#"{"key":`leased`,"value":`@`,"lease":7}"#);
     call("kv/put", r#"{"key":`@/empty`}"#);
 }
@@ -116,8 +116,8 @@ fn write_v2(member: &Etcd, tag: &str) {
     write("DELETE", "@/gone?recursive=true", "");
 }
 
-fn revision(caller: &Client) -> u64 {
-    number(&caller.ok("kv/range", r#"{"key":`none`}"#)["header"]["revision"])
+fn revision(client: &Client) -> u64 {
+    number(&client.ok("kv/range", r#"{"key":`none`}"#)["header"]["revision"])
 }
 
 fn node(member: &Etcd, key: &str) -> Value {

@@ -1,4 +1,4 @@
-//! Checklist line 5: data directories pass between the programs, and `check upgrade` knows when
+//! Data directories pass between the programs, and `check upgrade` knows when
 //! they cannot.
 
 use e2e::etcd::STOP_TIMEOUT;
@@ -11,9 +11,9 @@ use super::{
     start_settled, start_with, swap, v2, wait_cluster_version, with_program,
 };
 
-for_releases!(to_ours_and_on);
+for_releases!(a_go_directory_used_by_etch_can_still_be_upgraded);
 
-fn to_ours_and_on(go: Program) {
+fn a_go_directory_used_by_etch_can_still_be_upgraded(go: Program) {
     let mut cluster = start_settled("release-directory", go, 1);
     let guest = cluster.connect(0);
     guest.ok("lease/grant", r#"{"ID":7,"TTL":600}"#);
@@ -89,7 +89,7 @@ fn migrate(member: &mut Etcd, program: Program) {
 }
 
 #[test]
-fn a_directory_of_ours_goes_to_37_once_its_v2_keys_are_gone() {
+fn go_3_7_accepts_an_etch_directory_without_v2_keys() {
     let mut cluster = start_with("release-founded", &[Program::Ours], &[]);
     let member = cluster.member_mut(0);
     member.connect().put("k", "v");
@@ -111,7 +111,7 @@ fn a_directory_of_ours_goes_to_37_once_its_v2_keys_are_gone() {
 
 /// Only a leader of 3.5 raises the cluster version to 3.5. Ours keeps it, and takes v2 writes.
 #[test]
-fn a_raised_version_is_kept_and_shuts_out_34() {
+fn a_raised_cluster_version_persists_and_excludes_go_3_4() {
     const REFUSAL: &str = "cluster cannot be downgraded (current version: 3.4.23 is lower than \
                            determined cluster version: 3.5)";
     let mut cluster = start_with("release-raised", &[Program::Ours], &SHORT_LOG);
@@ -141,9 +141,9 @@ fn without_snap_files_index_and_members_come_from_the_database() {
     let first = cluster.member_mut(0);
     let _ = first.terminate();
     *first = first.spec().clone().set("snapshot-count", "20").start();
-    let caller = first.connect();
+    let client = first.connect();
     while !first.log().contains("saved snapshot to disk") {
-        caller.put("k", "v");
+        client.put("k", "v");
     }
     // The last snapshot record does not know this member.
     join(&mut cluster, 0, Program::Ours);

@@ -1,4 +1,4 @@
-//! `etcdctl doctor` judges Go's etcd by its API and metrics.
+//! `etcdctl doctor` checks Go's etcd by its API and metrics.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,26 +10,26 @@ use serde_json::json;
 use super::{STEADY_LEADER, start_with, versions};
 use crate::observability::doctor::expect;
 
-fn under_load<T>(caller: &Client, work: impl FnOnce() -> T) -> T {
+fn under_load<T>(client: &Client, work: impl FnOnce() -> T) -> T {
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let _stop = SetAtEnd(&is_done);
         scope.spawn(|| {
             while !is_done.load(Ordering::Relaxed) {
-                caller.call("kv/put", r#"{"key":`k`}"#);
+                client.call("kv/put", r#"{"key":`k`}"#);
             }
         });
         work()
     })
 }
 
-for_releases!(faults_are_named);
-fn faults_are_named(program: Program) {
+for_releases!(doctor_reports_failures_in_a_go_cluster);
+fn doctor_reports_failures_in_a_go_cluster(program: Program) {
     let mut cluster = start_with("doctor-go", &[program; 3], &[STEADY_LEADER]);
     let (endpoints, leader) = (cluster.endpoints(), cluster.wait_leader(TIMEOUT));
     let [victim, other] = [1, 2].map(|step| (leader + step) % 3);
-    let (caller, name) = (cluster.connect(leader), format!("m{victim}"));
-    under_load(&caller, || {
+    let (client, name) = (cluster.connect(leader), format!("m{victim}"));
+    under_load(&client, || {
         let text = Etcdctl::ours(endpoints[..1].to_vec()).run(&["doctor"]).success();
         assert!(text.starts_with("healthy: 3 of 3") && text.contains("1 may fail"), "{text}");
         let _slow = SlowSyncs::begin(cluster.member(victim).id(), 150);
@@ -45,7 +45,7 @@ fn faults_are_named(program: Program) {
     assert_eq!(verdict["findings"][0]["members"], json!([name]));
     assert_eq!(verdict["quorum"], json!({"voters": 3, "active": 2, "needed": 2, "may_fail": 0}));
 
-    caller.ok("maintenance/alarm", json!({"action": "ACTIVATE", "alarm": "NOSPACE"}));
+    client.ok("maintenance/alarm", json!({"action": "ACTIVATE", "alarm": "NOSPACE"}));
     cluster.member_mut(other).kill9();
     expect(&endpoints, &[], 2, &["no-quorum", "down", "no-space"]);
 }
@@ -88,7 +88,7 @@ fn a_member_that_is_down_does_not_hide_a_stall() {
 }
 
 #[test]
-fn a_member_that_was_forced_into_its_own_cluster_is_critical_in_any_order() {
+fn a_member_forced_into_its_own_cluster_is_reported_as_critical() {
     for program in [Program::Ours, Program::GoEtcd351] {
         let mut cluster = start_with("doctor-split", &[program; 3], &[]);
         let mut endpoints = cluster.endpoints();

@@ -1,4 +1,4 @@
-//! Checklist line 7: downgrades, with our member as the leader and as a follower.
+//! Downgrades, with our member as the leader and as a follower.
 
 use e2e::membership::move_leader;
 use e2e::{Cluster, Program, TIMEOUT, eventually, http};
@@ -42,7 +42,7 @@ fn finish(from: Program, to: Program, leader: usize) -> Cluster {
 }
 
 #[test]
-fn ours_leads_from_37_to_36_and_hands_its_directory_over() {
+fn an_etch_leader_downgrades_from_3_7_to_3_6() {
     let mut cluster = finish(Program::GoEtcd37, Program::GoEtcd36, OURS);
     swap(cluster.member_mut(OURS), Program::GoEtcd36);
     let members = cluster.connect_all();
@@ -51,13 +51,13 @@ fn ours_leads_from_37_to_36_and_hands_its_directory_over() {
 }
 
 #[test]
-fn go_leads_from_36_to_35_and_v2_is_back() {
+fn a_go_leader_downgrades_from_3_6_to_3_5_which_enables_v2() {
     let cluster = finish(Program::GoEtcd36, Program::GoEtcd351, GO);
     assert_eq!(v2(cluster.member(OURS), "PUT", "a", "value=1").status, 201);
 }
 
 #[test]
-fn either_member_cancels() {
+fn go_and_etch_can_both_cancel_a_downgrade() {
     for (leader, through) in [(OURS, GO), (GO, OURS)] {
         let cluster = begin(Program::GoEtcd37, Program::GoEtcd36, leader);
         cluster.connect_all()[through].ok("maintenance/downgrade", r#"{"action":"CANCEL"}"#);

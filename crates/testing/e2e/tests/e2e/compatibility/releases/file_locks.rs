@@ -1,4 +1,4 @@
-//! Checklist line 5: a second server on the directory of a running one stays out, and does not
+//! A second server on the directory of a running one stays out, and does not
 //! disturb it.
 
 use e2e::{Cluster, Etcd, Exit, Program, TIMEOUT};
@@ -7,7 +7,7 @@ use super::start_with;
 
 /// All servers wait ten seconds for the lock before they report it, so one test has all cases.
 #[test]
-fn neither_program_opens_a_directory_that_the_other_uses() {
+fn go_and_etch_respect_each_others_directory_locks() {
     let cases = [
         (Program::GoEtcd34, "another etcd process is using"),
         (Program::GoEtcd351, "db file is flocked by another process"),

@@ -1,4 +1,4 @@
-//! Checklist line 5: `--force-new-cluster` on the directories of three members of ours.
+//! `--force-new-cluster` on the directories of three members of ours.
 
 use e2e::membership::move_leader;
 use e2e::{Cluster, Etcd, Program, TIMEOUT, eventually};
@@ -7,7 +7,7 @@ use super::contents::{self, Contents};
 use super::{SHORT_LOG, STEADY_LEADER, etcdutl, on_copy, start_with, v2};
 
 #[test]
-fn one_of_three_members_goes_on_alone() {
+fn one_of_three_members_continues_as_a_new_cluster() {
     let mut cluster = start_with("release-forced", &[Program::Ours; 3], &SHORT_LOG);
     let written = contents::write(cluster.member(0), "three", true);
     // These reads are linearizable, so every member knows that all entries are committed.
@@ -17,9 +17,9 @@ fn one_of_three_members_goes_on_alone() {
     // Go's `--force-new-cluster` drops the entries after the commit index in the log, which a
     // member writes when it stops or with its next entry. The entry below must reach both remaining
     // members, and changes no contents. The stop may have caused an election.
-    let caller = cluster.connect(0);
+    let client = cluster.connect(0);
     eventually("a further entry", TIMEOUT, || {
-        caller.call("lease/grant", r#"{"TTL":9000}"#).get("ID").cloned()
+        client.call("lease/grant", r#"{"TTL":9000}"#).get("ID").cloned()
     });
     cluster.members_mut().iter_mut().for_each(Etcd::kill9);
     for (number, contents) in all.into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Checklist line 5: ours starts on what Go's etcd has left: before its first snapshot, killed, or
+//! Ours starts on what Go's etcd has left: before its first snapshot, killed, or
 //! stopped.
 
 use e2e::{Etcd, Program, TIMEOUT, eventually};
@@ -6,9 +6,9 @@ use e2e::{Etcd, Program, TIMEOUT, eventually};
 use super::contents::{self, Contents};
 use super::{SHORT_LOG, has_v2, on_copy, start_settled, v2};
 
-for_releases!(ours_answers_the_same);
+for_releases!(etch_serves_the_same_data_from_a_go_directory);
 
-fn ours_answers_the_same(go: Program) {
+fn etch_serves_the_same_data_from_a_go_directory(go: Program) {
     let mut cluster = start_settled("release-from-go", go, 1);
     let member = cluster.member_mut(0);
     let early = contents::write(member, "early", has_v2(go));

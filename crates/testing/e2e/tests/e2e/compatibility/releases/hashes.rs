@@ -1,4 +1,4 @@
-//! Checklist line 10: corruption checks raise no false alarm where Go hashes differently (decision
+//! Corruption checks raise no false alarm where Go hashes differently (decision
 //! 0007).
 
 use e2e::membership::move_leader;

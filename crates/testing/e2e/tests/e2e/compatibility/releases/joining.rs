@@ -1,4 +1,4 @@
-//! Checklist lines 2, 3 and 4: members that join a cluster of the other program.
+//! Members that join a cluster of the other program.
 
 use e2e::membership::move_leader;
 use e2e::v3::json::{number, parse};
@@ -12,7 +12,7 @@ use super::{
 };
 
 for_releases!(go_joins_after_v2_was_used: go_36 = GoEtcd36, go_37 = GoEtcd37);
-for_releases!(ours_joins_and_gives_back: go_36 = GoEtcd36, go_37 = GoEtcd37);
+for_releases!(etch_joins_leads_and_leaves_a_go_cluster: go_36 = GoEtcd36, go_37 = GoEtcd37);
 
 fn go_joins_after_v2_was_used(go: Program) {
     let mut cluster = start_with("release-late", &[Program::Ours], &[]);
@@ -54,7 +54,7 @@ fn go_joins_after_v2_was_used(go: Program) {
     eventually("the later key on the learner", TIMEOUT, || has_key("later"));
 }
 
-fn ours_joins_and_gives_back(go: Program) {
+fn etch_joins_leads_and_leaves_a_go_cluster(go: Program) {
     let mut cluster = start_settled("release-join", go, 1);
     under_load(&mut cluster, |cluster| {
         let ours = join(cluster, 0, Program::Ours);

@@ -1,4 +1,4 @@
-//! Checklist line 10: either program hands the lead over when it stops, wins an election by the
+//! Either program hands the lead over when it stops, wins an election by the
 //! vote of the other, and returns nothing stale after a pause.
 
 use e2e::membership::move_leader;
@@ -6,12 +6,12 @@ use e2e::v3::json::{number, text};
 use e2e::{Cluster, Program, TIMEOUT, eventually};
 use nix::sys::signal::Signal;
 
-use super::{STEADY_LEADER, assert_equal_hashes, callers, id_of, put_after_election, start_with};
+use super::{STEADY_LEADER, assert_equal_hashes, clients, id_of, put_after_election, start_with};
 
 const GO: usize = 2;
 
 for_releases!(a_leader_hands_over_before_it_stops);
-for_releases!(either_wins_after_a_kill_or_a_pause: go_35 = GoEtcd351, go_37 = GoEtcd37);
+for_releases!(go_and_etch_elect_each_other_after_a_leader_failure: go_35 = GoEtcd351, go_37 = GoEtcd37);
 
 /// One member runs etch and one Go's etcd, so the leadership always passes between the two programs.
 fn a_leader_hands_over_before_it_stops(go: Program) {
@@ -36,7 +36,7 @@ fn a_leader_hands_over_before_it_stops(go: Program) {
     assert_equal_hashes(&cluster.connect_all());
 }
 
-fn either_wins_after_a_kill_or_a_pause(go: Program) {
+fn go_and_etch_elect_each_other_after_a_leader_failure(go: Program) {
     let mut cluster = start_with("release-elections", &[Program::Ours, Program::Ours, go], &[]);
     win_by_vote(&mut cluster, GO, 1);
     win_by_vote(&mut cluster, 1, GO);
@@ -71,7 +71,7 @@ fn win_by_vote(cluster: &mut Cluster, winner: usize, voter: usize) {
 }
 
 fn wait_new_leader(cluster: &Cluster, old: usize) {
-    let others = callers(cluster, &[(old + 1) % 3, (old + 2) % 3]);
+    let others = clients(cluster, &[(old + 1) % 3, (old + 2) % 3]);
     eventually("a new leader", TIMEOUT, || {
         others.iter().any(|it| it.status()["leader"] == id_of(it)).then_some(())
     });

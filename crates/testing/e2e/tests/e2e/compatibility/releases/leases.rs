@@ -1,4 +1,4 @@
-//! Checklist line 11: either program forwards lease requests to a leader of the other, and revokes
+//! Either program forwards lease requests to a leader of the other, and revokes
 //! the leases that were granted under it.
 
 use e2e::membership::move_leader;
@@ -11,9 +11,9 @@ const LONG_TTL: i64 = 120;
 const SHORT_TTL: i64 = 5;
 const UNKNOWN: i64 = 4711;
 
-for_releases!(either_forwards_and_revokes: go_35 = GoEtcd351, go_37 = GoEtcd37);
+for_releases!(leases_are_renewed_and_revoked_in_a_mixed_cluster: go_35 = GoEtcd351, go_37 = GoEtcd37);
 
-fn either_forwards_and_revokes(go: Program) {
+fn leases_are_renewed_and_revoked_in_a_mixed_cluster(go: Program) {
     let cluster = start_with("release-leases", &[Program::Ours, go], &[STEADY_LEADER]);
     let members = cluster.connect_all();
     move_leader(&members, 0);
@@ -38,9 +38,12 @@ fn assert_forwarded(cluster: &Cluster, follower: &Client, leader: usize) {
     let before = renewals(cluster, leader);
     assert_eq!(follower.renew(id), LONG_TTL);
     assert_eq!(renewals(cluster, leader), before + 1, "m{leader} has renewed it");
-    let told = follower.time_to_live(id).expect("the time to live");
-    assert!((LONG_TTL - 30..=LONG_TTL).contains(&told.ttl), "{told:?}");
-    assert_eq!((told.id, told.granted_ttl, told.keys), (id, LONG_TTL, vec!["kept".into()]));
+    let received = follower.time_to_live(id).expect("the time to live");
+    assert!((LONG_TTL - 30..=LONG_TTL).contains(&received.ttl), "{received:?}");
+    assert_eq!(
+        (received.id, received.granted_ttl, received.keys),
+        (id, LONG_TTL, vec!["kept".into()])
+    );
     assert_eq!(follower.renew(UNKNOWN), 0);
     assert_eq!(follower.time_to_live(UNKNOWN).expect("no error").ttl, -1);
 }

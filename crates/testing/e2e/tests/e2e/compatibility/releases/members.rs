@@ -1,4 +1,4 @@
-//! Checklist line 12: under a leader of the other program, members catch up from a snapshot, join,
+//! Under a leader of the other program, members catch up from a snapshot, join,
 //! change their URLs and leave.
 
 use e2e::membership::move_leader;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::contents::{self, Contents};
 use super::{
-    SHORT_LOG, STEADY_LEADER, add_learner, add_member, callers, has_v2, id_of, promote, start_with,
+    SHORT_LOG, STEADY_LEADER, add_learner, add_member, clients, has_v2, id_of, promote, start_with,
 };
 
 const GO: usize = 2;
@@ -16,9 +16,9 @@ const NEW_GO: usize = 3;
 const NEW_OURS: usize = 4;
 const LEARNER: usize = 5;
 
-for_releases!(catch_up_join_and_leave: go_35 = GoEtcd351, go_37 = GoEtcd37);
+for_releases!(members_catch_up_join_and_leave_in_a_mixed_cluster: go_35 = GoEtcd351, go_37 = GoEtcd37);
 
-fn catch_up_join_and_leave(go: Program) {
+fn members_catch_up_join_and_leave_in_a_mixed_cluster(go: Program) {
     let options = [SHORT_LOG[0], SHORT_LOG[1], STEADY_LEADER];
     let mut cluster = start_with("release-members", &[Program::Ours, Program::Ours, go], &options);
     catch_up(&mut cluster, has_v2(go));
@@ -29,7 +29,7 @@ fn catch_up_join_and_leave(go: Program) {
     assert!(cluster.member(NEW_GO).log().contains("applying snapshot"));
     assert_same(&cluster, &[0, 1, NEW_GO]);
 
-    move_leader(&callers(&cluster, &[0, 1, NEW_GO]), 2);
+    move_leader(&clients(&cluster, &[0, 1, NEW_GO]), 2);
     remove(&mut cluster, NEW_GO, 1);
     let (id, spec) = add_learner(&mut cluster, 0, Program::Ours);
     assert!(assert_same(&cluster, &[0, NEW_GO]).to_string().contains("isLearner"));
@@ -39,7 +39,7 @@ fn catch_up_join_and_leave(go: Program) {
     contents::write(cluster.member(NEW_GO), "joined", has_v2(go));
     assert!(!assert_same(&cluster, &voters).to_string().contains("isLearner"));
 
-    let members = callers(&cluster, &voters);
+    let members = clients(&cluster, &voters);
     move_leader(&members, 0);
     let (id, spec) = add_learner(&mut cluster, NEW_GO, go);
     cluster.join(&spec).wait_log("ready to serve client requests", TIMEOUT);
@@ -59,7 +59,7 @@ fn catch_up(cluster: &mut Cluster, with_v2: bool) {
     // After a start, every release has forgotten the log before its last snapshot.
     let _ = cluster.member_mut(GO).terminate();
     cluster.member_mut(GO).restart();
-    move_leader(&callers(cluster, &[0, GO]), 1);
+    move_leader(&clients(cluster, &[0, GO]), 1);
     cluster.member_mut(1).restart();
     cluster.member(1).wait_log("installing snapshot", TIMEOUT);
     assert_same(cluster, &[0, 1, GO]);

@@ -1,4 +1,4 @@
-//! Checklist line 4: the script of the guide takes a cluster from Go's etcd to ours and back, under
+//! The script of the guide takes a cluster from Go's etcd to ours and back, under
 //! load.
 
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -11,9 +11,9 @@ use super::{assert_equal_hashes, name_of, start_settled, swap, wait_cluster_vers
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/exchange/exchange.sh");
 
-for_releases!(to_ours_and_back);
+for_releases!(a_cluster_migrates_to_etch_and_back_under_load);
 
-fn to_ours_and_back(go: Program) {
+fn a_cluster_migrates_to_etch_and_back_under_load(go: Program) {
     let mut cluster = start_settled("release-exchange", go, 3);
     let longest_gap = under_load(&mut cluster, |cluster| {
         for program in [Program::Ours, go] {

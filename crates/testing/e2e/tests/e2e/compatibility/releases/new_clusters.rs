@@ -1,4 +1,4 @@
-//! Checklist lines 1, 2, 3 and 8: new clusters in which either program has the majority.
+//! New clusters in which either program has the majority.
 
 use e2e::membership::move_leader;
 use e2e::v3::json::{credentials, number, parse, text};
@@ -13,21 +13,21 @@ use super::{
 const OURS: usize = 0;
 const GO: usize = 2;
 
-for_releases!(with_a_majority_of_ours);
-for_releases!(with_a_majority_of_go);
+for_releases!(a_mixed_cluster_works_with_an_etch_majority);
+for_releases!(a_mixed_cluster_works_with_a_go_majority);
 
-fn with_a_majority_of_ours(go: Program) {
+fn a_mixed_cluster_works_with_an_etch_majority(go: Program) {
     exercise(&[Program::Ours, Program::Ours, go]);
 }
 
-fn with_a_majority_of_go(go: Program) {
+fn a_mixed_cluster_works_with_a_go_majority(go: Program) {
     exercise(&[Program::Ours, go, go]);
 }
 
 /// A restarted member of ours asks the others about their logs, with a message that 3.7 could take
 /// for the confirmation of reads. With a majority of such confirmations, it panicked.
 #[test]
-fn a_leader_of_37_outlives_the_restarts_of_ours() {
+fn a_go_3_7_leader_survives_restarts_of_etch_members() {
     let mut cluster =
         start_with("release-restarts", &[Program::Ours, Program::Ours, Program::GoEtcd37], &[]);
     move_leader(&cluster.connect_all(), GO);
@@ -40,7 +40,7 @@ fn a_leader_of_37_outlives_the_restarts_of_ours() {
 }
 
 #[test]
-fn a_leader_of_37_checks_our_hash_after_a_compaction() {
+fn a_go_3_7_leader_verifies_our_hash_after_a_compaction() {
     let cluster = Cluster::with_options(
         "release-hashes",
         &[Program::Ours, Program::GoEtcd37],
@@ -55,7 +55,7 @@ fn a_leader_of_37_checks_our_hash_after_a_compaction() {
 
 /// Some members publish their names and URLs through the v2 store, and others through the v3 store.
 #[test]
-fn ours_with_34_and_35() {
+fn etch_forms_a_cluster_with_go_3_4_and_3_5() {
     let cluster =
         start_with("release-three", &[Program::Ours, Program::GoEtcd34, Program::GoEtcd351], &[]);
     let members = cluster.connect_all();
@@ -73,9 +73,9 @@ fn ours_with_34_and_35() {
         }
     }
     assert_equal_hashes(&members);
-    for (member, caller) in cluster.members().iter().zip(&members) {
+    for (member, client) in cluster.members().iter().zip(&members) {
         wait_cluster_version(member, "3.4");
-        let list = caller.ok("cluster/member/list", "{}");
+        let list = client.ok("cluster/member/list", "{}");
         for (number, url) in cluster.endpoints().iter().enumerate() {
             let is_it =
                 |it: &Value| it["name"] == format!("m{number}") && it["clientURLs"][0] == *url;

@@ -1,13 +1,13 @@
-//! Checklist line 6: a saved snapshot is restored by either tool, and started by either server.
+//! A saved snapshot is restored by either tool, and started by either server.
 
 use e2e::{Api, Cluster, Etcdctl, Program, Spec};
 
 use super::contents::{self, Contents};
 use super::{SHORT_LOG, start_settled, start_with, swap, v2, with_program};
 
-for_releases!(restored_and_started_by_either);
+for_releases!(go_and_etch_restore_and_serve_a_go_snapshot);
 
-fn restored_and_started_by_either(go: Program) {
+fn go_and_etch_restore_and_serve_a_go_snapshot(go: Program) {
     let mut cluster = start_settled("release-snapshot", go, 1);
     cluster.connect(0).put("k", "v");
     let file = save(&cluster, Program::OurEtcdctl);
@@ -17,9 +17,9 @@ fn restored_and_started_by_either(go: Program) {
         for server in [Program::Ours, go] {
             restore(tool, &file, &spec);
             let restored = with_program(&spec, server).start();
-            let caller = restored.connect();
-            assert_eq!(caller.get("k"), "v", "restored by {tool:?}, started by {server:?}");
-            caller.put("k", "new");
+            let client = restored.connect();
+            assert_eq!(client.get("k"), "v", "restored by {tool:?}, started by {server:?}");
+            client.put("k", "new");
         }
     }
 }
@@ -27,7 +27,7 @@ fn restored_and_started_by_either(go: Program) {
 /// Go's tool copies all rows of a snapshot, including those of our v2 store. They belong to the old
 /// cluster, so ours must ignore them.
 #[test]
-fn a_snapshot_of_ours_is_described_and_restored_by_go() {
+fn go_tools_inspect_and_restore_an_etch_snapshot() {
     let mut cluster = start_with("release-restored", &[Program::Ours], &SHORT_LOG);
     let before = contents::write(cluster.member(0), "old", true);
     let file = save(&cluster, Program::GoEtcdctl34);

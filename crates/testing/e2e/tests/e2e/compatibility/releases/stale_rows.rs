@@ -1,4 +1,4 @@
-//! Checklist line 5: directories of Go's 3.5.1 after changes of its members.
+//! Directories of Go's 3.5.1 after changes of its members.
 //!
 //! Releases 3.5.0 to 3.5.19 never update an existing row in the bucket `members` of the database.
 //! After a learner is promoted, its row still says that it is a learner. After peer URLs are
@@ -12,7 +12,7 @@ use super::contents::{self, Contents};
 use super::{SHORT_LOG, id_of, join, on_copy, put_after_election, start_with, swap};
 
 #[test]
-fn promoted_and_updated_members_of_351_are_seen_as_they_are() {
+fn outdated_member_rows_of_go_3_5_1_are_ignored() {
     let mut cluster = start_with("release-stale", &[Program::GoEtcd351; 2], &SHORT_LOG);
     contents::write(cluster.member(0), "founders", true);
     join(&mut cluster, 0, Program::GoEtcd351);

@@ -1,4 +1,4 @@
-//! Checklist line 5: Go's 3.4 and 3.5 start on a directory that ours has bootstrapped. Later
+//! Go's 3.4 and 3.5 start on a directory that ours has bootstrapped. Later
 //! releases need `etcdutl migrate` for that, which `directories` tests.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,23 +12,23 @@ use super::{SHORT_LOG, on_copy, start_with, swap, v2};
 
 const GO: [Program; 2] = [Program::GoEtcd34, Program::GoEtcd351];
 
-for_releases!(there_and_back: go_34 = GoEtcd34, go_35 = GoEtcd351);
+for_releases!(data_survives_switching_to_go_and_back: go_34 = GoEtcd34, go_35 = GoEtcd351);
 
 #[test]
-fn before_the_first_snapshot_after_a_stop_and_after_a_kill() {
+fn go_reads_a_new_stopped_or_crashed_etch_directory() {
     let mut cluster = start_with("release-to-go", &[Program::Ours], &[]);
     let ours = cluster.member_mut(0);
     // Without a `.snap` file, Go replays the whole log, although the database has its effects.
     let early = contents::write(ours, "early", true);
     ours.kill9();
     assert_eq!(count_files(ours, "snap"), 0);
-    assert_go_answers(ours, &early);
+    assert_go_serves(ours, &early);
 
     *ours = ours.spec().clone().set_all(&SHORT_LOG).start();
     let stopped = contents::write(ours, "stopped", true);
     let _ = ours.terminate();
     assert!(count_files(ours, "snap") > 0);
-    assert_go_answers(ours, &stopped);
+    assert_go_serves(ours, &stopped);
 
     ours.restart();
     let before = contents::write(ours, "killed", true);
@@ -36,11 +36,11 @@ fn before_the_first_snapshot_after_a_stop_and_after_a_kill() {
     ours.kill9();
     let killed = Contents::of(&on_copy(ours, Program::Ours).start());
     assert_eq!((killed.revision, &killed.v2), (before.revision + 1, &before.v2));
-    assert_go_answers(ours, &killed);
+    assert_go_serves(ours, &killed);
 }
 
 #[track_caller]
-fn assert_go_answers(ours: &Etcd, expected: &Contents) {
+fn assert_go_serves(ours: &Etcd, expected: &Contents) {
     for program in GO {
         let go = on_copy(ours, program).set("force-new-cluster", "true").start();
         assert_eq!(&Contents::of(&go), expected, "{program:?}");
@@ -49,7 +49,7 @@ fn assert_go_answers(ours: &Etcd, expected: &Contents) {
     }
 }
 
-fn there_and_back(go: Program) {
+fn data_survives_switching_to_go_and_back(go: Program) {
     let mut cluster = start_with("release-round-trip", &[Program::Ours], &SHORT_LOG);
     let member = cluster.member_mut(0);
     contents::write(member, "ours", true);
@@ -80,12 +80,12 @@ fn there_and_back(go: Program) {
 }
 
 #[test]
-fn after_a_kill_during_writes_all_programs_find_the_same() {
+fn go_and_etch_recover_the_same_data_after_a_crash() {
     const WRITES_MIN: usize = 30;
     let mut cluster = start_with("release-busy", &[Program::Ours], &SHORT_LOG);
     let ours = cluster.member_mut(0);
     contents::write(ours, "quiet", true);
-    let (server, caller) = (ours.client(), ours.connect());
+    let (server, client) = (ours.client(), ours.connect());
     let counts = [AtomicUsize::new(0), AtomicUsize::new(0)];
     let write = |count: &AtomicUsize, write: &dyn Fn(usize) -> bool| {
         while write(count.load(Ordering::Relaxed)) {
@@ -93,7 +93,7 @@ fn after_a_kill_during_writes_all_programs_find_the_same() {
         }
     };
     let v3_write =
-        |it| caller.call("kv/put", format!(r#"{{"key":`busy/{it:06}`}}"#))["code"].is_null();
+        |it| client.call("kv/put", format!(r#"{{"key":`busy/{it:06}`}}"#))["code"].is_null();
     let v2_write = |it| {
         let reply = http::form(server, "PUT", &format!("/v2/keys/busy/{it}"), "value=v");
         reply.is_ok_and(|reply| reply.status == 201)
@@ -121,7 +121,7 @@ fn after_a_kill_during_writes_all_programs_find_the_same() {
 
 /// Each program writes more than a segment of the log holds, so the other must read several files.
 #[test]
-fn logs_that_were_cut() {
+fn go_and_etch_read_each_others_multi_segment_wals() {
     let mut cluster = start_with("release-cut", &[Program::Ours], &[("snapshot-count", "20")]);
     let member = cluster.member_mut(0);
     let value = "0123456789abcdef".repeat(90_000).into();
@@ -141,6 +141,6 @@ fn logs_that_were_cut() {
 
 /// Counts the files with the extension `kind` in the directory of that name.
 fn count_files(member: &Etcd, kind: &str) -> usize {
-    let files = member.spec().data_dir().join("member").join(kind).read_dir().expect("a folder");
+    let files = member.spec().data_dir().join("member").join(kind).read_dir().expect("a directory");
     files.flatten().filter(|file| file.path().extension().is_some_and(|it| it == kind)).count()
 }

@@ -1,4 +1,4 @@
-//! Checklist line 13: unusually deep and unusually slow transactions in a mixed cluster.
+//! Unusually deep and unusually slow transactions in a mixed cluster.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

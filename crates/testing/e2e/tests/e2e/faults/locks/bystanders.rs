@@ -32,11 +32,11 @@ pub(super) struct Bystanders {
 }
 
 impl Bystanders {
-    pub(super) fn grant(&self, caller: &Client) {
+    pub(super) fn grant(&self, client: &Client) {
         for group in 0..=SHARED {
             let ttl = if group == SHARED { SHARED_TTL_SECONDS } else { PINNED_TTL_SECONDS };
             for id in ids(group) {
-                caller.ok("lease/grant", json!({"ID": id, "TTL": ttl}));
+                client.ok("lease/grant", json!({"ID": id, "TTL": ttl}));
                 self.granted.store(id, Ordering::Relaxed);
             }
         }
@@ -82,10 +82,10 @@ impl Bystanders {
     }
 
     /// Counts the granted leases that the cluster no longer has.
-    pub(super) fn count_lost(&self, caller: &Client) -> usize {
+    pub(super) fn count_lost(&self, client: &Client) -> usize {
         let leases = eventually("the current leases", TIMEOUT, || {
-            caller.call("kv/range", r#"{"key":`k`}"#).get("header")?;
-            caller.call("lease/leases", "{}")["leases"].as_array().cloned()
+            client.call("kv/range", r#"{"key":`k`}"#).get("header")?;
+            client.call("lease/leases", "{}")["leases"].as_array().cloned()
         });
         let exists = |id| leases.iter().any(|lease| number(&lease["ID"]).cast_signed() == id);
         (1..=self.granted.load(Ordering::Relaxed)).filter(|id| !exists(*id)).count()

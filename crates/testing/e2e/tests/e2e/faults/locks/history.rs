@@ -90,14 +90,14 @@ pub(super) fn overlaps(tenures: &[Tenure]) -> Vec<String> {
 impl Tenure {
     /// Checks that the token is a revision at which the key was first in its queue. If all tokens
     /// are, each holder has a higher one than the previous holder.
-    pub(super) fn check_token(&self, caller: &Client) -> Result<(), String> {
+    pub(super) fn check_token(&self, client: &Client) -> Result<(), String> {
         let (lock, _) = self.key.split_once('/').expect("a lock's key");
         let request = format!(
             r#"{{"key":`{lock}/`,"range_end":`{lock}0`,"revision":{},"sort_target":"CREATE"}}"#,
             self.token
         );
         let queue = eventually("the queue at the token's revision", TIMEOUT, || {
-            Some(caller.call("kv/range", &request)).filter(|it| it["code"].is_null())
+            Some(client.call("kv/range", &request)).filter(|it| it["code"].is_null())
         });
         match text(&queue["kvs"][0]["key"]) {
             first if first == self.key => Ok(()),
@@ -109,7 +109,7 @@ impl Tenure {
 }
 
 #[test]
-fn overlaps_and_falling_tokens_are_found() {
+fn the_checker_detects_overlapping_holders_and_decreasing_tokens() {
     // The other holder begins at second 10 with token 5. A pause ends at second 20.
     let cases = [
         (Kind::Rust, "claim a 4 6s 9s\n", 0),

@@ -107,7 +107,7 @@ fn gateway() -> Section {
     }
 }
 
-/// A path exists unless the member answers with the page for unknown paths. Placeholders stay in
+/// A path exists unless the member responds with the page for unknown paths. Placeholders stay in
 /// the request, which the path's handler then refuses.
 fn paths(title: &'static str, server: SocketAddr, requests: &[String]) -> Section {
     let path_of = |request: &String| {
@@ -119,7 +119,7 @@ fn paths(title: &'static str, server: SocketAddr, requests: &[String]) -> Sectio
     };
     let listed: BTreeSet<String> = requests.iter().filter_map(path_of).collect();
     let is_served = |path: &&String| {
-        let reply = http::get(server, &path.replace('*', "x")).expect("an answer");
+        let reply = http::get(server, &path.replace('*', "x")).expect("a response");
         !reply.body.starts_with("404 page not found")
     };
     assert!(!is_served(&&"/unknown".to_owned()));

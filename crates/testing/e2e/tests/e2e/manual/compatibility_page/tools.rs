@@ -57,7 +57,7 @@ fn push_help(tool: Tool, typed: &str, known: &mut Vec<(String, Status)>) {
     let help = e2e::etcdctl::run(command, "", START_TIMEOUT);
     let (text, is_program) = (help.stdout + &help.stderr, !typed.contains(' '));
     let (mut title, mut members) = ("", Vec::new());
-    let place = known.len();
+    let position = known.len();
     for line in text.lines() {
         let Some((names, help)) = line.strip_prefix("   ").and_then(|row| row.split_once("  "))
         else {
@@ -76,7 +76,7 @@ fn push_help(tool: Tool, typed: &str, known: &mut Vec<(String, Status)>) {
         }
     }
     if is_program || members.is_empty() {
-        known.insert(place, (typed.to_owned(), Status::Works));
+        known.insert(position, (typed.to_owned(), Status::Works));
     }
     members.iter().for_each(|member| push_help(tool, member, known));
 }
@@ -146,9 +146,9 @@ fn commands_in(program: &str, text: &str) -> Vec<String> {
     };
     let mut commands = Vec::new();
     for usage in quoted(text) {
-        let words: Vec<_> =
+        let arguments: Vec<_> =
             usage.split(' ').take_while(is_word).filter(|it| *it != program).collect();
-        let Some((last, group)) = words.split_last() else { continue };
+        let Some((last, group)) = arguments.split_last() else { continue };
         commands
             .extend(last.split('/').map(|last| [&[program], group, &[last]].concat().join(" ")));
     }

@@ -7,22 +7,22 @@ use e2e::transcripts::{Action, Output, Side, Step, Terminal, Transcript, is_equa
 use e2e::{Program, Shell, TIMEOUT, TempDir, eventually};
 
 #[test]
-fn services() {
+fn the_services_guide_works_as_printed() {
     follow("docs/guides/services.md");
 }
 
 #[test]
-fn load_balancing() {
+fn the_load_balancing_guide_works_as_printed() {
     follow("docs/guides/load-balancing.md");
 }
 
 #[test]
-fn monitoring_and_election() {
+fn the_leader_election_guide_works_as_printed() {
     follow("docs/guides/leader-election.md");
 }
 
 #[test]
-fn the_resources_for_haproxy_and_nginx() {
+fn the_haproxy_and_nginx_templates_work() {
     follow("manual/examples/resources.txt");
 }
 

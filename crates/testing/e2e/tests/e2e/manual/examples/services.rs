@@ -12,7 +12,7 @@ use nix::sys::signal::Signal;
 
 use super::Scripts;
 
-/// A web server that answers every request with its address.
+/// A web server that responds to every request with its address.
 struct Instance {
     address: SocketAddr,
     is_ended: Arc<AtomicBool>,
@@ -63,8 +63,8 @@ fn haproxy_follows_the_registered_instances() {
     // Returns the addresses of the instances that respond to six requests. HAProxy needs time to
     // notice a change, so the test repeats this until the result is right.
     let serving = || -> Vec<String> {
-        let answers = (0..6).filter_map(|_| http::get(front, "/").ok());
-        let mut bodies: Vec<String> = answers.map(|reply| reply.body).collect();
+        let responses = (0..6).filter_map(|_| http::get(front, "/").ok());
+        let mut bodies: Vec<String> = responses.map(|reply| reply.body).collect();
         bodies.sort();
         bodies.dedup();
         bodies

@@ -18,7 +18,7 @@ const INTRODUCTION: &str = "# Commands
 ";
 
 #[test]
-fn the_page_is_current() {
+fn the_page_is_up_to_date() {
     let mut page = INTRODUCTION.to_owned();
     for typed in ["etcdctl", "ETCDCTL_API=2 etcdctl", "etcdutl"] {
         let help = Help::of(typed);

@@ -11,7 +11,7 @@ Each flag of `etcd` is also a variable, such as `ETCD_DATA_DIR` for `--data-dir`
 ";
 
 #[test]
-fn the_page_is_current() {
+fn the_page_is_up_to_date() {
     let mut page = INTRODUCTION.to_owned();
     for (group, title) in
         Group::LISTED.into_iter().chain([(Group::Hidden, "Accepted for compatibility")])

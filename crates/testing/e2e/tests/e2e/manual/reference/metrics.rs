@@ -35,7 +35,7 @@ struct Family {
 }
 
 #[test]
-fn the_page_is_current() {
+fn the_page_is_up_to_date() {
     // The process metrics exist only on Linux.
     if platform::IS_PORTABLE {
         return;

@@ -28,7 +28,7 @@ fn normalise(command: &str, output: &str) -> String {
     let is_log = |line: &&str| line.starts_with(JSON_LOG) || line.starts_with(CHOICE);
     let mut lines: Vec<String> = text.lines().filter(|line| !is_log(line)).map(line).collect();
     if command.contains("snapshot status") {
-        lines.iter_mut().for_each(|line| *line = figures(line));
+        lines.iter_mut().for_each(|line| *line = numbers(line));
     }
     let has_order = command.contains("--sort") || command.contains("watch");
     if ["member list", "cluster-health", " ls"].iter().any(|word| command.contains(word))
@@ -53,14 +53,14 @@ fn normalise(command: &str, output: &str) -> String {
 
 /// Replaces the hash, the numbers and the sizes in a line of `snapshot status` by `#`. The column
 /// widths of the table are ignored.
-fn figures(line: &str) -> String {
+fn numbers(line: &str) -> String {
     let word = |word: &str| {
         let word = word.trim_end_matches(',');
-        let is_figure = word.chars().all(|letter| letter.is_ascii_hexdigit() || letter == '.');
+        let is_number = word.chars().all(|letter| letter.is_ascii_hexdigit() || letter == '.');
         match word {
             "B" | "kB" | "MB" | "GB" => "size".to_owned(),
             _ if word.starts_with('+') => "+".to_owned(),
-            _ if is_figure => "#".to_owned(),
+            _ if is_number => "#".to_owned(),
             _ => word.to_owned(),
         }
     };

@@ -25,8 +25,8 @@ fn keys_come_with_excerpt_ttl_and_author() {
         let plain = &root.ok(method, r#"{"prefix":`a/`}"#)["entries"][0];
         assert!(["excerpt", "ttl", "user"].iter().all(|it| plain[it].is_null()), "{plain}");
     }
-    let folder = &root.ok("etch/children", r#"{"skips_sizes":true}"#)["entries"][0];
-    assert!(number(&folder["keys"]) == 2 && folder["bytes"].is_null(), "{folder}");
+    let directory = &root.ok("etch/children", r#"{"skips_sizes":true}"#)["entries"][0];
+    assert!(number(&directory["keys"]) == 2 && directory["bytes"].is_null(), "{directory}");
     let search = r#"{"pattern":"needle","searches_values":true,"with_details":true}"#;
     assert!(text(&root.ok("etch/find", search)["entries"][0]["excerpt"]).ends_with("needle"));
 }
@@ -43,15 +43,15 @@ fn v2_keys_have_details_too() {
 }
 
 #[test]
-fn samples_have_percentiles_of_what_has_happened() {
+fn metric_samples_include_percentiles() {
     let cluster = Cluster::with_options("browse-samples", &[Program::Ours], &[]);
-    let caller = cluster.connect(0);
+    let client = cluster.connect(0);
     for kind in ["read", "write", "log_sync", "commit"] {
         let [mean, median, tail] = ["ms", "p50_ms", "p99_ms"].map(|it| format!("{kind}_{it}"));
         let sample = eventually(kind, TIMEOUT, || {
-            caller.ok("kv/put", r#"{"key":`k`}"#);
-            caller.ok("kv/range", r#"{"key":`k`}"#);
-            let response = caller.ok("etch/samples", "{}");
+            client.ok("kv/put", r#"{"key":`k`}"#);
+            client.ok("kv/range", r#"{"key":`k`}"#);
+            let response = client.ok("etch/samples", "{}");
             let has_all =
                 |it: &&serde_json::Value| it[&mean].is_number() && it[&median].is_number();
             list(&response["samples"]).iter().find(has_all).cloned()

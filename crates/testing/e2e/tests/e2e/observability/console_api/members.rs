@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 use super::{list, unix_ms};
 
 /// Returns what a member tells about the member with this number.
-fn state_of(caller: &Client, member: usize) -> Value {
-    let response = caller.ok("etch/members", "{}");
+fn state_of(client: &Client, member: usize) -> Value {
+    let response = client.ok("etch/members", "{}");
     let named = list(&response["members"]).iter().find(|it| it["name"] == format!("m{member}"));
     named.unwrap_or_else(|| panic!("no member {member}: {response}")).clone()
 }
 
 #[test]
-fn without_quorum_a_member_tells_who_is_silent_since_when_and_why() {
+fn unreachable_members_are_reported_with_time_and_cause() {
     let began = unix_ms();
     let mut cluster = Cluster::with_options("browse-outage", &[Program::Ours; 3], &[]);
     let survivor = cluster.wait_leader(TIMEOUT);
@@ -24,7 +24,7 @@ fn without_quorum_a_member_tells_who_is_silent_since_when_and_why() {
     let root = guest.enable_auth();
     root.ok("kv/put", r#"{"key":`k`}"#);
     for member in [killed, paused] {
-        let state = eventually("an answer", TIMEOUT, || {
+        let state = eventually("a response", TIMEOUT, || {
             Some(state_of(&root, member)).filter(|it| it["failure"].is_null())
         });
         assert!(state["silent_since_ms"].is_null() && state["failure_text"].is_null(), "{state}");
@@ -56,20 +56,20 @@ fn without_quorum_a_member_tells_who_is_silent_since_when_and_why() {
 }
 
 #[test]
-fn any_member_makes_any_voter_the_leader() {
+fn leadership_can_be_moved_through_any_member() {
     let mut cluster = Cluster::with_options("browse-leader", &[Program::Ours; 3], &[]);
-    let callers = cluster.connect_all();
-    let ids = [0, 1, 2].map(|member| state_of(&callers[0], member)["id"].clone());
+    let clients = cluster.connect_all();
+    let ids = [0, 1, 2].map(|member| state_of(&clients[0], member)["id"].clone());
     // The member that gets the request and the next leader, as offsets from the current leader.
     for (asked, target) in [(0, 0), (1, 0), (0, 1), (1, 1), (1, 2)] {
         let leader = cluster.wait_leader(TIMEOUT);
-        let (asked, id) = (&callers[(leader + asked) % 3], &ids[(leader + target) % 3]);
+        let (asked, id) = (&clients[(leader + asked) % 3], &ids[(leader + target) % 3]);
         asked.ok("etch/make-leader", json!({ "id": id }));
         assert_eq!(&asked.ok("etch/members", "{}")["leader"], id);
     }
 
     let leader = cluster.wait_leader(TIMEOUT);
-    let (asked, down) = (&callers[(leader + 1) % 3], (leader + 2) % 3);
+    let (asked, down) = (&clients[(leader + 1) % 3], (leader + 2) % 3);
     let url = e2e::etcd::peer_url(cluster.addresses().claim());
     let learner = eventually("a learner", TIMEOUT, || {
         let added = asked.call("cluster/member/add", json!({"peerURLs": [url], "isLearner": true}));
@@ -89,7 +89,7 @@ fn any_member_makes_any_voter_the_leader() {
 }
 
 #[test]
-fn members_tell_their_certificates_as_they_are_loaded() {
+fn members_report_their_loaded_certificates() {
     const YEAR_2090_MS: u64 = 3_786_912_000_000;
     let directory = TempDir::new("browse-certificates");
     let authority = Authority::new(directory.path(), "ca");
@@ -111,8 +111,8 @@ fn members_tell_their_certificates_as_they_are_loaded() {
             .set("peer-key-file", path(&key))
             .set("peer-trusted-ca-file", path(&authority.ca))
     });
-    let caller = cluster.connect(0);
-    let own = caller.ok("etch/members", "{}")["certificates"].take();
+    let client = cluster.connect(0);
+    let own = client.ok("etch/members", "{}")["certificates"].take();
     let expected =
         json!({"purpose": "peer", "name": "peer0", "ends_unix_ms": YEAR_2090_MS.to_string()});
     assert_eq!((list(&own).len(), &own[0]), (2, &expected));
@@ -122,7 +122,7 @@ fn members_tell_their_certificates_as_they_are_loaded() {
     let in_use = Identity { cert: file("pem"), key: file("key") };
     in_use.replace_with(&issue("renewed", &cluster.hosts()[1].to_string(), 2091));
     let renewed = eventually("the renewed certificate", TIMEOUT, || {
-        Some(state_of(&caller, 1)["certificates"][0].take()).filter(|it| it["name"] == "renewed")
+        Some(state_of(&client, 1)["certificates"][0].take()).filter(|it| it["name"] == "renewed")
     });
     assert!(number(&renewed["ends_unix_ms"]) > YEAR_2090_MS, "{renewed}");
 }

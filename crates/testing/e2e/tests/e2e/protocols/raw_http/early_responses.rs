@@ -14,9 +14,9 @@ const AT_ONCE: Duration = Duration::from_secs(5);
 
 #[test]
 fn an_early_response_reaches_a_client_that_is_still_sending() {
-    let place = Sandbox::new("raw-early");
-    let member = place.member_with_v2(Program::Ours, "a").start();
-    for server in [member.client(), start_proxy(&place, &member).client()] {
+    let sandbox = Sandbox::new("raw-early");
+    let member = sandbox.member_with_v2(Program::Ours, "a").start();
+    for server in [member.client(), start_proxy(&sandbox, &member).client()] {
         for (line, status) in [("POST /nosuch", 404), ("PATCH /v2/keys/a", 405)] {
             // After an early response, the server still reads a body of this size, so that the
             // connection can be used again.
@@ -40,19 +40,19 @@ fn an_early_response_reaches_a_client_that_is_still_sending() {
 }
 
 #[test]
-fn a_handshake_on_a_plain_port_ends_at_once() {
-    let place = Sandbox::new("raw-handshake");
-    let member = place.member_with_v2(Program::Ours, "a").start();
-    for server in [member.client(), start_proxy(&place, &member).client()] {
+fn a_tls_handshake_on_a_plain_port_fails_immediately() {
+    let sandbox = Sandbox::new("raw-handshake");
+    let member = sandbox.member_with_v2(Program::Ours, "a").start();
+    for server in [member.client(), start_proxy(&sandbox, &member).client()] {
         let mut stream = http::connect(server).expect("connect");
         let began = Instant::now();
         // These 512 bytes look like the start of a TLS connection. They contain no line feed, so
         // they do not complete a line of an HTTP request.
         let hello = [&b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"[..], &[0xaa; 506]].concat();
         stream.write_all(&hello).expect("write");
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).expect("an end");
-        assert_eq!(answer, b"");
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).expect("an end");
+        assert_eq!(response, b"");
         assert!(began.elapsed() < AT_ONCE, "{:?}", began.elapsed());
     }
 }

@@ -16,13 +16,13 @@ const ANNOUNCED: &[&str] = &[
 ];
 
 #[test]
-fn half_a_request_changes_nothing() {
-    let place = Sandbox::new("raw-halves");
-    let member = place.member_with_v2(Program::Ours, "a").start();
-    let proxy = start_proxy(&place, &member);
+fn a_truncated_request_writes_nothing() {
+    let sandbox = Sandbox::new("raw-halves");
+    let member = sandbox.member_with_v2(Program::Ours, "a").start();
+    let proxy = start_proxy(&sandbox, &member);
     let set = http::form(member.client(), "PUT", "/v2/keys/dir/kept", "value=old");
-    assert_eq!(set.expect("an answer").status, 201);
-    let before = http::get(member.client(), "/v2/keys/?recursive=true").expect("an answer");
+    assert_eq!(set.expect("a response").status, 201);
+    let before = http::get(member.client(), "/v2/keys/?recursive=true").expect("a response");
     let lines = [
         "PUT /v2/keys/dir/kept",
         "PUT /v2/keys/dir/kept?value=new",
@@ -39,17 +39,17 @@ fn half_a_request_changes_nothing() {
                 connection
                     .send(format!("{line} HTTP/1.1\r\nHost: m\r\n{announced}").as_bytes())
                     .expect("send");
-                let answer = connection.half_close().expect("an end");
+                let response = connection.half_close().expect("an end");
                 // A proxy may send no response if the client has closed its sending side, because
                 // the proxy treats such a client as disconnected.
-                let is_refused = answer.is_empty() && server == proxy.client()
-                    || answer.starts_with("HTTP/1.1 400 ")
-                    || answer.starts_with("HTTP/1.1 500 ");
-                assert!(is_refused, "{line} {announced:?}: {answer}");
+                let is_refused = response.is_empty() && server == proxy.client()
+                    || response.starts_with("HTTP/1.1 400 ")
+                    || response.starts_with("HTTP/1.1 500 ");
+                assert!(is_refused, "{line} {announced:?}: {response}");
             }
         }
     }
-    let after = http::get(member.client(), "/v2/keys/?recursive=true").expect("an answer");
+    let after = http::get(member.client(), "/v2/keys/?recursive=true").expect("a response");
     assert_eq!(
         (&after.body, after.header("X-Etcd-Index")),
         (&before.body, before.header("X-Etcd-Index"))
@@ -57,19 +57,19 @@ fn half_a_request_changes_nothing() {
 }
 
 #[test]
-fn a_complete_body_of_another_type_is_ignored() {
-    let place = Sandbox::new("raw-types");
-    let member = place.member_with_v2(Program::Ours, "a").start();
+fn a_body_with_another_content_type_is_ignored() {
+    let sandbox = Sandbox::new("raw-types");
+    let member = sandbox.member_with_v2(Program::Ours, "a").start();
     let json = [("Content-Type", "application/json")];
     let set = http::request(member.client(), "PUT", "/v2/keys/a?value=1", &json, "{\"value\":2}");
-    let set = set.expect("an answer");
+    let set = set.expect("a response");
     assert!(set.status == 201 && set.body.contains(r#""value":"1""#), "{}", set.body);
 }
 
 #[test]
-fn etcdctl_writes_no_other_value_than_it_was_given() {
-    let place = Sandbox::new("raw-etcdctl");
-    let member = place.member_with_v2(Program::Ours, "a").start();
+fn etcdctl_never_writes_an_altered_value() {
+    let sandbox = Sandbox::new("raw-etcdctl");
+    let member = sandbox.member_with_v2(Program::Ours, "a").start();
     let v2 = Etcdctl::new(Program::OurEtcdctl, Api::V2, vec![member.client_url()]);
     assert_eq!(v2.run(&["set", "/a", "old"]).success(), "old\n");
     for command in
@@ -90,7 +90,7 @@ fn etcdctl_writes_no_other_value_than_it_was_given() {
             refused.stderr
         );
     }
-    let listed = http::get(member.client(), "/v2/keys/").expect("an answer");
+    let listed = http::get(member.client(), "/v2/keys/").expect("a response");
     assert_eq!(listed.body.matches("\"value\"").count(), 1, "{}", listed.body);
     assert_eq!(v2.run(&["get", "/a"]).success(), "old\n");
 }

@@ -41,7 +41,7 @@ pub(crate) const REQUESTS: &[(&[u8], u16, &str)] = &[
 /// Sends all requests. If `is_kept` is true, they use a single connection, otherwise each request
 /// uses a new one.
 #[track_caller]
-fn tell(server: SocketAddr, is_kept: bool) {
+fn check_requests(server: SocketAddr, is_kept: bool) {
     let mut connection = HttpConnection::open(server).expect("connect");
     for (line, status, part) in REQUESTS {
         let Response { status: got, body, .. } = connection.request(line).expect("a response");
@@ -59,11 +59,11 @@ fn tell(server: SocketAddr, is_kept: bool) {
 #[test]
 fn unescaped_characters_are_accepted_in_every_request() {
     for is_kept in [true, false] {
-        let place = Sandbox::new("raw-targets");
-        let member = place.member_with_v2(Program::Ours, "a").start();
-        tell(member.client(), is_kept);
-        let proxied = place.member_with_v2(Program::Ours, "b").start();
-        tell(start_proxy(&place, &proxied).client(), is_kept);
+        let sandbox = Sandbox::new("raw-targets");
+        let member = sandbox.member_with_v2(Program::Ours, "a").start();
+        check_requests(member.client(), is_kept);
+        let proxied = sandbox.member_with_v2(Program::Ours, "b").start();
+        check_requests(start_proxy(&sandbox, &proxied).client(), is_kept);
     }
 }
 
@@ -71,7 +71,7 @@ fn unescaped_characters_are_accepted_in_every_request() {
 #[test]
 fn unescaped_characters_are_accepted_on_go() {
     for is_kept in [true, false] {
-        let place = Sandbox::new("raw-targets-go");
-        tell(place.member_with_v2(Program::GoEtcd34, "a").start().client(), is_kept);
+        let sandbox = Sandbox::new("raw-targets-go");
+        check_requests(sandbox.member_with_v2(Program::GoEtcd34, "a").start().client(), is_kept);
     }
 }

@@ -10,16 +10,16 @@ use super::{command, expect, start, v2, v3};
 const A: (&str, &str) = ("shop/node1:a:80", "192.0.2.7:1");
 const B: (&str, &str) = ("shop/node1:b:80", "192.0.2.7:2");
 
-fn words(cluster: &Cluster, flags: &str) -> String {
+fn arguments(cluster: &Cluster, flags: &str) -> String {
     format!("-ip 192.0.2.7 {flags} etcd2://{}/s", cluster.member(0).client())
 }
 
 fn follow(cluster: &Cluster, mock: &Mock, flags: &str) -> Process {
-    start(cluster.directory(), command(&mock.socket, &words(cluster, flags)))
+    start(cluster.directory(), command(&mock.socket, &arguments(cluster, flags)))
 }
 
 #[test]
-fn checklist_56_an_engine_that_restarts_or_hangs() {
+fn registrations_survive_an_engine_that_restarts_or_hangs() {
     let cluster = Cluster::start("containers", Program::Ours, 1);
     let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
     let entries = || v3(etcd, "/s/");
@@ -69,20 +69,20 @@ fn retries_wait_for_a_cluster_that_starts_later() {
 }
 
 #[test]
-fn the_user_of_etcdctl_logs_in_at_the_host_of_the_uri() {
+fn the_user_flag_applies_to_the_registry_uri() {
     let cluster =
         Cluster::start_with("containers", &[Program::Ours], |_, spec| spec.set("bcrypt-cost", "4"));
     let mock = Mock::start(cluster.directory());
     let etcdctl = cluster.etcdctl();
-    let run = |words: &str| etcdctl.ok(&words.split(' ').collect::<Vec<_>>());
-    for words in ["user add root:pw", "user grant-role root root", "auth enable"] {
-        run(words);
+    let run = |arguments: &str| etcdctl.ok(&arguments.split(' ').collect::<Vec<_>>());
+    for arguments in ["user add root:pw", "user grant-role root root", "auth enable"] {
+        run(arguments);
     }
     mock.run("a", "1:80");
-    let refused = e2e::etcdctl::run(command(&mock.socket, &words(&cluster, "")), "", TIMEOUT);
+    let refused = e2e::etcdctl::run(command(&mock.socket, &arguments(&cluster, "")), "", TIMEOUT);
     assert!(refused.stderr.contains("log in with --user"), "{refused:?}");
 
-    let mut command = command(&mock.socket, &words(&cluster, "--user root:pw"));
+    let mut command = command(&mock.socket, &arguments(&cluster, "--user root:pw"));
     command.env("ETCDCTL_ENDPOINTS", format!("{}:2379", cluster.addresses().claim()));
     let _process = start(cluster.directory(), command);
     let is_registered =
@@ -91,11 +91,11 @@ fn the_user_of_etcdctl_logs_in_at_the_host_of_the_uri() {
 }
 
 #[test]
-fn a_hostile_container_harms_no_other() {
+fn malicious_labels_do_not_affect_other_containers() {
     let cluster = Cluster::start("containers", Program::Ours, 1);
     let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
-    let words = format!("-ip 192.0.2.7 etcd://{}/s", etcd.client());
-    let process = start(cluster.directory(), command(&mock.socket, &words));
+    let arguments = format!("-ip 192.0.2.7 etcd://{}/s", etcd.client());
+    let process = start(cluster.directory(), command(&mock.socket, &arguments));
     process.wait_log("following the containers");
     mock.run("up", "1:80 SERVICE_NAME=../outside");
     mock.run("escape", "1:80 SERVICE_ID=\x1b[2J\nforged");
@@ -120,7 +120,7 @@ fn a_hostile_container_harms_no_other() {
 }
 
 #[test]
-fn two_thousand_containers_flap() {
+fn two_thousand_flapping_containers_are_tracked() {
     const COUNT: usize = 2000;
     let cluster = Cluster::start("containers", Program::Ours, 1);
     let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
@@ -173,7 +173,7 @@ fn docker_host_may_be_a_tcp_port_with_tls() {
             );
         }
     });
-    let mut command = command(&directory.join("absent.sock"), &words(&cluster, &flags));
+    let mut command = command(&directory.join("absent.sock"), &arguments(&cluster, &flags));
     command.env("DOCKER_TLS_VERIFY", "1").env("DOCKER_CERT_PATH", directory.path());
     let mut process = start(directory, command);
     expect(|| v3(cluster.member(0), "/s/"), &[A]);

@@ -7,7 +7,7 @@ use super::mock::{Mock, Mode, container};
 use super::{command, expect, start, v3};
 
 #[test]
-fn checks_decide_and_failures_are_visible() {
+fn health_checks_control_registration_and_failures_are_reported() {
     let cluster = Cluster::start("containers", Program::Ours, 1);
     let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
     // The member stands in for the containers' HTTP servers.

@@ -26,7 +26,7 @@ pub(super) enum Mode {
     Up,
     /// New streams get no events yet, as happens for a moment in real engines.
     SlowToSubscribe,
-    /// Requests are left without an answer.
+    /// Requests are left without a response.
     Hanging,
     /// Connections are closed, and past events are forgotten.
     Down,
@@ -45,11 +45,11 @@ struct State {
     outstanding: Vec<UnixStream>,
 }
 
-/// A running container of the image `shop:1`. The words are `HOST:CONTAINER` for a published port,
+/// A running container of the image `shop:1`. The arguments are `HOST:CONTAINER` for a published port,
 /// a number for an exposed one, `NAME=VALUE` for a variable, and `label:NAME=VALUE`.
-pub(super) fn container(name: &str, words: &str) -> Value {
+pub(super) fn container(name: &str, arguments: &str) -> Value {
     let (mut variables, mut labels, mut ports) = (Vec::new(), json!({}), json!({}));
-    for word in words.split(' ').filter(|word| !word.is_empty()) {
+    for word in arguments.split(' ').filter(|word| !word.is_empty()) {
         if let Some((name, value)) = word.strip_prefix("label:").and_then(|it| it.split_once('=')) {
             labels[name] = value.into();
         } else if word.contains('=') {
@@ -84,15 +84,15 @@ impl Mock {
                 let head: Vec<String> = head.take_while(|line| !line.is_empty()).collect();
                 let Some(state) = weak.upgrade() else { return };
                 if let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) {
-                    state.lock().answer(path, stream);
+                    state.lock().response(path, stream);
                 }
             }
         });
         Self { socket, state }
     }
 
-    pub(super) fn run(&self, name: &str, words: &str) {
-        self.change(name, "start", json!({}), |it| *it = container(name, words));
+    pub(super) fn run(&self, name: &str, arguments: &str) {
+        self.change(name, "start", json!({}), |it| *it = container(name, arguments));
     }
 
     pub(super) fn exit(&self, name: &str, code: i32) {
@@ -164,7 +164,7 @@ impl Drop for Mock {
 }
 
 impl State {
-    fn answer(&mut self, path: &str, mut stream: UnixStream) {
+    fn response(&mut self, path: &str, mut stream: UnixStream) {
         let versioned = self
             .versions
             .clone()

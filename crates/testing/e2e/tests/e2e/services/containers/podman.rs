@@ -65,21 +65,21 @@ impl Podman {
         podman
     }
 
-    fn command(&self, words: &str) -> Command {
+    fn command(&self, arguments: &str) -> Command {
         let namespaces = format!("/proc/{}/ns", self.keeper.id());
         let mut command = Command::new("nsenter");
         command.arg(format!("--mount={namespaces}/mnt"));
         command.arg(format!("--pid={namespaces}/pid_for_children"));
-        command.arg("podman").args(OPTIONS.split_whitespace()).args(words.split(' '));
+        command.arg("podman").args(OPTIONS.split_whitespace()).args(arguments.split(' '));
         // Podman would ask systemd for the timers of health checks.
         command.env("TMPDIR", "/run").env("DISABLE_HC_SYSTEMD", "true");
         command
     }
 
-    /// Runs Podman with the space-separated arguments in `words`, followed by `rest`.
+    /// Runs Podman with the space-separated arguments in `arguments`, followed by `rest`.
     #[track_caller]
-    fn run(&self, words: &str, rest: &[&str]) {
-        let mut command = self.command(words);
+    fn run(&self, arguments: &str, rest: &[&str]) {
+        let mut command = self.command(arguments);
         command.args(rest);
         let _ = e2e::etcdctl::run(command, "", TIMEOUT).success();
     }
@@ -87,9 +87,9 @@ impl Podman {
     fn run_server(&self, name: &str, options: &[&str]) {
         let limits = "--ulimit nofile=1024:1024 --ulimit nproc=1024:1024";
         let volume = format!("--volume {}:/shared", self.directory.path().display());
-        let words =
+        let arguments =
             format!("run -d --name {name} {limits} --cgroup-parent /{} {volume}", self.cgroup);
-        self.run(&words, &[options, &["shop:1", "sh", "-c", SERVER]].concat());
+        self.run(&arguments, &[options, &["shop:1", "sh", "-c", SERVER]].concat());
     }
 
     fn serve(&self, socket: &Path) -> Process {
@@ -125,11 +125,11 @@ fn remove_groups(group: &Path) {
 fn render_pools(etcd: &Etcd, directory: &TempDir) -> (Process, PathBuf) {
     let destination = directory.join("pools.cfg");
     let resource = RESOURCE.replace("DEST", &destination.to_string_lossy());
-    for (folder, name, text) in
+    for (parent, name, text) in
         [("conf.d", "pools.toml", &*resource), ("templates", "pools", POOLS)]
     {
-        std::fs::create_dir(directory.join(folder)).expect("create a folder");
-        std::fs::write(directory.join(folder).join(name), text).expect("write a file");
+        std::fs::create_dir(directory.join(parent)).expect("create a directory");
+        std::fs::write(directory.join(parent).join(name), text).expect("write a file");
     }
     let etcdctl = Etcdctl::ours(Vec::new());
     let mut command = etcdctl.command(&["template", "-watch", "-node", &etcd.client_url()]);
@@ -139,7 +139,7 @@ fn render_pools(etcd: &Etcd, directory: &TempDir) -> (Process, PathBuf) {
 }
 
 #[test]
-fn checklist_39_51_56_and_83_with_podman() {
+fn real_podman_containers_are_registered_and_deregistered() {
     let outcome = std::thread::spawn(with_podman).join();
     outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
 }
@@ -152,8 +152,8 @@ fn with_podman() {
     let mut engine = podman.serve(&socket);
     // Without `-ip`: node1 does not resolve, so the source address of the route to the member is
     // used.
-    let words = format!("-retry-attempts -1 -retry-interval 20 etcd://{HOST}/services");
-    let process = start(directory, command(&socket, &words));
+    let arguments = format!("-retry-attempts -1 -retry-interval 20 etcd://{HOST}/services");
+    let process = start(directory, command(&socket, &arguments));
     let (_template, pools) = render_pools(&etcd, directory);
     let expect_pools = |text: &str| {
         let has_text = || std::fs::read_to_string(&pools).ok().filter(|found| found == text);

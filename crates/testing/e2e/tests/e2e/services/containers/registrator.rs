@@ -10,19 +10,19 @@ use super::{command, expect, start, v2, v3};
 const AT_8080: &str = "192.0.2.7:8080";
 const RECORD: &str = r#"{"host":"192.0.2.7","port":8080}"#;
 
-fn follow(cluster: &Cluster, mock: &Mock, words: &str) -> Process {
-    let words = words.replace("HOST", &cluster.member(0).client().to_string());
-    start(cluster.directory(), command(&mock.socket, &format!("-ip 192.0.2.7 {words}")))
+fn follow(cluster: &Cluster, mock: &Mock, arguments: &str) -> Process {
+    let arguments = arguments.replace("HOST", &cluster.member(0).client().to_string());
+    start(cluster.directory(), command(&mock.socket, &format!("-ip 192.0.2.7 {arguments}")))
 }
 
 #[test]
-fn checklist_39_to_51_and_55() {
+fn service_names_and_addresses_follow_the_rules_of_registrator() {
     names_and_addresses(&Cluster::start("containers", Program::Ours, 1), true);
 }
 
 #[cfg(feature = "real")]
 #[test]
-fn the_same_keys_are_written_to_gos_etcd_with_and_without_v2() {
+fn the_same_keys_are_written_to_a_go_server_with_and_without_v2() {
     let with_v2 = |_, spec: e2e::Spec| spec.set("enable-v2", "true");
     names_and_addresses(&Cluster::start_with("containers", &[Program::GoEtcd34], with_v2), true);
     let without_v2 = Cluster::start("containers", Program::GoEtcd351, 1);
@@ -93,7 +93,7 @@ fn names_and_addresses(cluster: &Cluster, has_v2: bool) {
 }
 
 #[test]
-fn checklist_52_and_53_entries_end_with_their_ttl() {
+fn entries_expire_after_their_ttl() {
     let cluster = Cluster::start("containers", Program::Ours, 1);
     let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
     for name in ["failed", "done", "lives"] {
@@ -120,7 +120,7 @@ fn checklist_52_and_53_entries_end_with_their_ttl() {
 }
 
 #[test]
-fn without_a_uri_healthy_containers_are_in_the_zone_of_services() {
+fn healthy_containers_are_registered_in_the_service_zone_by_default() {
     let cluster = Cluster::start("containers", Program::Ours, 1);
     let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
     let zone = || v3(etcd, "/skydns/internal/service/");
@@ -148,7 +148,7 @@ fn without_a_uri_healthy_containers_are_in_the_zone_of_services() {
 }
 
 #[test]
-fn cleanup_removes_what_this_host_has_left_at_each_resync() {
+fn cleanup_removes_stale_entries_of_this_host_at_each_resync() {
     let cluster = Cluster::start("containers", Program::Ours, 1);
     let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
     let leave = |id: &str| {
@@ -177,11 +177,11 @@ fn cleanup_removes_what_this_host_has_left_at_each_resync() {
 }
 
 #[test]
-fn checklist_54_and_other_wrong_command_lines() {
+fn invalid_command_lines_are_rejected() {
     let directory = TempDir::new("containers");
     let nobody = e2e::Addresses::new();
     let endpoint = format!("--endpoints={}:2379", nobody.claim());
-    for (words, code, text) in [
+    for (arguments, code, text) in [
         ("-ttl 30", 1, "-ttl and -ttl-refresh must be specified together or not at all"),
         ("-ttl 10 -ttl-refresh 10", 1, "-ttl must be greater than -ttl-refresh"),
         ("-resync -5", 1, "-resync must be from 0 to"),
@@ -198,9 +198,9 @@ fn checklist_54_and_other_wrong_command_lines() {
         ("", 1, "absent.sock: No such file or directory"),
         ("-retry-attempts 2 -retry-interval 1", 1, "; trying again in 1ms"),
     ] {
-        let command = command(&directory.join("absent.sock"), &format!("{endpoint} {words}"));
+        let command = command(&directory.join("absent.sock"), &format!("{endpoint} {arguments}"));
         let finished = e2e::etcdctl::run(command, "", TIMEOUT);
-        assert!(finished.stderr.contains(text), "{words}: {}", finished.stderr);
-        assert_eq!(finished.exit, Exit::Code(code), "{words}");
+        assert!(finished.stderr.contains(text), "{arguments}: {}", finished.stderr);
+        assert_eq!(finished.exit, Exit::Code(code), "{arguments}");
     }
 }

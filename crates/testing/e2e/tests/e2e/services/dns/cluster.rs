@@ -10,7 +10,7 @@ use super::{Writer, instances, metric, resolver, start};
 const WITHOUT_LEADER: &str = "etcd_dns_responses_without_leader_total";
 
 #[test]
-fn members_answer_from_what_they_have_applied_once_they_have_caught_up() {
+fn a_member_answers_only_after_it_has_caught_up() {
     let mut cluster = start("dns-cluster", 3, &[]);
     let resolvers: Vec<_> = cluster.members().iter().map(resolver).collect();
     let writers: Vec<_> = cluster.members().iter().map(Writer::new).collect();
@@ -33,7 +33,7 @@ fn members_answer_from_what_they_have_applied_once_they_have_caught_up() {
     let before = metric(cluster.member(survivor), WITHOUT_LEADER);
     cluster.member_mut(leader).kill9();
     cluster.member_mut(follower).kill9();
-    eventually("an answer without a leader", TIMEOUT, || {
+    eventually("a response without a leader", TIMEOUT, || {
         assert_eq!(resolvers[survivor].ask("web A"), last);
         (metric(cluster.member(survivor), WITHOUT_LEADER) > before).then_some(())
     });
@@ -48,7 +48,7 @@ fn members_answer_from_what_they_have_applied_once_they_have_caught_up() {
 }
 
 #[test]
-fn with_a_limit_a_member_that_is_cut_off_answers_servfail() {
+fn an_isolated_member_answers_servfail_after_the_staleness_limit() {
     let mut cluster = start("dns-stale", 2, &[("dns-max-stale", "1s")]);
     Writer::new(cluster.member(0)).put("web", "{'host':'10.0.0.1'}");
     let resolver = resolver(cluster.member(0));

@@ -12,7 +12,7 @@ use super::{Writer, instances, metric, resolver, start};
 const MANY: u16 = 3000;
 
 #[test]
-fn writes_of_every_kind_are_in_the_next_answer_with_values_on_disk() {
+fn every_kind_of_write_is_visible_in_the_next_answer() {
     let settings = [
         ("value-memory-bytes", "1"),
         ("max-request-bytes", "10000000"),
@@ -61,7 +61,7 @@ fn writes_of_every_kind_are_in_the_next_answer_with_values_on_disk() {
 }
 
 #[test]
-fn the_zones_are_public_with_auth_and_all_else_stays_hidden() {
+fn with_auth_only_keys_in_the_zones_are_served() {
     let settings = [("dns-prefix", "/"), ("dns-apex-fallback", "false"), ("bcrypt-cost", "4")];
     let cluster = start("dns-public", 1, &settings);
     let member = cluster.member(0);
@@ -78,7 +78,7 @@ fn the_zones_are_public_with_auth_and_all_else_stays_hidden() {
     writer.call("Auth/UserGrantRole", &AuthUserGrantRoleRequest { user: root(), role: root() });
     writer.call("Auth/AuthEnable", &AuthEnableRequest {});
     member.wait_log("auth is on, but DNS has no users", TIMEOUT);
-    for (question, expected) in [
+    for (query, expected) in [
         ("web A", "web 300 A 10.0.0.1"),
         ("leak A", "leak 300 CNAME secret.lan."),
         ("shop.lan. A", "NoError"),
@@ -87,7 +87,7 @@ fn the_zones_are_public_with_auth_and_all_else_stays_hidden() {
         ("*.lan. A", "Refused"),
         ("example.com. A", "Refused"),
     ] {
-        assert_eq!(resolver.ask(question).split(" + ").next(), Some(expected), "{question}");
+        assert_eq!(resolver.ask(query).split(" + ").next(), Some(expected), "{query}");
     }
     assert_eq!(metric(member, "etcd_dns_records"), 2);
     member.wait_log("DNS has no users", TIMEOUT);

@@ -9,17 +9,17 @@ use e2e::{Process, TIMEOUT, eventually};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
-use super::random_zone::World;
+use super::random_zone::RandomZone;
 use super::resolver::Resolver;
 use super::{Writer, resolver, start};
 
 const ZONES: u64 = 40;
-const QUESTIONS_PER_ZONE: usize = 50;
+const QUERIES_PER_ZONE: usize = 50;
 /// The port on the member's address.
 const COREDNS_PORT: u16 = 8054;
 
 #[test]
-fn random_names_have_the_addresses_that_coredns_finds() {
+fn random_names_resolve_as_in_coredns() {
     let mut rng = StdRng::seed_from_u64(1);
     let zones = (0..ZONES).map(|number| format!("z{number}.test"));
     let zones: Vec<String> = zones.collect();
@@ -39,7 +39,7 @@ fn random_names_have_the_addresses_that_coredns_finds() {
     let writer = Writer::new(member);
     let mut found = 0;
     for zone in zones {
-        let mut world = World::generate(zone, &mut rng);
+        let mut world = RandomZone::generate(zone, &mut rng);
         // CoreDNS hides a record that has others under it, and has no stored wildcards.
         let paths: Vec<_> = world.records.keys().cloned().collect();
         world.records.retain(|path, record| {
@@ -48,8 +48,8 @@ fn random_names_have_the_addresses_that_coredns_finds() {
                 && !paths.iter().any(|other| other != path && other.starts_with(path))
         });
         writer.put_all(world.pairs(), 0);
-        for kind in ["A", "AAAA"].iter().cycle().take(QUESTIONS_PER_ZONE) {
-            let query = format!("{}. {kind}", world.question(&mut rng).0);
+        for kind in ["A", "AAAA"].iter().cycle().take(QUERIES_PER_ZONE) {
+            let query = format!("{}. {kind}", world.query(&mut rng).0);
             let [mut ours, theirs] = [&ours, &theirs].map(|server| {
                 let answers = server.udp(&query, Some(8192)).answers;
                 answers.iter().filter_map(|it| it.data.ip_addr()).collect::<BTreeSet<_>>()

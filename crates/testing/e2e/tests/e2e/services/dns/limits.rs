@@ -11,7 +11,7 @@ use super::resolver::packet;
 use super::{PORT, Writer, instances, metric, resolver, start, with_dns};
 
 #[test]
-fn five_thousand_behind_one_name_and_ten_thousand_that_flap() {
+fn large_and_flapping_services_resolve() {
     let cluster = start("dns-large", 1, &[]);
     let member = cluster.member(0);
     let (writer, resolver) = (Writer::new(member), resolver(member));
@@ -44,7 +44,7 @@ fn five_thousand_behind_one_name_and_ten_thousand_that_flap() {
 }
 
 #[test]
-fn each_question_of_a_burst_sees_the_write_before_it() {
+fn each_query_of_a_burst_sees_the_preceding_write() {
     // More than the member takes from its socket at once.
     const BURST: usize = 140;
     let cluster = start("dns-burst", 1, &[]);
@@ -70,9 +70,9 @@ fn a_flood_delays_no_heartbeat() {
     let (writer, flooder) = (Writer::new(leader), resolver(leader));
     writer.put_all(instances("web", 2000), 0);
     let changes = || metric(leader, "etcd_server_leader_changes_seen_total");
-    let (before, began, mut sent, mut answered) = (changes(), Instant::now(), 0, 0);
+    let (before, began, mut sent, mut responded) = (changes(), Instant::now(), 0, 0);
     while began.elapsed() < FLOOD {
-        // Each question is new, and makes the member look at all records. Half are malformed.
+        // Each query is new, and makes the member look at all records. Half are malformed.
         for _ in 0..100 {
             sent += 1;
             let packet = packet(&format!("{sent}.* SRV"), None);
@@ -80,15 +80,15 @@ fn a_flood_delays_no_heartbeat() {
             flooder.socket.send(&packet[..sent % packet.len()]).expect("send");
         }
         writer.put("beside", "{'host':'10.0.0.1'}");
-        answered += usize::from(flooder.receive(TIMEOUT).is_some());
+        responded += usize::from(flooder.receive(TIMEOUT).is_some());
     }
-    assert!(answered > 0 && changes() == before, "{}", leader.log());
+    assert!(responded > 0 && changes() == before, "{}", leader.log());
     let response = resolver(leader).tcp("beside A").expect("a listener");
     assert_eq!(response.answers.len(), 1);
 }
 
 #[test]
-fn a_port_in_use_is_named_with_its_user() {
+fn a_port_in_use_is_reported_with_its_process() {
     let cluster = Cluster::describe("dns-in-use", &[Program::Ours], |_, spec| with_dns(spec, &[]));
     let host = cluster.hosts()[0];
     let fails = |network: &str| {

@@ -1,4 +1,4 @@
-//! A zone with random records, and random questions about it.
+//! A zone with random records, and random queries about it.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ const KINDS: [&str; 16] = [
     "SOA", "HINFO",
 ];
 
-pub(super) struct World {
+pub(super) struct RandomZone {
     pub(super) zone: String,
     /// Keyed by the labels under the zone, rightmost first. A broken record is not a JSON object.
     pub(super) records: BTreeMap<Vec<&'static str>, Value>,
 }
 
-impl World {
+impl RandomZone {
     pub(super) fn generate(zone: String, rng: &mut StdRng) -> Self {
         let mut world = Self { zone, records: BTreeMap::new() };
         for _ in 0..rng.random_range(0..20) {
@@ -76,15 +76,15 @@ impl World {
         self.records.iter().map(|(path, record)| (key(path), record.to_string())).collect()
     }
 
-    pub(super) fn question(&self, rng: &mut StdRng) -> (String, &'static str) {
+    pub(super) fn query(&self, rng: &mut StdRng) -> (String, &'static str) {
         let kind = pick(&KINDS, rng);
         let is_exact = ["TXT", "CNAME", "PTR"].contains(&kind) && rng.random_ratio(3, 4);
         let mut path = self.some_path(if is_exact { 5 } else { rng.random_range(1..4) }, rng);
         if rng.random_ratio(1, if kind == "NS" { 2 } else { 25 }) {
             path.clear();
         } else if rng.random_ratio(1, 6) {
-            let place = rng.random_range(0..path.len());
-            path[place] = pick(&["*", "any"], rng);
+            let position = rng.random_range(0..path.len());
+            path[position] = pick(&["*", "any"], rng);
         }
         let name = self.name(&path);
         (if rng.random_ratio(1, 10) { name.to_uppercase() } else { name }, kind)

@@ -12,7 +12,7 @@ use hickory_proto::rr::{RData, RecordType};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
-use super::random_zone::World;
+use super::random_zone::RandomZone;
 use super::resolver::{Resolver, summary};
 use super::{Writer, instances, resolver, start};
 
@@ -91,10 +91,10 @@ fn random_records_pass_unchanged_and_every_name_in_them_resolves() {
         writer.put("/skydns/example/elsewhere", "{'host':'192.0.2.1'}");
         let mut resolved = 0;
         for zone in &zones[1..] {
-            let world = World::generate(zone.clone(), &mut rng);
+            let world = RandomZone::generate(zone.clone(), &mut rng);
             writer.put_all(world.pairs(), 0);
             for _ in 0..40 {
-                let (name, kind) = world.question(&mut rng);
+                let (name, kind) = world.query(&mut rng);
                 let query = format!("{name}. {kind}");
                 let direct = ask(&member, &query);
                 for (through, resolver) in resolvers {
@@ -154,7 +154,7 @@ fn target(data: &RData) -> Option<String> {
 }
 
 #[test]
-fn a_large_service_gets_through_and_a_restarted_one_returns_soon() {
+fn large_and_restarted_services_resolve() {
     with_resolvers(&["shop.lan".to_owned()], |cluster, resolvers| {
         let writer = Writer::new(cluster.member(0));
         writer.put_all(instances("large", 2000), 0);

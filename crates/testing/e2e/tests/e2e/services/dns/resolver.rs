@@ -1,4 +1,4 @@
-//! Asks DNS questions, and shows the responses as text.
+//! Asks DNS queries, and shows the responses as text.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -21,13 +21,13 @@ impl Resolver {
     }
 
     /// Asks over UDP, as in `ask("web A")`, and returns the [`summary`].
-    pub(super) fn ask(&self, question: &str) -> String {
-        summary(&self.udp(question, Some(4096)))
+    pub(super) fn ask(&self, query: &str) -> String {
+        summary(&self.udp(query, Some(4096)))
     }
 
-    pub(super) fn udp(&self, question: &str, offered_bytes: Option<u16>) -> Message {
-        self.socket.send(&packet(question, offered_bytes)).expect("send");
-        self.receive(TIMEOUT).unwrap_or_else(|| panic!("no response to {question}"))
+    pub(super) fn udp(&self, query: &str, offered_bytes: Option<u16>) -> Message {
+        self.socket.send(&packet(query, offered_bytes)).expect("send");
+        self.receive(TIMEOUT).unwrap_or_else(|| panic!("no response to {query}"))
     }
 
     pub(super) fn receive(&self, timeout: Duration) -> Option<Message> {
@@ -38,8 +38,8 @@ impl Resolver {
     }
 
     /// Returns `None` if the server does not listen.
-    pub(super) fn tcp(&self, question: &str) -> Option<Message> {
-        let (mut stream, packet) = (TcpStream::connect(self.server).ok()?, packet(question, None));
+    pub(super) fn tcp(&self, query: &str) -> Option<Message> {
+        let (mut stream, packet) = (TcpStream::connect(self.server).ok()?, packet(query, None));
         stream.set_read_timeout(Some(TIMEOUT)).expect("set a timeout");
         let mut len = u16::try_from(packet.len()).expect("a short packet").to_be_bytes();
         stream.write_all(&[&len[..], &packet].concat()).expect("send");
@@ -51,8 +51,8 @@ impl Resolver {
 }
 
 /// A name without a final dot is in `shop.lan`.
-pub(super) fn packet(question: &str, offered_bytes: Option<u16>) -> Vec<u8> {
-    let (name, kind) = question.rsplit_once(' ').expect("a name and a type");
+pub(super) fn packet(query: &str, offered_bytes: Option<u16>) -> Vec<u8> {
+    let (name, kind) = query.rsplit_once(' ').expect("a name and a type");
     let name = name.strip_suffix('.').map_or_else(|| format!("{name}.shop.lan"), str::to_owned);
     let name = Name::from_labels(name.split('.').map(str::as_bytes)).expect("a name");
     let mut message = Message::query();

@@ -1,4 +1,4 @@
-//! Lines 57 to 77 of the checklist for service discovery.
+//! Keys in the layout of SkyDNS, and the records that they resolve to.
 
 use super::resolver::summary;
 use super::{Writer, metric, resolver, start};
@@ -26,13 +26,12 @@ const DB_SRV: &str = "db 60 SRV 10 100 5432 b.us.db; db 60 SRV 10 100 5432 eu.db
 const SOA: &str = "shop.lan. 2 SOA ns.dns hostmaster 7200 1800 86400 2";
 
 #[test]
-fn lines_57_to_77() {
+fn skydns_keys_resolve_to_the_expected_records() {
     let cluster = start("dns-checklist", 1, &[("dns-zones", "shop.lan,10.in-addr.arpa")]);
     let member = cluster.member(0);
     let (writer, resolver) = (Writer::new(member), resolver(member));
-    let check = |line: u8, question: &str, expected: &str| {
-        let (udp, tcp) =
-            (resolver.udp(question, None), resolver.tcp(question).expect("a listener"));
+    let check = |line: u8, query: &str, expected: &str| {
+        let (udp, tcp) = (resolver.udp(query, None), resolver.tcp(query).expect("a listener"));
         assert_eq!([summary(&udp), summary(&tcp)], [expected; 2], "line {line}");
         assert!(udp.metadata.authoritative && !udp.metadata.recursion_available, "line {line}");
     };

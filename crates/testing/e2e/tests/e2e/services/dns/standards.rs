@@ -9,7 +9,7 @@ use super::resolver::packet;
 use super::{Writer, instances, resolver, start};
 
 #[test]
-fn names_and_types() {
+fn names_and_record_types_are_handled_as_the_rfcs_require() {
     let cluster = start("dns-standards", 1, &[("dns-zones", "shop.lan,10.in-addr.arpa")]);
     let (writer, resolver) = (Writer::new(cluster.member(0)), resolver(cluster.member(0)));
     for (key, value) in [
@@ -75,7 +75,7 @@ fn errors_keep_edns_and_advertise_the_real_size() {
 }
 
 #[test]
-fn the_limits_are_settings() {
+fn the_limits_are_configurable() {
     let settings =
         [("dns-max-udp-size", "1232"), ("dns-max-records", "80"), ("dns-negative-ttl", "1m")];
     let cluster = start("dns-limits", 1, &settings);

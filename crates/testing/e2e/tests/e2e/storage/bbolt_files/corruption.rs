@@ -1,4 +1,4 @@
-//! Damages database files for tests. Each file is damaged at one position, in a page that is in
+//! Corrupts database files for tests. Each file is corrupt at one position, in a page that is in
 //! use.
 //!
 //! Owns:       a small parser for database pages, which is independent of our engine.
@@ -15,9 +15,9 @@ const BRANCH: u16 = 1;
 /// Maximum number of seeds to try until a file has a `key` bucket with several pages.
 const SEEDS_MAX: u64 = 50;
 
-/// The ways in which a file can be damaged.
+/// The ways in which a file can be corrupted.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Damage {
+pub(super) enum Corruption {
     /// Two elements of a branch page refer to the same child.
     PageReferencedTwice,
     /// A child page has invalid type flags.
@@ -30,23 +30,23 @@ pub(super) enum Damage {
     MetasOverwritten,
 }
 
-/// All kinds of damage.
-pub(super) const ALL: [Damage; 5] = [
-    Damage::PageReferencedTwice,
-    Damage::WrongPageType,
-    Damage::PageOutOfBounds,
-    Damage::KeysOutOfOrder,
-    Damage::MetasOverwritten,
+/// All kinds of corruption.
+pub(super) const ALL: [Corruption; 5] = [
+    Corruption::PageReferencedTwice,
+    Corruption::WrongPageType,
+    Corruption::PageOutOfBounds,
+    Corruption::KeysOutOfOrder,
+    Corruption::MetasOverwritten,
 ];
 
-impl Damage {
-    /// The error of Go's `etcdutl` for a file with this damage. It is `None` for keys in the wrong
+impl Corruption {
+    /// The error of Go's `etcdutl` for a file with this corruption. It is `None` for keys in the wrong
     /// order: release 3.5.1 uses bbolt 1.3.6, which does not check the order (bbolt 1.3.7 does).
     /// Our engine's own check verifies the order in every file.
     pub(super) fn refusal_of_go(self) -> Option<&'static str> {
         match self {
             Self::PageReferencedTwice => Some("multiple references"),
-            // Two goroutines of Go's `etcdutl` read the damaged page and report different errors.
+            // Two goroutines of Go's `etcdutl` read the corrupt page and report different errors.
             // Either error can come first, so only their common start is compared.
             Self::WrongPageType | Self::PageOutOfBounds => Some("panic: "),
             Self::KeysOutOfOrder => None,
@@ -55,9 +55,9 @@ impl Damage {
     }
 }
 
-/// Writes a database in which this damage is possible, and damages it. Tries one seed after the
-/// other, beginning with `first_seed`. Returns the seed and the path of the damaged file.
-pub(super) fn apply(damage: Damage, first_seed: u64, directory: &Path) -> (u64, PathBuf) {
+/// Writes a database in which this corruption is possible, and corrupts it. Tries one seed after the
+/// other, beginning with `first_seed`. Returns the seed and the path of the corrupt file.
+pub(super) fn apply(damage: Corruption, first_seed: u64, directory: &Path) -> (u64, PathBuf) {
     for seed in first_seed..first_seed + SEEDS_MAX {
         let path = writer::write(seed, directory).expect("write database").path;
         let mut image = Image(std::fs::read(&path).expect("read database"));
@@ -73,18 +73,18 @@ pub(super) fn apply(damage: Damage, first_seed: u64, directory: &Path) -> (u64, 
 struct Image(Vec<u8>);
 
 impl Image {
-    fn damage(&mut self, damage: Damage, branch: u64) {
+    fn damage(&mut self, damage: Corruption, branch: u64) {
         let child = |number| branch + HEADER_BYTES + number * ELEMENT_BYTES + 8;
         match damage {
-            Damage::PageReferencedTwice => self.set_u64(child(1), self.u64(child(0))),
-            Damage::WrongPageType => self.set(self.u64(child(0)) * PAGE_BYTES + 8, &[0x40, 0]),
-            Damage::PageOutOfBounds => self.set_u64(child(0), 1 << 40),
-            Damage::KeysOutOfOrder => {
+            Corruption::PageReferencedTwice => self.set_u64(child(1), self.u64(child(0))),
+            Corruption::WrongPageType => self.set(self.u64(child(0)) * PAGE_BYTES + 8, &[0x40, 0]),
+            Corruption::PageOutOfBounds => self.set_u64(child(0), 1 << 40),
+            Corruption::KeysOutOfOrder => {
                 let first = self.u64(child(0)) * PAGE_BYTES + HEADER_BYTES;
                 let key = first + self.u32(first + 4);
                 self.set(key, &[0xff]);
             }
-            Damage::MetasOverwritten => {
+            Corruption::MetasOverwritten => {
                 self.set(HEADER_BYTES + 40, &[0xff]);
                 self.set(PAGE_BYTES + HEADER_BYTES + 40, &[0xff]);
             }

@@ -140,7 +140,7 @@ fn base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut out = String::with_capacity(bytes.len().div_ceil(3) * 4);
     for chunk in bytes.chunks(3) {
-        let at = |place: usize| u32::from(chunk.get(place).copied().unwrap_or(0));
+        let at = |position: usize| u32::from(chunk.get(position).copied().unwrap_or(0));
         let word = at(0) << 16 | at(1) << 8 | at(2);
         for digit in 0..4 {
             let value = (word >> (18 - 6 * digit)) & 63;

@@ -7,7 +7,7 @@ use e2e::{Authority, Etcd, Etcdctl, Exit, Process, Program, Spec, TIMEOUT, event
 use super::network::{Network, Reply, run, with_network};
 
 /// With these settings, an unanswered lookup outlasts every test timeout.
-const PATIENT_RESOLVER: &str = "options timeout:30 attempts:5";
+const SLOW_RESOLVER: &str = "options timeout:30 attempts:5";
 
 /// Describes the member `mN` at 127.0.0.N, which others reach at `peer_host`.
 fn member(network: &Network, number: u8, peer_host: &str) -> Spec {
@@ -20,8 +20,8 @@ fn member(network: &Network, number: u8, peer_host: &str) -> Spec {
 #[track_caller]
 fn etcdctl(endpoints: &str, line: &str) -> String {
     let tool = Etcdctl::ours(vec![endpoints.to_owned()]);
-    let words: Vec<&str> = line.split(' ').collect();
-    eventually(line, TIMEOUT, || Some(tool.run(&words)).filter(|it| it.exit == Exit::Code(0)))
+    let arguments: Vec<&str> = line.split(' ').collect();
+    eventually(line, TIMEOUT, || Some(tool.run(&arguments)).filter(|it| it.exit == Exit::Code(0)))
         .stdout
 }
 
@@ -32,14 +32,14 @@ fn start_all(specs: &[Spec]) -> Vec<Etcd> {
 }
 
 #[track_caller]
-fn assert_answers(host: &str, port: u16, path: &str) {
+fn assert_responds(host: &str, port: u16, path: &str) {
     let address: SocketAddr = format!("{host}:{port}").parse().expect("an address");
     let is_served = || http::get(address, path).ok().filter(|reply| reply.status == 200);
-    eventually(&format!("an answer from {address}"), TIMEOUT, is_served);
+    eventually(&format!("a response from {address}"), TIMEOUT, is_served);
 }
 
 #[test]
-fn wildcards_listen_on_both_families() {
+fn a_wildcard_address_listens_on_ipv4_and_ipv6() {
     for (setting, value, any, hosts) in [
         ("bindv6only", "0", "0.0.0.0", &["127.0.0.1", "[::1]"][..]),
         ("bindv6only", "1", "[::]", &["127.0.0.1", "[::1]"]),
@@ -69,9 +69,9 @@ fn wildcards_listen_on_both_families() {
                     Process::spawn(name, command, &network.directory.join(name))
                 });
                 for host in hosts {
-                    assert_answers(host, 2380, "/version");
+                    assert_responds(host, 2380, "/version");
                     for port in [2379, 2381, 2382, 2383, 2384] {
-                        assert_answers(host, port, "/health");
+                        assert_responds(host, port, "/health");
                     }
                 }
             },
@@ -80,7 +80,7 @@ fn wildcards_listen_on_both_families() {
 }
 
 #[test]
-fn a_wildcard_leaves_the_other_family_to_a_second_url() {
+fn ipv4_and_ipv6_wildcard_urls_can_share_a_port() {
     with_network(
         "",
         "",
@@ -92,7 +92,7 @@ fn a_wildcard_leaves_the_other_family_to_a_second_url() {
                 .start();
             for host in ["127.0.0.1", "[::1]"] {
                 for port in [2379, 2380] {
-                    assert_answers(host, port, "/version");
+                    assert_responds(host, port, "/version");
                 }
             }
         },
@@ -119,7 +119,7 @@ fn a_cluster_forms_from_ipv6_names_and_a_zone() {
 }
 
 #[test]
-fn srv_discovery_searches_and_waits_for_no_name_of_another_member() {
+fn srv_discovery_uses_the_search_list_and_does_not_wait_for_peer_names() {
     let zone = |name: &str| match name {
         "_etcd-server._tcp.etcd.ns.svc.cluster.test" => {
             Reply::Services(["m2.test", "m1.test", "slow.test"].map(str::to_owned).into())
@@ -129,7 +129,7 @@ fn srv_discovery_searches_and_waits_for_no_name_of_another_member() {
         "slow.test" => Reply::Silence,
         _ => Reply::Unknown,
     };
-    let resolver = format!("search ns.svc.cluster.test cluster.test\n{PATIENT_RESOLVER} ndots:5");
+    let resolver = format!("search ns.svc.cluster.test cluster.test\n{SLOW_RESOLVER} ndots:5");
     with_network("", &resolver, zone, |network| {
         let specs = [(1, "m1.test"), (2, "127.0.0.2")].map(|(number, host)| {
             member(network, number, host)
@@ -142,9 +142,9 @@ fn srv_discovery_searches_and_waits_for_no_name_of_another_member() {
 }
 
 #[test]
-fn a_member_joins_beside_a_name_that_does_not_answer() {
+fn a_hanging_dns_lookup_does_not_block_joining() {
     let zone = |name: &str| if name == "slow.test" { Reply::Silence } else { Reply::Unknown };
-    with_network("", PATIENT_RESOLVER, zone, |network| {
+    with_network("", SLOW_RESOLVER, zone, |network| {
         let list = "z=http://slow.test:2380,m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380";
         let spec = |number: u8| {
             member(network, number, &format!("127.0.0.{number}"))
@@ -161,7 +161,7 @@ fn a_member_joins_beside_a_name_that_does_not_answer() {
 }
 
 #[test]
-fn a_silent_address_leaves_time_for_the_next() {
+fn the_next_address_is_tried_when_one_does_not_respond() {
     let hosts = "::1 m1.test m2.test\n127.0.0.1 m1.test\n127.0.0.2 m2.test\n";
     with_network(
         hosts,
@@ -181,10 +181,10 @@ fn a_silent_address_leaves_time_for_the_next() {
 }
 
 #[test]
-fn a_peer_is_admitted_beside_a_name_that_does_not_answer() {
+fn a_hanging_dns_lookup_does_not_block_accepting_a_peer() {
     let zone = |name: &str| if name == "slow.test" { Reply::Silence } else { Reply::Unknown };
     // Connections on the loopback interface come from this address.
-    with_network("127.0.0.1 source.test\n", PATIENT_RESOLVER, zone, |network| {
+    with_network("127.0.0.1 source.test\n", SLOW_RESOLVER, zone, |network| {
         let authority = Authority::new(network.directory.path(), "ca");
         let hosts = ["slow.test", "source.test", "127.0.0.2", "127.0.0.3"];
         let identity = authority.issue("peer", &hosts, |_| {});

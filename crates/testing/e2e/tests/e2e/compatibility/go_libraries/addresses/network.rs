@@ -62,9 +62,9 @@ pub(crate) fn with_network(
         }
         let socket = UdpSocket::bind(NAME_SERVER).expect("bind");
         std::thread::spawn(move || {
-            let mut question = [0; 1024];
-            while let Ok((1.., client)) = socket.recv_from(&mut question) {
-                let _ = answer(&question, zone).map(|reply| socket.send_to(&reply, client));
+            let mut query = [0; 1024];
+            while let Ok((1.., client)) = socket.recv_from(&mut query) {
+                let _ = answer(&query, zone).map(|reply| socket.send_to(&reply, client));
             }
         });
         test(&network);
@@ -73,22 +73,22 @@ pub(crate) fn with_network(
     outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
 }
 
-/// Runs a command whose words are separated by spaces.
+/// Runs a command whose arguments are separated by spaces.
 pub(crate) fn run(line: &str) {
     let (program, arguments) = line.split_once(' ').expect("arguments");
     let done = Command::new(program).args(arguments.split(' ')).output().expect(program);
     assert!(done.status.success(), "{line}: {done:?}");
 }
 
-/// Answers one question (RFC 1035, RFC 2782, RFC 3596).
-fn answer(question: &[u8], zone: fn(&str) -> Reply) -> Option<Vec<u8>> {
+/// Answers one query (RFC 1035, RFC 2782, RFC 3596).
+fn answer(query: &[u8], zone: fn(&str) -> Reply) -> Option<Vec<u8>> {
     let (mut labels, mut at) = (Vec::new(), 12);
-    while question[at] > 0 {
-        let end = at + 1 + usize::from(question[at]);
-        labels.push(String::from_utf8_lossy(&question[at + 1..end]).to_lowercase());
+    while query[at] > 0 {
+        let end = at + 1 + usize::from(query[at]);
+        labels.push(String::from_utf8_lossy(&query[at + 1..end]).to_lowercase());
         at = end;
     }
-    let (kind, mut reply) = (question[at + 2], question[..at + 5].to_vec());
+    let (kind, mut reply) = (query[at + 2], query[..at + 5].to_vec());
     reply[2..12].copy_from_slice(&[0x85, 0x80, 0, 1, 0, 0, 0, 0, 0, 0]);
     let counted = |bytes: &[u8]| [&bytes.len().to_le_bytes()[..1], bytes].concat();
     let service = |(priority, target): (u8, &String)| {

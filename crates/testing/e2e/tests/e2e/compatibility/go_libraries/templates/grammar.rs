@@ -116,14 +116,14 @@ impl Grammar {
             self.expand(rng, r#"§<define "d"§>[§<.§>§<$§>]§e"#, 0, &mut text);
         }
         if rng.random_bool(0.25) {
-            let places: Vec<usize> =
+            let positions: Vec<usize> =
                 (start..=text.len()).filter(|at| text.is_char_boundary(*at)).collect();
-            let first = rng.random_range(0..places.len());
+            let first = rng.random_range(0..positions.len());
             let last =
-                (first + rng.random_range(0..8_usize).saturating_sub(3)).min(places.len() - 1);
+                (first + rng.random_range(0..8_usize).saturating_sub(3)).min(positions.len() - 1);
             let slips: Vec<&str> = SLIPS.split('¦').collect();
             let slip = if last > first { "" } else { slips.choose(rng).expect("a slip") };
-            text.replace_range(places[first]..places[last], slip);
+            text.replace_range(positions[first]..positions[last], slip);
         }
         text.into_bytes()
     }

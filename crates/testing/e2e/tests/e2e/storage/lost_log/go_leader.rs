@@ -7,7 +7,7 @@ use e2e::etcd::START_TIMEOUT;
 use e2e::tempdir::copy_tree;
 use e2e::{Cluster, Program};
 
-use super::{PUTS, SAYS_IT, assert_all_there, put_back};
+use super::{LOSS_MESSAGE, PUTS, assert_all_there, put_back};
 
 /// After a start, our members ask the leader whether their log lacks entries, but Go's leader does
 /// not support this request. Until the next term, Go's leader also assumes that a member still has
@@ -31,7 +31,7 @@ fn a_go_leader_sends_a_member_its_lost_entries() {
     cluster.member_mut(2).kill9();
     put_back(&cluster, 2);
     cluster.member_mut(2).restart();
-    cluster.member(2).wait_log(SAYS_IT, Duration::from_secs(10));
+    cluster.member(2).wait_log(LOSS_MESSAGE, Duration::from_secs(10));
     cluster.member(2).wait_log("has recovered its lost log entries", START_TIMEOUT);
     assert_all_there(&cluster);
 }

@@ -1,4 +1,4 @@
-//! Calls a v3 method through any entrance.
+//! Calls a v3 method through any transport.
 
 use std::io::{self, ErrorKind, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -18,7 +18,7 @@ use super::site::{Proxies, Site, tunnel};
 use crate::tls::tunnel::Tunnel;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Entrance {
+pub(super) enum Transport {
     Grpc,
     Json,
     WebSocket,
@@ -29,7 +29,7 @@ pub(super) enum Entrance {
     HttpProxy,
 }
 
-impl Entrance {
+impl Transport {
     /// Those through which the client's certificate reaches the member.
     pub(super) const DIRECT: [Self; 6] = [
         Self::EtcdctlConsole,
@@ -56,9 +56,9 @@ impl Entrance {
     }
 }
 
-/// A client of one entrance, with a token, a certificate, both or neither.
+/// A client of one transport, with a token, a certificate, both or neither.
 pub(super) struct Client {
-    pub(super) entrance: Entrance,
+    pub(super) transport: Transport,
     pub(super) address: SocketAddr,
     pub(super) caller: e2e::Client,
     prefix: String,
@@ -69,20 +69,21 @@ pub(super) struct Client {
 impl Client {
     pub(super) fn new(
         (site, proxies): (&Site, &Proxies),
-        entrance: Entrance,
+        transport: Transport,
         token: Option<&str>,
         identity: Option<&Identity>,
     ) -> Self {
-        let mut address = match entrance {
-            Entrance::TcpProxy => proxies.tcp.address,
-            Entrance::GrpcProxy => proxies.grpc.address,
-            Entrance::HttpProxy => proxies.http.client(),
+        let mut address = match transport {
+            Transport::TcpProxy => proxies.tcp.address,
+            Transport::GrpcProxy => proxies.grpc.address,
+            Transport::HttpProxy => proxies.http.client(),
             _ => site.member(),
         };
-        let mut prefix = if entrance == Entrance::Console { "/console/api" } else { "" }.to_owned();
+        let mut prefix =
+            if transport == Transport::Console { "/console/api" } else { "" }.to_owned();
         let mut console = None;
         let mut secured = None;
-        if entrance == Entrance::EtcdctlConsole {
+        if transport == Transport::EtcdctlConsole {
             let process = console.insert(start_console(site, token, identity));
             (address, prefix) = eventually("the console's URL", TIMEOUT, || {
                 let log = process.log();
@@ -91,11 +92,11 @@ impl Client {
                 Some((address.parse().ok()?, format!("/{path}api")))
             });
         } else if let Some(identity) = identity {
-            let alpn = if entrance.is_grpc() { Alpn::Http2 } else { Alpn::Http1 };
+            let alpn = if transport.is_grpc() { Alpn::Http2 } else { Alpn::Http1 };
             address = secured.insert(tunnel(address, identity, alpn)).entry;
         }
         let caller = e2e::Client::new(address).with_token(token);
-        Self { entrance, address, caller, prefix, _tunnel: secured, _console: console }
+        Self { transport, address, caller, prefix, _tunnel: secured, _console: console }
     }
 
     pub(super) fn call(&self, method: &Method, request: &str) -> Outcome {
@@ -108,7 +109,7 @@ impl Client {
         let mut call = self.connect(method)?;
         call.send(request);
         // `etcd --proxy` forwards only complete requests.
-        if method.shape() != Shape::BidiStream || self.entrance == Entrance::HttpProxy {
+        if method.shape() != Shape::BidiStream || self.transport == Transport::HttpProxy {
             match &mut call {
                 Call::Grpc(stream, _) => stream.half_close(),
                 Call::Http(..) => call.send(""),
@@ -120,7 +121,7 @@ impl Client {
 
     fn connect(&self, method: &Method) -> Result<Call, Outcome> {
         let Self { address, prefix, caller, .. } = self;
-        if self.entrance.is_grpc() {
+        if self.transport.is_grpc() {
             let service = api::descriptors().get_service_by_name(method.service);
             let declared = service.and_then(|it| it.methods().find(|it| it.name() == method.name));
             let stream = caller.stream(&format!("/{}/{}", method.service, method.name), &[]);
@@ -129,7 +130,7 @@ impl Client {
         let path = format!("{prefix}/v3/{}", method.gateway_paths[0]);
         let mut socket = http::connect(*address).expect("connect");
         socket.set_nodelay(true).expect("set an option");
-        if self.entrance == Entrance::WebSocket {
+        if self.transport == Transport::WebSocket {
             let url = format!("ws://{address}{path}").parse().expect("a URL");
             let mut request = ClientRequestBuilder::new(url);
             if let Some(token) = &caller.token {
@@ -145,7 +146,8 @@ impl Client {
             token.unwrap_or_default()
         );
         socket.write_all(head.as_bytes()).map_err(failure)?;
-        let is_unary = method.shape() == Shape::Unary || self.entrance == Entrance::EtcdctlConsole;
+        let is_unary =
+            method.shape() == Shape::Unary || self.transport == Transport::EtcdctlConsole;
         Ok(Call::Http(socket, if is_unary { Body::Whole } else { Body::Lines(None) }))
     }
 }

@@ -14,7 +14,7 @@ use super::site::{Credential, Proxies, Site};
 use super::{Cells, END_TIMEOUT};
 
 #[test]
-fn passwords() {
+fn a_watch_is_aborted_when_its_user_loses_access() {
     let site = Site::start(Credential::Simple, None);
     let proxies = Proxies::start(&site, "proxy");
     let admin = |method, path: &str, body: Value| {
@@ -41,19 +41,19 @@ fn passwords() {
             admin("PUT", "keys/k", Value::Null);
         }
         let deadline = Instant::now() + END_TIMEOUT;
-        for (entrance, mut watch) in watches.into_iter().flatten() {
-            cells.check(&format!("{entrance} before"), watch.head().status, 200);
+        for (transport, mut watch) in watches.into_iter().flatten() {
+            cells.check(&format!("{transport} before"), watch.head().status, 200);
             let found = match watch.next(deadline - Instant::now()) {
                 Next::Line(_) => "event",
                 Next::CutOff | Next::End => "aborted",
                 Next::Timeout => "open",
             };
             let expected = if is_served { "event" } else { "aborted" };
-            cells.check(&format!("{entrance} open watch"), found, expected);
+            cells.check(&format!("{transport} open watch"), found, expected);
         }
-        for (entrance, read) in open("") {
+        for (transport, read) in open("") {
             let expected = if is_served { 200 } else { 401 };
-            cells.check(&format!("{entrance} new get"), read.head().status, expected);
+            cells.check(&format!("{transport} new get"), read.head().status, expected);
         }
     };
     let put_user = |name: &str, mut body: Value| {

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use e2e::v3::json::number;
 use e2e::{TIMEOUT, until};
 
-use super::entrance::{Call, Client, Entrance};
 use super::rules::{Event, Outcome};
+use super::transport::{Call, Client, Transport};
 use super::{Cells, END_TIMEOUT, method};
 
 /// Two watches, because the gRPC proxy merges them.
@@ -18,7 +18,7 @@ const WATCH: &str = r#"{"create_request":{"key":`e/0`}}"#;
 
 pub(super) struct Streams<'a> {
     root: &'a e2e::Client,
-    calls: Vec<(Entrance, &'static str, Result<Call, Outcome>)>,
+    calls: Vec<(Transport, &'static str, Result<Call, Outcome>)>,
     /// The lease of the keys for which locks and campaigns wait.
     blocker: u64,
 }
@@ -33,21 +33,21 @@ impl<'a> Streams<'a> {
     }
 
     pub(super) fn open(&mut self, client: &Client) {
-        for name in METHODS.into_iter().filter(|it| client.entrance.offers(method(it))) {
+        for name in METHODS.into_iter().filter(|it| client.transport.offers(method(it))) {
             let start = |request| {
                 let mut call = client.open(method(name), request)?;
                 let first = call.next(TIMEOUT)?;
-                assert_eq!(Outcome::of(&first), Outcome::Served, "{:?} {name}", client.entrance);
+                assert_eq!(Outcome::of(&first), Outcome::Served, "{:?} {name}", client.transport);
                 Ok(call)
             };
             let call = match name {
-                "LeaseKeepAlive" if client.entrance == Entrance::HttpProxy => continue,
+                "LeaseKeepAlive" if client.transport == Transport::HttpProxy => continue,
                 "LeaseKeepAlive" => start(RENEWAL),
                 "Watch" => start(WATCH),
                 "Observe" => start(r#"{"name":`e`}"#),
                 _ => self.enqueue(client, name),
             };
-            self.calls.push((client.entrance, name, call));
+            self.calls.push((client.transport, name, call));
         }
     }
 
@@ -73,8 +73,8 @@ impl<'a> Streams<'a> {
         }
         let deadline = Instant::now() + END_TIMEOUT;
         let left = || (deadline - Instant::now()).max(Duration::from_millis(10));
-        for (entrance, name, call) in self.calls {
-            let cell = format!("{entrance:?} open {name}");
+        for (transport, name, call) in self.calls {
+            let cell = format!("{transport:?} open {name}");
             let Ok(mut call) = call else {
                 cells.check(&cell, "not opened", "opened");
                 continue;
@@ -88,11 +88,11 @@ impl<'a> Streams<'a> {
             let (Ok(response), true) = (response, found == expected) else { continue };
             let code = response.split_once(r#"code":"#).and_then(|it| it.1.split(',').next());
             // `etcdctl console` does the login itself, so its page needs no code to react to.
-            if expected != Outcome::Denied && (is_used || entrance != Entrance::EtcdctlConsole) {
+            if expected != Outcome::Denied && (is_used || transport != Transport::EtcdctlConsole) {
                 cells.check(&format!("{cell}: code"), code, (!is_used).then_some("14"));
                 cells.check(&format!("{cell}: wrapped"), response.contains("rpc error"), false);
             }
-            let can_send = entrance != Entrance::HttpProxy;
+            let can_send = transport != Transport::HttpProxy;
             if event == Event::UnrelatedChange && name == "Watch" && can_send {
                 call.send(WATCH);
                 let found = call.next(left()).map(|it| Outcome::of(&it));

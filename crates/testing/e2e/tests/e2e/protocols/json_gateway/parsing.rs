@@ -250,7 +250,7 @@ fn post(server: SocketAddr, path: &str, body: &str) -> (u16, Value) {
 }
 
 #[test]
-fn generated_json_is_read_as_by_go() {
+fn generated_json_is_parsed_as_in_go() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse().expect("a number"));
     let seed = number("ETCH_DIFFERENTIAL_SEED").unwrap_or(1);
     let count = number("ETCH_DIFFERENTIAL_OPERATIONS").unwrap_or(REQUESTS);
@@ -268,14 +268,14 @@ fn generated_json_is_read_as_by_go() {
         let kind = api::descriptors().get_message_by_name(&format!("etcdserverpb.{name}"));
         let [text, for_3_5, for_3_7] = generator.request(&kind.expect("a message"));
         let reply = post(go, path, if is_3_5 { &for_3_5 } else { &for_3_7 });
-        let place = format!("seed {seed}, request {number}: {path} {text}");
-        assert_eq!(post(ours, path, &text), reply, "{place}");
+        let position = format!("seed {seed}, request {number}: {path} {text}");
+        assert_eq!(post(ours, path, &text), reply, "{position}");
         if reply.0 == 200 && !matches!(path, "kv/range" | "lease/timetolive") {
             let (path, all) = match path {
                 "auth/role/grant" => ("auth/role/get", r#"{"role":"r"}"#),
                 _ => ("kv/range", r#"{"key":"AA==","range_end":"AA=="}"#),
             };
-            assert_eq!(post(ours, path, all), post(go, path, all), "after {place}");
+            assert_eq!(post(ours, path, all), post(go, path, all), "after {position}");
         }
         accepted += u64::from(reply.0 == 200);
     }

@@ -7,9 +7,9 @@ use e2e::{Proxy, TIMEOUT, eventually, http};
 use tls::Alpn;
 
 use super::Cells;
-use super::entrance::Client;
 use super::rules::{Need, Outcome};
 use super::site::{Credential, Proxies, Site, tunnel};
+use super::transport::Client;
 
 /// A path under each route, and what it needs while only v3 auth is on.
 const ROWS: [(&str, Need); 12] = [
@@ -36,7 +36,7 @@ pub(super) fn check(client: &Client, expected: impl Fn(Need) -> Outcome, cells: 
             other => other,
         };
         let found = request(client.address, path, &headers);
-        cells.check(&format!("{:?} new {path}", client.entrance), found, expected);
+        cells.check(&format!("{:?} new {path}", client.transport), found, expected);
     }
 }
 
@@ -55,14 +55,14 @@ fn request(address: SocketAddr, path: &str, headers: &[(&str, &str)]) -> Outcome
 }
 
 #[test]
-fn every_route_has_a_row() {
+fn every_http_route_has_an_access_rule() {
     for route in frontend::ROUTES {
         assert!(ROWS.iter().any(|(path, _)| path.starts_with(route)), "{route} has no row");
     }
 }
 
 #[test]
-fn a_certificate_is_a_user_only_for_its_holders_own_requests() {
+fn forwarded_requests_do_not_get_the_identity_of_the_proxy_certificate() {
     let mut cells = Cells::default();
     for credential in [Credential::Simple, Credential::Certificate] {
         let has_flag = credential == Credential::Certificate;
@@ -99,7 +99,7 @@ fn a_certificate_is_a_user_only_for_its_holders_own_requests() {
 }
 
 #[test]
-fn the_grpc_proxy_lends_neither_a_renewed_certificate_nor_its_cache() {
+fn the_grpc_proxy_grants_no_access_through_its_certificate_or_cache() {
     let mut site = Site::start(Credential::Simple, None);
     site.root.ok("auth/enable", "{}");
     let identity = site.authority.issue("nameless", &["proxy.test"], |params| {

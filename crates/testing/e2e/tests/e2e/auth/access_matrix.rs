@@ -1,13 +1,13 @@
-//! Generates credential × event × use × entrance, and compares each cell with `rules`.
+//! Generates credential × event × use × transport, and compares each cell with `rules`.
 //!
 //! Invariants: a method or an HTTP route without a row fails the test.
 //! Source:     docs/guides/auth.md.
 
-mod entrance;
 mod routes;
 mod rules;
 pub(crate) mod site;
 mod streams;
+mod transport;
 mod v2;
 
 use std::fmt::Debug;
@@ -18,16 +18,16 @@ use e2e::v3::json::credentials;
 use e2e::{TIMEOUT, poll_every};
 use serde_json::json;
 
-use entrance::{Client, Entrance};
 use rules::{Event, Outcome};
 use site::{Credential, KEYS, Proxies, Site};
 use streams::Streams;
+use transport::{Client, Transport};
 
 /// How long streams may take to end on a busy machine.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 /// Lifetime of a credential that is meant to expire. One client's streams must open within it.
 const SHORT_TTL: Duration = Duration::from_secs(5);
-/// All methods are called over gRPC after each event, and at all entrances after one event. The
+/// All methods are called over gRPC after each event, and at all transports after one event. The
 /// other cells use these, which cover each need.
 const REPRESENTATIVES: [&str; 7] =
     ["AuthStatus", "LeaseGrant", "Children", "Range", "Put", "Watch", "Snapshot"];
@@ -42,27 +42,27 @@ const CHANGES: [Event; 7] = [
 ];
 
 #[test]
-fn simple_tokens() {
+fn simple_tokens_are_checked_for_every_method_and_transport() {
     run(Credential::Simple, &CHANGES);
 }
 
 #[test]
-fn jwts() {
+fn jwts_are_checked_for_every_method_and_transport() {
     run(Credential::Jwt, &CHANGES);
 }
 
 #[test]
-fn certificates() {
+fn client_certificates_are_checked_for_every_method_and_transport() {
     run(Credential::Certificate, &CHANGES);
 }
 
 #[test]
-fn revoked_certificates() {
+fn a_revoked_certificate_loses_access() {
     run(Credential::Certificate, &[Event::ListedInCrl]);
 }
 
 #[test]
-fn expiry() {
+fn expired_credentials_do_not_end_open_streams() {
     std::thread::scope(|scope| {
         for credential in [Credential::Simple, Credential::Jwt, Credential::Certificate] {
             scope.spawn(move || run(credential, &[Event::Expired]));
@@ -72,7 +72,7 @@ fn expiry() {
 
 /// Apart from the other streams, because it needs root, and more data than the buffers hold.
 #[test]
-fn a_snapshot_ends_with_its_password() {
+fn a_password_change_aborts_a_snapshot_download() {
     let site = Site::start(Credential::Jwt, None);
     let proxies = Proxies::start(&site, "root");
     let writer = e2e::Client::new(site.member());
@@ -83,7 +83,7 @@ fn a_snapshot_ends_with_its_password() {
     }
     site.root.ok("auth/enable", "{}");
     let token = site.root.login("root").token;
-    let client = Client::new((&site, &proxies), Entrance::Grpc, token.as_deref(), None);
+    let client = Client::new((&site, &proxies), Transport::Grpc, token.as_deref(), None);
     let mut call = client.open(method("Snapshot"), "{}").expect("a call");
     call.next(TIMEOUT).expect("the first part");
     site.root.ok("auth/user/changepw", credentials("root"));
@@ -98,29 +98,29 @@ fn run(credential: Credential, events: &[Event]) {
     if events[0] != Event::AuthEnabled {
         site.root.ok("auth/enable", "{}");
     }
-    let mut entrances = Entrance::DIRECT.to_vec();
+    let mut entrances = Transport::DIRECT.to_vec();
     if credential != Credential::Certificate {
-        entrances.extend([Entrance::GrpcProxy, Entrance::HttpProxy]);
+        entrances.extend([Transport::GrpcProxy, Transport::HttpProxy]);
     }
     let mut cells = Cells::default();
     for (serial, &event) in (1..).zip(events) {
         cells.context = format!("{credential:?} {event:?}");
         let user = format!("User{serial}");
         site.add_user(&user);
-        let connect = |entrance| {
+        let connect = |transport| {
             let (token, identity) = match credential {
                 Credential::Certificate => (None, Some(site.certificate(&user, serial, ttl))),
                 _ if event == Event::AuthEnabled => (None, None),
                 _ => (site.root.login(&user).token, None),
             };
-            Client::new((&site, &proxies), entrance, token.as_deref(), identity.as_ref())
+            Client::new((&site, &proxies), transport, token.as_deref(), identity.as_ref())
         };
         let mut streams = Streams::new(&site.root);
         let clients = entrances.iter().map(|it| connect(*it));
         let mut clients: Vec<_> = clients.inspect(|it| streams.open(it)).collect();
         match event {
-            Event::Renewed => clients.push(connect(Entrance::Json)),
-            Event::Expired => wait_for_expiry(&connect(Entrance::Json)),
+            Event::Renewed => clients.push(connect(Transport::Json)),
+            Event::Expired => wait_for_expiry(&connect(Transport::Json)),
             Event::ListedInCrl => site.revoke_certificate(serial),
             _ => change_users(&site, &user, event),
         }
@@ -164,25 +164,25 @@ fn change_users(Site { root, .. }: &Site, user: &str, event: Event) {
 }
 
 fn check_calls(client: &Client, credential: Credential, event: Event, cells: &mut Cells) {
-    let entrance = client.entrance;
+    let transport = client.transport;
     // Each call would try to reconnect until its timeout.
-    if (entrance, event) == (Entrance::EtcdctlConsole, Event::ListedInCrl) {
+    if (transport, event) == (Transport::EtcdctlConsole, Event::ListedInCrl) {
         return;
     }
     let cannot_connect = (credential, event) == (Credential::Certificate, Event::Expired);
-    let expected = |need, name| match cannot_connect && !entrance.keeps_connection(name) {
+    let expected = |need, name| match cannot_connect && !transport.keeps_connection(name) {
         true => Outcome::Disconnected,
         false => rules::new_call(credential, event, need),
     };
-    let calls_all = entrance == Entrance::Grpc || event == Event::UserDeleted;
-    for method in METHODS.iter().filter(|it| entrance.offers(it)) {
+    let calls_all = transport == Transport::Grpc || event == Event::UserDeleted;
+    for method in METHODS.iter().filter(|it| transport.offers(it)) {
         if calls_all || REPRESENTATIVES.contains(&method.name) {
             let request = match method.name {
                 _ if method.service.starts_with("grpc.") => "{}",
                 "Changes" => r#"{"key":`k`}"#,
                 _ => super::sample(method).1,
             };
-            let cell = format!("{entrance:?} new {}", method.name);
+            let cell = format!("{transport:?} new {}", method.name);
             cells.check(
                 &cell,
                 client.call(method, request),
@@ -190,7 +190,7 @@ fn check_calls(client: &Client, credential: Credential, event: Event, cells: &mu
             );
         }
     }
-    if matches!(entrance, Entrance::Json | Entrance::HttpProxy) {
+    if matches!(transport, Transport::Json | Transport::HttpProxy) {
         routes::check(client, |need| expected(need, ""), cells);
     }
 }
