@@ -1,4 +1,4 @@
-//! What users see. The comparison with Go itself is `go_libraries::templates` of the end-to-end tests.
+//! What users see. The comparison with Go itself is `compatibility::go_libraries::templates` of the end-to-end tests.
 
 mod functions;
 mod limits;
