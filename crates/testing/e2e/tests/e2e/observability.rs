@@ -1,4 +1,4 @@
-//! Tests what operators see of a member: slow requests, `/debug/vars`, traces, log files, alerts.
+//! What operators see: logs, metrics, traces, alerts, `doctor`, `top`, and the console's API.
 
 mod console_api;
 pub(crate) mod doctor;

@@ -1,4 +1,4 @@
-//! The short forms of the crate `client`, and its examples, against a real member.
+//! The crate `client` and its examples, against real members.
 
 #[path = "../../../../etch-client/examples/use_cases/cases/mod.rs"]
 mod use_cases;

@@ -1,4 +1,4 @@
-//! `etcdctl service run`, and the other `service` commands.
+//! Service discovery: the `etcdctl service` commands, containers, and DNS.
 
 #[cfg(feature = "real")]
 mod address;

@@ -1,4 +1,4 @@
-//! Tests TLS on the client port: which clients are accepted, and the renewal of certificates.
+//! TLS to clients and between members: who is accepted, and the renewal of certificates.
 //!
 //! Uses:       our server; the clients of the harness through a TLS tunnel. With feature `real`,
 //!             also Debian's `etcdctl`.

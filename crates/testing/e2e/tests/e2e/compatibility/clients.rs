@@ -3,7 +3,7 @@
 //!
 //! Owns:       the members of the cluster. The test kills and starts them when the client program
 //!             requests it.
-//! Uses:       the programs in `tests/clients/`. With feature `real`, they also run against Go's server,
+//! Uses:       the programs in `tests/clients/`. They also run against Go's server,
 //!             which shows that they expect the right behaviour.
 //! Invariants: if a client program fails or does not end in time, the test fails and prints the
 //!             program's output.

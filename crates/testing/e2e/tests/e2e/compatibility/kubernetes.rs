@@ -1,5 +1,4 @@
-//! Tests behaviour that Kubernetes needs: the version that the server reports, current reads,
-//! and reliable progress notifications.
+//! Tests behaviour that Kubernetes needs: the version that the server reports, and current reads.
 //!
 //! Uses:       only our server; the gRPC client of the harness.
 

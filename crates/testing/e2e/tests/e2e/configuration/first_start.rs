@@ -1,5 +1,5 @@
 //! Tests what a user sees at the first start: the log on a terminal, and the messages about missing
-//! members and a port in use. Also tests a cluster on one machine.
+//! members and a port in use.
 
 use std::fs::File;
 use std::io::Read as _;
