@@ -39,14 +39,14 @@ const STREAM_MESSAGES_MAX: usize = 4;
 
 /// An error from the server or the connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
+pub struct CallError {
     /// The gRPC status code.
     pub code: Code,
     /// The text of the error. It must not change, because clients may compare it.
     pub message: String,
 }
 
-impl From<Status> for Failure {
+impl From<Status> for CallError {
     fn from(status: Status) -> Self {
         Self { code: status.code(), message: status.message().to_owned() }
     }
@@ -106,7 +106,7 @@ impl Client {
         &self,
         path: &str,
         request: &impl Message,
-    ) -> Result<A, Failure> {
+    ) -> Result<A, CallError> {
         let reply = self.unary_bytes(path, &[], request.encode_to_vec().into())?;
         Ok(A::decode(reply).unwrap_or_else(|error| panic!("reply of {path}: {error}")))
     }
@@ -120,7 +120,7 @@ impl Client {
         path: &str,
         metadata: &[(&str, &str)],
         request: Bytes,
-    ) -> Result<Bytes, Failure> {
+    ) -> Result<Bytes, CallError> {
         let request = self.with_metadata(tonic::Request::new(request), metadata);
         let (mut grpc, path) = (self.grpc(), method(path));
         let reply = async {
@@ -130,7 +130,7 @@ impl Client {
         let time_limit = self.unary_timeout;
         self.within(time_limit, reply)
             .unwrap_or_else(|| Err(late(time_limit)))
-            .map_err(Failure::from)
+            .map_err(CallError::from)
     }
 
     /// Opens a bidirectional stream. The request is sent immediately, even if the test never sends
@@ -159,7 +159,7 @@ impl Client {
                 outcome = outcome => outcome,
                 () = received.closed() => return,
             };
-            let _ = received.send(Received::End(outcome.map_err(Failure::from))).await;
+            let _ = received.send(Received::End(outcome.map_err(CallError::from))).await;
         });
         Stream { client: self.clone(), requests: Some(requests), replies }
     }
@@ -176,7 +176,7 @@ impl Client {
         path: &str,
         headers: &[(&str, &str)],
         body: Bytes,
-    ) -> Result<RawReply, Failure> {
+    ) -> Result<RawReply, CallError> {
         let mut request = http::Request::post(path);
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -191,7 +191,7 @@ impl Client {
             let (head, status) = (head.headers, head.status.as_u16());
             Ok::<_, String>(RawReply { status, headers: head, body: body.to_bytes(), trailers })
         };
-        let failed = |message: String| Failure { code: Code::Unavailable, message };
+        let failed = |message: String| CallError { code: Code::Unavailable, message };
         self.within(TIMEOUT, reply).unwrap_or_else(|| Err("no response".to_owned())).map_err(failed)
     }
 
@@ -245,7 +245,7 @@ pub enum Received {
     /// An encoded message.
     Message(Bytes),
     /// The stream has ended: successfully, or with an error.
-    End(Result<(), Failure>),
+    End(Result<(), CallError>),
     /// Nothing arrived in time.
     Timeout,
 }

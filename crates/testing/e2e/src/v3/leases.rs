@@ -8,46 +8,46 @@ use proto::etcdserverpb as pb;
 
 use crate::Client;
 use crate::v3::typed::{KEEP_ALIVE, with_prefix};
-use crate::v3::{Failure, Received, Stream};
+use crate::v3::{CallError, Received, Stream};
 
 impl Client {
     /// Grants a lease of `ttl` seconds whose ID the server chooses. Returns that ID.
-    pub fn grant(&self, ttl: i64) -> Result<i64, Failure> {
+    pub fn grant(&self, ttl: i64) -> Result<i64, CallError> {
         Ok(self.grant_with_id(0, ttl)?.id)
     }
 
     /// Grants a lease. If `id` is 0, the server chooses the ID.
-    pub fn grant_with_id(&self, id: i64, ttl: i64) -> Result<pb::LeaseGrantResponse, Failure> {
+    pub fn grant_with_id(&self, id: i64, ttl: i64) -> Result<pb::LeaseGrantResponse, CallError> {
         self.unary("/etcdserverpb.Lease/LeaseGrant", &pb::LeaseGrantRequest { id, ttl })
     }
 
     /// Revokes a lease.
-    pub fn revoke(&self, id: i64) -> Result<pb::LeaseRevokeResponse, Failure> {
+    pub fn revoke(&self, id: i64) -> Result<pb::LeaseRevokeResponse, CallError> {
         self.unary("/etcdserverpb.Lease/LeaseRevoke", &pb::LeaseRevokeRequest { id })
     }
 
     /// Returns the remaining TTL and the keys of a lease.
-    pub fn time_to_live(&self, id: i64) -> Result<pb::LeaseTimeToLiveResponse, Failure> {
+    pub fn time_to_live(&self, id: i64) -> Result<pb::LeaseTimeToLiveResponse, CallError> {
         let request = pb::LeaseTimeToLiveRequest { id, keys: true };
         self.unary("/etcdserverpb.Lease/LeaseTimeToLive", &request)
     }
 
     /// Returns the IDs of all leases.
-    pub fn leases(&self) -> Result<Vec<i64>, Failure> {
+    pub fn leases(&self) -> Result<Vec<i64>, CallError> {
         let listed: pb::LeaseLeasesResponse =
             self.unary("/etcdserverpb.Lease/LeaseLeases", &pb::LeaseLeasesRequest {})?;
         Ok(listed.leases.into_iter().map(|lease| lease.id).collect())
     }
 
     /// Puts a key with an empty value. Lease 0 means no lease.
-    pub fn put_with_lease(&self, key: &str, lease: i64) -> Result<pb::PutResponse, Failure> {
+    pub fn put_with_lease(&self, key: &str, lease: i64) -> Result<pb::PutResponse, CallError> {
         let key = key.to_owned().into();
         let request = pb::PutRequest { key, lease, ..pb::PutRequest::default() };
         self.unary("/etcdserverpb.KV/Put", &request)
     }
 
     /// Returns the number of keys that begin with `prefix/`, as this member has stored them.
-    pub fn count_local(&self, prefix: &str) -> Result<i64, Failure> {
+    pub fn count_local(&self, prefix: &str) -> Result<i64, CallError> {
         let keys = with_prefix(&format!("{prefix}/"));
         Ok(self.range(&pb::RangeRequest { count_only: true, serializable: true, ..keys })?.count)
     }
@@ -86,7 +86,7 @@ impl KeepAlive {
     /// Waits until the keep-alive stream ends, and returns the status with which it ended. There
     /// must be no further response on the stream.
     #[track_caller]
-    pub fn end(&mut self, timeout: Duration) -> Result<(), Failure> {
+    pub fn end(&mut self, timeout: Duration) -> Result<(), CallError> {
         match self.stream.receive(timeout) {
             Received::End(end) => end,
             other => panic!("the end was expected, not {other:?}"),

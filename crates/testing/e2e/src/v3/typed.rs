@@ -16,7 +16,7 @@ use proto::etcdserverpb::{
 use proto::mvccpb::KeyValue;
 
 use crate::Client;
-use crate::v3::{Failure, Received, Stream};
+use crate::v3::{CallError, Received, Stream};
 
 /// The path of the watch stream.
 pub const WATCH: &str = "/etcdserverpb.Watch/Watch";
@@ -35,14 +35,18 @@ impl Client {
     }
 
     /// Puts a key. Returns the revision of the write.
-    pub fn try_put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<i64, Failure> {
+    pub fn try_put(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+    ) -> Result<i64, CallError> {
         let [key, value] = [key.as_ref(), value.as_ref()].map(Bytes::copy_from_slice);
         let request = PutRequest { key, value, ..PutRequest::default() };
         Ok(revision(&self.unary::<PutResponse>(PUT, &request)?.header))
     }
 
     /// Puts many keys in one transaction. Returns the revision of the transaction.
-    pub fn put_all(&self, puts: Vec<PutRequest>) -> Result<i64, Failure> {
+    pub fn put_all(&self, puts: Vec<PutRequest>) -> Result<i64, CallError> {
         let op = |put| RequestOp { request: Some(request_op::Request::RequestPut(put)) };
         let request =
             TxnRequest { success: puts.into_iter().map(op).collect(), ..TxnRequest::default() };
@@ -57,7 +61,7 @@ impl Client {
     }
 
     /// Reads a range of keys.
-    pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Failure> {
+    pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, CallError> {
         self.unary("/etcdserverpb.KV/Range", request)
     }
 
@@ -68,7 +72,7 @@ impl Client {
     }
 
     /// Counts the keys with a prefix, in a linearizable read.
-    pub fn count(&self, prefix: &str) -> Result<i64, Failure> {
+    pub fn count(&self, prefix: &str) -> Result<i64, CallError> {
         Ok(self.range(&RangeRequest { count_only: true, ..with_prefix(prefix) })?.count)
     }
 
@@ -79,17 +83,17 @@ impl Client {
     }
 
     /// Deletes a range of keys.
-    pub fn delete(&self, request: &DeleteRangeRequest) -> Result<DeleteRangeResponse, Failure> {
+    pub fn delete(&self, request: &DeleteRangeRequest) -> Result<DeleteRangeResponse, CallError> {
         self.unary("/etcdserverpb.KV/DeleteRange", request)
     }
 
     /// Executes a transaction.
-    pub fn txn(&self, request: &TxnRequest) -> Result<TxnResponse, Failure> {
+    pub fn txn(&self, request: &TxnRequest) -> Result<TxnResponse, CallError> {
         self.unary("/etcdserverpb.KV/Txn", request)
     }
 
     /// Starts a compaction, without waiting until the old revisions have left the database.
-    pub fn compact(&self, revision: i64) -> Result<(), Failure> {
+    pub fn compact(&self, revision: i64) -> Result<(), CallError> {
         let request = CompactionRequest { revision, physical: false };
         self.unary::<CompactionResponse>("/etcdserverpb.KV/Compact", &request).map(drop)
     }

@@ -5,9 +5,9 @@
 mod auth_replication;
 #[cfg(feature = "slow")]
 mod binary_keys;
-mod cluster_status;
 #[cfg(feature = "slow")]
 mod bulk_writes;
+mod cluster_status;
 #[cfg(feature = "slow")]
 mod expiry;
 #[cfg(feature = "slow")]

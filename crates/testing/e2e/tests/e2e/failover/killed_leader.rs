@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use e2e::v3::typed::{self, with_key};
-use e2e::v3::{Failure, Received};
+use e2e::v3::{CallError, Received};
 use e2e::{Client, Cluster, Program, SetAtEnd, TIMEOUT, eventually, http};
 use prost::Message as _;
 use proto::etcdserverpb::{
@@ -143,7 +143,7 @@ fn check(client: &Client, acknowledged: &[BTreeSet<u64>]) {
     assert!(of("revoke").iter().all(|number| !known.contains(&revoke_id(*number))));
 }
 
-fn text(failure: Failure) -> String {
+fn text(failure: CallError) -> String {
     failure.message
 }
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
-use e2e::v3::Failure;
+use e2e::v3::CallError;
 use e2e::{Client, Cluster, Exit, Program, SetAtEnd, TIMEOUT, eventually, http};
 use nix::sys::signal::Signal;
 use prost::Message as _;
@@ -22,7 +22,7 @@ const ENOUGH: u64 = 10;
 
 /// A request that a test sends repeatedly to one member. The arguments are the client, the ID of
 /// the member and the number of the request.
-type Kind = fn(&Client, u64, u64) -> Result<(), Failure>;
+type Kind = fn(&Client, u64, u64) -> Result<(), CallError>;
 
 const KINDS: [(&str, Kind); 5] = [
     ("put", |client, _, number| client.try_put(format!("put/{number}"), "v").map(drop)),
@@ -166,7 +166,7 @@ fn range(
     client: &Client,
     serializable: bool,
     metadata: &[(&str, &str)],
-) -> Result<RangeResponse, Failure> {
+) -> Result<RangeResponse, CallError> {
     let key = Bytes::from_static(b"key");
     let request = RangeRequest { key, serializable, ..RangeRequest::default() };
     let request = request.encode_to_vec().into();

@@ -27,8 +27,8 @@ pub(super) enum RequestError {
     Unknown,
 }
 
-impl From<v3::Failure> for RequestError {
-    fn from(failure: v3::Failure) -> Self {
+impl From<v3::CallError> for RequestError {
+    fn from(failure: v3::CallError) -> Self {
         let refusals = [EtcdError::NoLeader, EtcdError::RequestTooManyRequests];
         let is_refusal = refusals.iter().any(|error| error.text() == failure.message);
         if is_refusal { Self::Refused } else { Self::Unknown }

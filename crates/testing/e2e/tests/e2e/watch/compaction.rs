@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use e2e::logs::assert_no_panic;
 use e2e::v3::typed::{self, TXN_OPS, with_key};
-use e2e::v3::{Failure, Stream};
+use e2e::v3::{CallError, Stream};
 use e2e::{Client, Sandbox, SetAtEnd};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use tonic::Code;
@@ -209,12 +209,12 @@ fn read_all(server: SocketAddr, mode: ReadMode, refused: &AtomicUsize) -> Vec<Re
     pictures
 }
 
-fn read_once(client: &Client, mode: ReadMode) -> Result<ReadResult, Failure> {
+fn read_once(client: &Client, mode: ReadMode) -> Result<ReadResult, CallError> {
     let all = RangeRequest { key: "long/".into(), range_end: "long0".into(), ..Default::default() };
     let newest = |client: &Client| {
         let reply = client.range(&RangeRequest { count_only: true, ..all.clone() })?;
         assert_eq!(usize::try_from(reply.count), Ok(KEYS), "a count");
-        Ok::<i64, Failure>(typed::revision(&reply.header))
+        Ok::<i64, CallError>(typed::revision(&reply.header))
     };
     let (request, asked) = match mode {
         ReadMode::Linearizable => (all, None),

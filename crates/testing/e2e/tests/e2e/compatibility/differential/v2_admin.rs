@@ -67,11 +67,11 @@ impl Requests {
             return Request::new(method, self.choose(&OTHERS), "");
         }
         let method = if self.one_in(3) { "GET" } else { self.choose(&METHODS) };
-        let mut position = self.choose(&MEMBERS);
-        if method == "DELETE" && position.contains("{id}") {
-            position = "/ff";
+        let mut suffix = self.choose(&MEMBERS);
+        if method == "DELETE" && suffix.contains("{id}") {
+            suffix = "/ff";
         }
-        let mut request = json(method, format!("/v2/members{position}"), "");
+        let mut request = json(method, format!("/v2/members{suffix}"), "");
         if ["PUT", "POST", "PATCH"].contains(&method) {
             request.body = self.choose(&MEMBER_BODIES).to_owned();
             if self.one_in(8) {

@@ -236,15 +236,15 @@ impl Requests {
     /// the last writes, so that nothing in it can make these writes fail.
     fn watch(&mut self) -> Operation {
         self.watches += 1;
-        let position = format!("/w{}", self.watches);
+        let subtree = format!("/w{}", self.watches);
         let key = self.choose(&["", "/a", "/a/b", "/_h", "/_h/x", "/d", "/a/_h"]);
         let before: Vec<Request> =
-            (0..self.rng.random_range(0..4)).map(|_| self.safe(&position)).collect();
-        let after = (0..self.rng.random_range(0..5)).map(|_| self.safe(&position));
+            (0..self.rng.random_range(0..4)).map(|_| self.safe(&subtree)).collect();
+        let after = (0..self.rng.random_range(0..5)).map(|_| self.safe(&subtree));
         let mut after: Vec<Request> = after.collect();
         let is_recursive = self.one_in(2);
         let is_everything = is_recursive && self.one_in(6);
-        let watched = if is_everything { String::new() } else { format!("{position}{key}") };
+        let watched = if is_everything { String::new() } else { format!("{subtree}{key}") };
         let mut query = String::from("wait=true");
         if is_recursive {
             query.push_str("&recursive=true");
@@ -257,9 +257,9 @@ impl Requests {
         }
         let slash = if self.one_in(10) { "/" } else { "" };
         let watch = Request::new("GET", format!("/v2/keys{watched}{slash}?{query}"), "");
-        let delete = format!("/v2/keys{position}?recursive=true");
+        let delete = format!("/v2/keys{subtree}?recursive=true");
         after.push(Request::new("DELETE", delete, ""));
-        let written = if is_everything { format!("{position}/x") } else { watched };
+        let written = if is_everything { format!("{subtree}/x") } else { watched };
         let put = |number: usize| {
             let value = if number == LAST_WRITES {
                 LAST_VALUE.replace(' ', "+")
@@ -289,11 +289,11 @@ impl Requests {
         Some(index.max(0).to_string())
     }
 
-    /// A random request for a key under `position`, with a path that contains neither `..` nor `//`.
-    fn safe(&mut self, position: &str) -> Request {
-        let mut request = self.request(position);
+    /// A random request for a key under `subtree`, with a path that contains neither `..` nor `//`.
+    fn safe(&mut self, subtree: &str) -> Request {
+        let mut request = self.request(subtree);
         while request.target.contains("..") || request.target.contains("//") {
-            request = self.request(position);
+            request = self.request(subtree);
         }
         request
     }
@@ -302,16 +302,15 @@ impl Requests {
     /// creates a key whose TTL overflows, so that the key never expires.
     fn expiry(&mut self) -> Operation {
         self.watches += 1;
-        let position = format!("/v2/keys/w{}", self.watches);
+        let subtree = format!("/v2/keys/w{}", self.watches);
         if self.one_in(4) {
             let form = format!("value=x&ttl={TTL_PAST_THE_END}");
-            return Operation::Plain(Request::new("PUT", format!("{position}/x"), &form));
+            return Operation::Plain(Request::new("PUT", format!("{subtree}/x"), &form));
         }
         let ttl = self.choose(&["0", "1", "18446744073709551615"]);
         let watch =
-            Request::new("GET", format!("{position}?wait=true&recursive=true&stream=true"), "");
-        let put =
-            |name: &str, form: String| Request::new("PUT", format!("{position}{name}"), &form);
+            Request::new("GET", format!("{subtree}?wait=true&recursive=true&stream=true"), "");
+        let put = |name: &str, form: String| Request::new("PUT", format!("{subtree}{name}"), &form);
         let (after, expirations) = match self.rng.random_range(0..3) {
             0 => (vec![put("/x", format!("value=1&ttl={ttl}"))], 1),
             1 => {

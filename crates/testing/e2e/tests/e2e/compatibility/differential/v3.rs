@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use e2e::Client;
-use e2e::v3::{Failure, Received, Stream};
+use e2e::v3::{CallError, Received, Stream};
 use prost::Message as _;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
@@ -220,7 +220,7 @@ impl Side for Server {
 }
 
 /// Converts the outcome of a call to fields: those of the response, or those of the error.
-fn outcome_of(path: &str, request: &Bytes, outcome: Result<Bytes, Failure>) -> Reply {
+fn outcome_of(path: &str, request: &Bytes, outcome: Result<Bytes, CallError>) -> Reply {
     let mut reply = match outcome {
         Ok(bytes) => {
             let message = schema::method(path).map(|it| it.output().name().to_owned());
