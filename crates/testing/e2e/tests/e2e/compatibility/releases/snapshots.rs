@@ -67,6 +67,8 @@ pub(super) fn tool_of(go: Program) -> Program {
 
 /// Replaces the directory of a member by that of a new cluster.
 pub(super) fn restore(tool: Program, file: &str, spec: &Spec) {
+    // The default token gives the restored cluster other IDs.
+    let spec = spec.clone().unset("initial-cluster-token");
     match tool {
         Program::GoEtcd36 | Program::GoEtcd37 => spec.restore(tool, &["restore", file]),
         _ => spec.restore(tool, &["snapshot", "restore", file]),
