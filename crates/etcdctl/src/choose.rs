@@ -192,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_variable_decides() {
+    fn the_environment_variable_selects_the_api_version() {
         for (value, expected) in [("", None), ("3", Some(Api::V3)), ("2", Some(Api::V2))] {
             assert_eq!(of_variable(OsStr::new(value)), Ok(expected));
         }
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_one_api_has_goes_there() {
+    fn syntax_unique_to_one_api_selects_that_api() {
         for line in [
             "set /k v",
             "--endpoints a ls",
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_decides_about_the_rest() {
+    fn ambiguous_commands_query_the_cluster_for_the_api() {
         for (line, key) in [
             ("get k", Some("k")),
             ("get /dir/k", Some("/dir/k")),
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variable_asks_nobody() {
+    fn an_explicit_api_version_needs_no_cluster_query() {
         let args = ["get", "/k"].map(OsString::from);
         let (new, old) = (v3::PROGRAM.read(&args), v2::PROGRAM.read(&args));
         assert_eq!(choose(Some(Api::V3), &args, &new, &old), Choice::Is(Api::V3));

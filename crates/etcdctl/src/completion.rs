@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn every_script_has_everything() {
+    fn completion_scripts_list_all_commands_and_flags() {
         for shell in cli::SHELLS {
             let script = cli::script(shell, &PROGRAMS).unwrap();
             for (path, flags, commands) in places() {
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn every_page_has_everything() {
+    fn man_pages_list_all_commands_and_flags() {
         let pages = cli::pages(&PROGRAMS);
         for (path, flags, commands) in places() {
             let name = format!("etcdctl {path}").trim_end().replace(' ', "-");

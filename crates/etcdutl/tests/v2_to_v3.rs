@@ -91,7 +91,7 @@ fn a_lone_member_gets_the_keys_once() {
 }
 
 #[test]
-fn what_cannot_be_done_is_said() {
+fn a_refused_migration_reports_the_reason() {
     let temp = TempDir::new("v2-to-v3-refused");
     let dir = temp.join("m");
     stopped(&dir, &[member(1), member(2)], &[("/1/k", "v", 0)]);

@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_reached_is_refused() {
+    fn invalid_endpoints_are_refused() {
         for text in ["", "http://", "http://:x", "http://a b", "ftp://a:1", "unix://"] {
             assert!(Endpoint::parse(text).is_err(), "{text:?}");
         }

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_that_did_not_come_about() {
+    fn dial_errors_are_formatted_like_go() {
         let refused = io::Error::from_raw_os_error(111);
         assert_eq!(
             dial("tcp", "127.0.0.1:2379", &refused).to_string(),

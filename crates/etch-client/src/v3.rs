@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ends_of_prefixes() {
+    fn prefix_end_is_the_first_key_after_the_prefix() {
         for (prefix, end) in [
             (&b"foo"[..], &b"fop"[..]),
             (b"a\xff\xff", b"b"),

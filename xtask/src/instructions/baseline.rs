@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_an_error() {
+    fn a_malformed_baseline_is_an_error() {
         for text in ["", "get 1000", "host a b\nget", "host a b\nget many"] {
             assert!(Baseline::parse(text).is_err(), "{text:?}");
         }

@@ -48,7 +48,7 @@ mod tests {
     use crate::tidy::file;
 
     #[test]
-    fn a_fourth_writer_is_reported() {
+    fn a_metric_written_from_too_many_files_is_reported() {
         let mut files = vec![
             file(DEFINITION, "    pub puts: Count,\n    pub put: Count,\n self.puts.add(1)"),
             file("crates/server/member/src/a.rs", "shared.stats\n    .puts.add(1)"),

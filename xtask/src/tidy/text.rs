@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_found_where_they_are_unwelcome() {
+    fn banned_strings_are_reported_by_file_type() {
         let mark = ["FIX", "ME"].concat();
         assert_eq!(count("a.md", &mark), 1);
         assert_eq!(count("a.md", &format!("{mark}D")), 0);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn sleeping_is_for_products_only() {
+    fn sleep_calls_are_reported_only_in_tests() {
         let call = ["thread::sle", "ep(PAUSE);\n"].concat();
         assert_eq!(count("crates/a/src/b.rs", &call), 0);
         assert_eq!(count("crates/a/tests/b.rs", &call), 1);

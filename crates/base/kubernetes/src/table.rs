@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_lines_are_understood() {
+    fn every_line_of_the_type_table_is_parsed() {
         let lines = || TYPES.lines().filter(|line| !line.starts_with('#'));
         let table = Table::get();
         let fields: usize = table.messages.iter().map(|message| message.fields.len()).sum();

@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times() {
+    fn times_are_formatted_as_rfc3339() {
         for (seconds, micros, expected) in [
             (0, None, Some("1970-01-01T00:00:00Z")),
             (951_782_400, None, Some("2000-02-29T00:00:00Z")),

@@ -76,7 +76,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_objects_give_a_result(
+    fn corrupt_objects_never_panic(
         sample in any::<prop::sample::Index>(),
         places in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
         end in any::<prop::sample::Index>(),

@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_looks_like_a_stamp_is_none() {
+    fn a_stamp_inside_a_value_is_ignored() {
         let mut value = Vec::new();
         append(&mut value, 1, &Author { name: "root", ..Author::default() });
         assert!(requests(&value).iter().all(|request| Stamp::of(request).is_none()));

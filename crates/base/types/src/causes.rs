@@ -30,7 +30,7 @@ mod tests {
     }
 
     #[test]
-    fn each_cause_is_told_once() {
+    fn each_cause_appears_once_in_the_message() {
         let disk = Box::new(Step { text: "no space left", source: None });
         let file = Box::new(Step { text: "write segment", source: Some(disk) });
         let log = Step { text: "append (write segment)", source: Some(file) };

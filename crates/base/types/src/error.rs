@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_unique_and_prefixed() {
+    fn error_messages_are_unique_and_prefixed() {
         let mut texts: Vec<_> = EtcdError::ALL.iter().map(|error| error.text()).collect();
         texts.sort_unstable();
         let rows = texts.len();

@@ -144,7 +144,7 @@ proptest! {
 }
 
 #[test]
-fn without_time_a_folder_has_its_exact_count_and_sums_continue() {
+fn a_timed_out_listing_has_exact_counts_and_resumable_sums() {
     let keys: Vec<_> = (0..3000).map(|number| format!("big/{number}").into_bytes()).collect();
     let (store, model) = v3_store(&keys);
     let view = View { source: &store, readable: &[Span::below(b"")] };

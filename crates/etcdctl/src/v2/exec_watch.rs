@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_orders() {
+    fn the_key_may_precede_or_follow_the_command() {
         let args = |text: &str| text.split(' ').map(OsString::from).collect::<Vec<_>>();
         for (text, separator, expected) in [
             ("/k sh -c ls", Some(1), Some(("/k", "sh -c ls"))),

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn listings() {
+    fn listings_print_one_path_per_line() {
         let tree = dir("", vec![dir("/d", vec![file("/d/a", "1")]), file("/b", "2")]);
         assert_eq!(listing(&tree, true), "/d/\n/d/a\n/b\n");
         assert_eq!(listing(&tree, false), "/d\n/d/a\n/b\n");

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_field_has_its_place() {
+    fn response_fields_are_written_in_order() {
         let node = Node {
             key: "/a".to_owned(),
             value: "<\u{fffd}>".to_owned(),

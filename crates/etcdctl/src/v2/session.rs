@@ -269,7 +269,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arguments_that_mean_something_else() {
+    fn extra_arguments_and_misplaced_flags_get_a_hint() {
         for (line, expected) in [
             ("set /msg hello", None),
             ("set /msg hello k8s", Some("ignored: k8s; put the value in quotes")),

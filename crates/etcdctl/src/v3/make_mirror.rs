@@ -137,7 +137,7 @@ impl Mirror {
             given => given,
         };
         Self {
-            source: session.patient(),
+            source: session.client_without_timeout(),
             destination,
             prefix,
             destination_prefix,

@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mistakes_in_the_words_of_go() {
+    fn parse_errors_match_go() {
         assert_eq!(parse_signed("-12", 10), Ok(-12));
         assert_eq!(parse_unsigned("f6bca677a42caadc", 16), Ok(0xf6bc_a677_a42c_aadc));
         for (text, expected) in [

@@ -152,7 +152,7 @@ impl Session {
     }
 
     /// Returns a client whose calls have no timeout.
-    pub(crate) fn patient(&self) -> Client {
+    pub(crate) fn client_without_timeout(&self) -> Client {
         self.client.with_time_limit(None)
     }
 

@@ -47,7 +47,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         let failure = read_list(&mut input, operation)?;
         drop(input);
         let request = TxnRequest { compare, success, failure };
-        let response = session.patient().txn(request).await.map_err(failed)?;
+        let response = session.client_without_timeout().txn(request).await.map_err(failed)?;
         session.show(&response)
     })
 }
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn operations() {
+    fn operations_are_parsed_or_refused() {
         for line in ["get a --prefix", "put 'a b' \"c\\n\"", "del a b --range"] {
             assert!(operation(line).is_ok(), "{line}");
         }

@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_and_quotes() {
+    fn lines_are_split_at_spaces_outside_quotes() {
         for (line, expected) in [
             ("get k", Some(&["get", "k"][..])),
             (r#" put "a key" 'a "value"' "#, Some(&["put", "a key", "a \"value\""])),

@@ -1,4 +1,4 @@
 //! Tests of the binary that need no server.
 
+mod command_line;
 mod password;
-mod words;

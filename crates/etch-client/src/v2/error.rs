@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_of_the_go_client() {
+    fn error_messages_match_the_go_client() {
         let refused = Failure::Dial("dial tcp 127.0.0.1:1: connect: connection refused".to_owned());
         let no_leader = Failure::NoLeader("http://b:1".to_owned());
         let error = Unavailable(vec![refused.clone(), no_leader]);

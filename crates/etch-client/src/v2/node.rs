@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_of_a_server() {
+    fn server_responses_are_parsed() {
         let text = r#" {"action":"set", "node":{"key":"/a\"\\","value":"\u00e9{]\\","nodes":null,
             "modifiedIndex":9,"createdIndex":8,"ttl":-1,"expiration":"T","new":{"x":[1,{},"}"]}},
             "prevNode":{"key":"/d","dir":true,"nodes":[{"key":"/d/x"},{"key":"/d/y"}]},"more":[[]]}
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer() {
+    fn malformed_responses_are_refused() {
         for text in [
             "",
             "{",

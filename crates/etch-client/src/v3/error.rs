@@ -234,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_of_the_go_client() {
+    fn error_messages_match_the_go_client() {
         for (code, message, expected) in [
             (Code::NotFound, "etcdserver: requested lease not found", {
                 "etcdserver: requested lease not found"
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_connection_is_no_refusal() {
+    fn a_dial_failure_counts_as_unsent_and_transient() {
         let failure = Failure::Dial("dial tcp 127.0.0.1:1: connect: connection refused".into());
         let error = Error::from(Status::from_error(Box::new(failure.clone())));
         assert!(error.is_unsent() && error.is_passing());

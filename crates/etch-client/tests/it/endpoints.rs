@@ -80,7 +80,7 @@ fn client(urls: &[&str]) -> Client {
 const NOBODY: &str = "http://127.93.0.3:1";
 
 #[tokio::test]
-async fn reads_go_on_until_somebody_answers() {
+async fn reads_try_each_endpoint_until_one_responds() {
     let no_leader = Scripted::start(&[&respond("503 Service Unavailable", "", "{}")]);
     let (closes, hangs) = (Scripted::start(&[""]), Scripted::start(&["..."]));
     let good = Scripted::start(&[&event(3)]);
@@ -120,7 +120,7 @@ async fn a_refusal_is_not_reported_as_a_missing_leader() {
 }
 
 #[tokio::test]
-async fn what_may_have_been_done_is_not_done_again() {
+async fn a_non_idempotent_write_is_not_retried_once_sent() {
     let good = Scripted::start(&[&event(3)]);
     for number in 0..4 {
         let closes = Scripted::start(&[""]);

@@ -199,7 +199,7 @@ async fn a_dead_member_is_asked_last() {
 }
 
 #[tokio::test]
-async fn nobody_answers_in_time() {
+async fn silent_or_unreachable_endpoints_exceed_the_deadline() {
     let silent = Member::start(|_| Reply::Silence).await;
     let limit = Some(Duration::from_millis(300));
     let began = Instant::now();
@@ -290,7 +290,7 @@ async fn a_watch_goes_on_where_it_was() {
 /// Events that happen during a failover must not be lost, even if the watch has not received any
 /// event yet.
 #[tokio::test]
-async fn a_watch_without_changes_goes_on_behind_its_beginning() {
+async fn a_watch_without_events_resumes_after_its_creation_revision() {
     let first = watched(|| Reply::SendAndHold(vec![created()])).await;
     let second = watched(|| Reply::SendAndHold(vec![created(), changes(&[5])])).await;
     let client = client(&[&first.url, &second.url]);

@@ -4,7 +4,7 @@
 //! Uses:       `aws-lc-rs` for keys and signatures.
 //! Never:      reads a file or a clock.
 //! Invariants: nothing that Go 1.26 refuses is accepted; the work for one handshake is bounded.
-//! Source:     RFC 5280; docs/decisions/0053-certificates-as-go-judges-them.md.
+//! Source:     RFC 5280; docs/decisions/0053-certificate-validation.md.
 
 mod certificate;
 mod chain;

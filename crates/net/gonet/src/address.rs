@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn parse_errors_give_the_reason() {
         for (text, reason) in [
             ("a", "missing port"),
             ("[::1]", "missing port"),

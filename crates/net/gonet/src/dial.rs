@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn families_take_turns() {
+    fn ipv6_and_ipv4_addresses_alternate() {
         let parse = |text: &str| text.split(' ').map(|it| it.parse().unwrap()).collect::<Vec<_>>();
         let ordered = alternating(parse("[::1]:1 [::2]:1 [::3]:1 10.0.0.1:1 10.0.0.2:1"));
         assert_eq!(ordered, parse("[::1]:1 10.0.0.1:1 [::2]:1 10.0.0.2:1 [::3]:1"));

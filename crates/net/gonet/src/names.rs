@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_spellings_of_ipv4_are_no_addresses() {
+    fn nonstandard_ipv4_notations_are_refused() {
         for host in ["010.0.0.1", "127.1", "2130706433", "0x7f.0.0.1"] {
             let error = Address::new(host, 1).resolve_blocking().unwrap_err().to_string();
             assert!(error.contains("without leading zeros"), "{host}: {error}");

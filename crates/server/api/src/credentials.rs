@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn every_length_and_byte() {
+    fn base64_decodes_every_length_and_byte() {
         const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
         let bytes: Vec<u8> = (0..=255).collect();
         for length in 0..=bytes.len() {

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_directory_is_empty_and_a_file_is_none() {
+    fn a_missing_directory_is_empty_and_a_file_is_an_error() {
         let missing = Path::new(env!("CARGO_MANIFEST_DIR")).join("no-such-directory");
         assert_eq!(inspect(&missing).unwrap().owner, None);
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");

@@ -160,7 +160,7 @@ fn truncation_spares_the_lowest_priority() {
 }
 
 #[test]
-fn a_text_is_cut_into_pieces() {
+fn long_txt_records_are_split_into_255_byte_strings() {
     let mut served = Served::new(1, |_| format!(r#""text":"{}""#, "t".repeat(600)));
     assert!(served.respond(&question(TXT, None), Udp).unwrap().0.metadata.truncation);
     let (message, _) = served.respond(&question(TXT, None), Tcp).unwrap();
@@ -230,7 +230,7 @@ fn slow_and_idle_clients_are_disconnected() {
 }
 
 #[test]
-fn what_is_no_question_ends_a_connection() {
+fn data_that_is_not_a_query_closes_the_connection() {
     let (server, address) = start(TcpLimits { connections: 9, time_limit: 2 * TIMEOUT });
     for sent in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0, 0]] {
         let mut stream = connect(address);

@@ -74,8 +74,8 @@ impl Automatic {
         let (_probes, mut helpers) = (self.serve_probes(clients)?, 0);
         self.prepare(peers).await?;
         let ending = loop {
-            let founding = self.volume.state().map_err(volume_error)?.bootstrap_data();
-            match open::or_repair(&self.config, options, &self.client, founding).await {
+            let bootstrap_data = self.volume.state().map_err(volume_error)?.bootstrap_data();
+            match open::or_repair(&self.config, options, &self.client, bootstrap_data).await {
                 Ok(mut opened) => {
                     self.volume.spend_id().map_err(volume_error)?;
                     match self.check(&mut opened, peers).await? {

@@ -35,7 +35,7 @@ const OLDEST: ClusterVersion = ClusterVersion { major: 3, minor: 0 };
 /// What a member without a log needs to start: the data for creating its log, and the members that
 /// its transport connects to.
 pub(crate) struct Plan {
-    pub(crate) founding: BootstrapData,
+    pub(crate) bootstrap_data: BootstrapData,
     pub(crate) peers: Vec<Member>,
 }
 
@@ -118,8 +118,9 @@ async fn found(
             if has_started(successor) {
                 return Err(StartError::AlreadyBootstrapped(successor.id));
             }
-            let founding = BootstrapData { local: successor.id, cluster_id, members: Vec::new() };
-            return Ok(Plan { founding, peers: known });
+            let bootstrap_data =
+                BootstrapData { local: successor.id, cluster_id, members: Vec::new() };
+            return Ok(Plan { bootstrap_data, peers: known });
         }
         if running != cluster_id && known.iter().any(has_started) {
             // After `etcdctl member add`, the running cluster expects a member at these URLs.
@@ -136,8 +137,8 @@ async fn found(
             );
         }
     }
-    let founding = BootstrapData { local, cluster_id, members: members.clone() };
-    Ok(Plan { founding, peers: members })
+    let bootstrap_data = BootstrapData { local, cluster_id, members: members.clone() };
+    Ok(Plan { bootstrap_data, peers: members })
 }
 
 async fn join(
@@ -160,8 +161,8 @@ async fn join(
         return Err(StartError::AlreadyBootstrapped(local));
     }
     check_versions(client, &members, local).await?;
-    let founding = BootstrapData { local, cluster_id, members: Vec::new() };
-    Ok(Plan { founding, peers: members })
+    let bootstrap_data = BootstrapData { local, cluster_id, members: Vec::new() };
+    Ok(Plan { bootstrap_data, peers: members })
 }
 
 /// Matches each entry of `--initial-cluster` with a member of the running cluster by its peer URLs,

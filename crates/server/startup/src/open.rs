@@ -42,17 +42,17 @@ pub(crate) async fn or_bootstrap(
     }
     let attempt = if has_log { Attempt::Again } else { Attempt::First };
     let plan = bootstrap::plan(config, client, attempt).await?;
-    Ok((open_with(options, Some(plan.founding)).await?, plan.peers))
+    Ok((open_with(options, Some(plan.bootstrap_data)).await?, plan.peers))
 }
 
-/// Like [`or_bootstrap`], but creates a log only from `founding`.
+/// Like [`or_bootstrap`], but creates a log only from `bootstrap_data`.
 pub(crate) async fn or_repair(
     config: &Config,
     options: &Options,
     client: &Client,
-    founding: Option<BootstrapData>,
+    bootstrap_data: Option<BootstrapData>,
 ) -> Result<(Booted, Vec<Member>), StartError> {
-    match open_with(options, founding).await {
+    match open_with(options, bootstrap_data).await {
         Err(StartError::Boot(error)) => {
             let peers = repair::begin(config, options, client, error).await?;
             Ok((open_with(options, None).await?, peers))
@@ -63,10 +63,11 @@ pub(crate) async fn or_repair(
 
 async fn open_with(
     options: &Options,
-    founding: Option<BootstrapData>,
+    bootstrap_data: Option<BootstrapData>,
 ) -> Result<Booted, StartError> {
     let options = options.clone();
-    let opened = tokio::task::spawn_blocking(move || open_with_retry(&options, founding.as_ref()));
+    let opened =
+        tokio::task::spawn_blocking(move || open_with_retry(&options, bootstrap_data.as_ref()));
     let booted = opened.await.map_err(|error| StartError::System {
         operation: "open data directory",
         source: io::Error::other(error),
@@ -77,12 +78,13 @@ async fn open_with(
 /// Opens the data directory; retries for a while if another process has locked it.
 fn open_with_retry(
     options: &Options,
-    founding: Option<&BootstrapData>,
+    bootstrap_data: Option<&BootstrapData>,
 ) -> Result<Booted, BootError> {
     let deadline = Instant::now() + LOCK_TIMEOUT;
     let mut warned = false;
     loop {
-        match platform::with_huge_pages(&options.paths.db(), || boot::open(options, founding)) {
+        match platform::with_huge_pages(&options.paths.db(), || boot::open(options, bootstrap_data))
+        {
             Err(BootError::InUse { path }) if Instant::now() < deadline => {
                 if !warned {
                     warned = true;

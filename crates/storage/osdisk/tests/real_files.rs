@@ -85,7 +85,7 @@ fn open_modes() {
 }
 
 #[test]
-fn names() {
+fn files_are_renamed_listed_and_removed() {
     let dir = TempDir::new("names");
     for name in ["b.txt", "c.txt", "a.txt"] {
         OsDisk.open(&dir.path().join("a").join(name), OpenMode::CreateNew).unwrap();

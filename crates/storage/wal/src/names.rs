@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_are_none() {
+    fn malformed_file_names_are_not_parsed() {
         let names = [
             "0.tmp",
             "0000000000000001-0000000000002711.wal.broken",

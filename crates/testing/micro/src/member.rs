@@ -239,7 +239,7 @@ impl Member {
     }
 
     fn apply_conf_change(&mut self, entry: &Entry, effects: &mut VecDeque<Effect>) -> Applied {
-        let decision = self.machine.check_conf_change(entry).expect("the founding entry is good");
+        let decision = self.machine.check_conf_change(entry).expect("the bootstrap entry is good");
         let (index, change) = (LogIndex(entry.index), decision.change.clone());
         self.driver.step(Input::ConfChangeApplied { index, change });
         effects.extend(self.driver.drain());

@@ -149,9 +149,9 @@ impl World {
         for id in joined {
             self.admin.proposed.remove(&id);
             let cluster_id = self.admin.cluster_id;
-            let founding = BootstrapData { local: id, cluster_id, members: Vec::new() };
+            let bootstrap_data = BootstrapData { local: id, cluster_id, members: Vec::new() };
             let disk = SimDisk::new(self.rng.random());
-            self.members.insert(id, Member::new(id, founding, disk));
+            self.members.insert(id, Member::new(id, bootstrap_data, disk));
             self.stats.add("members added", 1);
             self.boot(id)?;
         }

@@ -24,7 +24,7 @@ impl World {
     }
 
     /// A link that broke after the leader's queries began does not count.
-    pub(crate) fn judge_reach_of_learner(
+    pub(crate) fn check_learner_reaches_voters(
         &mut self,
         leader: NodeId,
         learner: NodeId,

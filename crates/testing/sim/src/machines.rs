@@ -154,14 +154,14 @@ impl World {
         self.trace.line(now_us, || {
             format!("{}: on {}: {}", machine.own.id, machine.own.name, machine.reason)
         });
-        let (Phase::Member, Some(founding)) =
+        let (Phase::Member, Some(bootstrap_data)) =
             (&machine.phase, volume(&disk).state().map_err(failed)?.bootstrap_data())
         else {
             return Ok(());
         };
-        let (id, name) = (founding.local, machine.own.name.clone());
-        self.check_cluster(founding.cluster_id)?;
-        self.members.insert(id, Member { name, ..Member::new(id, founding, disk) });
+        let (id, name) = (bootstrap_data.local, machine.own.name.clone());
+        self.check_cluster(bootstrap_data.cluster_id)?;
+        self.members.insert(id, Member { name, ..Member::new(id, bootstrap_data, disk) });
         self.restart(id)
     }
 

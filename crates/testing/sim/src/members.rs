@@ -34,7 +34,7 @@ pub(crate) struct Member {
     pub(crate) id: NodeId,
     pub(crate) name: String,
     pub(crate) disk: SimDisk,
-    pub(crate) founding: BootstrapData,
+    pub(crate) bootstrap_data: BootstrapData,
     pub(crate) running: Option<Box<Process>>,
     pub(crate) runs: u64,
     /// Whether the member was removed from the cluster or lost its disk. Such a member is never
@@ -64,12 +64,12 @@ pub(crate) struct LogOnDisk {
 }
 
 impl Member {
-    pub(crate) fn new(id: NodeId, founding: BootstrapData, disk: SimDisk) -> Self {
+    pub(crate) fn new(id: NodeId, bootstrap_data: BootstrapData, disk: SimDisk) -> Self {
         Self {
             id,
             name: format!("m{id}"),
             disk,
-            founding,
+            bootstrap_data,
             running: None,
             runs: 0,
             is_gone: false,
@@ -95,7 +95,7 @@ impl Member {
     pub(crate) fn boot(&mut self, config: &Config, now_us: u64) -> Result<(), BootError> {
         self.runs += 1;
         let options = self.options(config);
-        let booted = boot::open(&options, Some(&self.founding))?;
+        let booted = boot::open(&options, Some(&self.bootstrap_data))?;
         if options.policies.is_automatic {
             let spent = crate::machines::volume(&self.disk).spend_id();
             spent.map_err(|source| BootError::Io { operation: "spend ID", source })?;

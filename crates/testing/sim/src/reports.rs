@@ -165,7 +165,7 @@ impl World {
         self.trace.line(now_us, || format!("{}: promotes {learner}", leader.id));
         self.admin.change_proposed(now_us, self.oracles.committed_entries());
         self.stats.add("automatic promotions", 1);
-        self.judge_reach_of_learner(leader.id, learner)?;
+        self.check_learner_reaches_voters(leader.id, learner)?;
         let progress = self.running(leader).map(|it| it.driver().status().progress);
         let own = progress.into_iter().flatten().find(|(id, _)| *id == leader.id);
         self.oracles.log_ends.check_promotion(learner, own.map_or(0, |(_, own)| own.matched.0))

@@ -41,7 +41,7 @@ impl World {
         let mut voters = Vec::new();
         for member in self.members.values().filter(|member| !member.is_gone) {
             let (disk, BootstrapData { local, cluster_id, members }) =
-                (member.disk.disk(), member.founding.clone());
+                (member.disk.disk(), member.bootstrap_data.clone());
             write_image(disk.as_ref(), &options.file, &image).map_err(failed)?;
             run_on(&disk, &options, &InitialMembers { local, cluster_id, members }, &mut |_, _| {})
                 .map_err(failed)?;

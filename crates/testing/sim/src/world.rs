@@ -156,10 +156,10 @@ impl World {
             membership::bootstrap::initial_members(&urls.collect(), token).unwrap_or_default();
         self.admin.cluster_id = cluster_id;
         for descriptor in &members {
-            let founding =
+            let bootstrap_data =
                 BootstrapData { local: descriptor.id, cluster_id, members: members.clone() };
             let disk = SimDisk::new(self.rng.random());
-            let member = Member::new(descriptor.id, founding, disk);
+            let member = Member::new(descriptor.id, bootstrap_data, disk);
             self.members.insert(descriptor.id, member);
             let delay_us = self.rng.random_range(0..100_000);
             self.schedule.after(delay_us, Event::Restart(descriptor.id));

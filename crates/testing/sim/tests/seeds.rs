@@ -17,7 +17,7 @@ fn check(shape: Shape, seeds: std::ops::Range<u64>) -> Stats {
 }
 
 #[test]
-fn any_cluster() {
+fn random_clusters_pass_all_checks_under_faults() {
     let total = check(Shape::Any, 0..100);
     // If the runs contained too few requests and faults, their success would prove nothing.
     for (name, least) in [
@@ -82,7 +82,7 @@ fn members_come_and_go() {
 }
 
 #[test]
-fn old_copied_moved_and_damaged_volumes_do_no_harm() {
+fn old_copied_moved_and_corrupt_volumes_do_no_harm() {
     let total = check(Shape::Volumes, 0..24);
     for name in [
         "fault: drill",
@@ -129,7 +129,7 @@ fn single_members_keep_what_they_acknowledged() {
 }
 
 #[test]
-fn damaged_files_are_repaired() {
+fn corrupt_files_are_repaired() {
     let total = check(Shape::Damage, 7_000..7_060);
     for name in [
         "fault: bit flipped",

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_stand_for_flags() {
+    fn environment_variables_set_flags() {
         let variables = [
             ("ETCDCTL_WRITE_OUT", "json"),
             ("ETCDCTL_HEX", "true"),
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_of_the_environment() {
+    fn shadowed_unknown_and_invalid_variables_are_reported() {
         let variables =
             [("ETCDCTL_WRITE_OUT", "json"), ("ETCDCTL_BOGUS", "1"), ("ETCDCTL_HEX", "maybe")];
         let (call, leftovers) = read(&["-w", "table"], &variables);

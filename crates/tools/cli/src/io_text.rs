@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ends_of_programs() {
+    fn exit_statuses_are_formatted_like_go() {
         for (status, expected) in [
             (3 << 8, "exit status 3"),
             (9, "signal: killed"),

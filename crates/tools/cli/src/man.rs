@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_means_something_to_man_is_escaped() {
+    fn roff_control_characters_are_escaped() {
         assert_eq!(text("a\\b\n.B --x\n'y"), "a\\eb\n.br\n\\&.B \\-\\-x\n.br\n\\&'y");
     }
 }

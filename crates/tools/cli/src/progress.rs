@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bars() {
+    fn the_bar_shows_the_percentage_done() {
         assert_eq!(line("saved", 0, 0), format!("[{}]   0 % saved", " ".repeat(40)));
         let half = format!("[{}{}]  50 % saved", "#".repeat(20), " ".repeat(20));
         assert_eq!(line("saved", u64::MAX / 2, u64::MAX - 1), half);

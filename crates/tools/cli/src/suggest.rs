@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn near_names() {
+    fn similar_names_are_suggested() {
         let names = ["get", "del", "defrag", "endpoints", "keys-only", "count-only"];
         for (arg, expected) in [
             ("gte", &["get"][..]),

@@ -69,7 +69,7 @@ mod tests {
 
     /// The expected text is the output of Debian's etcdctl 3.4.23.
     #[test]
-    fn a_table_of_go() {
+    fn tables_are_formatted_like_go() {
         let cells = ["a83d56b2", "13", "16", "20 kB"].map(str::to_owned).to_vec();
         let expected = "\
 +----------+----------+------------+------------+

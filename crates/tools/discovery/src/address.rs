@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn loopback_and_wildcards_are_no_route() {
+    async fn loopback_and_wildcard_endpoints_yield_no_route() {
         let urls = ["127.0.0.9:1", "http://[::1]:1", "http://0.0.0.0:1", "unix:a"];
         assert_eq!(first_route(urls.map(String::from).into()).await, Ok(None));
     }

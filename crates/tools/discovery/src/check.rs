@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_of_checks() {
+    fn health_check_specifications_are_parsed() {
         let tls = ClientSettings { skip_verify: true, ..ClientSettings::default() };
         let settings = CheckSettings { timeout: Duration::ZERO, tls };
         for (text, expected) in [

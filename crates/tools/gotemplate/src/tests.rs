@@ -198,7 +198,7 @@ fn a_render_says_what_it_asked_for() {
 }
 
 #[test]
-fn a_container_is_the_dot_of_tags() {
+fn tag_templates_can_read_container_fields() {
     let container = br#"{"Id":"0123456789abcdef","Name":"/web-1","State":{"Pid":12345678},
         "Config":{"Env":["A=1","SERVICE_X=y"],"Cmd":null,"Labels":{"a.b":"c"}}}"#;
     for (text, expected) in [

@@ -67,7 +67,7 @@ mod tests {
 
     /// The expected text is the output of etcdutl 3.5.1.
     #[test]
-    fn formats_of_go() {
+    fn output_formats_match_go() {
         let value = |field, json, head, number: &str, text: &str| Value {
             field,
             json,

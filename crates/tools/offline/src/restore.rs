@@ -173,7 +173,7 @@ mod tests {
 
     /// The expected texts are those of etcdutl 3.5.1.
     #[test]
-    fn members_that_make_no_cluster() {
+    fn an_invalid_initial_cluster_is_refused() {
         let two = "default=http://127.0.0.1:1,default=http://127.0.0.1:2";
         for (args, expected) in [
             (

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn differences() {
+    fn changes_are_shown_as_a_unified_diff() {
         for (old, new, expected) in [
             (Some(&b"a\nb\n"[..]), &b"a\nc\n"[..], "--- f\n+++ f\n@@ -1,2 +1,2 @@\n a\n-b\n+c\n"),
             (None, b"a\n", "--- /dev/null\n+++ f\n@@ -0,0 +1 @@\n+a\n"),

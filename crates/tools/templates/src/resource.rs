@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn files_as_people_save_them() {
+    fn equivalent_toml_spellings_give_the_same_resource() {
         let defaults = Defaults { has_commands: true, ..Defaults::default() };
         let read =
             |text: &[u8]| Resource::of_toml(text, Path::new("/templates"), &defaults).unwrap();

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_end_with_a_write_their_age_or_the_room() {
+    fn responses_are_evicted_by_writes_age_or_size() {
         let (mut cache, key, now) = (Cache::default(), Key::default(), Instant::now());
         let span = || CachedRange::new(b"b", b"d");
         let (_, overtaken) = cache.look_up(&key, span(), now);

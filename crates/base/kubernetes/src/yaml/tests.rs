@@ -6,7 +6,7 @@ fn text(text: &str) -> Value {
 
 /// The expected strings are the output of sigs.k8s.io/yaml 1.6.
 #[test]
-fn texts_have_quotes_where_they_need_them() {
+fn strings_are_quoted_only_where_needed() {
     for (value, expected) in [
         ("plain text", "plain text"),
         ("", "\"\""),
@@ -45,7 +45,7 @@ fn texts_have_quotes_where_they_need_them() {
 }
 
 #[test]
-fn lines_stand_as_they_are() {
+fn multiline_strings_become_literal_blocks() {
     for (value, expected) in [
         ("a\nb", "|-\n  a\n  b\n"),
         ("a\n\n\tb  \n", "|\n  a\n\n  \tb  \n"),
@@ -58,7 +58,7 @@ fn lines_stand_as_they_are() {
 }
 
 #[test]
-fn names_are_in_the_order_of_people() {
+fn map_keys_are_in_natural_sort_order() {
     let names = ["b", "a10", "a2", "a02", "a", "-", "B", "a-1", "aa"];
     let map = names.map(|name| (name.to_owned(), Value::Null)).to_vec();
     let expected = ["-", "B", "a", "a-1", "a2", "a02", "a10", "aa", "b"];

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_of_this_process_are_plausible() {
+    fn metrics_of_this_process_are_plausible() {
         let process = usage().unwrap();
         assert!(process.resident_bytes > 100_000);
         assert!(process.open_files > 0 && process.open_files < process.open_files_max);

@@ -397,7 +397,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_messages_never_panic(
+    fn corrupt_messages_never_panic(
         message in any_message(),
         cut in any::<prop::sample::Index>(),
         flips in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),

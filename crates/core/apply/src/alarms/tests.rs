@@ -66,7 +66,7 @@ fn checks_run_in_order() {
 }
 
 #[test]
-fn txn_costs_its_dearer_branch() {
+fn a_txn_costs_as_much_as_its_larger_branch() {
     let put = |value: &'static [u8]| RequestOp {
         request: Some(request_op::Request::RequestPut(PutRequest {
             key: Bytes::from_static(b"k"),

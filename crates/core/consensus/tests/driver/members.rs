@@ -72,7 +72,7 @@ fn proposal(from: u64, entries: Vec<Entry>) -> Message {
 }
 
 #[test]
-fn proposals_that_are_no_changes_of_etcd_are_dropped() {
+fn invalid_conf_change_proposals_are_dropped() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     let last = net.peer(1).driver.status().last_index;

@@ -186,7 +186,7 @@ fn a_follower_in_a_later_term_drops_the_response_of_the_old_leader() {
 }
 
 #[test]
-fn a_follower_that_is_no_quorum_with_the_leader_waits_for_one() {
+fn a_follower_read_waits_if_follower_and_leader_are_not_a_quorum() {
     let mut with_learner = led_by_1(&[1, 3, 4]);
     with_learner.join(2);
     with_learner.change(1, 1_000, ConfChangeType::AddLearnerNode, 2);

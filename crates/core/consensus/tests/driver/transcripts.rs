@@ -96,6 +96,6 @@ fn changed_missing_and_extra_output_is_a_difference() {
 
 #[test]
 #[should_panic(expected = "no transcripts in")]
-fn a_folder_without_transcripts_is_refused() {
+fn a_directory_without_transcripts_is_refused() {
     files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
 }

@@ -53,7 +53,7 @@ fn a_renewal_does_not_take_away_the_grace() {
 }
 
 #[test]
-fn renewals() {
+fn only_a_live_lease_is_renewed() {
     let mut deadlines = leading(&[(600, 4)]);
     deadlines.granted(500, id(2), 10);
     for (now_ms, lease, expected) in [

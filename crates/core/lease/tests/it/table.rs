@@ -14,7 +14,7 @@ fn key(text: &str) -> Bytes {
 }
 
 #[test]
-fn grants() {
+fn grant_validates_id_and_ttl() {
     let mut table = Table::new();
     for (id, ttl, expected) in [
         (1, 10, Ok(10)),
@@ -61,7 +61,7 @@ fn revoked_leases_are_skipped() {
 }
 
 #[test]
-fn checkpoints() {
+fn a_checkpoint_sets_the_remaining_ttl() {
     let mut table = Table::new();
     table.restore(LeaseId(7), 600, 0);
     assert!(table.checkpoint(LeaseId(7), 400));

@@ -64,7 +64,7 @@ fn adding_a_learner_needs_connections_but_no_started_members() {
 }
 
 #[test]
-fn removing() {
+fn removing_a_member_must_leave_a_healthy_quorum() {
     let cases = [
         (3, 3, 3, connections(&[2, 3], &[]), Ok(())),
         (3, 3, 3, connections(&[2], &[]), Ok(())),
@@ -85,7 +85,7 @@ fn removing() {
 }
 
 #[test]
-fn promoting() {
+fn promotion_needs_a_quorum_and_a_caught_up_learner() {
     for (voters, started, expected) in
         [(1, 1, Ok(())), (3, 3, Ok(())), (3, 2, Ok(())), (3, 1, STARTED)]
     {

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn the_row_of_a_raised_revision_is_no_event() {
+    fn a_revision_bump_produces_no_event() {
         assert!(
             Chunk::read(&RaisedRevision, Revision(9), Revision(9), Revision(9), 1000)
                 .unwrap()

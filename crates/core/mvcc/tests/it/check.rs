@@ -17,7 +17,7 @@ use types::limits::TXN_DEPTH_MAX;
 use crate::rows::{delete, delete_op, put, put_op, range, range_op, success, txn_op};
 
 #[test]
-fn single_requests() {
+fn range_put_and_delete_requests_are_validated() {
     let sort =
         |order, target| RangeRequest { sort_order: order, sort_target: target, ..range("k", "") };
     assert_eq!(check_range(&range("", "z")), Err(EmptyKey));

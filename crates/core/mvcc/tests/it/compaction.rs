@@ -218,7 +218,7 @@ fn keys_are_restored_in_order_whatever_prefix_they_share() {
 }
 
 #[test]
-fn malformed_rows_are_faults() {
+fn malformed_rows_are_errors() {
     let pair = KvView { key: b"k", ..KvView::default() }.encode();
     let push = |rows: &[(RevKey, Bytes)]| {
         let mut run = Run::new(usize::MAX);

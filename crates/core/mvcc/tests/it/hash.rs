@@ -105,7 +105,7 @@ fn raise(fixture: &mut Fixture, to: i64) {
 }
 
 #[test]
-fn the_row_of_a_raise_is_hashed_and_compacted_as_in_etcd_but_is_no_key() {
+fn a_revision_bump_row_is_hashed_and_compacted_but_is_not_a_key() {
     let mut fixture = Fixture::default();
     fixture.put("a", "1");
     for to in [100, 200] {

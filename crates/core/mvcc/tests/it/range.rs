@@ -29,7 +29,7 @@ fn check(request: &RangeRequest, pairs: &[&str], more: bool, count: i64) {
 }
 
 #[test]
-fn intervals() {
+fn key_and_range_end_select_the_keys() {
     let (a, c, d) = ("a=5 2/5/2", "c=9 4/4/1 lease 7", "d=0 7/7/1");
     check(&range("a", ""), &[a], false, 1);
     check(&range("b", ""), &[], false, 0);
@@ -43,7 +43,7 @@ fn intervals() {
 }
 
 #[test]
-fn revisions() {
+fn a_range_reads_at_the_requested_revision() {
     let at = |revision| RangeRequest { revision, ..range("a", "\0") };
     check(&at(1), &[], false, 0);
     check(&at(3), &["a=1 2/2/1", "b=1 3/3/1"], false, 2);
@@ -108,7 +108,7 @@ fn keys_only_leaves_out_nothing_but_values() {
 }
 
 #[test]
-fn orders() {
+fn results_follow_sort_order_and_target() {
     let sorted =
         |sort_order, sort_target| RangeRequest { sort_order, sort_target, ..range("a", "\0") };
     let check_order = |order, target, keys: &str| {
@@ -164,7 +164,7 @@ fn a_cursor_ends_when_its_revision_is_compacted() {
 }
 
 #[test]
-fn a_missing_row_is_a_fault() {
+fn a_missing_row_is_an_error() {
     let mut fixture = fixture();
     fixture.rows.key.clear();
     let old = RangeRequest { revision: 3, ..range("a", "") };

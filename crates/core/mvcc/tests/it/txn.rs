@@ -322,7 +322,7 @@ fn an_error_after_writes_undoes_them() {
 }
 
 #[test]
-fn a_fault_while_reading_history_undoes_writes() {
+fn an_error_while_reading_history_undoes_writes() {
     let mut fixture = compare_fixture();
     fixture.rows.key.clear();
     let before = fixture.store.clone();

@@ -127,7 +127,7 @@ fn patterns_match_the_path_as_it_was_sent() {
 /// Repeated fields are handled like in Go: a repeated list replaces the first, and repeated
 /// permissions are merged.
 #[test]
-fn repeated_fields() {
+fn repeated_json_fields_are_merged() {
     let text = r#"{"role":"r","grant":{"kv":{"read":["/a"]}},"Grant":{"KV":{"write":["/b"]}},
         "permissions":{"kv":null},"revoke":{},"revoke":null,"other":[1,true,1e5,-1,{"a":{}}]}"#;
     let expected = r#"{"role":"r","permissions":{"kv":{"read":null,"write":null}},"grant":{"kv":{"read":["/a"],"write":["/b"]}}}"#;

@@ -108,7 +108,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_rows_and_json_never_panic(
+    fn corrupt_rows_and_json_never_panic(
         requests in prop::collection::vec(requests(), 1..20),
         position in any::<prop::sample::Index>(),
         byte in any::<u8>(),

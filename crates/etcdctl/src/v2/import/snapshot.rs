@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn times() {
+    fn timestamps_are_parsed_to_unix_seconds() {
         for (text, expected) in [
             ("1970-01-01T00:00:00Z", Some(Some(0))),
             ("2000-02-29T12:00:00.25Z", Some(Some(951_825_600))),

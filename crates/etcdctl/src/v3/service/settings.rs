@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_name_the_flag_and_the_remedy() {
+    fn errors_name_the_flag_and_the_remedy() {
         let long = format!("{} --port 1", ["a".repeat(60).as_str(); 3].join("."));
         for (line, expected) in [
             ("web", "--port is missing"),

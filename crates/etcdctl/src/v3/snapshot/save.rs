@@ -26,7 +26,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
     session::run(call, async |session: Session| {
         let path = Path::new(&session.call.arguments[0]);
-        let client = session.patient();
+        let client = session.client_without_timeout();
         let fetch = save(&client, path);
         // Saving a large database may take long, so there is no timeout unless the user has set
         // one.

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conditions() {
+    fn comparisons_are_parsed() {
         for (line, result, target, operand) in [
             (r#"mod("k") > "0""#, CompareResult::Greater, CompareTarget::Mod, {
                 TargetUnion::ModRevision(0)
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_the_words_of_etcdctl() {
+    fn parse_errors_match_go_etcdctl() {
         for (line, expected) in [
             ("foo = 1", "malformed comparison: foo = 1"),
             ("mod(foo) = 1", r#"malformed comparison: mod(foo) = 1; got mod("")  """#),

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_the_words_of_etcdctl() {
+    fn argument_errors_match_go_etcdctl() {
         for (line, variable, expected) in [
             ("", "", "bad number of arguments"),
             ("foo", "bar", "bad number of arguments (found conflicting environment key)"),

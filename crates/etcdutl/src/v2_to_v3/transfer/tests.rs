@@ -105,7 +105,7 @@ fn a_second_run_has_nothing_to_do() {
 }
 
 #[test]
-fn other_values_stay_unless_they_are_to_go() {
+fn conflicting_values_are_overwritten_only_on_request() {
     let fake = Fake::default();
     run(&fake, &plan(&[("/a", "old")]), false).unwrap();
     let plan = plan(&[("/a", "new"), ("/b", "2")]);
@@ -135,7 +135,7 @@ fn a_key_that_comes_up_in_the_middle_is_not_lost() {
 }
 
 #[test]
-fn a_lease_that_ran_out_in_the_middle_ends_nothing() {
+fn a_lease_that_expires_midway_does_not_fail_the_transfer() {
     let names: Vec<String> = (0..300).map(|number| format!("/ttl{number:03}")).collect();
     let files: Vec<(&str, &str)> = names.iter().map(|name| (name.as_str(), "v")).collect();
     let fake = Fake::default();

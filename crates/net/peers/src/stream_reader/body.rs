@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_in_any_parts() {
+    fn bodies_are_decoded_for_any_split_of_the_input() {
         let endless = format!("1;{}\r\na\r\n0\r\n\r\n", "x".repeat(FRAMING_BYTES_MAX));
         for (header, wire, expected) in [
             (CHUNKED, "0\r\n\r\n", Some("")),

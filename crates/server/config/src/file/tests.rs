@@ -32,7 +32,7 @@ fn all_spellings_give_the_same_settings() {
 }
 
 #[test]
-fn what_only_files_have() {
+fn syntax_specific_to_config_files_is_parsed() {
     for (text, expected) in [
         ("", ""),
         (

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_escaped_like_in_go() {
+    fn status_messages_are_escaped_like_in_go() {
         for (text, escaped) in [
             ("etcdserver: key is not provided", "etcdserver: key is not provided"),
             ("a \"b\" <c> 100%", "a \"b\" <c> 100%25"),

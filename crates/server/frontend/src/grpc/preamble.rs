@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn timeouts() {
+    fn the_grpc_timeout_header_is_parsed() {
         for (text, nanos) in [
             ("1n", 1),
             ("20u", 20_000),
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn encodings() {
+    fn only_identity_and_gzip_encodings_are_accepted() {
         let encoding = |name| {
             call(&[("content-type", CONTENT_TYPE), ("grpc-encoding", name)])
                 .map(|preamble| preamble.encoding)

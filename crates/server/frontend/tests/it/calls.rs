@@ -134,7 +134,7 @@ async fn compressed_requests() {
 }
 
 #[tokio::test]
-async fn sizes() {
+async fn request_size_limits_are_enforced() {
     let member = Setup::new().start().await;
     let mut kv = KvClient::new(member.channel().await).max_decoding_message_size(usize::MAX);
     let put = |size: usize| PutRequest {

@@ -122,8 +122,8 @@ impl Setup {
             .collect();
         let (members, cluster_id) = membership::bootstrap::initial_members(&named, "test").unwrap();
         let local = members.iter().find(|member| member.name == "a").unwrap().id;
-        let founding = BootstrapData { local, cluster_id, members: members.clone() };
-        let booted = boot::open(&self.options, Some(&founding)).unwrap();
+        let bootstrap_data = BootstrapData { local, cluster_id, members: members.clone() };
+        let booted = boot::open(&self.options, Some(&bootstrap_data)).unwrap();
         Node::start(Start {
             options: self.options.clone(),
             booted,

@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn applied_is_told_once() {
+    fn consecutive_applied_messages_are_merged() {
         let inbox = Inbox::default();
         inbox.control(ToRaft::Applied { index: LogIndex(5), urgent: false });
         inbox.control(ToRaft::Applied { index: LogIndex(9), urgent: false });

@@ -39,9 +39,9 @@ impl Running {
         let mut running = Self { sim, wal, last: 0, engine };
         let member =
             Member { id: MEMBER, peer_urls: vec!["http://m:2380".to_owned()], ..Member::default() };
-        let (founding, hard_state) = membership::bootstrap::new_cluster(&[member]);
+        let (bootstrap_entries, hard_state) = membership::bootstrap::new_cluster(&[member]);
         running.last = hard_state.commit;
-        running.wal.append(&founding, Some(&hard_state)).unwrap();
+        running.wal.append(&bootstrap_entries, Some(&hard_state)).unwrap();
         running.v2_put("/0/members/7/attributes", r#"{"name":"m","clientURLs":["http://m:2379"]}"#);
         running.v2_put("/0/version", "3.4.0");
         running.v2_put("/1/early", "1");

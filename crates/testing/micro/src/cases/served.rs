@@ -200,8 +200,9 @@ fn start() -> Node {
     let (members, cluster_id) =
         membership::bootstrap::initial_members(&named, "micro").expect("one member is a cluster");
     let local = members.first().map(|member| member.id).expect("one member is there");
-    let founding = BootstrapData { local, cluster_id, members: members.clone() };
-    let booted = boot::open(&options, Some(&founding)).expect("an empty disk can be booted from");
+    let bootstrap_data = BootstrapData { local, cluster_id, members: members.clone() };
+    let booted =
+        boot::open(&options, Some(&bootstrap_data)).expect("an empty disk can be booted from");
     let start = Start {
         options,
         booted,

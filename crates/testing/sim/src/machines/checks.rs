@@ -14,7 +14,8 @@ const OBSERVATION_US: u64 = 2_000_000;
 impl World {
     /// Checks the cluster in which a member is about to start.
     pub(super) fn check_cluster(&self, cluster: ClusterId) -> Result<(), Violation> {
-        match self.members.values().map(|it| it.founding.cluster_id).find(|it| *it != cluster) {
+        match self.members.values().map(|it| it.bootstrap_data.cluster_id).find(|it| *it != cluster)
+        {
             Some(first) => {
                 Err(Violation::new("one cluster", format!("{cluster} starts beside {first}")))
             }

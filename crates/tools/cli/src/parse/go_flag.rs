@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_stand_anywhere() {
+    fn flags_may_appear_in_any_position() {
         assert_eq!(arguments("/k v --ttl 5", "/k v").flags.number("ttl"), 5);
         assert_eq!(arguments("-ttl=5 /k v", "/k v").flags.number("ttl"), 5);
         assert!(arguments("-r /k --ttl 5 v", "/k v").flags.is("recursive"));
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_the_words_of_go() {
+    fn parse_errors_match_go() {
         for (text, expected) in [
             ("-1 /k", "flag provided but not defined: -1"),
             ("--bogus=3", "flag provided but not defined: -bogus"),

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_stand_anywhere() {
+    fn flags_may_appear_in_any_position() {
         for text in
             ["-w json k", "k -wjson", "k -w=json", "--write-out json k", "k --write-out=json"]
         {
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_the_words_of_go() {
+    fn parse_errors_match_go() {
         for (text, expected) in [
             ("--nosuch", "unknown flag: --nosuch"),
             ("-v", "unknown shorthand flag: 'v' in -v"),

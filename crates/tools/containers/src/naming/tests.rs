@@ -95,7 +95,7 @@ fn check(rows: &[(&str, &str, &[&str])]) {
 }
 
 #[test]
-fn checklist_39_to_50() {
+fn ports_and_variables_determine_the_registered_services() {
     let ip = "-ip=192.0.2.7";
     check(&[
         /* 39 */ ("-p 8080:80", ip, &["^shop node1:web1:80 192.0.2.7:8080"]),
@@ -180,7 +180,7 @@ fn an_address_that_others_cannot_reach_needs_the_flag_ip() {
 }
 
 #[test]
-fn too_much_is_refused() {
+fn too_many_ports_variables_or_tag_bytes_are_refused() {
     let ports: String = (1..=1025).map(|port| format!("-p {port}:{port} ")).collect();
     check(&[
         (&ports, "", &["^it has more than 1024 ports"]),

@@ -143,7 +143,7 @@ fn a_container_that_is_restarted_is_back_at_once() {
 }
 
 #[test]
-fn an_answer_from_before_the_end_puts_nothing_back() {
+fn a_stale_inspection_does_not_register_an_exited_container() {
     let mut bench = Bench::new(Deregister::Always, 1);
     bench.event(0, Condition::Ready, Change::Other);
     bench.event(0, Condition::Exited(0), Change::Exited(0));
@@ -208,7 +208,7 @@ fn a_failed_inspection_changes_nothing_and_is_repeated() {
 }
 
 #[test]
-fn a_note_is_said_once() {
+fn a_note_is_logged_once() {
     let mut bench = Bench::new(Deregister::Always, 1);
     bench.step(Input::Resync);
     bench.list();

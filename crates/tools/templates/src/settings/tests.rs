@@ -23,7 +23,7 @@ fn flags_beat_variables_and_those_the_file() {
 }
 
 #[test]
-fn modes() {
+fn flags_and_file_select_watch_interval_or_once() {
     let every = |seconds| Mode::Every(Duration::from_secs(seconds));
     for (line, file, expected) in [
         ("", "", every(600)),

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn prefixes() {
+    fn keys_are_grouped_by_their_leading_path_segments() {
         for (key, expected) in [
             ("/registry/pods/default/web", "/registry/pods/"),
             ("/app/db", "/app/"),

@@ -342,7 +342,7 @@ fn a_copy_of_the_log_may_stay_in_the_data_directory() {
 }
 
 #[test]
-fn a_lost_snapshot_file_is_no_contradiction() {
+fn a_restored_member_starts_without_its_snapshot_file() {
     let sim = SimDisk::new(1);
     old_member(&sim);
     restore(&sim, "/old", "/new", &[1]);

@@ -33,7 +33,7 @@ fn texts(output: &Output) -> (String, String) {
 }
 
 #[test]
-fn help_and_mistakes() {
+fn help_and_usage_errors_have_the_expected_output_and_exit_code() {
     check("2", &[], 0, "COMMANDS:", "");
     check("2", &["--version"], 0, "API version: 2\n", "");
     check("2", &["help", "set"], 0, "etcdctl set - ", "");
@@ -75,7 +75,7 @@ fn the_api_is_chosen_by_a_variable() {
 
 /// Unusual arguments still have their usual effect, but standard error has a hint.
 #[test]
-fn hints() {
+fn common_usage_errors_print_a_hint() {
     let args = ["--endpoints", NOBODY, "--no-sync", "set", "/msg", "hello", "k8s"];
     let errors = texts(&etcdctl("2", &args).output().unwrap()).1;
     assert!(errors.starts_with("ignored: k8s; put the value in quotes\nError:  "), "{errors}");
@@ -87,7 +87,7 @@ fn hints() {
 }
 
 #[test]
-fn nobody_answers() {
+fn unreachable_endpoints_are_reported() {
     let refused = "dial tcp 127.94.0.1:1: connect: connection refused";
     let unavailable = format!(
         "Error:  client: etcd cluster is unavailable or misconfigured; error #0: {refused}\n\n\
@@ -125,7 +125,7 @@ fn server_that_says(response: &'static [u8]) -> String {
 }
 
 #[test]
-fn something_else_answers() {
+fn a_server_that_is_not_etcd_is_reported() {
     let no_etcd = "Error:  client: response is invalid json. The endpoint is probably not valid etcd \
                    cluster endpoint\n";
     let html = server_that_says(
@@ -149,7 +149,7 @@ fn something_else_answers() {
 }
 
 #[test]
-fn a_reader_that_has_gone_is_no_error() {
+fn a_closed_stdout_ends_the_process_silently_with_sigpipe() {
     use std::os::unix::process::ExitStatusExt as _;
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
@@ -201,7 +201,7 @@ fn an_unknown_shell_is_refused() {
 
 /// Several flags and variables set the endpoints. If more than one is given, the newest name wins.
 #[test]
-fn endpoints_have_many_names() {
+fn endpoint_flags_and_variables_follow_their_precedence() {
     let url = |number: u32| format!("http://127.94.0.5:{number}");
     let cases: [(&[&str], &[&str], u32); 9] = [
         (&["--endpoints"], &[], 1),
