@@ -151,7 +151,7 @@ fn a_stale_inspection_does_not_register_an_exited_container() {
 }
 
 #[test]
-fn checklist_52_a_failed_container_is_left_to_its_ttl() {
+fn a_failed_container_is_left_to_its_ttl() {
     for (deregister, code, expected) in [
         (Deregister::OnSuccess, 1, 1),
         (Deregister::OnSuccess, 0, 0),

@@ -121,7 +121,7 @@ fn a_single_run_keeps_the_order_and_repeats_nothing() {
 }
 
 #[test]
-fn checklist_78_one_reload_serves_many_files() {
+fn one_reload_serves_many_files() {
     let mut world = World::settled(WATCH, "", &["r", "r", "", "r"]);
     world.jobs[1].0 = 3000;
     world.change(&[0, 1, 2]);
@@ -134,7 +134,7 @@ fn checklist_78_one_reload_serves_many_files() {
 }
 
 #[test]
-fn checklist_79_steady_changes_are_written_after_the_longer_wait() {
+fn steady_changes_are_written_after_the_longer_wait() {
     let mut world = World::settled(WATCH, "1s:3s", &[""]);
     for step in 1..=20 {
         world.change(&[0]);
@@ -145,7 +145,7 @@ fn checklist_79_steady_changes_are_written_after_the_longer_wait() {
 }
 
 #[test]
-fn checklist_36_a_flood_of_changes_is_merged() {
+fn a_flood_of_changes_is_merged() {
     let mut world = World::settled(WATCH, "", &["r"]);
     world.reload.0 = 200;
     for step in 1..=1000 {
