@@ -17,7 +17,7 @@ mod long_entries;
 mod mass_expiry;
 mod members;
 #[cfg(feature = "real")]
-mod replaced_leaders;
+mod stale_leaders;
 #[cfg(feature = "real")]
 mod timed;
 mod upstream_bugs;
