@@ -7,13 +7,13 @@
 //! Invariants: all findings are reported, in the order of the checks, before the command fails.
 //! Source:     CONTRIBUTING.md.
 
-mod arrows;
 mod citations;
+mod dependencies;
 mod documents;
 mod headers;
 mod metadata;
+mod module_cycles;
 mod reasons;
-mod rings;
 mod stats;
 mod text;
 
@@ -86,8 +86,8 @@ pub(crate) fn run() -> Result<()> {
     let files = text_files(&root)?;
     let metadata = Metadata::load(&root)?;
     let mut findings = headers::check(&files);
-    findings.extend(arrows::check(&metadata, &files));
-    findings.extend(rings::check(&files));
+    findings.extend(dependencies::check(&metadata, &files));
+    findings.extend(module_cycles::check(&files));
     findings.extend(stats::check(&files));
     findings.extend(text::check(&files));
     findings.extend(documents::check(&files, &|path| root.join(path).exists()));
