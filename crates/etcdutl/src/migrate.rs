@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn targets_that_are_refused() {
+    fn malformed_or_unsupported_target_versions_are_refused() {
         assert_eq!(target("3.6"), Ok(ClusterVersion::new(3, 6)));
         for (text, expected) in [
             ("3", "wrong target version format, expected \"X.Y\", got \"3\""),

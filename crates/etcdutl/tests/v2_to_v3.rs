@@ -67,7 +67,7 @@ fn assert_says(stdout: &str, lines: &[&str]) {
 }
 
 #[test]
-fn a_lone_member_gets_the_keys_once() {
+fn migrating_a_single_member_twice_writes_its_keys_only_once() {
     let temp = TempDir::new("v2-to-v3");
     let dir: PathBuf = temp.join("m");
     let year_2100 = 4_102_444_800_000_000_000;

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn users_are_named_in_base64() {
+    fn basic_auth_encodes_user_and_password_in_base64() {
         assert_eq!(basic_auth("root", "pw"), "Basic cm9vdDpwdw==");
     }
 }

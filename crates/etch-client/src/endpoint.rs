@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_and_bare_addresses() {
+    fn endpoints_parse_with_or_without_a_scheme() {
         for (text, uri) in [
             ("http://127.0.0.1:2379", "http://127.0.0.1:2379/v2/x"),
             ("127.0.0.1:2379", "http://127.0.0.1:2379/v2/x"),
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn sockets_pass_as_hosts() {
+    fn a_unix_socket_path_round_trips_through_the_uri_host() {
         let endpoint = Endpoint::parse("unix:///run/etcd:0").unwrap();
         let uri = endpoint.uri("/v2/x").unwrap();
         let path = Endpoint::socket_of(uri.host().unwrap()).unwrap();
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_alone_means_this_machine() {
+    fn an_endpoint_with_only_a_port_means_localhost() {
         assert_eq!(Endpoint::parse(":2379").unwrap().uri("/").unwrap(), "http://localhost:2379/");
     }
 

@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn environment_as_go_reads_it() {
+    fn http_proxy_and_no_proxy_variables_are_interpreted_like_go() {
         let variables = |name: &str| match name {
             "http_proxy" => Some("proxy.example:3128".to_owned()),
             "NO_PROXY" => Some(
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chosen_proxy_is_always_taken() {
+    fn an_explicit_proxy_is_used_even_for_localhost() {
         let proxy = HttpProxy::always("http://u:p@127.0.0.1:1").unwrap();
         let hop = proxy.hop(&Uri::from_static("https://localhost/")).unwrap().unwrap();
         assert_eq!((hop.host.as_str(), hop.port), ("127.0.0.1", 1));

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn rendered_text_is_parsed() {
+    fn a_written_baseline_parses_back_to_the_same_counts() {
         let read = baseline();
         assert_eq!(read.host, HERE);
         assert_eq!(read.names().collect::<Vec<_>>(), ["get", "put/batch"]);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_is_checked_with_the_tolerance_of_its_host() {
+    fn the_instruction_count_tolerance_depends_on_compiler_and_architecture() {
         let read = baseline();
         let verdict = |host, count| read.compare(host, "get", count).verdict;
         for (host, count, expected) in [
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_baseline_from_another_host_causes_a_note() {
+    fn a_baseline_from_another_compiler_or_architecture_is_pointed_out() {
         let read = baseline();
         assert_eq!(read.difference(HERE), None);
         assert!(read.difference("x86_64 rustc 1.96.0").unwrap().contains("15 %"));

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_and_sections_that_are_there_may_be_cited() {
+    fn citations_of_existing_documents_and_sections_are_accepted() {
         for comment in [
             "//! Source:     api.md 2, 2.1 and 2.2; rows.md; 7 others.",
             "    /// What it does (api.md 2.1 to 2.2), in 3 steps.",
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn citations_that_lead_nowhere_are_found() {
+    fn citations_of_missing_documents_or_sections_are_reported() {
         let at = "crates/a/src/lib.rs:1: cites a";
         for (comment, expected) in [
             ("//! Source: none.md 2.", "document that is not there: none.md"),

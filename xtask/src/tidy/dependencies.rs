@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_core_uses_only_listed_crates() {
+    fn core_crates_may_depend_only_on_allowed_external_crates() {
         assert_eq!(count("core/lease", "bytes", false), 0);
         assert_eq!(count("core/lease", "rand", false), 1);
         assert_eq!(count("core/lease", "proptest", true), 0);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_core_crate_cannot_replace_the_bans() {
+    fn a_core_crate_may_not_have_its_own_clippy_toml() {
         let files = [super::super::file("crates/core/lease/clippy.toml", "")];
         assert_eq!(check(&Metadata { packages: vec![package("core/lease")] }, &files).len(), 1);
     }

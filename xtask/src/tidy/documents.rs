@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn links_are_followed_from_their_document() {
+    fn broken_relative_links_and_missing_headings_are_reported() {
         let target = file("docs/state.md", "# The state, today\n");
         let good = file("docs/format/README.md", "[a](../state.md#the-state-today) [b](https://x)");
         assert_eq!(texts(&[target, good]), [""; 0]);
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_named_in_code_exist() {
+    fn a_comment_that_names_a_missing_document_is_reported() {
         let code = "//! Source: docs/format/none.md.\n// see https://example.net/docs/else.md\n";
         assert_eq!(
             texts(&[file("crates/a/src/lib.rs", code)]),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn every_decision_is_listed() {
+    fn a_decision_record_missing_from_the_index_is_reported() {
         let index = file("docs/decisions/README.md", "[one](0001-one.md)\n");
         let files =
             [index, file("docs/decisions/0001-one.md", ""), file("docs/decisions/0002-two.md", "")];

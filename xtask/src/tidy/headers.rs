@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn crates_need_all_fields_and_modules_a_sentence() {
+    fn incomplete_crate_headers_and_missing_module_docs_are_reported() {
         assert_eq!(texts(&[file("crates/a/src/lib.rs", WHOLE)]), [""; 0]);
         let part = WHOLE.replace("//! Never:      c.\n", "");
         assert_eq!(
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_without_a_mod_is_dead() {
+    fn a_file_without_a_mod_declaration_is_reported() {
         let root = file("crates/a/src/lib.rs", &format!("{WHOLE}pub mod b;\n"));
         let used = file("crates/a/src/b.rs", "//! B.\nmod c;\n");
         let inner = file("crates/a/src/b/c.rs", "//! C.\n");
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn long_files_are_found_unless_they_are_tests() {
+    fn overlong_files_are_reported_unless_they_are_tests() {
         let long = format!("{WHOLE}{}", "\n".repeat(FILE_LINES_MAX));
         assert_eq!(texts(&[file("crates/a/src/lib.rs", &long)]).len(), 1);
         assert_eq!(texts(&[file("crates/a/tests/it/main.rs", &long)]), [""; 0]);

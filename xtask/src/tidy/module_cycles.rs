@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_in_code_are_dependencies() {
+    fn imports_and_qualified_paths_count_as_module_dependencies() {
         for text in [
             "use crate::b;",
             "use super::b::*;",
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn siblings_are_compared_at_each_level() {
+    fn cycles_between_sibling_modules_are_found_at_every_depth() {
         let cases: &[(&[&str], &[&str])] = &[
             (&["a.rs crate::{b, c}", "b.rs crate::d", "c.rs crate::d"], &[]),
             (&["a.rs crate::c", "b.rs crate::a", "c.rs crate::b"], &["a -> c -> b -> a"]),
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn each_listed_crate_is_checked_on_its_own() {
+    fn cycles_are_reported_only_within_a_single_listed_crate() {
         let finding = "crates/server/member/src/a/x.rs: dependency cycle: a -> b -> a";
         for (first, second, expected) in
             [("member", "member", Some(finding)), ("member", "runtime", None), ("wal", "wal", None)]

@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dependency_has_its_reason() {
+    fn a_dependency_without_an_explanatory_comment_is_reported() {
         let text =
             "[workspace.dependencies]\nown = { path = \"a\" }\na = \"1\"  # why\nb = \"1\"\n";
         let findings = check(&[file("Cargo.toml", text)]);

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_no_variable_can_hold() {
+    fn values_with_nul_or_too_many_bytes_are_omitted_from_the_environment() {
         let mut event = Response { action: "set".to_owned(), ..Response::default() };
         event.node = Node { key: "/k".to_owned(), value: "v".to_owned(), ..Node::default() };
         assert_eq!(variables(&event)[3], ("ETCD_WATCH_VALUE", "v".to_owned()));

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn records_by_action_and_format() {
+    fn each_action_is_printed_in_the_simple_and_extended_formats() {
         let prev_node = Some(file("/k", "old"));
         for (action, node, simple, extended_end) in [
             ("set", file("/k", "new"), "new\n", "TTL: 0\nIndex: 9\n\nnew\n"),

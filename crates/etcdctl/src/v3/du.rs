@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn subtrees_of_each_level() {
+    fn sizes_are_summed_per_subtree_down_to_the_given_depth() {
         let keys = ["/r/a", "/r/a/x", "/r/a/y/1", "/r/b/", "/r/c/x/1", "/r/c/x/2", "/r/c/x/3"];
         for (prefix, depth, expected) in [
             ("", 1, &[("/r/", 7)][..]),
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn long_names_are_bounded_by_their_bytes() {
+    fn subtrees_are_omitted_when_their_names_exceed_the_byte_limit() {
         let mut usage = Usage::new(0, 1, b"/".to_vec());
         let part = |number| Part { name: vec![number; NAMES_MAX_BYTES / 4], keys: 1, bytes: 1 };
         usage.closed = (0..6).map(part).collect();
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn small_parts_are_left_out() {
+    fn only_the_largest_subtrees_are_listed_when_there_are_too_many() {
         let mut usage = Usage::new(0, 1, b"/".to_vec());
         for number in 0..PARTS_MAX as u64 * 3 {
             usage.add(format!("{number:08}").as_bytes(), number);

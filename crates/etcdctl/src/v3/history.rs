@@ -283,7 +283,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_is_an_hour_wrong_gives_a_warning_and_a_small_difference_does_not() {
+    fn timestamps_out_of_order_by_an_hour_warn_but_small_differences_do_not() {
         let warning = |times: [i64; 3]| {
             let change = |(revision, unix_ms)| Change { revision, unix_ms, ..Change::default() };
             let changes =

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_end_with_an_empty_line() {
+    fn an_input_list_must_end_with_an_empty_line() {
         let parse = |line: &str| Ok(line.to_owned());
         let mut input = &b"a\n b \n\nc\n"[..];
         assert_eq!(read_list(&mut input, parse).unwrap(), ["a", "b"]);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_are_parsed_or_refused() {
+    fn valid_txn_operations_parse_and_invalid_ones_are_refused() {
         for line in ["get a --prefix", "put 'a b' \"c\\n\"", "del a b --range"] {
             assert!(operation(line).is_ok(), "{line}");
         }

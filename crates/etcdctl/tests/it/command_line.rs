@@ -56,7 +56,7 @@ fn help_and_usage_errors_have_the_expected_output_and_exit_code() {
 }
 
 #[test]
-fn the_api_is_chosen_by_a_variable() {
+fn the_etcdctl_api_variable_selects_v2_or_v3() {
     check("4", &["ls"], 1, "", "unsupported API version 4\n");
     check("2", &["--version"], 0, "API version: 2\n", "");
     check("3", &["version"], 0, "API version: 3.7\n", "");
@@ -158,7 +158,7 @@ fn a_closed_stdout_ends_the_process_silently_with_sigpipe() {
 }
 
 #[test]
-fn bash_completes() {
+fn bash_completion_suggests_commands_flags_and_flag_values() {
     for (line, expected) in [
         ("etcdctl exec", "exec-watch"),
         ("etcdctl --output js", "json"),
@@ -178,7 +178,7 @@ fn bash_completes() {
 
 /// `snapshot` is a v3 command, but in arguments of v2 commands it is an ordinary word.
 #[test]
-fn values_may_be_called_like_commands() {
+fn a_value_named_like_a_command_is_not_parsed_as_a_command() {
     for (flag, expected) in [("-o=simple", 2), ("--no-sync", 4)] {
         let args = [flag, "--endpoints", NOBODY, "set", "/k", "snapshot"];
         let output = etcdctl("3", &args).output().unwrap();

@@ -80,7 +80,7 @@ impl Session {
 }
 
 #[test]
-fn what_is_typed_is_sent_and_not_shown() {
+fn a_typed_password_is_sent_but_not_echoed() {
     let mut session = Session::start(true);
     session.shows("New password: ");
     assert!(!session.is_shown());
@@ -101,7 +101,7 @@ fn is_ignored(signal: Signal) -> bool {
 }
 
 #[test]
-fn an_interrupted_prompt_leaves_the_terminal_as_it_was() {
+fn interrupting_the_password_prompt_restores_terminal_echo() {
     for signal in [Signal::SIGINT, Signal::SIGTERM] {
         if is_ignored(signal) {
             continue;
@@ -115,7 +115,7 @@ fn an_interrupted_prompt_leaves_the_terminal_as_it_was() {
 }
 
 #[test]
-fn signals_end_the_program_afterwards_too() {
+fn signals_still_terminate_the_program_after_the_password_prompt() {
     for signal in [Signal::SIGTERM, Signal::SIGHUP] {
         if is_ignored(signal) {
             continue;

@@ -83,7 +83,7 @@ fn listen_urls(advertised: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn only_ports_with_a_host_name_are_opened_on_all_addresses() {
+    fn only_urls_advertised_by_host_name_listen_on_all_addresses() {
         for (advertised, expected) in [
             ("http://10.0.0.1:2379 http://[::1]:1", "http://10.0.0.1:2379,http://[::1]:1"),
             ("http://localhost:2379 unix://a:1", "http://localhost:2379,unix://a:1"),

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn each_obstacle_is_named_for_the_targets_that_it_stops() {
+    fn a_migration_obstacle_is_reported_only_for_the_affected_target_versions() {
         let with_files = |files| Facts { files: Some(files), ..at(4) };
         let unknown = Entry { index: 9, data: (&b"\xfa\x7f\x00"[..]).into(), ..Entry::default() };
         let storage_version = Some(ClusterVersion::V3_7);

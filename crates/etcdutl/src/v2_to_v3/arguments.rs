@@ -205,7 +205,7 @@ mod tests {
     static MOVE: cli::Command = COMMAND;
 
     #[test]
-    fn flags_that_do_not_go_together() {
+    fn conflicting_or_incomplete_flags_are_refused() {
         let refused = |line: &str| {
             let args: Vec<_> = line.split(' ').map(Into::into).collect();
             Arguments::of(&MOVE.parse(&args).unwrap()).err().map(|stop| stop.text().to_owned())

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_become_keys_in_order() {
+    fn v2_paths_become_sorted_v3_keys() {
         let plan = Plan::new(&tree(), &Rules::default(), NOW);
         let expected = [
             "/a/_h=hidden",
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_choose_and_rename() {
+    fn the_path_option_filters_keys_and_the_prefix_option_renames_them() {
         let rules = |below: &str, prefix: &str| Rules {
             below: below.to_owned(),
             prefix: prefix.to_owned(),
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_lives_as_long_as_the_directories_above_it() {
+    fn a_key_expires_no_later_than_its_parent_directories() {
         let nodes = [
             until(directory("/d"), 5),
             until(file("/d/longer", "v"), 9),
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn part_of_a_second_is_rounded_up() {
+    fn expiration_times_are_rounded_up_to_whole_seconds() {
         let mut node = until(file("/k", "v"), 3);
         node.expiration = node.expiration.map(|expiration| expiration + 1);
         let plan = Plan::new(&[node], &Rules::default(), NOW);

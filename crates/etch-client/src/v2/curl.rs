@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bodies_are_quoted() {
+    fn request_bodies_are_quoted_in_the_printed_curl_command() {
         assert_eq!(line("GET", "http://a:1/v2/members", None), "curl -X GET http://a:1/v2/members");
         assert_eq!(line("PUT", "http://a/x", Some("value=a+b")), {
             r#"curl -X PUT http://a/x -d "value=a+b""#

@@ -272,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn locations_may_be_relative() {
+    fn relative_and_absolute_redirect_locations_are_resolved() {
         let from = Uri::from_static("http://a:1/v2/keys/x");
         for (text, expected) in [
             ("http://b:2/v2/keys/x?a=b", Some("http://b:2/v2/keys/x?a=b")),

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn depth_has_a_limit_that_no_store_reaches() {
+    fn deeply_nested_responses_parse_up_to_a_depth_limit() {
         let tree = |depth: usize| {
             let (open, close) = (r#"{"nodes":["#.repeat(depth), "]}".repeat(depth));
             format!(r#"{{"node":{open}{close}}}"#)

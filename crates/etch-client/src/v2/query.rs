@@ -71,7 +71,7 @@ mod tests {
     use crate::escape::path;
 
     #[test]
-    fn keys_stay_below_their_prefix() {
+    fn key_paths_are_normalized_and_cannot_escape_the_url_prefix() {
         for (key, expected) in [
             ("", "/v2/keys"),
             ("/", "/v2/keys/"),
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn odd_bytes_are_escaped_as_by_go() {
+    fn paths_and_query_parameters_are_percent_encoded_like_go() {
         assert_eq!(path("/a b?c%#[é]'!*()@:$&+,;=".as_bytes()), {
             "/a%20b%3Fc%25%23%5B%C3%A9%5D%27%21%2A%28%29@:$&+,;="
         });
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn every_byte_is_escaped_unless_go_keeps_it() {
+    fn each_of_the_256_byte_values_is_escaped_like_go() {
         for byte in 0..=u8::MAX {
             let expected = |kept: &[u8]| match byte.is_ascii_alphanumeric() || kept.contains(&byte)
             {

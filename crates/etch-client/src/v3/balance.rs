@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sockets_may_be_written_without_slashes() {
+    fn unix_socket_endpoints_may_omit_the_double_slash() {
         for (name, expected) in [
             ("unix:etcd.sock", "unix://etcd.sock"),
             ("unixs:/run/etcd.sock", "unixs:///run/etcd.sock"),

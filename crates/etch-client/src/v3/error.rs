@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_connection_passes_but_the_request_may_have_been_sent() {
+    fn a_broken_connection_counts_as_transient_and_possibly_sent() {
         let broken = std::io::Error::other("connection reset by peer");
         let error = Error::from(Status::from_error(Box::new(broken)));
         assert!(error.is_passing() && !error.is_unsent(), "{error:?}");

@@ -142,7 +142,7 @@ async fn a_non_idempotent_write_is_not_retried_once_sent() {
 }
 
 #[tokio::test]
-async fn a_watch_that_moves_misses_nothing() {
+async fn a_watch_resumes_at_the_next_index_after_endpoint_failover() {
     // The first server sends the index of its store in the headers, and then closes the connection.
     let cut = "HTTP/1.1 200 OK\r\nX-Etcd-Index: 7\r\nContent-Length: 100\r\n\r\n{";
     let (dying, other) = (Scripted::start(&[cut]), Scripted::start(&[&event(9), &event(12)]));
@@ -158,7 +158,7 @@ async fn a_watch_that_moves_misses_nothing() {
 }
 
 #[tokio::test]
-async fn redirects_and_proxies() {
+async fn requests_follow_redirects_and_use_the_configured_http_proxy() {
     let good = Scripted::start(&[&event(3)]);
     let to_good = format!("Location: {}/v2/keys/k\r\n", good.url);
     let follower = Scripted::start(&[&respond("307 Temporary Redirect", &to_good, "")]);
@@ -180,7 +180,7 @@ async fn redirects_and_proxies() {
 }
 
 #[tokio::test]
-async fn members_replace_the_endpoints() {
+async fn sync_replaces_the_endpoints_with_the_client_urls_of_the_members() {
     let members = r#"{"members":[{"id":"1","name":"a","peerURLs":[],"clientURLs":["http://a:1"]},
         {"id":"2","name":"","peerURLs":["http://b:2"],"clientURLs":null}]}"#;
     let server = Scripted::start(&[&respond("200 OK", "", members), &respond("200 OK", "", "{}")]);

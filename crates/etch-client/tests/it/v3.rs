@@ -46,7 +46,7 @@ fn works(call: &Call) -> Reply {
 
 /// Tests that the client requests one new token when the user's first token has expired.
 #[tokio::test]
-async fn an_old_token_is_renewed_once() {
+async fn concurrent_requests_share_one_login_and_a_fixed_token_is_not_renewed() {
     let member = Member::start(|call| match (call.method.as_str(), call.token.as_str()) {
         ("Authenticate", _) => {
             let AuthenticateRequest { name, password } = call.read();
@@ -81,7 +81,7 @@ async fn an_old_token_is_renewed_once() {
 }
 
 #[tokio::test]
-async fn a_token_that_a_member_does_not_know_is_replaced() {
+async fn an_invalid_token_error_causes_a_new_login_and_a_retry() {
     let tokens = std::sync::atomic::AtomicU32::new(0);
     let member = Member::start(move |call| match (call.method.as_str(), call.token.as_str()) {
         ("Authenticate", _) => {
@@ -103,7 +103,7 @@ async fn a_token_that_a_member_does_not_know_is_replaced() {
 }
 
 #[tokio::test]
-async fn a_put_that_may_have_been_carried_out_is_not_sent_again() {
+async fn a_put_that_may_have_been_applied_is_not_retried() {
     let broken = Member::start(|_| Reply::HangUp).await;
     let other = Member::start(works).await;
     let client = client(&[&broken.url, &other.url]);
@@ -127,7 +127,7 @@ async fn a_put_that_may_have_been_carried_out_is_not_sent_again() {
 }
 
 #[tokio::test]
-async fn a_put_that_reached_nobody_goes_to_the_next_member() {
+async fn a_put_fails_over_when_the_first_endpoint_is_unreachable() {
     let member = Member::start(works).await;
     let client = client(&[NOBODY, &member.url]);
     client.put(PutRequest::default()).await.unwrap();
@@ -157,14 +157,14 @@ async fn a_put_avoids_members_that_cannot_write() {
 }
 
 #[tokio::test]
-async fn learners_alone_are_named_as_the_cause() {
+async fn a_read_with_only_learner_endpoints_returns_the_learner_error() {
     let learner = Member::with_checks(|_| Reply::Refuse(Code::Unavailable, LEARNER)).await;
     let error = client(&[&learner.url]).range(RangeRequest::default()).await.unwrap_err();
     assert_eq!(error.to_string(), LEARNER);
 }
 
 #[tokio::test]
-async fn only_a_read_leaves_a_member_that_pauses_after_its_check() {
+async fn when_a_member_hangs_reads_fail_over_but_writes_are_not_resent() {
     let run = async |is_write: bool| {
         let is_paused = std::sync::atomic::AtomicBool::new(false);
         let pause = move || is_paused.swap(true, std::sync::atomic::Ordering::Relaxed);
@@ -186,7 +186,7 @@ async fn only_a_read_leaves_a_member_that_pauses_after_its_check() {
 
 /// Trying a dead member can take the full time limit for connections, so it has to be tried last.
 #[tokio::test]
-async fn a_dead_member_is_asked_last() {
+async fn later_requests_avoid_a_member_that_was_unavailable() {
     let (dead, member) = (
         Member::start(|_| Reply::Refuse(Code::Unavailable, "no")).await,
         Member::start(works).await,
@@ -273,7 +273,7 @@ fn start_revision(call: &Call) -> i64 {
 }
 
 #[tokio::test]
-async fn a_watch_goes_on_where_it_was() {
+async fn a_watch_resumes_after_its_last_event_on_another_member() {
     let first = watched(|| Reply::SendAndHold(vec![created(), changes(&[5, 6])])).await;
     let second = watched(|| Reply::SendAndHold(vec![created(), changes(&[7])])).await;
     let client = client(&[&first.url, &second.url]);
@@ -303,7 +303,7 @@ async fn a_watch_without_events_resumes_after_its_creation_revision() {
 
 /// If that member is hung, each attempt to use it blocks until a ping times out.
 #[tokio::test]
-async fn the_member_whose_watch_broke_is_asked_last() {
+async fn new_watches_avoid_the_member_that_closed_a_watch_stream() {
     let first = watched(|| Reply::Send(vec![created()])).await;
     let second = watched(|| Reply::SendAndHold(vec![created(), changes(&[5])])).await;
     let client = client(&[&first.url, &second.url]);
@@ -314,7 +314,7 @@ async fn the_member_whose_watch_broke_is_asked_last() {
 }
 
 #[tokio::test]
-async fn a_watch_that_is_refused_ends() {
+async fn a_watch_returns_a_permission_denied_error_to_the_caller() {
     let member = Member::start(|_| Reply::Refuse(Code::PermissionDenied, "no")).await;
     let mut watcher = client(&[&member.url]).watch(WatchCreateRequest::default());
     let error = watcher.next().await.unwrap_err();
@@ -322,7 +322,7 @@ async fn a_watch_that_is_refused_ends() {
 }
 
 #[tokio::test]
-async fn a_lease_is_renewed_by_the_next_member() {
+async fn lease_renewal_fails_over_when_a_member_stops() {
     let response = |call: &Call| {
         let LeaseKeepAliveRequest { id } = call.read();
         let renewed = LeaseKeepAliveResponse { id, ttl: 60, ..LeaseKeepAliveResponse::default() };
@@ -339,7 +339,7 @@ async fn a_lease_is_renewed_by_the_next_member() {
 /// A member that hangs does not close its connection, so the client has to notice the missing
 /// answer.
 #[tokio::test]
-async fn a_member_that_hangs_does_not_cost_the_lease() {
+async fn lease_renewal_fails_over_when_a_member_hangs() {
     let silent = Member::start(|_| Reply::Silence).await;
     let renewed = LeaseKeepAliveResponse { id: 7, ttl: 60, ..LeaseKeepAliveResponse::default() };
     let member = Member::start(move |_| Reply::message(&renewed)).await;
@@ -377,7 +377,7 @@ fn canceled(reason: &str) -> Reply {
 }
 
 #[tokio::test]
-async fn every_stream_logs_in_again() {
+async fn each_stream_type_logs_in_again_when_its_token_is_rejected() {
     let refusal = || Reply::Refuse(Code::Unauthenticated, "etcdserver: invalid auth token");
     let (_member, client) = forgetful(refusal, Vec::new).await;
     assert!(client.snapshot().await.unwrap().next().await.unwrap().is_some());
@@ -411,7 +411,7 @@ async fn a_watch_without_permission_ends_after_a_few_logins() {
 
 /// A watch that catches up may get gigabytes in one response.
 #[tokio::test]
-async fn many_fragments_are_returned_as_whole_revisions() {
+async fn watch_fragments_are_reassembled_into_whole_revisions() {
     let member = Member::start(|_| {
         let fragment = |(mod_revision, fragment)| {
             let kv =
@@ -430,7 +430,7 @@ async fn many_fragments_are_returned_as_whole_revisions() {
 
 /// The system accepts connections to the listener, but nothing answers the TLS handshake.
 #[tokio::test]
-async fn silent_endpoints_do_not_use_up_the_time_of_the_others() {
+async fn unresponsive_endpoints_do_not_make_a_put_miss_its_deadline() {
     let silent = std::net::TcpListener::bind("127.94.1.2:0").unwrap();
     let silent = format!("https://{}", silent.local_addr().unwrap());
     let member = Member::start(works).await;
@@ -445,7 +445,7 @@ async fn silent_endpoints_do_not_use_up_the_time_of_the_others() {
 
 /// The kind of the earlier failure would tell the caller that the write had no effect.
 #[tokio::test]
-async fn a_write_that_is_sent_shortly_before_its_deadline_has_timed_out() {
+async fn a_write_sent_just_before_its_deadline_reports_a_timeout() {
     let is_first = std::sync::atomic::AtomicBool::new(true);
     let member = Member::start(move |call| match call.method.as_str() {
         "Authenticate" if is_first.swap(false, std::sync::atomic::Ordering::Relaxed) => {

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thread_that_ends_hides_no_switches_of_others() {
+    fn context_switches_are_counted_correctly_when_a_thread_exits() {
         let usage = |threads: [(&str, u64); 2]| Usage {
             switches: threads.map(|(thread, count)| (thread.into(), count)).into(),
             ..Usage::read(&[]).unwrap()
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_can_be_read() {
+    fn cpu_and_memory_usage_are_read_for_a_running_process() {
         let metrics = Usage::read(&[std::process::id()]).unwrap().until_now(1).unwrap();
         assert!(metrics[&Metric::ServerCpuUs] > 0.0 && metrics[&Metric::RssAnonMib] > 0.0);
         assert!(Usage::read(&[u32::MAX]).is_err());

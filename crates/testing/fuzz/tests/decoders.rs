@@ -9,7 +9,7 @@ use proptest::sample::{Index, select};
 use proptest::test_runner::TestRunner;
 
 #[test]
-fn inputs_that_once_failed_pass() {
+fn saved_regression_inputs_cause_no_panic() {
     for directory in std::fs::read_dir(CORPUS).unwrap() {
         let name = directory.unwrap().file_name();
         let target = TARGETS.iter().find(|target| name == target.name);
@@ -30,7 +30,7 @@ fn each_target_accepts_some_of_its_samples() {
 }
 
 #[test]
-fn each_target_rejects_some_variations_and_panics_on_none() {
+fn each_target_rejects_some_mutated_inputs_and_never_panics() {
     for target in TARGETS {
         let rejected = Cell::new(0);
         let config = ProptestConfig { failure_persistence: None, ..ProptestConfig::default() };

@@ -3,7 +3,7 @@
 use sim::{Config, Shape, run};
 
 #[test]
-fn same_seed_same_trace() {
+fn the_same_seed_gives_the_same_trace() {
     for seed in 0..8 {
         let config = Config::new(seed, Shape::Any);
         let first = run(&config).unwrap();
@@ -15,7 +15,7 @@ fn same_seed_same_trace() {
 }
 
 #[test]
-fn other_seed_other_trace() {
+fn different_seeds_give_different_traces() {
     let trace = |seed| run(&Config::new(seed, Shape::Three)).unwrap().trace;
     assert_ne!(trace(1), trace(2));
 }

@@ -40,7 +40,7 @@ fn each_bug_is_found_by_its_documented_check() {
 }
 
 #[test]
-fn early_acknowledgement_loses_entries_that_were_applied() {
+fn the_planted_early_ack_bug_violates_state_machine_safety() {
     let is_lost = |seed| {
         let config = Config::new(seed, Shape::Single).with_plant(Bug::EarlyAck);
         let result = run(&Config { outside_only: true, ..config });
@@ -50,7 +50,7 @@ fn early_acknowledgement_loses_entries_that_were_applied() {
 }
 
 #[test]
-fn failure_is_found_again_by_its_command() {
+fn a_failure_is_reproducible_and_prints_the_command_to_rerun_it() {
     let config = Config::new(0, Shape::Single).with_plant(Bug::EarlyAck);
     let (first, again) = (run(&config).unwrap_err(), run(&config).unwrap_err());
     assert_eq!((first.at_us, &first.violation), (again.at_us, &again.violation));

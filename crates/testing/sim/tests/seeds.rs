@@ -76,13 +76,13 @@ fn random_clusters_pass_all_checks_under_faults() {
 }
 
 #[test]
-fn members_come_and_go() {
+fn invariants_hold_while_members_are_added_and_removed() {
     let total = check(Shape::Changing, 1_000..1_060);
     assert!(total.get("members added") > 30, "{total:?}");
 }
 
 #[test]
-fn old_copied_moved_and_corrupt_volumes_do_no_harm() {
+fn invariants_hold_with_outdated_copied_moved_and_corrupt_volumes() {
     let total = check(Shape::Volumes, 0..24);
     for name in [
         "fault: drill",
@@ -96,7 +96,7 @@ fn old_copied_moved_and_corrupt_volumes_do_no_harm() {
 }
 
 #[test]
-fn automatic_membership_keeps_one_cluster_at_full_strength() {
+fn automatic_membership_replaces_members_that_lose_their_volumes() {
     let total = check(Shape::Auto, 0..60);
     for name in
         ["fault: volume lost", "fault: crash while empty", "members replaced", "volumes set aside"]
@@ -106,25 +106,25 @@ fn automatic_membership_keeps_one_cluster_at_full_strength() {
 }
 
 #[test]
-fn values_on_disk_and_deletes_in_steps_change_no_result() {
+fn invariants_hold_with_values_on_disk_and_incremental_deletes() {
     check(Shape::Tight, 9_000..9_030);
 }
 
 #[test]
-fn pairs_go_on_when_their_leader_is_removed() {
+fn two_member_clusters_keep_working_when_the_leader_is_removed() {
     check(Shape::Pair, 4_000..4_040);
 }
 
 /// Restarts members with an outdated copy of their data directory. In these runs, both followers
 /// and leaders are affected.
 #[test]
-fn an_outdated_directory_loses_nothing() {
+fn invariants_hold_when_a_member_restarts_from_an_outdated_data_directory() {
     let total = check(Shape::OldDirectory, 6_000..6_030);
     assert!(total.get("fault: old directory") > 20, "{total:?}");
 }
 
 #[test]
-fn single_members_keep_what_they_acknowledged() {
+fn single_member_clusters_lose_no_acknowledged_writes() {
     check(Shape::Single, 2_000..2_060);
 }
 
@@ -143,24 +143,24 @@ fn corrupt_files_are_repaired() {
 }
 
 #[test]
-fn an_hour_with_the_default_timing() {
+fn invariants_hold_for_a_simulated_hour_with_default_timing() {
     check(Shape::Long, 0..1);
 }
 
 #[test]
-fn repeated_stalls_neither_keep_an_abandoned_lease_nor_end_one_that_is_held() {
+fn only_abandoned_leases_expire_during_repeated_disk_stalls() {
     let total = check(Shape::Stalls, 0..4);
     assert!(total.get("fault: disk stuck") > 30 && total.get("leases expired") > 50, "{total}");
 }
 
 #[test]
-fn repeated_elections_neither_keep_an_abandoned_lease_nor_end_one_that_is_held() {
+fn only_abandoned_leases_expire_during_repeated_elections() {
     let total = check(Shape::Elections, 0..10);
     assert!(total.get("lease checkpoints") > 50 && total.get("leases expired") > 30, "{total}");
 }
 
 #[test]
-fn streams_keep_thousands_of_leases_through_slow_syncs_and_long_entries() {
+fn thousands_of_renewed_leases_survive_slow_syncs_and_slow_applies() {
     let total = check(Shape::Renewals, 0..3);
     for (name, least) in [
         ("fault: long entry", 3),

@@ -33,7 +33,7 @@ fn content(disk: &Arc<dyn Disk>, name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn unsynced_write_kept_lost_or_torn_by_sector() {
+fn a_crash_keeps_or_loses_each_sector_of_an_unsynced_write() {
     let (mut kept, mut lost, mut torn) = (0, 0, 0);
     for seed in 0..60 {
         let (sim, disk, file) = with_file(seed);
@@ -55,7 +55,7 @@ fn unsynced_write_kept_lost_or_torn_by_sector() {
 }
 
 #[test]
-fn synced_bytes_survive_and_equal_seeds_agree() {
+fn a_crash_keeps_synced_bytes_and_is_deterministic_per_seed() {
     for seed in 0..20 {
         let run = || {
             let (sim, disk, file) = with_file(seed);
@@ -72,7 +72,7 @@ fn synced_bytes_survive_and_equal_seeds_agree() {
 }
 
 #[test]
-fn names_survive_as_prefix() {
+fn a_crash_keeps_a_prefix_of_the_unsynced_directory_operations() {
     let mut seen = [0; 4];
     for seed in 0..80 {
         let (sim, disk, _file) = with_file(seed);
@@ -107,7 +107,7 @@ fn move_between_directories_is_atomic() {
 }
 
 #[test]
-fn directory_rename_carries_its_files() {
+fn renaming_a_directory_moves_its_files() {
     let sim = SimDisk::new(1);
     let disk = sim.disk();
     disk.create_dir_all(path("/m/wal.tmp")).unwrap();
@@ -123,7 +123,7 @@ fn directory_rename_carries_its_files() {
 }
 
 #[test]
-fn crash_at_each_boundary_stops_everything_until_reboot() {
+fn after_a_crash_at_any_write_operations_fail_until_reboot() {
     let (sim, ..) = with_file(3);
     let total = sim.write_count();
     assert_eq!(total, 6);
@@ -149,7 +149,7 @@ fn crash_at_each_boundary_stops_everything_until_reboot() {
 }
 
 #[test]
-fn injected_faults() {
+fn injected_faults_make_writes_and_syncs_fail() {
     let (sim, disk, file) = with_file(4);
     sim.fail_after_writes(1);
     file.write_at(0, b"1").unwrap();
@@ -174,7 +174,7 @@ fn injected_faults() {
 }
 
 #[test]
-fn failed_sync_may_lose_what_a_later_sync_acknowledges() {
+fn a_write_may_be_lost_after_a_failed_sync_despite_a_successful_retry() {
     let mut lost = 0;
     for seed in 0..20 {
         let (sim, disk, file) = with_file(seed);
@@ -190,7 +190,7 @@ fn failed_sync_may_lose_what_a_later_sync_acknowledges() {
 }
 
 #[test]
-fn locks_and_handles_end_with_the_boot() {
+fn a_crash_releases_locks_and_invalidates_open_files() {
     let (sim, disk, file) = with_file(5);
     let other = disk.open(path("/d/f"), OpenMode::ReadWrite).unwrap();
     assert!(file.try_lock(LockKind::Flock).unwrap());
@@ -208,7 +208,7 @@ fn locks_and_handles_end_with_the_boot() {
 }
 
 #[test]
-fn fork_is_independent() {
+fn a_forked_disk_and_its_original_do_not_affect_each_other() {
     let (sim, _disk, file) = with_file(6);
     let fork = sim.fork();
     file.write_at(0, b"after").unwrap();

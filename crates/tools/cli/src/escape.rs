@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_a_terminal_would_obey_is_escaped() {
+    fn only_control_characters_and_invalid_utf8_are_escaped() {
         for (bytes, expected) in [
             ("/a b/\"ü\"\\".as_bytes(), "/a b/\"ü\"\\"),
             (b"\x1b[2J\r\n\t\0\x7f", r"\u{1b}[2J\r\n\t\0\u{7f}"),

@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_that_do_not_start() {
+    fn missing_program_errors_are_formatted_like_go() {
         for (program, expected) in [
             ("none", r#"exec: "none": executable file not found in $PATH"#),
             ("./none", "fork/exec ./none: no such file or directory"),

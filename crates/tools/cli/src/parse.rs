@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_as_go_reads_them() {
+    fn integers_are_parsed_like_go() {
         for (text, expected) in
             [("0", Ok(0)), ("+7", Ok(7)), ("0x1F", Ok(31)), ("017", Ok(15)), ("-0b11", Ok(-3))]
         {

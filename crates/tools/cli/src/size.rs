@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_as_in_go() {
+    fn byte_sizes_are_formatted_like_go() {
         for (bytes, expected) in [
             (0, "0 B"),
             (9, "9 B"),

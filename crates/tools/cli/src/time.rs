@@ -282,7 +282,7 @@ mod tests {
     const NOW_MS: i64 = 1_798_135_200_000;
 
     #[test]
-    fn an_unknown_time_zone_is_not_taken_for_utc() {
+    fn an_unknown_time_zone_makes_local_times_fail_to_parse() {
         for (name, is_known) in [
             ("Europe/Berlim", false),
             (":/no/file", false),
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_corrupt_system_zone_is_not_taken_for_utc() {
+    fn a_corrupt_localtime_file_is_not_treated_as_utc() {
         let file = std::env::temp_dir().join(format!("etch-localtime-{}", std::process::id()));
         assert!(is_absent_or_utc(&file));
         for (target, is_utc) in [("/none/Etc/UTC", true), ("/none/Europe/Berlin", false)] {
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn times_as_people_type_them() {
+    fn common_time_formats_parse_and_invalid_times_are_refused() {
         let clock = Clock::new(NOW_MS, "CET-1CEST,M3.5.0,M10.5.0/3");
         for (text, expected) in [
             ("now", "2026-12-24T19:00:00.000+01:00"),

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn each_backend_has_its_keys_and_stores() {
+    fn the_backend_uri_determines_the_key_value_and_api_version() {
         let (plain, json) = ("[fd00::5]:80", r#"{"host":"fd00::5","port":80}"#);
         let tagged = r#"{"host":"fd00::5","port":80,"ttl":2,"tags":["a\"\n"]}"#;
         for (uri, key, value, store) in [
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn no_name_or_id_leads_out_of_the_root() {
+    fn service_names_and_ids_cannot_escape_the_key_prefix() {
         let long = ["a".repeat(60).as_str(); 4].join(".");
         for (service, id, in_etcd, in_zone) in [
             ("eu/web", "a/b", Some("eu/web/a/b"), Some("eu-web/a-b")),
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn cleanup_knows_the_entries_of_this_host() {
+    fn cleanup_matches_only_entries_registered_by_this_host() {
         for (uri, id, host, expected) in [
             ("etcd://h", "node1:web:80", "", true),
             ("skydns2://h/a", "node1:web:53:udp", "10.0.0.9", true),

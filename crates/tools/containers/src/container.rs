@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_healthy_running_container_is_ready_without_a_failure() {
+    fn container_state_and_health_status_map_to_readiness_and_failure() {
         let sick = Condition::NotReady("it is not healthy");
         for (state, expected) in [
             (r#""Running":true,"Health":null"#, Condition::Ready),
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn signals_have_names_or_numbers() {
+    fn signals_are_parsed_from_names_or_numbers() {
         for (text, expected) in [
             ("15", Some(15)),
             ("SIGQUIT", Some(3)),
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_cannot_change_a_url() {
+    fn empty_overlong_or_url_unsafe_container_ids_are_refused() {
         for text in ["", "../info", "a?b", "a b", &"a".repeat(129)] {
             assert_eq!(Id::new(text), None, "{text}");
         }

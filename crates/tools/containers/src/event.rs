@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn events_of_docker_and_podman() {
+    fn docker_and_podman_events_are_decoded_to_container_changes() {
         for (kind, action, attributes, expected) in [
             ("container", "start", "null", Some(("c1", Change::Started))),
             ("container", "die", r#"{"exitCode":"3"}"#, Some(("c1", Change::Exited(3)))),
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_line_hides_no_neighbour_however_the_stream_is_cut() {
+    fn events_around_a_malformed_line_are_decoded_at_any_chunk_size() {
         let start = line("container", "start", "{}");
         let long = line("container", "die", &format!(r#"{{"x":"{}"}}"#, "x".repeat(1 << 20)));
         let stream = [&start, "\r\n", "oops\n", &long, &start].concat();

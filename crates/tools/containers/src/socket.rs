@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_read_as_docker_host_has_them() {
+    fn socket_addresses_are_parsed_in_docker_host_syntax() {
         for (text, expected) in [
             ("unix:///run/a.sock", Some("unix:///run/a.sock")),
             ("/run/a.sock", Some("unix:///run/a.sock")),
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_socket_that_exists_is_taken() {
+    fn the_first_existing_default_socket_is_chosen() {
         let order = [
             "/tmp/docker.sock",
             "/var/run/docker.sock",

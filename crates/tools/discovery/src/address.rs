@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_have_a_host_unless_they_are_sockets() {
+    fn the_host_is_extracted_from_all_endpoints_except_unix_sockets() {
         for (url, expected) in [
             ("10.0.0.1:2379", Some("10.0.0.1")),
             ("https://etcd.lan/below", Some("etcd.lan")),

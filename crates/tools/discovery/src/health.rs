@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_verdict_changes_only_after_enough_checks_in_a_row() {
+    fn health_status_changes_only_after_enough_consecutive_checks() {
         for (rise, fall, checks, changes) in [
             (1, 1, "+-++--", "^v^.v."),
             (2, 3, "-+-++--+---++", "....^.....v.^"),

@@ -286,7 +286,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_port_is_another_instance_and_another_weight_is_not() {
+    fn a_port_change_replaces_an_instance_and_a_weight_change_updates_it() {
         let instance = |id: &str, port, weight| Instance {
             service: "web".into(),
             id: id.into(),

@@ -94,7 +94,7 @@ async fn register(registrar: &Registrar, key: &str, value: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn renewals_wake_no_watcher_and_entries_come_back() {
+async fn renewals_cause_no_watch_events_and_lost_entries_are_registered_again() {
     let site = Site::start(&[]);
     let registrar = site.registrar(QUICK);
     register(&registrar, "/k", "v").await;
@@ -128,7 +128,7 @@ async fn renewals_wake_no_watcher_and_entries_come_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_successor_keeps_the_key_until_it_leaves() {
+async fn a_second_registrar_takes_over_a_key_until_it_deregisters() {
     let site = Site::start(&[]);
     let (old, new) = (site.registrar(QUICK), site.registrar(QUICK));
     // The loss is reported anew after a time without lost keys, so the one that stays lost is first.
@@ -157,7 +157,7 @@ async fn a_successor_keeps_the_key_until_it_leaves() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn an_abandoned_entry_ends_after_one_ttl_and_alone() {
+async fn an_abandoned_entry_expires_after_its_ttl_while_other_entries_stay() {
     let site = Site::start(&[]);
     let registrar = site.registrar(Timing::of_ttl(1));
     register(&registrar, "/failed", "v").await;
@@ -170,7 +170,7 @@ async fn an_abandoned_entry_ends_after_one_ttl_and_alone() {
 }
 
 #[tokio::test]
-async fn a_refused_entry_is_reported_once_and_holds_up_no_other() {
+async fn a_refused_entry_is_reported_once_and_does_not_block_other_entries() {
     let site = Site::start(&[("enable-v2", "false"), ("max-txn-ops", "3")]);
     let registrar = site.registrar(QUICK);
     for key in ["/1", "/2", "/3", "/4", "/5"] {
@@ -217,7 +217,7 @@ fn instance(service: &str, id: usize) -> Vec<Entry> {
 }
 
 #[tokio::test]
-async fn ten_thousand_instances_flap_at_once_under_one_lease() {
+async fn ten_thousand_instances_are_registered_and_removed_in_batches_under_one_lease() {
     let site = Site::start(&[]);
     let registrar = site.registrar(Timing::of_ttl(600));
     let mut follower = Follower::new(&site.client, Layout::SkyDns(Zone::default()), String::new());
@@ -237,7 +237,7 @@ async fn ten_thousand_instances_flap_at_once_under_one_lease() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn everything_resumes_after_a_compaction_and_a_restore() {
+async fn registration_and_watching_resume_after_a_compaction_and_a_restore() {
     let mut site = Site::start(&[]);
     let registrar = site.registrar(QUICK);
     let mut follower = Follower::new(&site.client, Layout::SkyDns(Zone::default()), "web".into());
@@ -272,7 +272,7 @@ async fn everything_resumes_after_a_compaction_and_a_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_that_hang_are_passed_over() {
+async fn reads_and_registrations_fail_over_from_unresponsive_members() {
     let site = Site::start(&[]);
     let silent = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
     let urls = silent.iter().map(|it| format!("http://{}", it.local_addr().unwrap()));

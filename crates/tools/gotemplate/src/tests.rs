@@ -67,7 +67,7 @@ fn check(dialect: Dialect, table: &str) {
 
 /// Each row begins with its number in the checklist.
 #[test]
-fn checklist_of_confd() {
+fn confd_template_edge_cases_give_the_expected_output_or_error() {
     check(
         Confd,
         r#"
@@ -126,7 +126,7 @@ fn errors_name_line_and_column() {
 }
 
 #[test]
-fn bytes_arrive_as_they_are() {
+fn non_utf8_bytes_and_line_endings_are_rendered_unchanged() {
     let rows: &[(&[u8], &[u8])] = &[
         (b"\xef\xbb\xbfa\xef\xbb\xbf", b"a\xef\xbb\xbf"),
         (b"a\r\n{{if\r\ntrue\r\n-}}\r\nb\r\n{{end}}\r\n{{`c\r\n`}}", b"a\r\nb\r\n\r\nc\n"),
@@ -152,7 +152,7 @@ fn bytes_arrive_as_they_are() {
 }
 
 #[test]
-fn a_render_says_what_it_asked_for() {
+fn rendering_reports_the_keys_prefixes_and_services_that_the_template_needs() {
     let key = |name: &str| Wanted::Key(name.to_owned());
     let prefix = |name: &str| Wanted::Prefix(name.to_owned());
     let service = |name: &str| Wanted::Service(name.to_owned());

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_lines_are_counted() {
+    fn repeated_lines_are_printed_once_with_a_count() {
         let mut counts = Counts::default();
         for text in ["a", "b", "a", "a"] {
             counts.add(text.to_owned());

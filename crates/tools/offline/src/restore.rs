@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn revisions_are_raised_unless_the_user_says_otherwise() {
+    fn restore_bumps_the_revision_by_default_and_validates_the_bump_flags() {
         let refused = Err(Stop::error(128, "--mark-compacted required if --revision-bump > 0"));
         for (args, expected) in [
             (&[][..], Ok(restore::RAISE_DEFAULT)),

@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_can_be_executed_although_a_child_has_inherited_it() {
+    fn a_staged_script_becomes_executable_after_a_child_closes_its_inherited_descriptor() {
         let path = std::env::temp_dir().join(format!("etch-staged-{}", std::process::id()));
         let mut file =
             File::options().write(true).create_new(true).mode(0o700).open(&path).unwrap();

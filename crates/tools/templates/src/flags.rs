@@ -202,14 +202,14 @@ mod tests {
     }
 
     #[test]
-    fn the_first_operand_ends_the_flags() {
+    fn flag_parsing_stops_at_the_first_positional_argument() {
         let (flags, caller) = parse("-table t --watch=false -onetime true -noop").unwrap();
         assert!(flags.is("onetime") && !flags.is("noop") && !flags.is("watch"));
         assert_eq!(caller, Caller::Confd);
     }
 
     #[test]
-    fn the_fork_has_flags_on_both_sides_of_its_backend() {
+    fn flags_are_accepted_before_and_after_a_backend_subcommand() {
         let (flags, caller) = parse("--onetime etcd --node a -n b").unwrap();
         assert_eq!((caller, flags.string("backend").as_str()), (Caller::Fork, "etcdv3"));
         assert!(flags.is("onetime") && flags.texts("node") == ["a", "b"]);

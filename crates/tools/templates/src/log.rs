@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_has_the_form_of_confd_and_stays_one_line() {
+    fn log_lines_use_the_confd_format_and_escape_control_characters() {
         let zone = TimeZone::fixed(3600).unwrap().into();
         let log = Log { level: Level::Info, origin: "h confd[7]".into(), zone };
         let line = log.line(Level::Warning, &"a\nb\x1b");

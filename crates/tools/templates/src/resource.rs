@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn characters_from_web_pages_are_named() {
+    fn errors_point_out_non_breaking_spaces_and_curly_quotes() {
         for (lines, expected) in
             [("uid\u{a0}= 1", r"replace '\u{a0}'"), ("mode = “0644”", "replace '“'")]
         {
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn the_prefix_of_the_settings_replaces_or_joins() {
+    fn the_global_prefix_replaces_or_is_prepended_to_the_resource_prefix() {
         for (own, outer, joins, expected) in [
             ("app/", "", false, "/app"),
             ("/app", "/x", false, "/x"),
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_of_the_flag_may_have_colons() {
+    fn the_command_in_a_template_flag_may_contain_colons() {
         let defaults = Defaults { has_commands: true, ..Defaults::default() };
         let resource = Resource::of_flag("a:b:curl h:80", &defaults).unwrap();
         assert_eq!(

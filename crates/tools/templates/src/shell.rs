@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shell_sees_the_path_whatever_quotes_are_around_it() {
+    fn substituted_paths_reach_the_shell_intact_in_any_quoting_context() {
         let lines = [
             "printf %s {{.src}}",
             "printf %s '{{ .dest }}'",
@@ -151,13 +151,13 @@ mod tests {
     }
 
     #[test]
-    fn other_braces_stay() {
+    fn placeholders_other_than_src_and_dest_are_not_substituted() {
         let line = r#"docker inspect -f '{{.State}} {{"{{"}}.Id}}' {{.src}} {{"#;
         assert_eq!(fill(line, "/s", "/d"), "docker inspect -f '{{.State}} {{.Id}}' /s {{");
     }
 
     #[test]
-    fn only_a_single_command_replaces_the_shell() {
+    fn exec_is_prepended_only_to_a_single_simple_command() {
         for (line, before) in [
             ("nginx -g 'daemon off;' 2>&1", "exec "),
             ("app $(hostname)", "exec "),

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn few_watches_cover_many_spans() {
+    fn watched_keys_are_merged_into_a_few_covering_prefixes() {
         for (wanted, refused, expected) in [
             ("", "", ""),
             ("/a /a/b /a! /a-b /c/d! x!", "", "/a /a-b /c/d! x!"),
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_reaches_only_the_files_above_and_below_it() {
+    fn a_key_change_affects_only_files_that_watch_its_ancestors_or_descendants() {
         let (mut routes, mut id) = (Routes::default(), FileId::default());
         let keys = ["/a", "/a/b", "/a/b/c", "/a/b2", "/a/b-", "/z"];
         let ids = keys.map(|_| id.advance());

@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn browsing_does_not_get_past_a_namespace() {
+    fn browse_requests_are_refused_when_a_namespace_is_set() {
         let passes = |prefix: &str| {
             Namespace::new(prefix.into()).request("/etch.Browse/Find", Bytes::new()).is_ok()
         };

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn priority_then_weight_and_failed_targets_last() {
+    fn targets_are_chosen_by_priority_then_weight_with_failed_ones_last() {
         let target = |(priority, weight)| {
             Target::new(&SrvRecord { url: "a:1".into(), priority, weight }).unwrap()
         };

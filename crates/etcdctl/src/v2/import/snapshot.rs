@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_a_tree() {
+    fn import_lists_the_snapshot_keys_and_hidden_ones_only_on_request() {
         let expected = vec![entry("/a/x", "1", Some(7)), entry("/b", "2", None)];
         assert_eq!(entries(TREE.as_bytes(), &[], 3).unwrap(), expected);
         let with_hidden = entries(TREE.as_bytes(), &["_etcd".to_owned()], 3).unwrap();
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn envelopes_are_checked() {
+    fn a_snapshot_file_with_a_wrong_checksum_or_format_is_refused() {
         // This base64 text was made with: printf '{"Root":{"Children":{"a":{"Value":"1"}}}}' |
         // base64
         let state = "eyJSb290Ijp7IkNoaWxkcmVuIjp7ImEiOnsiVmFsdWUiOiIxIn19fX0=";

@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn deviation_of_times() {
+    fn load_statistics_report_standard_deviation_slowest_request_and_rate() {
         let times = Times { seconds: vec![1.0, 3.0], total_seconds: 4.0, ..Times::default() };
         assert!((times.deviation() - 1.0).abs() < 1e-9);
         assert!((times.slowest() - 3.0).abs() < 1e-9 && (times.rate() - 0.5).abs() < 1e-9);

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_as_in_go() {
+    fn durations_are_formatted_like_go() {
         for (nanos, expected) in
             [(7, "7ns"), (1_500, "1.5\u{b5}s"), (2_969_280, "2.96928ms"), (5_000_000_000, "5s")]
         {

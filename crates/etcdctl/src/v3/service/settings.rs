@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_make_entries() {
+    fn flags_determine_the_registered_key_and_value() {
         for (line, expected) in [
             ("web --port 80", {
                 r#"/skydns/internal/service/web/10-0-0-1-80 {"host":"10.0.0.1","port":80,"ttl":2}"#

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_approach_the_wanted_size() {
+    fn the_page_limit_is_adjusted_towards_the_target_size_in_bytes() {
         for (limit, bytes, expected) in [
             (100, 0, 200),
             (100, PAGE_BYTES, 100),

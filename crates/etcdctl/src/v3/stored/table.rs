@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn objects_and_other_values() {
+    fn kubernetes_objects_and_plain_values_are_printed_as_table_rows() {
         let pair = |key: &'static str, value: &[u8], lease| KeyValue {
             key: key.into(),
             mod_revision: 3,

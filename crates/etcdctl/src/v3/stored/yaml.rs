@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_document_for_each_pair() {
+    fn each_key_value_pair_is_printed_as_one_yaml_document() {
         let pair = |key: &'static str, value: &'static [u8], lease| KeyValue {
             key: key.into(),
             create_revision: 2,

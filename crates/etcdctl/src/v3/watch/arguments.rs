@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_and_commands() {
+    fn arguments_are_parsed_into_a_key_range_and_a_command_to_run() {
         for (line, variable, key, end, command) in [
             ("foo", "", "foo", "", ""),
             ("foo --prefix", "", "foo", "fop", ""),

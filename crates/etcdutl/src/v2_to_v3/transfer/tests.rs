@@ -96,7 +96,7 @@ fn value(fake: &Fake, key: &str) -> Bytes {
 }
 
 #[test]
-fn a_second_run_has_nothing_to_do() {
+fn repeating_a_transfer_writes_nothing() {
     let fake = Fake::default();
     let plan = plan(&[("/a", "1"), ("/b", "2"), ("/ttl", "3")]);
     let first = run(&fake, &plan, false).unwrap();
@@ -117,7 +117,7 @@ fn conflicting_values_are_overwritten_only_on_request() {
 }
 
 #[test]
-fn a_key_that_comes_up_in_the_middle_is_not_lost() {
+fn a_key_written_during_the_transfer_is_overwritten_only_on_request() {
     let plan = plan(&[("/a", "1"), ("/b", "2")]);
     for (written, overwrite) in [("2", false), ("other", false), ("other", true)] {
         let fake = Fake::default();
@@ -145,7 +145,7 @@ fn a_lease_that_expires_midway_does_not_fail_the_transfer() {
 }
 
 #[test]
-fn transactions_stay_below_the_limits_of_servers() {
+fn transactions_are_split_by_operation_count_and_size() {
     let names: Vec<String> = (0..300).map(|number| format!("/k{number:03}")).collect();
     let small: Vec<(&str, &str)> = names.iter().map(|name| (name.as_str(), "v")).collect();
     let fake = Fake::default();

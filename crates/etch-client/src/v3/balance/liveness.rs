@@ -204,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ping_is_found_in_chunks_of_any_size_but_not_in_data() {
+    fn ping_frames_are_detected_across_chunk_boundaries_but_not_inside_data_frames() {
         let ping = [&[0, 0, 8, 6, 0, 0, 0, 0, 0][..], &[0; 8]].concat();
         let data = [&[0, 1, 16, 0, 0, 0, 0, 0, 1][..], &ping.repeat(16)].concat();
         let bytes = [&data[..], &ping, &data].concat();

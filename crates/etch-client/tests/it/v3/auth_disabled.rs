@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use super::*;
 
 #[tokio::test]
-async fn calls_do_not_repeat_the_login() {
+async fn requests_do_not_keep_logging_in_when_auth_is_disabled() {
     for (checks_tokens, expected) in [(false, 1), (true, 2)] {
         let logins = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&logins);

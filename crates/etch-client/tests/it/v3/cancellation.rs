@@ -34,7 +34,7 @@ fn flapping(call: &Call) -> Reply {
 }
 
 #[tokio::test]
-async fn a_watcher_logs_in_connects_and_reconnects() {
+async fn a_watcher_logs_in_and_reconnects_although_next_is_repeatedly_cancelled() {
     let link = Link::to(Member::start(flapping).await);
     let mut watcher = user_of(&link.url).watch(WatchCreateRequest::default());
     for revision in 5..8 {
@@ -44,7 +44,7 @@ async fn a_watcher_logs_in_connects_and_reconnects() {
 }
 
 #[tokio::test]
-async fn streams_lose_nothing() {
+async fn cancelling_next_loses_no_events_or_snapshot_chunks() {
     let link = Link::to(Member::start(flapping).await);
     let client = user_of(&link.url);
     let mut events = client.events(WatchCreateRequest::default());
@@ -59,7 +59,7 @@ async fn streams_lose_nothing() {
 }
 
 #[tokio::test]
-async fn a_login_is_sent_once_whatever_its_result() {
+async fn a_repeatedly_cancelled_login_is_sent_only_once() {
     let cases = [
         (flapping as fn(&Call) -> Reply, true),
         (|_| Reply::Refuse(Code::Unimplemented, "no users"), true),
@@ -74,7 +74,7 @@ async fn a_login_is_sent_once_whatever_its_result() {
 }
 
 #[tokio::test]
-async fn a_stream_that_is_left_during_its_login_blocks_no_call() {
+async fn a_stream_left_unpolled_during_login_does_not_block_a_get() {
     let member = Member::start(flapping).await;
     let client = user_of(&member.url).with_time_limit(Some(TIMEOUT));
     let mut pages = client.pages(RangeRequest::default());
@@ -83,7 +83,7 @@ async fn a_stream_that_is_left_during_its_login_blocks_no_call() {
 }
 
 #[tokio::test]
-async fn a_mirror_reloads() {
+async fn a_mirror_reloads_after_compaction_although_waiting_is_repeatedly_cancelled() {
     let revision = std::sync::atomic::AtomicI64::new(1);
     let member = Member::start(move |call| {
         if call.method == "Watch" {

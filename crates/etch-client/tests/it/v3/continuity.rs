@@ -9,7 +9,7 @@ fn header(cluster_id: u64, revision: i64) -> Option<ResponseHeader> {
 }
 
 #[tokio::test]
-async fn only_a_linearizable_read_shows_a_change() {
+async fn a_watch_reports_changed_history_only_if_a_linearizable_read_confirms_it() {
     // The start revision, the revisions of the first and later streams, and the header of a read.
     for (name, start, [first, later], read, is_changed) in [
         ("lagging member", 0, [9, 3], header(1, 9), false),
@@ -38,7 +38,7 @@ async fn only_a_linearizable_read_shows_a_change() {
 }
 
 #[tokio::test]
-async fn a_mirror_whose_events_are_overdue_is_not_confirmed() {
+async fn confirmed_at_does_not_advance_while_a_mirror_is_missing_events() {
     let (compared, mut comparisons) = tokio::sync::watch::channel(0);
     let member = Member::start(move |call| {
         if call.method == "Watch" {
@@ -59,7 +59,7 @@ async fn a_mirror_whose_events_are_overdue_is_not_confirmed() {
 }
 
 #[tokio::test]
-async fn a_watcher_of_a_prefix_reads_only_single_keys() {
+async fn a_reconnecting_prefix_watcher_reads_one_key_instead_of_the_whole_prefix() {
     let member = Member::start(|call| match call.method.as_str() {
         "Watch" => {
             let progress = WatchResponse { header: header(0, 9), ..Default::default() };

@@ -52,7 +52,7 @@ async fn case<T>(
 
 /// The cases mostly wait, so they run side by side.
 #[tokio::test]
-async fn only_silence_ends_a_transfer() {
+async fn slow_transfers_complete_and_only_silent_connections_are_abandoned() {
     let watch = |client: Client| client.watch(WatchCreateRequest::default());
     let failures: [_; 9] = tokio::join!(
         case("get", &[LARGE_BYTES], 1, async |_, client| client.get("k").await),

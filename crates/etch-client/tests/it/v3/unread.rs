@@ -35,25 +35,25 @@ fn large() -> Vec<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn watches_on_more_than_one_connection() {
+async fn unread_watches_on_several_connections_block_no_get_or_snapshot() {
     beside(70, large(), watch).await;
 }
 
 /// The HTTP/2 library closes a connection that holds too many small frames.
 #[tokio::test]
-async fn watches_with_small_responses() {
+async fn unread_watches_with_many_small_responses_block_no_get_or_snapshot() {
     beside(3, vec![padding(20); 15_000], watch).await;
 }
 
 #[tokio::test]
-async fn snapshots_and_searches() {
+async fn unread_snapshots_and_searches_block_no_get_or_other_snapshot() {
     beside(12, large(), async |client| client.snapshot().await.unwrap()).await;
     beside(12, large(), async |client| client.search(SearchRequest::default()).await.unwrap())
         .await;
 }
 
 #[tokio::test]
-async fn pages_that_are_in_flight() {
+async fn unread_range_pages_block_no_get_or_snapshot() {
     let open = async |client: &Client| {
         let mut pages = client.pages(RangeRequest::default());
         assert!(pages.next().now_or_never().is_none());

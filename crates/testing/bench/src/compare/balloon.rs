@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reports_are_summed_over_all_cores() {
+    fn balloon_reporting_interrupts_are_summed_over_all_cores() {
         let disk = " 36:  0  154  PCI-MSIX-0000:00:02.0  1-edge  virtio1-req.0\n";
         let balloon = " 32:  4178  2  PCI-MSIX-0000:00:01.0  4-edge  virtio0-reporting_vq\n";
         assert_eq!(reports(&format!("{disk}{balloon}")), Some(4180));

@@ -254,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_that_ends_is_an_error_with_its_log() {
+    fn a_server_that_exits_at_startup_gives_an_error_with_its_log() {
         let error = Cluster::start("/bin/cat".as_ref(), &Settings::new(1)).unwrap_err().to_string();
         assert!(error.contains("m0 did not start") && error.contains("--advertise"), "{error}");
     }

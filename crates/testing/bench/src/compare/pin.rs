@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_child_runs_only_on_its_core() {
+    fn a_pinned_child_process_may_run_only_on_the_chosen_core() {
         let cores = Cores::choose().unwrap();
         let mut command = std::process::Command::new("cat");
         command.arg("/proc/self/status");

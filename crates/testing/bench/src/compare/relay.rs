@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn distance_rate_and_pause_each_delay_an_echo() {
+    fn the_relay_delays_traffic_by_its_latency_bandwidth_limit_and_pause() {
         let delay = Duration::from_millis(100);
         assert!(echo(Link { round_trip: delay, ..Link::default() }, Duration::ZERO) >= delay);
         assert!(echo(Link { bytes_per_second: 80, ..Link::default() }, Duration::ZERO) >= delay);

@@ -210,7 +210,7 @@ mod tests {
     const KEYS: u64 = 200;
 
     #[test]
-    fn an_event_needs_its_revision_and_both_values() {
+    fn an_event_with_a_wrong_revision_value_or_previous_value_is_rejected() {
         let pair = |number: u64, bytes| {
             let mut value = number.to_le_bytes().to_vec();
             value.resize(bytes, 0);

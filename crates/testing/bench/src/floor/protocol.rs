@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_takes_the_fewest_messages() {
+    fn gets_and_updates_use_the_minimum_number_of_peer_messages() {
         use Kind::{Event, Get, Got, Update, Updated};
         let (now, later) = (Duration::ZERO, COMMIT_DELAY);
         assert_eq!(run(0, Get, later), (2, 0, vec![(0, Got)]));

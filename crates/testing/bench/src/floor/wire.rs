@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_read_when_it_is_complete() {
+    fn a_message_is_decoded_only_after_its_last_byte_arrives() {
         for kind in KINDS {
             let (message, mut bytes) = (Message { kind, number: 7, commit: 9 }, Vec::new());
             message.write(&mut bytes);

@@ -153,7 +153,7 @@ mod tests {
     use crate::sample::Metric;
 
     #[test]
-    fn due_times_do_not_move_when_the_sender_is_late() {
+    fn scheduled_send_times_do_not_shift_when_the_sender_is_late() {
         let second = Duration::from_secs(1);
         let began = Instant::now() - 3 * second;
         let mut times = pace(began..began + 2 * second, second);
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_warm_up_adds_only_failures_and_a_late_response_only_its_latency() {
+    async fn warm_up_failures_and_late_latencies_are_recorded_without_adding_throughput() {
         let engine = Engine::start(&Job {
             load: Load::new(Kind::Put, 1, 1),
             endpoints: Vec::new(),

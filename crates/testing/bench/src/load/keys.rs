@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn senders_share_the_unused_keys_and_have_their_own_random_ones() {
+    fn senders_share_one_sequential_key_counter_but_draw_different_random_keys() {
         let mut pickers: Vec<_> = Picker::for_senders(2500).take(2).collect();
         let blocks = [0, 1, 0, 1].map(|sender| pickers[sender].unused(1000));
         assert_eq!(blocks, [Some(0), Some(1000), Some(1500), None]);

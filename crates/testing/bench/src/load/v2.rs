@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_index_of_an_event_is_found() {
+    fn the_modified_index_is_extracted_from_a_v2_event() {
         let body = br#"{"action":"set","node":{"key":"/a","modifiedIndex":12,"createdIndex":12},
             "prevNode":{"key":"/a","modifiedIndex":7,"createdIndex":7}}"#;
         assert_eq!(modified(body), Ok(12));

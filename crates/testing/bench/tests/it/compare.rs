@@ -43,7 +43,7 @@ fn processes_in(directory: &Path) -> usize {
 }
 
 #[test]
-fn a_load_is_measured_and_written() {
+fn the_put_benchmark_reports_cpu_throughput_latency_and_written_bytes() {
     let value = measure("--only put --window 1");
     for metric in ["ServerCpuUs", "RequestsPerSecond", "P99Ms", "WrittenBytes"] {
         assert!(value("put", 0, metric) > 0.0, "{metric}");
@@ -51,7 +51,7 @@ fn a_load_is_measured_and_written() {
 }
 
 #[test]
-fn updates_over_tls_are_measured_beside_their_floor() {
+fn the_update_benchmark_measures_both_etch_and_the_minimal_reference_server() {
     let value = measure("--only updates-30 --floor --keys 5 --steady 0.3");
     for metric in ["ServerCpuUs", "WakeUps", "P50Ms"] {
         assert!((0..2).all(|server| value("updates-30", server, metric) > 0.0), "{metric}");
@@ -67,7 +67,7 @@ fn events_and_stale_reads_are_measured_on_followers() {
 }
 
 #[test]
-fn the_rows_of_service_discovery_are_measured() {
+fn the_discovery_benchmarks_report_dns_and_template_latencies() {
     let value = measure("--only discovery --keys 5 --window 0.05");
     for row in ["dns", "dns-delay", "template-delay"] {
         assert!(value(row, 0, "P99Ms") > 0.0, "{row}");
@@ -75,7 +75,7 @@ fn the_rows_of_service_discovery_are_measured() {
 }
 
 #[test]
-fn the_costs_of_authors_and_the_archive_are_measured() {
+fn the_author_archive_and_replay_benchmarks_report_their_costs() {
     let value = measure("--only authors-300,archive-300,replay --keys 20 --steady 0.1");
     assert!(value("authors-300", 0, "SizeWithOverWithout") > 0.0);
     assert!(value("archive-300", 0, "CpuWithOverWithout") > 0.0);

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_of_the_program_end_at_the_command() {
+    fn global_flags_are_parsed_only_before_the_command_name() {
         let parsed = leading(FLAGS, &args("--ttl 1 -r set -r --ttl 2")).unwrap();
         assert_eq!((parsed.flags.number("ttl"), parsed.arguments), (1, args("set -r --ttl 2")));
     }

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn one_dash_is_enough_for_a_command_with_go_flags() {
+    fn go_style_commands_accept_long_flags_with_one_dash() {
         static GO: Command = COMMAND.with_go_flags();
         let call = parse(GLOBALS, &[&GO], &args("-limit 3 k -all=false -hex -w=json")).unwrap();
         assert_eq!((call.flags.number("limit"), call.flags.is("all")), (3, false));
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_given_has_its_default() {
+    fn omitted_flags_have_their_default_values() {
         let call = arguments("k", "k");
         assert_eq!(call.globals.string("write-out"), "simple");
         assert_eq!(call.globals.time("command-timeout"), Some(Duration::from_secs(5)));

@@ -115,7 +115,7 @@ fn ports_and_variables_determine_the_registered_services() {
 }
 
 #[test]
-fn the_most_specific_variable_counts() {
+fn the_most_specific_service_variable_takes_precedence() {
     check(&[
         ("-p 1:80 --image reg:5000/team/cart:1.2", "", &["^cart "]),
         ("-p 1:80 --image cart@sha256:ab", "", &["^cart "]),
@@ -140,7 +140,7 @@ fn the_most_specific_variable_counts() {
 }
 
 #[test]
-fn an_address_comes_with_its_own_port() {
+fn host_addresses_get_the_published_port_and_container_addresses_the_internal_port() {
     check(&[
         ("-p 8080:80", "", &["192.0.2.1:8080"]),
         ("-p 10.0.0.5:8080:80", "", &["10.0.0.5:8080"]),
@@ -165,7 +165,7 @@ fn an_address_comes_with_its_own_port() {
 }
 
 #[test]
-fn an_address_that_others_cannot_reach_needs_the_flag_ip() {
+fn an_unreachable_address_is_refused_unless_set_with_the_ip_flag() {
     check(&[
         ("-p 8080:80", "homeless", &["^port 80/tcp: cannot find a reachable address"]),
         ("-p 127.0.0.1:8080:80", "", &["^port 80/tcp: it is published at 127.0.0.1"]),

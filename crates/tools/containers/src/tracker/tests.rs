@@ -114,7 +114,7 @@ fn inspection(id: &Id, condition: Condition, run: usize) -> Inspection {
 }
 
 #[test]
-fn only_a_stopping_signal_takes_a_container_out_and_not_for_ever() {
+fn only_stop_signals_deregister_a_running_container_and_only_for_two_minutes() {
     for (signal, expected) in [(15, 0), (9, 0), (2, 0), (28, 0), (1, 1), (3, 1), (10, 1)] {
         let mut bench = Bench::new(Deregister::Always, 1);
         bench.event(0, Condition::Ready, Change::Signalled(signal));
@@ -127,7 +127,7 @@ fn only_a_stopping_signal_takes_a_container_out_and_not_for_ever() {
 }
 
 #[test]
-fn a_container_that_is_restarted_is_back_at_once() {
+fn a_restarted_container_is_registered_again_immediately() {
     let mut bench = Bench::new(Deregister::Always, 1);
     bench.event(0, Condition::Ready, Change::Signalled(15));
     bench.event(0, Condition::Exited(0), Change::Exited(0));
@@ -151,7 +151,7 @@ fn a_stale_inspection_does_not_register_an_exited_container() {
 }
 
 #[test]
-fn a_failed_container_is_left_to_its_ttl() {
+fn deregister_on_success_lets_entries_of_failed_containers_expire_by_ttl() {
     for (deregister, code, expected) in [
         (Deregister::OnSuccess, 1, 1),
         (Deregister::OnSuccess, 0, 0),
@@ -168,7 +168,7 @@ fn a_failed_container_is_left_to_its_ttl() {
 }
 
 #[test]
-fn a_result_that_podman_stores_after_its_event_is_seen() {
+fn a_health_status_that_podman_stores_after_its_event_is_still_detected() {
     let mut bench = Bench::new(Deregister::Always, 1);
     bench.event(0, Condition::Ready, Change::Checked);
     bench.containers.insert(id(0), SICK);
@@ -176,7 +176,7 @@ fn a_result_that_podman_stores_after_its_event_is_seen() {
 }
 
 #[test]
-fn entries_outlast_a_short_outage_of_the_engine_only() {
+fn containers_stay_registered_for_one_minute_of_a_container_engine_outage() {
     let mut bench = Bench::new(Deregister::Always, 3);
     bench.step(Input::Lost);
     bench.containers.insert(id(0), SICK);
@@ -194,7 +194,7 @@ fn entries_outlast_a_short_outage_of_the_engine_only() {
 }
 
 #[test]
-fn a_failed_inspection_changes_nothing_and_is_repeated() {
+fn a_failed_inspection_keeps_the_registration_and_is_retried() {
     let mut bench = Bench::new(Deregister::Always, 2);
     bench.is_failing = true;
     bench.event(0, SICK, Change::Other);
@@ -208,7 +208,7 @@ fn a_failed_inspection_changes_nothing_and_is_repeated() {
 }
 
 #[test]
-fn a_note_is_logged_once() {
+fn a_resync_does_not_repeat_the_log_messages_for_a_container() {
     let mut bench = Bench::new(Deregister::Always, 1);
     bench.step(Input::Resync);
     bench.list();
@@ -219,7 +219,7 @@ fn a_note_is_logged_once() {
 /// For any order of events, listings and responses, ready containers end up registered and removed
 /// ones are forgotten.
 #[test]
-fn flapping_containers_end_up_right() {
+fn after_random_state_changes_exactly_the_ready_containers_are_registered() {
     let runs = (0..100).map(|seed| (seed, 4, 150)).chain([(0, 10_000, 15_000)]);
     for (seed, count, steps) in runs {
         let mut random = SmallRng::seed_from_u64(seed);

@@ -30,7 +30,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_exit_code_decides_whatever_the_command_prints_or_leaves() {
+    async fn a_check_depends_on_the_exit_code_not_output_or_background_processes() {
         let flood = format!("exit status: 1: ...y{}", " y".repeat(140));
         for (line, expected) in [
             ("test $SERVICE_ADDRESS:$SERVICE_PORT = h:8", Ok(())),

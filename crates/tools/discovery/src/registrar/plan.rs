@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_new_entry_takes_a_key_from_another_holder() {
+    fn only_a_new_registration_overwrites_a_key_owned_by_another_process() {
         let mut plan = Plan::default();
         let mut keys = wanted(&[("new", "v"), ("old", "v"), ("abandoned", "v")]);
         keys.get_mut("abandoned").unwrap().ends_at = Some(tokio::time::Instant::now());
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn only_differences_are_looked_at_and_removals_first() {
+    fn batches_contain_only_changed_keys_with_removals_first() {
         let mut plan = Plan::default();
         let drain = |plan: &mut Plan| {
             let batch = plan.batch(9);

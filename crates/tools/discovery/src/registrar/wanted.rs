@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_has_the_value_of_its_last_living_owner() {
+    fn a_shared_key_gets_the_value_of_its_newest_active_owner() {
         let (mut wanted, now, ttl) = (Wanted::default(), Instant::now(), Duration::from_secs(9));
         let first = vec![entry("k", "1", Store::Both), entry("old", "1", Store::V2)];
         assert_eq!(wanted.set("z", first.clone()), Ok(true));
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_changes_nothing() {
+    fn entries_beyond_the_size_or_count_limit_are_refused_without_changes() {
         let mut wanted = Wanted::default();
         let large = entry("k", &"v".repeat(ENTRY_MAX_BYTES), Store::V3);
         assert_eq!(wanted.set("a", vec![large]), Err(LimitError::Entry(ENTRY_MAX_BYTES + 1)));

@@ -4,7 +4,7 @@ use super::check;
 use crate::Dialect::{Confd, Consul};
 
 #[test]
-fn confd_reads_keys() {
+fn confd_key_functions_return_stored_keys_and_values() {
     check(
         Confd,
         r#"
@@ -24,7 +24,7 @@ fn confd_reads_keys() {
 }
 
 #[test]
-fn confd_computes() {
+fn confd_helper_functions_return_the_expected_results() {
     check(
         Confd,
         r#"
@@ -59,7 +59,7 @@ fn confd_computes() {
 }
 
 #[test]
-fn templates_read_the_machine() {
+fn templates_can_read_environment_variables_files_and_host_addresses() {
     let (directory, host) = (env!("CARGO_MANIFEST_DIR"), nix::unistd::gethostname().unwrap());
     let table = r#"
         {{getenv "CARGO_PKG_NAME" "x"}} {{getenv "NO_SUCH" "x"}} [{{getenv "a=\x00"}}] → gotemplate x []
@@ -80,7 +80,7 @@ fn templates_read_the_machine() {
 }
 
 #[test]
-fn both_dialects_have_services() {
+fn the_service_function_lists_instances_in_confd_and_consul_templates() {
     let table = r#"
         {{range service "web"}}{{.Name}} {{.ID}} {{.Address}}:{{.Port}} {{.Tags}} {{.Weight}} {{.Priority}};{{end}} → web a 10.0.0.1:80 [eu] 100 10;web b 10.0.0.2:81 [eu v1.2] 5 1;
         {{range service "v1.2.web"}}{{.ID}}{{end}} {{len (service "eu.web")}} {{service "us.web"}} → b 2 []
@@ -101,7 +101,7 @@ fn both_dialects_have_services() {
 }
 
 #[test]
-fn consul_template_reads_keys() {
+fn consul_template_key_functions_return_stored_keys_and_values() {
     check(
         Consul,
         r#"
@@ -121,7 +121,7 @@ fn consul_template_reads_keys() {
 }
 
 #[test]
-fn consul_template_computes() {
+fn consul_template_helper_functions_return_the_expected_results() {
     check(
         Consul,
         r#"

@@ -40,7 +40,7 @@ fn large_values_are_refused() {
 }
 
 #[test]
-fn memory_that_was_freed_does_not_count() {
+fn freed_values_do_not_count_towards_the_memory_limit() {
     check(
         Confd,
         r#"{{$s := printf "%0999999d" 1}}{{range 300}}{{$s = print $s}}{{end}}{{len $s}} → 999999"#,
@@ -48,7 +48,7 @@ fn memory_that_was_freed_does_not_count() {
 }
 
 #[test]
-fn endless_work_is_stopped() {
+fn long_loops_and_recursion_stop_at_the_step_or_time_limit() {
     let twice = r#"{{define "a"}}{{if lt . 40}}{{template "a" add . 1}}{{template "a" add . 1}}{{end}}{{end}}"#;
     for text in
         ["{{range 9000000000000000000}}{{end}}", &format!("{twice}{{{{template \"a\" 0}}}}")]
@@ -70,7 +70,7 @@ fn nested(before: &str, inner: &str, after: &str, depth: usize) -> String {
 
 /// A part of the 2 MB is left for the caller.
 #[test]
-fn nothing_overflows_the_stack() {
+fn deeply_nested_templates_do_not_overflow_the_stack() {
     let value = nested("[", "", "]", VALUE_DEPTH_MAX);
     let pattern = nested("(", "", ")*", 20);
     let leaves =
@@ -116,7 +116,7 @@ fn nothing_overflows_the_stack() {
 
 /// To scan all keys for each of the 5,000 lookups would take minutes.
 #[test]
-fn a_lookup_reads_only_the_keys_with_its_beginning() {
+fn thousands_of_prefix_lookups_finish_within_the_time_limit() {
     let key = |index| format!("/services/s{}/{index}", index / 2);
     let keys = (0..10_000).map(|index| (key(index).into(), "x".into())).collect();
     let text = br#"{{range ls "/services"}}{{range gets (printf "/services/%s/*" .)}}{{.Value}}{{end}}{{end}}"#;

@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_that_is_first_seen_after_an_outage_is_suspect_too() {
+    fn short_leases_first_seen_after_an_outage_get_a_grace_period() {
         let (mut leases, now) = (Leases::new(Duration::from_secs(20)), Duration::from_secs(7));
         leases.contact(Duration::from_secs(1));
         leases.contact(now);
@@ -188,7 +188,7 @@ mod tests {
     /// Each character is a second: `.` with a response, `x` without, `r` with a lease of 9 s that
     /// is seen renewed, and `g` with one that is seen gone.
     #[test]
-    fn only_an_expiry_soon_after_an_outage_is_held() {
+    fn only_leases_that_expire_soon_after_an_outage_get_a_grace_period() {
         for (seconds, expected) in [
             ("r............", None),
             ("r.....x......", None),

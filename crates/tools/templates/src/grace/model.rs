@@ -189,7 +189,7 @@ impl Model {
 
 proptest! {
     #[test]
-    fn only_keys_that_an_outage_may_have_expired_are_held_and_for_one_period(
+    fn only_keys_possibly_expired_by_an_outage_stay_for_one_grace_period(
         steps in prop::collection::vec(step(), 0..300),
     ) {
         let mut model = Model::new();

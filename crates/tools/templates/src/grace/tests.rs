@@ -55,7 +55,7 @@ fn is_kept(steps: &[Step]) -> bool {
 }
 
 #[test]
-fn the_last_lease_before_the_read_decides() {
+fn the_last_lease_of_a_deleted_key_decides_its_grace_period() {
     for (steps, expected) in [
         (&[Present(5, SHORT), Absent(9)][..], true),
         (&[Present(5, SHORT), Put(7, LONG), Absent(9)], false),

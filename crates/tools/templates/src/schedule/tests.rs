@@ -113,7 +113,7 @@ fn reload(line: &str) -> Option<Reload> {
 }
 
 #[test]
-fn a_single_run_keeps_the_order_and_repeats_nothing() {
+fn onetime_mode_renders_and_reloads_in_order_without_retries() {
     let mut world = World::new(ONCE, "5s", &["b", "a", "b", "c"]);
     (world.jobs[3].1, world.reload.1) = (Outcome::Failed, false);
     assert_eq!(world.until(60_000), "0:0 10:1 20:2 30:3 40:b 50:a");
@@ -121,7 +121,7 @@ fn a_single_run_keeps_the_order_and_repeats_nothing() {
 }
 
 #[test]
-fn one_reload_serves_many_files() {
+fn files_with_the_same_reload_command_share_one_reload() {
     let mut world = World::settled(WATCH, "", &["r", "r", "", "r"]);
     world.jobs[1].0 = 3000;
     world.change(&[0, 1, 2]);
@@ -134,7 +134,7 @@ fn one_reload_serves_many_files() {
 }
 
 #[test]
-fn steady_changes_are_written_after_the_longer_wait() {
+fn continuous_changes_are_rendered_after_the_maximum_wait() {
     let mut world = World::settled(WATCH, "1s:3s", &[""]);
     for step in 1..=20 {
         world.change(&[0]);
@@ -145,7 +145,7 @@ fn steady_changes_are_written_after_the_longer_wait() {
 }
 
 #[test]
-fn a_flood_of_changes_is_merged() {
+fn rapid_changes_are_coalesced_into_few_renders_and_reloads() {
     let mut world = World::settled(WATCH, "", &["r"]);
     world.reload.0 = 200;
     for step in 1..=1000 {
@@ -159,7 +159,7 @@ fn a_flood_of_changes_is_merged() {
 }
 
 #[test]
-fn a_single_change_during_a_job_is_rendered_right_after_it() {
+fn a_change_during_a_render_triggers_another_render_immediately_afterwards() {
     let mut world = World::settled(WATCH, "", &[""]);
     world.change(&[0]);
     assert_eq!(world.until(1005), "1002:0");
@@ -168,7 +168,7 @@ fn a_single_change_during_a_job_is_rendered_right_after_it() {
 }
 
 #[test]
-fn what_hangs_holds_no_file_back_and_a_reload_only_for_a_while() {
+fn a_hung_render_delays_other_files_and_reloads_only_briefly() {
     let mut world = World::new(Rules { width: 1, ..WATCH }, "", &["r", "r", "s"]);
     (world.jobs[0].0, world.reload.0) = (30_000, 20_000);
     assert_eq!(world.until(7000), "0:0 1000:1 1010:2 1020:s 6010:r");
@@ -177,7 +177,7 @@ fn what_hangs_holds_no_file_back_and_a_reload_only_for_a_while() {
 }
 
 #[test]
-fn failures_are_repeated_with_growing_pauses() {
+fn failed_renders_and_reloads_are_retried_with_exponential_backoff() {
     let mut world = World::new(WATCH, "", &["r", ""]);
     (world.jobs[1].1, world.reload.1) = (Outcome::Failed, false);
     world.until(100_000);
@@ -192,7 +192,7 @@ fn failures_are_repeated_with_growing_pauses() {
 }
 
 #[test]
-fn a_failing_reload_ends_with_its_resource_or_passes_to_the_corrected_one() {
+fn a_failed_reload_command_is_not_retried_once_removed_or_replaced() {
     let mut world = World::new(WATCH, "", &["bad", "bad"]);
     world.reload.1 = false;
     world.until(100);
@@ -203,7 +203,7 @@ fn a_failing_reload_ends_with_its_resource_or_passes_to_the_corrected_one() {
 }
 
 #[test]
-fn the_child_starts_when_all_files_exist_and_hears_of_a_change_once() {
+fn the_child_starts_after_all_files_exist_and_reloads_once_per_change() {
     let mut world = World::new(Rules { has_child: true, ..WATCH }, "", &["r", ""]);
     world.jobs[1].1 = Outcome::Failed;
     assert_eq!(world.until(100), "0:0 0:1 10:r");
@@ -214,7 +214,7 @@ fn the_child_starts_when_all_files_exist_and_hears_of_a_change_once() {
 }
 
 #[test]
-fn after_any_history_each_change_is_rendered_and_reloaded() {
+fn every_change_in_a_random_sequence_is_rendered_and_reloaded() {
     let lines = ["a", "a", "b", "a"];
     for seed in 0..200 {
         let random = &mut SmallRng::seed_from_u64(seed);

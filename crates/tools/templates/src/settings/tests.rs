@@ -11,7 +11,7 @@ fn read(line: &str, file: &str, variables: &[(&str, &str)]) -> Result<Settings, 
 }
 
 #[test]
-fn flags_beat_variables_and_those_the_file() {
+fn flags_override_environment_variables_which_override_the_config_file() {
     let file = "client_cert='f'\nclient_key='f'\nclient_cakeys='f'\nnodes=['f']\nnoop=true\nkeepstagefile=true";
     let variables =
         [("CONFD_CLIENT_CERT", "v"), ("CONFD_CLIENT_KEY", "v"), ("ETCDCTL_PEERS", "a,b")];
@@ -23,7 +23,7 @@ fn flags_beat_variables_and_those_the_file() {
 }
 
 #[test]
-fn flags_and_file_select_watch_interval_or_once() {
+fn flags_and_config_file_select_watch_interval_or_onetime_mode() {
     let every = |seconds| Mode::Every(Duration::from_secs(seconds));
     for (line, file, expected) in [
         ("", "", every(600)),
@@ -40,7 +40,7 @@ fn flags_and_file_select_watch_interval_or_once() {
 }
 
 #[test]
-fn users_and_srv_records() {
+fn flags_enable_basic_auth_and_determine_the_srv_record_name() {
     let connection =
         |line| read(line, "username='u'\npassword='p'\nlog-level='error'", &[]).unwrap().connection;
     assert!(connection("").user.is_none());
@@ -59,7 +59,7 @@ fn users_and_srv_records() {
 }
 
 #[test]
-fn errors_name_their_source() {
+fn errors_name_the_flag_or_the_position_in_the_config_file() {
     for (line, file, expected) in [
         ("-backend consul", "", "-backend: Invalid backend \"consul\""),
         ("vault", "", "-backend: Invalid backend \"vault\""),

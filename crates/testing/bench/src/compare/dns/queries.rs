@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_whole_right_answer_is_accepted() {
+    fn truncated_or_incorrect_dns_answers_are_rejected() {
         let web = query("web.lan");
         let right = answer(&web, [0x85, 0], 80, &[2, 1]);
         assert!(web.accepts(&right));

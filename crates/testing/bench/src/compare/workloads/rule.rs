@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overload_excuses_waits_but_not_wrong_results() {
+    fn an_overloaded_server_may_be_slow_but_may_not_return_wrong_results() {
         let (within, beyond) = (outcome(256, 500, None), outcome(257, 500, None));
         for (pause_ms, etch, go, passes) in [
             (0, outcome(256, 1000, None), None, true),

@@ -3,7 +3,7 @@ use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, ResponseHeade
 use super::*;
 
 #[test]
-fn patched_requests_equal_encoded_ones() {
+fn requests_filled_from_a_template_equal_normally_encoded_requests() {
     let key = |index: u64| Bytes::from(format!("k064/{index:059}"));
     let value = keys::value(256);
     let put = |index, value| PutRequest { key: key(index), value, ..PutRequest::default() };
@@ -16,7 +16,7 @@ fn patched_requests_equal_encoded_ones() {
 }
 
 #[test]
-fn fields_of_replies_are_found() {
+fn protobuf_fields_are_extracted_from_an_encoded_response() {
     let reply = RangeResponse {
         header: Some(ResponseHeader { revision: 77, ..ResponseHeader::default() }),
         count: 1_000_000,
