@@ -16,9 +16,9 @@ use tokio_rustls::client::TlsStream;
 use crate::error::TlsError;
 use crate::files;
 use crate::pem::Pem;
+use crate::reload::Watched;
 use crate::suites::{self, Version};
 use crate::verify::{ServerVerifier, Signatures, no_name};
-use crate::watched::Watched;
 use crate::x509::Outline;
 
 /// Stands for the path of [`Pem`] data in errors.

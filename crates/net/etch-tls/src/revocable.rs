@@ -14,9 +14,9 @@ use tokio_rustls::client::TlsStream as ClientStream;
 use tokio_rustls::server::TlsStream as ServerStream;
 
 use crate::error::TlsError;
+use crate::reload::Watched;
 use crate::server::watch_revoked;
 use crate::verify::Revoked;
-use crate::watched::Watched;
 use crate::x509::Certificate;
 
 /// How often open connections are checked against the CRL file.

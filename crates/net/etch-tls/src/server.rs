@@ -20,10 +20,10 @@ use tokio_rustls::server::TlsStream;
 
 use crate::error::TlsError;
 use crate::files;
+use crate::reload::Watched;
 use crate::revocable::{Revocable, Revocations};
 use crate::suites::{self, Version};
 use crate::verify::{ClientVerifier, Revoked, Signatures, revoked};
-use crate::watched::Watched;
 use crate::x509::{Certificate, is_host};
 
 /// TLS settings of a server.

@@ -18,7 +18,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 
 use crate::error::TlsError;
 use crate::files;
-use crate::watched::Watched;
+use crate::reload::Watched;
 use crate::x509::{
     Authorities, Certificate, Presented, Purpose, VerifyError, check_host, revoked_serials,
 };
