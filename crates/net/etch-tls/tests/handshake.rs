@@ -116,7 +116,7 @@ async fn server_certificates_are_checked_for_ca_name_and_time() {
 }
 
 #[tokio::test]
-async fn a_client_needs_a_certificate_of_the_named_authority() {
+async fn a_client_without_a_valid_certificate_from_the_trusted_ca_is_refused() {
     let directory = TempDir::new("client");
     let (ours, other) =
         (Authority::new(directory.path(), "ours"), Authority::new(directory.path(), "other"));
@@ -145,7 +145,7 @@ async fn a_client_needs_a_certificate_of_the_named_authority() {
 }
 
 #[tokio::test]
-async fn names_are_those_of_the_verified_chain_whatever_else_is_shown() {
+async fn client_common_names_come_only_from_the_verified_chain() {
     let directory = TempDir::new("names");
     let root = Authority::new(directory.path(), "root");
     let middle = root.intermediate("middle");
@@ -189,7 +189,7 @@ fn below_root(directory: &TempDir, change: fn(&mut CertificateParams)) -> (PathB
 }
 
 #[tokio::test]
-async fn the_limits_of_a_trusted_ca_hold_in_both_directions() {
+async fn root_ca_expiry_and_constraints_apply_to_client_and_server_certificates() {
     type Change = fn(&mut CertificateParams);
     let directory = TempDir::new("limits");
     let ours = Authority::new(directory.path(), "ours");
@@ -219,7 +219,7 @@ async fn the_limits_of_a_trusted_ca_hold_in_both_directions() {
 }
 
 #[tokio::test]
-async fn the_work_for_name_constraints_is_bounded() {
+async fn a_ca_with_too_many_name_constraints_is_refused() {
     let directory = TempDir::new("work");
     let (ca, leaf) = below_root(&directory, |it| {
         let tree = rcgen::GeneralSubtree::DnsName("a".to_owned());
@@ -232,7 +232,7 @@ async fn the_work_for_name_constraints_is_bounded() {
 }
 
 #[tokio::test]
-async fn a_wildcard_covers_one_label_of_servers_and_allowed_hosts() {
+async fn a_wildcard_certificate_matches_exactly_one_dns_label() {
     let directory = TempDir::new("wildcard");
     let ours = Authority::new(directory.path(), "ours");
     let member = ours.issue("member", &["*.etcd"], |params| {
@@ -252,7 +252,7 @@ async fn a_wildcard_covers_one_label_of_servers_and_allowed_hosts() {
 }
 
 #[tokio::test]
-async fn a_certificate_is_worthless_without_its_key() {
+async fn the_handshake_fails_if_the_server_signs_with_the_wrong_key() {
     let directory = TempDir::new("stolen");
     let ours = Authority::new(directory.path(), "ours");
     let provider = rustls::crypto::aws_lc_rs::default_provider();
@@ -301,7 +301,7 @@ async fn self_signed_certificates_work_in_the_ca_file() {
 }
 
 #[tokio::test]
-async fn a_trusted_certificate_cannot_sign_others() {
+async fn a_certificate_signed_by_a_trusted_leaf_certificate_is_refused() {
     let directory = TempDir::new("pinned");
     let ours = Authority::new(directory.path(), "ours");
     let alice = ours.client("alice");
@@ -335,7 +335,7 @@ async fn a_trusted_certificate_cannot_sign_others() {
 
 /// Tests client certificates of version 1, which `openssl x509 -req` creates by default.
 #[tokio::test]
-async fn client_certificates_of_version_1_are_taken() {
+async fn x509_v1_client_certificates_are_accepted() {
     let directory = TempDir::new("version1");
     let file = |name: &str| Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/version1").join(name);
     let ours = Authority::new(directory.path(), "ours");
@@ -356,7 +356,7 @@ async fn client_certificates_of_version_1_are_taken() {
 }
 
 #[tokio::test]
-async fn revoked_certificates_and_other_hosts_are_refused() {
+async fn client_certificates_that_are_revoked_or_for_disallowed_hosts_are_refused() {
     let directory = TempDir::new("revoked");
     let ours = Authority::new(directory.path(), "ours");
     let numbered = |name: &str, number: u8, hosts: &[&str]| {
@@ -411,7 +411,7 @@ async fn revoked_certificates_and_other_hosts_are_refused() {
 }
 
 #[tokio::test]
-async fn a_ca_bundle_is_renewed_unless_it_is_half_written() {
+async fn a_changed_ca_bundle_is_reloaded_unless_half_written() {
     let directory = TempDir::new("bundle");
     let [old, new] = ["old", "new"].map(|name| Authority::new(directory.path(), name));
     let (file, both) = (directory.join("bundle.pem"), format!("{}{}", old.pem, new.pem));
@@ -433,7 +433,7 @@ async fn a_ca_bundle_is_renewed_unless_it_is_half_written() {
 }
 
 #[tokio::test]
-async fn a_renewed_certificate_is_shown_at_once() {
+async fn a_renewed_certificate_is_served_once_its_key_is_also_replaced() {
     let directory = TempDir::new("renewed");
     let (old, new) =
         (Authority::new(directory.path(), "old"), Authority::new(directory.path(), "new"));
@@ -468,7 +468,7 @@ async fn plain_text_is_reported_as_not_tls() {
 }
 
 #[test]
-fn files_that_cannot_be_used_are_named_as_go_does() {
+fn unusable_certificate_and_key_files_give_the_same_errors_as_go() {
     let directory = TempDir::new("files");
     let ours = Authority::new(directory.path(), "ours");
     let (good, other) = (ours.server("good", &[HOST]), ours.server("other", &[HOST]));
@@ -499,7 +499,7 @@ fn files_that_cannot_be_used_are_named_as_go_does() {
 }
 
 #[test]
-fn suites_and_versions_go_by_gos_names() {
+fn invalid_cipher_suite_and_tls_version_settings_are_refused() {
     use tls::suites::Version;
     let check = |suites: &[&str], min, max| {
         let mut settings = ServerSettings::new(PathBuf::new(), PathBuf::new());

@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kernels_timer_is_never_late_and_never_far_too_early() {
+    fn the_kernel_timer_is_rearmed_if_late_or_much_too_early() {
         let now = Instant::now();
         let at = |ms| now + Duration::from_millis(ms);
         for (armed, wanted, stays) in [(197, 200, true), (100, 200, false), (201, 200, false)] {

@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn literal_addresses() {
+    fn only_valid_ip_literals_convert_to_socket_addresses_without_a_lookup() {
         for (text, literal) in [
             ("10.0.0.1:080", Some("10.0.0.1:80")),
             (":https", Some("0.0.0.0:443")),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_name_no_zone_and_no_root() {
+    fn the_tls_server_name_omits_the_ipv6_zone_and_trailing_dot() {
         assert_eq!(Address::new("fe80::1%eth0", 1).server_name(), "fe80::1");
         assert_eq!(Address::new("a.example.", 1).server_name(), "a.example");
     }

@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silent_and_closed_addresses_are_passed_over() {
+    async fn dialing_skips_addresses_that_hang_or_refuse_the_connection() {
         let [(full, silent), (_closed, refusing), (open, good)] = [(); 3].map(|()| bound());
         // Linux ignores connection attempts while a listener's backlog is full.
         full.listen(0).unwrap();

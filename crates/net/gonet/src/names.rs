@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_are_listed_by_any_of_their_names() {
+    fn a_hosts_file_entry_matches_by_name_or_alias() {
         let hosts = "10.0.0.1 a A.example # b\n#10.0.0.2 a\nfd00::1\ta.example\nnone a\n";
         let found = |name| listed(hosts, name).iter().map(|it| it.ip().to_string()).collect();
         let found: [Vec<String>; 3] = ["a", "a.example", "b"].map(found);
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_shared_lookup_gives_each_caller_its_port() {
+    async fn concurrent_lookups_of_one_host_each_keep_their_own_port() {
         let (one, two) = (Address::new("localhost", 1), Address::new("localhost", 2));
         let (one, two) = tokio::join!(one.resolve(), two.resolve());
         assert_eq!([one, two].map(|found| found.unwrap()[0].port()), [1, 2]);

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_search_list_completes_names() {
+    fn dns_names_are_expanded_by_the_resolv_conf_search_list() {
         for (settings, name, expected) in [
             (
                 "search x y.z\noptions ndots:5",

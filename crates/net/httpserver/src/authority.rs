@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_host_with_a_port_has_a_name() {
+    fn the_host_name_is_extracted_only_from_a_valid_authority() {
         for (authority, expected) in [
             ("a", Some("a")),
             ("A-1.b_c.:2379", Some("A-1.b_c.")),
@@ -65,7 +65,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn h2_accepts_what_is_left_unchanged(text in r"\[?[01af:.%~_-]{0,16}\]?(:[0-9]{0,6})?") {
+        fn every_authority_that_h2_would_reject_is_marked_for_replacement(text in r"\[?[01af:.%~_-]{0,16}\]?(:[0-9]{0,6})?") {
             let is_accepted = http::uri::Authority::try_from(text.as_str()).is_ok();
             prop_assert!(is_accepted || needs_filler(text.as_bytes()));
         }

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn recent_targets_are_restored_and_dropped_ones_are_malformed() {
+    fn a_placeholder_maps_back_to_its_request_target_until_evicted() {
         let request_hook = RequestHook::default();
         // Starts just below the highest number, so that the numbers of the placeholders wrap around
         // to 0.

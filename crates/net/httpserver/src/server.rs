@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reads_only_enough_to_detect_the_version() {
+    async fn http_version_detection_reads_at_most_the_http2_preface_length() {
         assert_eq!(first_of(b"GET / HTTP/1.1\r\n\r\n").await.unwrap().len(), 18);
         assert_eq!(first_of(b"GET / HTTP/1.1\r\nHost: abc").await.unwrap().len(), PREFACE.len());
         assert_eq!(first_of(b"G").await.unwrap(), b"G");

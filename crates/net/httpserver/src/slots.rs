@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_without_a_limit_may_be_idle_for_ever() {
+    fn idle_connections_stay_open_when_there_is_no_connection_limit() {
         let slot = ConnectionSlot::unlimited();
         assert!(waits(&slot) && waits(&slot));
     }

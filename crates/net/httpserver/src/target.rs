@@ -79,7 +79,7 @@ mod tests {
 
     /// Whichever byte a target contains, hyper keeps the escaped target unchanged.
     #[test]
-    fn every_visible_byte_is_preserved() {
+    fn an_escaped_target_with_any_printable_byte_parses_as_a_uri() {
         for byte in (0x21..=0xff_u8).filter(|byte| !matches!(byte, b'?' | b'%' | 0x7f)) {
             for raw in [[b"/a", &[byte][..], b"b"].concat(), [b"/a?b=", &[byte][..], b"c"].concat()]
             {

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_orderly_stop_excuses_a_peer_and_not_for_ever() {
+    fn only_a_cleanly_stopped_peer_gets_a_restart_grace_period() {
         let (activity, now) = (Activity::default(), Instant::now());
         for (last, later, expected) in [
             (LastStream::Closed(now), RESTART_GRACE / 2, true),

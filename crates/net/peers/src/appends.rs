@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_needs_two_batches_of_the_last_second() {
+    fn the_append_rate_is_reported_only_after_two_recent_batches() {
         let flow = Flow::default();
         let began = Instant::now();
         let at = |millis| began + Duration::from_millis(millis);
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_ends_the_sample_of_its_term() {
+    fn append_latency_is_sampled_only_on_the_matching_acknowledgement() {
         let follower = Follower::default();
         follower.responded(&ack(1, 5));
         follower.sending((1, 7));
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn latencies_are_summed_up() {
+    fn follower_latency_reports_current_mean_deviation_minimum_and_maximum() {
         let follower = Follower::default();
         assert_eq!(follower.latency(), Latency::default());
         for millis in [2, 4, 9] {

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn errors_are_sorted_by_their_causes() {
+    async fn dial_errors_are_classified_by_cause() {
         // An address with three numbers fails without a DNS query.
         let unknown = gonet::Address { host: "1.2.3".to_owned(), port: 1 };
         let lookup = gonet::Dialer::default().connect(&unknown).await.unwrap_err();

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tolerated_silence_grows_with_the_election_timeout() {
+    fn the_peer_silence_timeout_grows_with_the_election_timeout() {
         let ms = Duration::from_millis;
         for (heartbeat, election, expected) in [
             (10, 100, 20),

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn link_heartbeats_of_every_release() {
+    fn link_heartbeats_from_etcd_3_5_and_3_7_are_recognised() {
         for bytes in [HEARTBEAT_3_5, HEARTBEAT_3_7] {
             let messages = decode_all(&[bytes]).unwrap();
             assert_eq!(messages.len(), 1);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn length_beyond_limit_is_refused_before_the_bytes_come() {
+    fn an_oversized_message_is_refused_by_its_length_prefix_alone() {
         let mut decoder = Decoder::new(100);
         decoder.push(&101_u64.to_be_bytes());
         let error = StreamError::TooLong { announced: 101, limit: 100 };
@@ -207,7 +207,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn round_trip_in_chunks(
+        fn messages_round_trip_at_any_chunk_size(
             messages in prop::collection::vec(any_message(), 0..8),
             chunk in 1_usize..50,
         ) {
@@ -220,7 +220,7 @@ mod tests {
         }
 
         #[test]
-        fn malformed_input_is_an_error_or_waits(
+        fn decoding_random_bytes_never_panics(
             bytes in prop::collection::vec(any::<u8>(), 0..200),
             prefix in 0_u64..64,
         ) {

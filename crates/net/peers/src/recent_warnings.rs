@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_warning_is_repeated_only_after_a_while() {
+    fn a_repeated_warning_is_suppressed_for_ten_seconds() {
         let (recent, start) = (RecentWarnings::default(), Instant::now());
         let admits = |text: &str, seconds| {
             recent.admit_at(text.to_owned(), start + Duration::from_secs(seconds))

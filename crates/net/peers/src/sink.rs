@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn finished_is_durable_and_named_by_index() {
+    fn a_received_snapshot_is_named_by_index_and_survives_a_crash() {
         let sim = SimDisk::new(1);
         let disk = sim.disk();
         let dir = Path::new("/snap");

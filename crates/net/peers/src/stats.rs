@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn transfers_are_counted_while_they_last_and_timed_when_they_are_done() {
+    fn only_completed_snapshot_transfers_are_added_to_the_duration_histogram() {
         let transfers = Transfers::default();
         let (first, second) = (transfers.begin(), transfers.begin());
         assert_eq!(transfers.under_way(), 2);

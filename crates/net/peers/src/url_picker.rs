@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moves_on_once_per_failure() {
+    fn a_failed_url_advances_the_picker_once_even_if_reported_twice() {
         let picker = UrlPicker::new(parse_urls(["http://a:1", "nonsense", "http://b:1"]));
         let first = picker.pick().unwrap();
         picker.unreachable(&first);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_found_where_it_was_before_two_changes() {
+    fn former_peer_urls_are_remembered_across_two_updates() {
         let picker = UrlPicker::new(parse_urls(["http://a:1"]));
         picker.update(parse_urls(["http://b:1"]));
         picker.update(parse_urls(["http://c:1"]));

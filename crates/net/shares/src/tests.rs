@@ -57,7 +57,7 @@ fn served_before(mut wanted: Request, mut flood: Vec<Request>) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_client_may_use_everything_and_lighter_ones_still_pass() {
+async fn other_clients_are_still_admitted_after_one_takes_the_whole_capacity() {
     let shares = shares();
     let take_all = |host| {
         let client = connect(&shares, host);
@@ -69,7 +69,7 @@ async fn one_client_may_use_everything_and_lighter_ones_still_pass() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_flood_waits_behind_another_connection_or_address() {
+async fn a_request_overtakes_the_queued_requests_of_a_flooding_client() {
     for (connections, other_host) in [(1, 1), (1, 2), (WAITERS_MAX - 1, 2)] {
         let shares = shares();
         let heavy: Vec<_> = (0..connections).map(|_| connect(&shares, 1)).collect();
@@ -83,7 +83,7 @@ async fn a_flood_waits_behind_another_connection_or_address() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_queue_rejects_and_names_the_heaviest_client() {
+async fn a_full_queue_rejects_and_reports_the_client_with_most_requests() {
     let shares = shares();
     let (heavy, recording) = (connect(&shares, 1), shares.record());
     heavy.set_user("batch");
@@ -107,7 +107,7 @@ async fn a_full_queue_rejects_and_names_the_heaviest_client() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn free_memory_serves_any_use_and_the_heaviest_client_stops_first() {
+async fn watches_and_events_share_free_memory_but_no_client_gets_all() {
     let shares = measuring(|| Some(4 * CAPACITY - 1));
     let take_all = |resource| {
         let client = connect(&shares, 1);
@@ -121,7 +121,7 @@ async fn free_memory_serves_any_use_and_the_heaviest_client_stops_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shared_bytes_are_free_only_where_memory_is_measured() {
+async fn already_allocated_bytes_are_not_charged_when_resident_memory_is_known() {
     for (resident, expected) in [(Some(0), 100), (Some(MEMORY), 1), (None, 4)] {
         let client = connect(&measuring(move || resident), 1);
         let list = Demand { existing: 2 * CAPACITY - 200, ..(2 * CAPACITY).into() };
@@ -131,7 +131,7 @@ async fn shared_bytes_are_free_only_where_memory_is_measured() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_large_request_waits_for_the_process_to_shrink_but_not_in_vain() {
+async fn a_large_request_waits_for_memory_and_an_oversized_one_fails_early() {
     let resident = Arc::new(AtomicUsize::new(MEMORY));
     let measured = Arc::clone(&resident);
     let client = connect(&measuring(move || Some(measured.load(Ordering::Relaxed))), 1);
@@ -147,7 +147,7 @@ async fn a_large_request_waits_for_the_process_to_shrink_but_not_in_vain() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_holder_of_the_capacity_blocks_no_request_that_fits() {
+async fn a_slow_client_holding_memory_blocks_no_request_that_still_fits() {
     let shares = measuring(|| Some(MEMORY * 2 / 3));
     let slow = connect(&shares, 1);
     let _held = slow.try_acquire(ResponseMemory, CAPACITY).unwrap();
@@ -162,7 +162,7 @@ async fn a_slow_holder_of_the_capacity_blocks_no_request_that_fits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_slow_holders_block_no_request_of_their_own_size() {
+async fn a_new_client_gets_memory_even_after_slow_clients_take_their_maximum() {
     let shares = measuring(|| Some(0));
     let take = || connect(&shares, 1).try_acquire(ResponseMemory, CAPACITY);
     let (_slow, client) = (Vec::from_iter(std::iter::from_fn(take)), connect(&shares, 1));
@@ -186,7 +186,7 @@ async fn a_flood_of_small_responses_does_not_starve_a_large_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_stall_whose_end_helps_another_client_disconnects() {
+async fn a_stalled_client_is_disconnected_only_if_another_needs_its_memory() {
     for (case, held, written, drained, is_other, expected) in [
         ("stalled", CAPACITY, 0, 0, true, true),
         ("waits for itself", CAPACITY, 0, 0, false, false),
@@ -214,7 +214,7 @@ async fn only_a_stall_whose_end_helps_another_client_disconnects() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_reads_loses_only_a_stream_that_it_does_not_read() {
+async fn an_unread_stream_is_evicted_without_closing_its_active_connection() {
     for (unsent, moves, expected) in [(0, false, true), (0, true, false), (9, false, false)] {
         let client = connect(&shares(), 1);
         client.track_unsent(move || Some(unsent));
@@ -236,7 +236,7 @@ async fn a_client_that_reads_loses_only_a_stream_that_it_does_not_read() {
 
 proptest! {
     #[test]
-    fn the_limit_holds_and_everything_is_served_and_returned(
+    fn random_requests_all_complete_within_the_limit_and_leak_no_capacity(
         steps in prop::collection::vec((0..4_u8, 0..4_usize, 0..11_u32), 0..WAITERS_MAX),
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();

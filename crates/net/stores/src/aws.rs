@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_rank_before_the_files() {
+    fn environment_variables_override_the_aws_config_files() {
         for (variables, expected) in [
             ("HOME=/h", r#"Some(("A", "a=", None)) None None"#),
             ("HOME=/h AWS_PROFILE=ops", r#"Some(("B", "b", None)) Some("r") Some("e")"#),

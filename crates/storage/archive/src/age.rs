@@ -233,7 +233,7 @@ mod tests {
     use crate::tests::{OTHER_SECRET, PUBLIC, SECRET};
 
     #[test]
-    fn only_the_secret_key_decrypts_and_no_change_goes_unnoticed() {
+    fn decryption_fails_with_the_wrong_key_or_a_modified_file() {
         let identities: Identities =
             format!("\u{feff}# note\r\n{OTHER_SECRET}\r\n {SECRET}").parse().unwrap();
         let other: Identities = OTHER_SECRET.parse().unwrap();

@@ -194,7 +194,7 @@ impl Archive {
 }
 
 #[test]
-fn each_target_gets_the_nearest_base_and_the_entries_up_to_it() {
+fn a_restore_uses_the_nearest_base_snapshot_and_replays_to_the_target() {
     let archive = Archive::default().usual();
     // A second writer has repeated some entries, and nothing has happened until second 70.
     archive.segment(&HISTORY, 13..=22);
@@ -219,7 +219,7 @@ fn each_target_gets_the_nearest_base_and_the_entries_up_to_it() {
 }
 
 #[test]
-fn entries_without_a_credible_stamp_go_by_the_writers_clock() {
+fn entries_with_implausible_timestamps_are_dated_by_the_archivers_clock() {
     let stamps = BTreeMap::from([(41, 3_641), (44, 0), (45, 0)]);
     let archive = Archive { stamps, ..Archive::default() }.usual();
     for (unix_ms, last) in [(41_500, 40), (42_000, 42), (45_400, 43), (45_500, 45)] {
@@ -228,7 +228,7 @@ fn entries_without_a_credible_stamp_go_by_the_writers_clock() {
 }
 
 #[test]
-fn only_the_stamps_of_a_wrong_clock_are_corrected_up_to_the_end() {
+fn a_restore_to_a_time_corrects_for_known_clock_skew() {
     for writer in [0, -9, 9] {
         for proposer in [0, -9, -3, 9] {
             for bystander in [-2, 2] {
@@ -259,7 +259,7 @@ fn only_the_stamps_of_a_wrong_clock_are_corrected_up_to_the_end() {
 }
 
 #[test]
-fn two_clocks_that_disagree_make_only_the_times_near_a_write_unclear() {
+fn disagreeing_clocks_make_only_restore_times_near_a_write_ambiguous() {
     for (doubt_ms, unix_ms, expected) in [
         (9_000, 45_000, Err(Error::UnclearTime(LogIndex(36), LogIndex(45)))),
         (-9_000, 35_000, Err(Error::UnclearTime(LogIndex(35), LogIndex(44)))),
@@ -275,7 +275,7 @@ fn two_clocks_that_disagree_make_only_the_times_near_a_write_unclear() {
 }
 
 #[test]
-fn a_clock_that_jumps_for_a_while_never_gives_a_wrong_state() {
+fn a_temporary_clock_jump_never_restores_the_wrong_state() {
     for jump in [600, -600, 30 * 86_400] {
         for wrong in [1_000..=1_002, 1_010..=1_012, 1_048..=1_052, 1_020..=1_070, 1_098..=1_100] {
             let archive = Archive { jump: Some((wrong.clone(), jump)), ..Archive::default() };
@@ -299,7 +299,7 @@ fn a_clock_that_jumps_for_a_while_never_gives_a_wrong_state() {
 }
 
 #[test]
-fn a_jump_right_beside_the_time_makes_it_unclear() {
+fn a_restore_time_next_to_a_clock_jump_is_refused_as_ambiguous() {
     let ahead = Archive { jump: Some((46..=50, 600)), ..Archive::default() }.usual();
     let idle = HISTORY.mark(&Mark { index: LogIndex(50), until_ms: 70_000, revision: 50 });
     ahead.store.put(&idle, Bytes::new()).unwrap();
@@ -316,7 +316,7 @@ fn a_jump_right_beside_the_time_makes_it_unclear() {
 }
 
 #[test]
-fn the_newest_state_needs_a_choice_unless_one_history_succeeds_all_others() {
+fn restoring_the_latest_state_is_ambiguous_unless_one_history_continues_the_other() {
     let cluster = HISTORY.cluster;
     for (label, began, last, succeeds) in [
         (Some(Label::Follows(HISTORY, LogIndex(50))), 40, 61, true),
@@ -345,7 +345,7 @@ fn the_newest_state_needs_a_choice_unless_one_history_succeeds_all_others() {
 }
 
 #[test]
-fn a_restore_in_place_wins_a_drill_does_not_and_a_choice_settles_both() {
+fn a_restored_cluster_supersedes_the_original_if_restored_in_place_or_chosen() {
     use Label::{Address, Began, Interval, Recovered, Restored};
     let cluster = HISTORY.cluster;
     // The first history is at address 1, and ends at entry 50 in second 50.
@@ -388,7 +388,7 @@ fn a_restore_in_place_wins_a_drill_does_not_and_a_choice_settles_both() {
 }
 
 #[test]
-fn the_writers_checks_find_each_loss_that_breaks_a_restore() {
+fn archive_self_checks_detect_every_missing_object_that_breaks_a_restore() {
     for lost in Archive::default().usual().store.names() {
         let archive = Archive::default().usual();
         let scan = || {
@@ -409,7 +409,7 @@ fn the_writers_checks_find_each_loss_that_breaks_a_restore() {
 }
 
 #[test]
-fn a_moment_in_a_gap_or_in_two_histories_is_refused() {
+fn a_restore_target_in_a_gap_or_in_two_histories_is_refused() {
     let archive = Archive::default().usual();
     let lost = archive.store.name("/000000000021-");
     archive.store.objects.lock().remove(&lost);
@@ -424,7 +424,7 @@ fn a_moment_in_a_gap_or_in_two_histories_is_refused() {
 }
 
 #[test]
-fn each_missing_cut_changed_or_swapped_object_is_named_even_without_the_key() {
+fn verification_reports_missing_and_corrupt_objects_even_without_the_decryption_key() {
     let sealers = [Sealer::default(), Sealer(vec![PUBLIC.parse().unwrap()])];
     for (sealer, secret) in [(&sealers[0], ""), (&sealers[1], ""), (&sealers[1], SECRET)] {
         let archive = Archive { sealer: sealer.clone(), ..Archive::default() }.usual();
@@ -458,7 +458,7 @@ fn each_missing_cut_changed_or_swapped_object_is_named_even_without_the_key() {
 }
 
 #[test]
-fn a_renamed_object_a_fork_and_a_wrong_key_are_refused() {
+fn verification_detects_a_renamed_object_a_forked_log_and_a_wrong_key() {
     let archive =
         Archive { sealer: Sealer(vec![PUBLIC.parse().unwrap()]), ..Archive::default() }.usual();
     assert!(matches!(archive.problems(OTHER_SECRET), Err(Error::WrongIdentity(_))));
@@ -484,7 +484,7 @@ fn a_renamed_object_a_fork_and_a_wrong_key_are_refused() {
 }
 
 #[test]
-fn retention_that_is_killed_at_any_step_leaves_its_window_and_what_is_not_its_own() {
+fn interrupted_cleanup_keeps_the_retention_window_and_unrelated_objects() {
     let (old, foreign) = (HistoryId { unix_ms: 0, ..HISTORY }, HistoryId { unix_ms: 2, ..HISTORY });
     for deletes in 0.. {
         let archive = Archive::default().usual();
@@ -513,7 +513,7 @@ fn retention_that_is_killed_at_any_step_leaves_its_window_and_what_is_not_its_ow
 }
 
 #[test]
-fn a_cluster_that_starts_empty_deletes_nothing_that_would_bring_its_data_back() {
+fn a_new_empty_cluster_does_not_expire_the_old_clusters_backups() {
     let (archive, empty) = (Archive::default().usual(), HistoryId { unix_ms: 900_000, ..HISTORY });
     archive.base(&empty, 900);
     archive.store.deletes_left.store(100, Ordering::Relaxed);

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_change_wins_across_a_flush() {
+    fn writes_during_a_flush_override_the_rows_being_flushed() {
         let mut overlay = Overlay::new();
         overlay.extend([put("a", "1"), put("b", "1")]);
         let rows = overlay.begin_flush();

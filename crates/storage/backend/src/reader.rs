@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn scan_merges_overlay_and_view() {
+    fn a_scan_merges_unflushed_changes_with_committed_rows() {
         let mut engine = MemoryEngine::new();
         let mut overlay = Overlay::new();
         overlay.extend(["b", "d", "f"].map(|key| Op::put(Bucket::Key, key, "old")));

@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_join_split_and_refuse_overlap() {
+    fn free_page_ranges_merge_and_split_and_overlaps_are_refused() {
         let mut set = FreeSet::default();
         assert!(set.insert(10, 2));
         assert!(set.insert(14, 2));
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn long_runs_come_from_the_shortest_or_the_lowest_run() {
+    fn multi_page_allocation_picks_the_best_fit_or_lowest_range_as_requested() {
         let mut set = FreeSet::default();
         assert!(set.insert(10, 9) && set.insert(30, 3) && set.insert(50, 4));
         assert_eq!(set.clone().take(3, Choice::Quick), Some(30));

@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_meta_page_of_go_round_trips() {
+    fn a_meta_page_written_by_go_round_trips() {
         // A Go server wrote this meta.
         let words: [u64; 8] = [
             0x0000_0002_ed0c_daed,

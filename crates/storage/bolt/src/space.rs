@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn freed_pages_wait_for_older_meta_and_views() {
+    fn freed_pages_are_not_reused_while_a_reader_or_meta_page_needs_them() {
         let mut space = Space::new(100);
         space.release_after(50, 2, 7);
         for (older, pinned) in [(6, vec![]), (7, vec![6]), (9, vec![3, 9])] {
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_written_after_a_view_do_not_wait_for_it() {
+    fn a_read_view_does_not_pin_pages_allocated_later() {
         let mut space = Space::new(10);
         let page = space.allocate(1, 8, true);
         space.release_after(page, 1, 9);

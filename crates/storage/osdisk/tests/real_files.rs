@@ -48,7 +48,7 @@ fn a_file_has_a_name_until_its_last_link_is_removed() {
 }
 
 #[test]
-fn write_read_len_allocate() {
+fn reads_and_file_length_reflect_writes_allocation_and_truncation() {
     let dir = TempDir::new("rw");
     let path = dir.path().join("a/file");
     let file = OsDisk.open(&path, OpenMode::CreateNew).unwrap();
@@ -71,7 +71,7 @@ fn write_read_len_allocate() {
 }
 
 #[test]
-fn open_modes() {
+fn open_modes_control_file_creation_and_write_access() {
     let dir = TempDir::new("modes");
     let path = dir.path().join("file");
     for mode in [OpenMode::Read, OpenMode::ReadWrite] {
@@ -101,7 +101,7 @@ fn files_are_renamed_listed_and_removed() {
 }
 
 #[test]
-fn locks_exclude_their_own_kind_only() {
+fn ofd_and_flock_locks_conflict_only_with_the_same_lock_type() {
     let dir = TempDir::new("locks");
     let path = dir.path().join("file");
     let first = OsDisk.open(&path, OpenMode::CreateNew).unwrap();

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_survives_restarts_that_append_nothing() {
+    fn the_clean_stop_record_survives_restarts_that_append_nothing() {
         let mut member = Member::new();
         member.run(1, &[1, 2, 3]).save(LogIndex(1)).unwrap();
         member.run(1, &[]);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_from_before_a_crash_are_kept_until_they_are_replaced() {
+    fn uncommitted_entries_from_before_a_crash_are_kept_until_overwritten() {
         let mut member = Member::new();
         member.run(1, &[1, 2, 3]);
         member.run(1, &[]).save(LogIndex(1)).unwrap();
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_ignored_after_another_binary_has_written_the_log() {
+    fn the_clean_stop_record_is_ignored_after_another_binary_writes_the_wal() {
         for (term, index) in [(1, 4), (2, 3), (2, 2)] {
             let mut member = Member::new();
             member.run(1, &[1, 2, 3]).save(LogIndex(1)).unwrap();

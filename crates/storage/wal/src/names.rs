@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_etcds() {
+    fn wal_and_snapshot_file_names_match_the_etcd_format() {
         assert_eq!(segment(1, LogIndex(0x2711)), "0000000000000001-0000000000002711.wal");
         assert_eq!(
             parse_segment("0000000000000001-0000000000002711.wal"),

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_segment_leaves_the_cache_once_and_after_its_last_use() {
+    fn a_segment_is_evicted_from_the_cache_when_first_covered_by_a_snapshot() {
         let listed = [("a", 0, 0), ("b", 1, 7), ("c", 2, 13), ("d", 3, 19)];
         let listed =
             listed.map(|(name, sequence, index)| (name.to_owned(), sequence, LogIndex(index)));

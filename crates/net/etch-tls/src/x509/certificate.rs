@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn corruption_is_detected_without_a_panic() {
+    fn a_truncated_or_altered_certificate_never_parses_as_the_original() {
         let mut params = CertificateParams::new(["a.b".to_owned(), "::1".to_owned()]).unwrap();
         params.subject_alt_names.push(SanType::URI("a://u@b:1/%20#c".try_into().unwrap()));
         params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Constrained(1));

@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_exact_and_must_exist() {
+    fn times_parse_to_unix_seconds_and_invalid_dates_are_refused() {
         for (tag, text, expected) in [
             (UTC_TIME, "700101000000Z", Some(0)),
             (UTC_TIME, "491231235959Z", Some(2_524_607_999)),
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_has_one_encoding() {
+    fn non_minimal_indefinite_and_truncated_lengths_are_refused() {
         assert_eq!(Reader(&[4, 1, 7]).any(), Some((4, &[7][..])));
         for bad in [&[4, 0x81, 1, 7][..], &[4, 0x80, 7, 0, 0], &[4, 2, 7], &[4, 0xff], &[4], &[]] {
             assert_eq!(Reader(bad).any(), None, "{bad:?}");

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_that_we_would_reject_has_an_outline() {
+    fn name_expiry_and_key_are_readable_from_an_invalid_certificate() {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, "m_1");

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_shown_as_short_plain_text() {
+    fn names_in_error_messages_are_escaped_and_truncated() {
         assert_eq!(shown("a\n\x1b[0m\"ü"), "a\\n\\u{1b}[0m\\\"ü");
         assert_eq!(shown(&"a".repeat(60_000)).len(), SHOWN_CHARACTERS_MAX + 3);
     }

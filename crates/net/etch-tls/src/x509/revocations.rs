@@ -39,7 +39,7 @@ mod tests {
     }
 
     #[test]
-    fn each_optional_field_may_be_missing() {
+    fn a_crl_parses_with_any_combination_of_optional_fields() {
         const TIME: &[u8] = b"\x17\x0d200101000000Z";
         const EMPTY: &[u8] = b"\x30\x00";
         let list = |fields: &[&[u8]]| sequence(&[&sequence(fields), EMPTY, b"\x03\x01\x00"]);

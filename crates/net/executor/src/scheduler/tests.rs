@@ -27,7 +27,7 @@ fn rest_of_the_tasks(scheduler: &mut Scheduler<u32>) -> Vec<u32> {
 }
 
 #[test]
-fn one_thread_runs_all_that_follows_from_an_event() {
+fn tasks_woken_by_a_running_task_wake_no_second_thread() {
     let mut scheduler = running(8);
     let woken = [
         (Urgent, Cause::Batch),
@@ -44,7 +44,7 @@ fn one_thread_runs_all_that_follows_from_an_event() {
 }
 
 #[test]
-fn neither_priority_starves_the_other() {
+fn urgent_and_normal_tasks_do_not_starve_each_other() {
     let mut scheduler = running(1);
     let _ = (scheduler.push(1, Normal, Cause::Batch), scheduler.push(2, Normal, Cause::Batch));
     (10..19).for_each(|task| assert_eq!(scheduler.push(task, Urgent, Cause::Batch), None));
@@ -54,7 +54,7 @@ fn neither_priority_starves_the_other() {
 }
 
 #[test]
-fn a_thread_that_is_held_up_is_replaced_and_then_parks() {
+fn a_blocked_thread_is_replaced_and_parks_when_its_task_returns() {
     let mut scheduler = running(1);
     assert_eq!([scheduler.check(), scheduler.check()], [None, Some(Call::Start(1))]);
     assert_eq!(scheduler.next(1), (Order::Poll, None));
@@ -66,7 +66,7 @@ fn a_thread_that_is_held_up_is_replaced_and_then_parks() {
 }
 
 #[test]
-fn a_brief_block_wakes_nobody_unless_there_is_more_to_do() {
+fn a_brief_blocking_call_starts_another_thread_only_under_load() {
     assert_eq!(running(1).step_away(0, true), None);
     let mut waited_for = running(1);
     let _ = waited_for.push(1, Normal, Cause::Batch);
@@ -77,7 +77,7 @@ fn a_brief_block_wakes_nobody_unless_there_is_more_to_do() {
 }
 
 #[test]
-fn a_full_core_calls_as_many_threads_as_there_are_cores() {
+fn a_task_backlog_starts_one_thread_per_core() {
     let mut scheduler = running(3);
     (1..9).for_each(|task| assert_eq!(scheduler.push(task, Normal, Cause::Batch), None));
     assert_eq!(scheduler.check(), Some(Call::Start(1)));
@@ -100,7 +100,7 @@ fn urgent_tasks_run_however_many_normal_ones_block() {
 }
 
 #[test]
-fn no_order_of_events_leaves_a_task_or_the_reactor_alone() {
+fn random_event_sequences_preserve_the_scheduler_invariants() {
     for seed in 0..300_u64 {
         println!("seed {seed}");
         let mut random = seed;

@@ -54,7 +54,7 @@ async fn sockets_and_urgent_tasks_are_served_while_normal_tasks_block() {
 }
 
 #[tokio::test]
-async fn other_tasks_run_while_one_blocks_however_brief_it_claims_to_be() {
+async fn other_tasks_run_during_a_blocking_call_even_if_marked_brief() {
     for is_brief in [false, true] {
         let (executor, both) = (Executor::with_cores(1).unwrap(), Arc::new(Barrier::new(2)));
         let meet = |both: Arc<Barrier>| {
@@ -83,7 +83,7 @@ async fn a_timer_fires_at_the_time_that_was_set_last() {
 }
 
 #[tokio::test]
-async fn a_panic_ends_only_its_task_and_the_last_handle_ends_all() {
+async fn the_executor_survives_a_task_panic_and_cancels_tasks_when_dropped() {
     let executor = Executor::with_cores(1).unwrap();
     executor.spawn(Priority::Normal, async { panic!("on purpose") }).detach();
     let ((started, has_started), (alive, ended)) = (oneshot::channel(), oneshot::channel::<()>());

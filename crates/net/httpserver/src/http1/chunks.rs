@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_body_is_found_for_any_split() {
+    fn the_end_of_a_chunked_body_is_found_at_any_read_size() {
         for body in BODIES {
             let with_next = format!("{body}GET / HTTP/1.1\r\n");
             for chunk in [1, 2, 3, 7, 1000] {

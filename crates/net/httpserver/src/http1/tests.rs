@@ -113,7 +113,7 @@ proptest! {
 
     /// However the bytes are split between reads, hyper receives the requests that the client sent.
     #[test]
-    fn hyper_sees_what_was_sent(
+    fn random_pipelined_requests_reach_the_handler_intact(
         requests in proptest::collection::vec(request(), 1..6),
         chunk in 1_usize..200,
     ) {
@@ -195,7 +195,7 @@ const BODIES: &[&str] = &[
 /// Checks for each kind of header that hyper receives the same requests with and without this
 /// crate.
 #[tokio::test]
-async fn requests_are_split_like_hyper_splits_them() {
+async fn request_boundaries_match_plain_hyper_for_any_length_headers() {
     let starts = ["POST / HTTP/1.1", "GET / HTTP/1.1", "POST / HTTP/1.0", "CONNECT m:1 HTTP/1.1"];
     let mut seen_behind = 0;
     for start in starts {
@@ -258,7 +258,7 @@ async fn ask(client: &mut DuplexStream) {
 }
 
 #[tokio::test]
-async fn a_client_may_be_idle_but_must_complete_a_request_head() {
+async fn an_incomplete_request_head_times_out_but_an_idle_connection_does_not() {
     let (mut idle, seen) = serve(ConnectionSlot::unlimited());
     let mut halting = Vec::new();
     for begun in ["GET", "GET / HTTP/1.1\r\n", "GET / HTTP/1.1\r\nHost: m\r\n\r"] {
@@ -280,14 +280,14 @@ async fn a_client_may_be_idle_but_must_complete_a_request_head() {
 }
 
 #[tokio::test]
-async fn a_tls_handshake_ends_the_connection_at_once() {
+async fn a_tls_handshake_on_a_plaintext_connection_closes_the_connection() {
     let (mut client, _) = serve(ConnectionSlot::unlimited());
     client.write_all(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03").await.unwrap();
     assert_eq!(ended(&mut client).await, b"");
 }
 
 #[tokio::test]
-async fn an_idle_connection_without_a_slot_ends() {
+async fn an_idle_connection_is_closed_when_the_connection_limit_is_exceeded() {
     let slots = ConnectionSlots::new(1);
     let (mut first, _) = serve(slots.take());
     tokio::task::yield_now().await;

@@ -253,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strings_of_the_rfc_are_decoded() {
+    fn the_huffman_examples_from_the_rfc_are_decoded() {
         for (coded, expected) in [
             ("f1e3c2e5f23a6ba0ab90f4ff", "www.example.com"),
             ("a8eb10649cbf", "no-cache"),
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_of_any_size_are_decoded() {
+    fn single_and_multi_byte_string_lengths_are_decoded() {
         for length in [0, 1, 0x7e, 0x7f, 0x80, 0xfe, 0xff, 0x100, 5000, 16_000] {
             let bytes = vec![b'a'; length];
             let coded = plain_string(&bytes);

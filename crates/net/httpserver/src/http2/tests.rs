@@ -50,7 +50,7 @@ async fn next(targets: &mut mpsc::UnboundedReceiver<String>) -> String {
 }
 
 #[tokio::test]
-async fn paths_arrive_as_they_were_sent() {
+async fn paths_with_special_bytes_reach_the_handler_escaped() {
     let cases: [(&[u8], &str); 10] = [
         (b"/v2/keys/a", "/v2/keys/a"),
         (b"/v2/keys/app/db#old", "/v2/keys/app/db%23old"),
@@ -89,7 +89,7 @@ async fn paths_arrive_as_they_were_sent() {
 }
 
 #[tokio::test]
-async fn authorities_that_name_no_host_are_taken() {
+async fn requests_with_an_invalid_authority_are_still_served() {
     let (mut client, mut targets) = serve();
     client.write_all(&opening()).await.unwrap();
     let authorities =
@@ -113,7 +113,7 @@ async fn authorities_that_name_no_host_are_taken() {
 /// Later requests refer to the authority by its index, while it is the oldest entry of a table that
 /// is full to the last byte.
 #[tokio::test]
-async fn a_replaced_authority_keeps_its_size_in_the_table() {
+async fn replacing_an_invalid_authority_keeps_hpack_table_indexes_valid() {
     for authority in ["", "a:1,b:1"] {
         let (mut client, mut targets) = serve();
         let start = [&GET_HTTP[..], &[0x84]].concat();
@@ -128,7 +128,7 @@ async fn a_replaced_authority_keeps_its_size_in_the_table() {
 }
 
 #[tokio::test]
-async fn malformed_frames_are_left_to_h2() {
+async fn a_malformed_headers_frame_closes_the_connection() {
     for frame in [
         &[0xff, 0xff, 0xff, TYPE_HEADERS, 4, 0, 0, 0, 1][..],
         &[0, 0, 2, TYPE_HEADERS, 0xff, 0, 0, 0, 1, 9, 9],

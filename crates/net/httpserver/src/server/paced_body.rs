@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_large_unwritten_chunk_holds_back_the_next() {
+    fn the_next_chunk_waits_only_while_a_large_chunk_is_unwritten() {
         for (bytes, waits) in [(SMALL_CHUNK_BYTES, false), (SMALL_CHUNK_BYTES + 1, true)] {
             let chunk = || Ok::<_, ()>(Frame::data(Bytes::from(vec![0; bytes])));
             let mut body =

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn pings_may_come_as_often_as_allowed() {
+    fn a_client_is_disconnected_only_for_pinging_too_often() {
         let pings = || Pings::new(Some(Duration::from_secs(5)));
         // No stream is open: every ping after the first is too early, and two early pings are
         // tolerated.

@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bytes_are_sent_in_order_for_any_split() {
+    async fn writes_of_mixed_sizes_arrive_in_order() {
         for sizes in [&[9, 16_000, 9, 5000][..], &[4096, 4096, 4096, 4096, 1], &[5000], &[1, 2, 3]]
         {
             let (mut socket, mut theirs, _) = socket(b"");
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_that_never_stops_sending_counts_as_disconnected() {
+    async fn a_client_that_fills_the_read_ahead_buffer_counts_as_disconnected() {
         let (socket, mut theirs, _) = socket(b"");
         theirs.write_all(&[b'x'; AHEAD_MAX_BYTES]).await.unwrap();
         let line = socket.line();

@@ -41,7 +41,7 @@ fn append(term: u64, log_term: u64, index: u64, entries: Vec<Entry>, commit: u64
 /// heartbeat. The first record is taken from the capture: from member b479.. in term 2, entry 4,
 /// with an empty snapshot.
 #[test]
-fn capture_of_3_5_1() {
+fn a_stream_captured_from_etcd_3_5_1_decodes_to_the_expected_appends() {
     let record = hex("02 0000000000000038
          0803 10d9c085f5c0d1c0bcb401 18a586bcecbeb7b59ead01 2002 2801 3003 3a06 080010021804 4003
          4a0a12080a02280010001800 5000 5800");
@@ -63,7 +63,7 @@ fn capture_of_3_5_1() {
 }
 
 #[test]
-fn bytes_written_for_the_same_messages() {
+fn consecutive_appends_encode_to_the_same_bytes_as_in_etcd() {
     let mut encoder = Encoder::default();
     let mut out = Vec::new();
     encoder.encode(&append(2, 1, 3, vec![entry(2, 4, b"")], 3), &mut out);
@@ -87,7 +87,7 @@ fn bytes_written_for_the_same_messages() {
 }
 
 #[test]
-fn a_gap_a_new_term_or_a_resend_is_written_in_full() {
+fn an_append_after_a_gap_term_change_or_resend_is_encoded_in_full() {
     let mut encoder = Encoder::default();
     let mut kind = |message: Message| {
         let mut out = Vec::new();
@@ -103,7 +103,7 @@ fn a_gap_a_new_term_or_a_resend_is_written_in_full() {
 }
 
 #[test]
-fn a_read_index_does_not_interrupt_the_entries() {
+fn appends_keep_the_compact_encoding_after_a_read_index_response() {
     let message_type = MessageType::ReadIndexResp;
     let read_index = Message { message_type, ..append(2, 0, 4, vec![entry(0, 0, b"id")], 0) };
     let sent =
@@ -121,7 +121,7 @@ fn a_read_index_does_not_interrupt_the_entries() {
 /// The first append message to a new member follows index 0 and term 0. It is encoded in full,
 /// because `log_term` differs from `term`.
 #[test]
-fn first_append_of_a_new_member() {
+fn the_first_append_at_index_zero_is_encoded_in_full() {
     let mut encoder = Encoder::default();
     let mut out = Vec::new();
     encoder.encode(&append(1, 0, 0, vec![entry(1, 1, b"x")], 0), &mut out);
@@ -161,7 +161,7 @@ fn malformed_records_are_errors() {
 }
 
 #[test]
-fn incomplete_records_wait() {
+fn the_decoder_waits_for_the_rest_of_an_incomplete_record() {
     let mut decoder = Decoder::new(LOCAL, REMOTE, 1 << 20);
     assert!(decoder.is_empty());
     decoder.push(&hex("01 0000000000000003"));
@@ -198,7 +198,7 @@ fn leader_messages() -> impl Strategy<Value = Vec<Message>> {
 
 proptest! {
     #[test]
-    fn round_trip_in_chunks(messages in leader_messages(), chunk in 1_usize..60) {
+    fn appends_round_trip_at_any_chunk_size(messages in leader_messages(), chunk in 1_usize..60) {
         let mut encoder = Encoder::default();
         let mut bytes = Vec::new();
         for message in &messages {
@@ -210,7 +210,7 @@ proptest! {
     }
 
     #[test]
-    fn malformed_input_is_an_error_or_waits(
+    fn decoding_corrupted_or_random_bytes_never_panics(
         messages in leader_messages(),
         noise in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..5),
         raw in prop::collection::vec(any::<u8>(), 0..100),

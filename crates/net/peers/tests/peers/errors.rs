@@ -76,7 +76,7 @@ async fn unknown_paths_and_wrong_methods_are_refused() {
 }
 
 #[tokio::test]
-async fn members_version_and_probing_are_served() {
+async fn the_members_version_and_probing_endpoints_respond() {
     let member = Member::start(0xa).await;
     let members = raw(&member.address, "GET", "/members", "", b"").await;
     assert_eq!(members.status, 200);
@@ -132,7 +132,7 @@ async fn invalid_pipeline_requests_are_refused() {
 }
 
 #[tokio::test]
-async fn each_step_error_has_its_http_status() {
+async fn each_raft_step_error_maps_to_its_http_status() {
     let member = Member::start(0xa).await;
     let good = raft_headers("b");
     let message = Message { from: 0xb, to: 0xa, term: 1, ..Message::default() }.encode();
@@ -217,7 +217,7 @@ async fn invalid_snapshot_requests_are_refused() {
 }
 
 #[tokio::test]
-async fn unknown_stream_sender_becomes_a_remote() {
+async fn an_unknown_member_becomes_reachable_at_the_urls_in_its_stream_request() {
     let (a, b) = (Member::start(0xa).await, Member::start(0xb).await);
     let headers = format!("{}X-PeerURLs: {}\r\n", raft_headers("b"), b.url());
     let reply = raw(&a.address, "GET", "/raft/stream/message/b", &headers, b"").await;
@@ -229,7 +229,7 @@ async fn unknown_stream_sender_becomes_a_remote() {
 }
 
 #[tokio::test]
-async fn removed_member_is_told() {
+async fn a_removed_member_learns_of_its_removal_over_pipeline_and_streams() {
     let (a, b) = (Member::start(0xa).await, Member::start(0xb).await);
     b.node.removed.lock().insert(a.id);
     *b.node.step_error.lock() = Some(StepError::Removed);

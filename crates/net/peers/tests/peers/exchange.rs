@@ -43,7 +43,7 @@ pub(crate) fn append(from: &Member, to: &Member, index: u64, count: u64) -> Mess
 }
 
 #[tokio::test]
-async fn streams_carry_every_kind_both_ways() {
+async fn streams_carry_every_message_type_in_both_directions() {
     let (a, b) = pair().await;
     for (from, to) in [(&a, &b), (&b, &a)] {
         let sent: Vec<Message> = KINDS.iter().map(|kind| from.message(to, *kind, 1)).collect();
@@ -64,7 +64,7 @@ async fn streams_carry_every_kind_both_ways() {
 }
 
 #[tokio::test]
-async fn appends_keep_their_order_over_the_compact_stream() {
+async fn appends_arrive_in_order_over_the_msgapp_stream() {
     let (a, b) = pair().await;
     let mut sent = Vec::new();
     let mut index = 10;
@@ -118,7 +118,7 @@ async fn messages_to_unknown_members_are_dropped() {
 }
 
 #[tokio::test]
-async fn full_queue_drops_and_reports_once() {
+async fn a_full_send_queue_drops_messages_and_reports_the_peer_unreachable_once() {
     let (a, b) = pair().await;
     // Nothing leaves the queue before all messages of a call are in it.
     let sent = vec![a.message(&b, MessageType::Heartbeat, 1); 5000];
@@ -208,7 +208,7 @@ async fn the_client_queries_a_peer_and_skips_dead_urls() {
 }
 
 #[tokio::test]
-async fn members_of_different_clusters_do_not_talk() {
+async fn messages_between_different_clusters_are_not_delivered() {
     let a = Member::start(0xa).await;
     let b = Member::start_in(0xb, ClusterId(1)).await;
     a.knows(&b);
@@ -222,7 +222,7 @@ async fn members_of_different_clusters_do_not_talk() {
 }
 
 #[tokio::test]
-async fn setting_the_members_keeps_the_connections_to_those_known() {
+async fn updating_the_peer_list_keeps_connections_to_unchanged_peers() {
     let (a, b) = pair().await;
     let c = Member::start(3).await;
     a.knows(&c);

@@ -42,7 +42,7 @@ async fn relay(listener: TcpListener, target: String, mut open: watch::Receiver<
 }
 
 #[tokio::test]
-async fn streams_come_back_after_a_cut() {
+async fn streams_reconnect_after_a_network_partition() {
     let (a, b) = (Member::start(0xa).await, Member::start(0xb).await);
     let (cut, open) = watch::channel(true);
     for (from, to) in [(&a, &b), (&b, &a)] {
@@ -74,7 +74,7 @@ async fn streams_come_back_after_a_cut() {
 /// A broken connection alone can have any reason. If the port is closed as well, the process has
 /// ended.
 #[tokio::test]
-async fn a_closed_port_after_a_stream_means_an_exit() {
+async fn a_peer_is_reported_as_exited_only_when_its_port_closes() {
     let (a, b) = (Member::start(0xa).await, Member::start(0xb).await);
     let (cut, open) = watch::channel(true);
     let (listener, address) = listen().await;
@@ -129,7 +129,7 @@ async fn newer_stream_replaces_an_older_one() {
 
 /// All cases that must end after five seconds, run in parallel.
 #[tokio::test]
-async fn half_open_connections_are_closed() {
+async fn connections_with_an_incomplete_request_are_closed_after_a_timeout() {
     let a = Member::start(0xa).await;
     let length = "Content-Length: 100\r\n";
     let mut waiting = JoinSet::new();
@@ -182,7 +182,7 @@ async fn misbehaving_peer(body: &'static [u8]) -> (String, Arc<AtomicUsize>) {
 }
 
 #[tokio::test]
-async fn silent_stream_is_given_up_after_five_seconds() {
+async fn a_silent_stream_is_redialed_after_the_read_timeout() {
     let a = Member::start(0xa).await;
     let (url, dials) = misbehaving_peer(b"").await;
     let started = Instant::now();

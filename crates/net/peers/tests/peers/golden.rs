@@ -87,7 +87,7 @@ fn describe(message: &Message) -> String {
 }
 
 #[test]
-fn every_kind_of_message_is_read() {
+fn messages_recorded_from_go_decode_and_round_trip() {
     for file in MESSAGES {
         for record in records(file) {
             let message = Message::decode(record.bytes.clone()).expect("recorded bytes");
@@ -102,7 +102,7 @@ fn every_kind_of_message_is_read() {
 }
 
 #[test]
-fn recordings_hold_all_kinds_that_etcd_sends_there() {
+fn the_go_recordings_cover_every_expected_message_type() {
     let mut seen: Vec<MessageType> = Vec::new();
     for record in MESSAGES.into_iter().flat_map(records) {
         seen.push(Message::decode(record.bytes).expect("recorded bytes").message_type);
@@ -126,7 +126,7 @@ fn recordings_hold_all_kinds_that_etcd_sends_there() {
 }
 
 #[test]
-fn message_streams_are_read_in_any_chunks() {
+fn recorded_go_message_streams_decode_at_any_chunk_size() {
     let all: Vec<Record> = MESSAGES.into_iter().flat_map(records).collect();
     let mut stream = Vec::new();
     for record in &all {
@@ -148,7 +148,7 @@ fn message_streams_are_read_in_any_chunks() {
 }
 
 #[test]
-fn append_streams_are_read_and_written_alike() {
+fn recorded_go_append_streams_decode_and_reencode_to_matching_records() {
     for (from, to, file) in STREAMS {
         let mut decoder = msgapp_codec::Decoder::new(NodeId(to), NodeId(from), LIMIT);
         let mut encoder = msgapp_codec::Encoder::default();
@@ -178,7 +178,7 @@ fn append_streams_are_read_and_written_alike() {
 }
 
 #[test]
-fn proposals_of_all_kinds_are_read_and_written_alike() {
+fn recorded_go_proposals_of_every_type_are_decoded() {
     let (mut changes, mut v2, mut v3) = (Vec::new(), 0, 0);
     for entry in proposed() {
         match entry.entry_type {
@@ -239,7 +239,7 @@ fn proposed() -> Vec<Entry> {
 }
 
 #[test]
-fn a_posted_snapshot_is_read() {
+fn a_recorded_go_snapshot_request_decodes_to_its_message_and_database() {
     let mut decoder = message_codec::Decoder::new(limits::SNAPSHOT_MESSAGE_BYTES_MAX);
     decoder.push(SNAPSHOT);
     let message = decoder.next_message().expect("recorded bytes").expect("recorded bytes");

@@ -46,7 +46,7 @@ fn files(member: &Member) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn several_mebibytes_arrive() {
+async fn large_and_empty_snapshots_arrive_intact() {
     let (a, b) = pair().await;
     for (index, len) in [(0x1f, 5 * 1024 * 1024 + 17), (0x20, 0)] {
         let bytes = image(len);
@@ -75,7 +75,7 @@ async fn several_mebibytes_arrive() {
 }
 
 #[tokio::test]
-async fn unreadable_image_leaves_nothing_behind() {
+async fn a_snapshot_read_error_leaves_no_file_on_the_receiver() {
     let (a, b) = pair().await;
     let body = Image { bytes: image(2_000_000), broken_at: Some(1_000_000) };
     a.transport.send_snapshot(snapshot_message(&a, &b, 7), Box::new(body));
@@ -93,7 +93,7 @@ async fn unreadable_image_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn full_disk_of_the_receiver_is_a_failure() {
+async fn sending_a_snapshot_fails_if_the_receivers_disk_is_full() {
     let (a, b) = pair().await;
     b.node.disk.set_space_limit(500_000);
     let body = Image { bytes: image(2_000_000), broken_at: None };

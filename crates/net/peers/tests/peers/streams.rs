@@ -122,7 +122,7 @@ async fn open_kind(member: &Member, kind: &str, version: &str) -> (TcpStream, St
 }
 
 #[tokio::test]
-async fn the_sender_writes_once_for_each_stream() {
+async fn a_batch_of_messages_takes_one_write_per_stream() {
     let (a, b, recorder) = recorded_pair().await;
     let heartbeat = a.message(&b, MessageType::Heartbeat, 3);
     a.transport.send(vec![
@@ -140,7 +140,7 @@ fn read_index() -> Message {
 }
 
 #[tokio::test]
-async fn a_read_index_shares_the_write_of_a_small_append() {
+async fn a_read_index_response_and_a_small_append_are_sent_in_one_write() {
     let (a, b, recorder) = recorded_pair().await;
     let small = append(&a, &b, 1, 1);
     a.transport.send(vec![read_index(), small.clone()]);
@@ -155,7 +155,7 @@ async fn a_read_index_shares_the_write_of_a_small_append() {
 }
 
 #[tokio::test]
-async fn a_peer_that_has_not_asked_gets_a_read_index_on_the_message_stream() {
+async fn read_index_responses_use_the_message_stream_unless_the_peer_opts_in() {
     let a = Member::start(0xa).await;
     let _appends = open_kind(&a, "msgapp", "HTTP/1.0").await;
     let (mut messages, _) = open(&a, "HTTP/1.0").await;
@@ -168,7 +168,7 @@ async fn a_peer_that_has_not_asked_gets_a_read_index_on_the_message_stream() {
 }
 
 #[tokio::test]
-async fn a_backlog_arrives_in_order_and_the_sender_encodes_only_its_start() {
+async fn a_large_backlog_arrives_in_order_and_inline_writes_stay_small() {
     let (a, b, recorder) = recorded_pair().await;
     let sent = backlog(40);
     a.transport.send(sent.clone());
@@ -178,7 +178,7 @@ async fn a_backlog_arrives_in_order_and_the_sender_encodes_only_its_start() {
 }
 
 #[tokio::test]
-async fn an_idle_peer_keeps_its_three_connections() {
+async fn an_idle_peer_stays_connected_without_redialing() {
     let (a, b, recorder) = recorded_pair().await;
     let stats = &b.transport.stats()[0].1;
     // An attempt to open a stream may have come before `a` knew `b`.
@@ -192,7 +192,7 @@ async fn an_idle_peer_keeps_its_three_connections() {
 }
 
 #[tokio::test]
-async fn a_peer_that_reads_nothing_is_given_up() {
+async fn a_peer_that_stops_reading_is_reported_unreachable() {
     let network = Network { write_timeout: Duration::from_millis(50), ..Network::default() };
     let a = Member::start_with(0xa, CLUSTER, network, None).await;
     let _stream = open(&a, "HTTP/1.1").await;
@@ -202,7 +202,7 @@ async fn a_peer_that_reads_nothing_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_peer_that_closes_is_noticed_without_a_write() {
+async fn a_peer_that_closes_an_idle_stream_is_reported_unreachable() {
     let a = Member::start(0xa).await;
     drop(open(&a, "HTTP/1.1").await);
     until(|| a.node.with(|seen| seen.unreachable == [B])).await;
@@ -210,7 +210,7 @@ async fn a_peer_that_closes_is_noticed_without_a_write() {
 }
 
 #[tokio::test]
-async fn the_bytes_of_a_stream_in_each_version_of_http() {
+async fn streams_are_chunked_in_http_1_1_but_not_in_http_1_0() {
     let message = Message { to: B.0, from: 0xa, ..Message::default() };
     let mut data = Vec::new();
     message_codec::encode(&message, &mut data);
@@ -230,7 +230,7 @@ async fn the_bytes_of_a_stream_in_each_version_of_http() {
 }
 
 #[tokio::test]
-async fn a_proxy_may_respond_without_chunks() {
+async fn an_unchunked_stream_response_from_a_proxy_is_accepted() {
     let (a, (listener, address)) = (Member::start(0xa).await, listen().await);
     let message = Message { to: 0xa, from: B.0, ..Message::default() };
     let mut response =

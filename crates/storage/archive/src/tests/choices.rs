@@ -45,7 +45,7 @@ impl Archive {
 }
 
 #[test]
-fn only_the_address_of_a_current_member_counts_as_in_place() {
+fn a_restored_copy_supersedes_the_original_only_at_a_current_members_address() {
     let archive = Archive::production();
     let copy = archive.start_copy(20, 3, 60);
     for members in [[1, 3], [1, 2], [2, 3], [2, 3], [1, 2]] {
@@ -57,7 +57,7 @@ fn only_the_address_of_a_current_member_counts_as_in_place() {
 }
 
 #[test]
-fn no_target_takes_a_rejected_history() {
+fn a_restore_never_uses_a_history_that_the_operator_rejected() {
     let archive = Archive::production();
     archive.start_copy(50, 2, 60);
     archive.choose(0);
@@ -67,7 +67,7 @@ fn no_target_takes_a_rejected_history() {
 }
 
 #[test]
-fn a_choice_holds_when_the_old_site_returns() {
+fn the_chosen_history_stays_chosen_when_the_old_cluster_writes_again() {
     let archive = Archive::production();
     let new = archive.start_copy(50, 2, 60);
     archive.choose(1);
@@ -78,7 +78,7 @@ fn a_choice_holds_when_the_old_site_returns() {
 }
 
 #[test]
-fn a_choice_holds_against_later_drills_but_allows_a_restore_in_place() {
+fn a_later_restore_supersedes_the_chosen_history_only_at_the_same_address() {
     for index in [20, 50] {
         for address in 1..=3 {
             let archive = Archive::production();

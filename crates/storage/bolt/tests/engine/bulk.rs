@@ -28,7 +28,7 @@ fn write_bulk(disk: &dyn Disk, page_size: usize, model: Model) -> u64 {
 }
 
 #[test]
-fn a_bulk_written_file_can_be_changed() {
+fn a_bulk_written_file_opens_and_accepts_commits() {
     for (seed, page_size) in [(1, 1024), (2, 4096), (3, 32768)] {
         let shape = Shape { page_size, large_every: 20, key_padding: 300, ..Shape::small() };
         let mut rng = StdRng::seed_from_u64(seed);
@@ -58,7 +58,7 @@ fn a_bulk_written_file_can_be_changed() {
 
 /// A branch with a single child would make bbolt panic when it must merge pages below it.
 #[test]
-fn no_branch_has_a_single_child() {
+fn bulk_writing_creates_no_branch_page_with_a_single_child() {
     for count in 1..120_u32 {
         let disk = SimDisk::new(1).disk();
         let row = |n: u32| (Bytes::copy_from_slice(&n.to_be_bytes()), Bytes::from(vec![0; 900]));

@@ -74,7 +74,7 @@ fn scrub(bytes: &[u8]) -> Result<(), BoltError> {
 }
 
 #[test]
-fn a_flipped_bit_is_harmless_or_found_by_both_start_and_scrub() {
+fn a_flipped_bit_is_harmless_or_detected_by_both_open_and_scrub() {
     let shape = Shape::small();
     let whole = database(1, shape);
     let (written, mut rng, mut noticed) = (rows(&whole).unwrap(), StdRng::seed_from_u64(9), 0);
@@ -94,7 +94,7 @@ fn a_flipped_bit_is_harmless_or_found_by_both_start_and_scrub() {
 }
 
 #[test]
-fn pages_of_scanned_parts_are_not_read_again() {
+fn the_startup_check_skips_pages_that_a_scan_already_verified() {
     let (sim, shape) = (SimDisk::new(0), Shape::small());
     let row = |number: u32| (format!("{number:04}").into(), Some(format!("value {number}").into()));
     let batch = SortedBatch { buckets: vec![("key".into(), (0..1000).map(row).collect())] };

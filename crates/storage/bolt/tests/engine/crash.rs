@@ -90,21 +90,21 @@ fn sweep(seed: u64, shape: Shape) {
 }
 
 #[test]
-fn power_failure_at_every_write_small_pages() {
+fn commits_survive_power_loss_at_any_write_with_small_pages() {
     for seed in 0..6 {
         sweep(seed, Shape { ops_max: 25, keys: 120, ..Shape::small() });
     }
 }
 
 #[test]
-fn power_failure_at_every_write_default_pages() {
+fn commits_survive_power_loss_at_any_write_with_default_pages() {
     for seed in 10..12 {
         sweep(seed, Shape { page_size: 4096, keys: 400, ..Shape::small() });
     }
 }
 
 #[test]
-fn full_disk_fails_the_engine_and_keeps_the_state() {
+fn a_full_disk_fails_the_commit_and_keeps_earlier_commits() {
     for seed in 0..10 {
         let sim = SimDisk::new(seed);
         sim.set_space_limit(200_000);
@@ -117,7 +117,7 @@ fn full_disk_fails_the_engine_and_keeps_the_state() {
 }
 
 #[test]
-fn failed_sync_fails_the_engine() {
+fn after_a_failed_sync_further_commits_are_refused() {
     for seed in 0..10 {
         let sim = SimDisk::new(seed);
         let shape = Shape::small();
@@ -143,7 +143,7 @@ fn failed_sync_fails_the_engine() {
 /// A process writes a meta page and dies before syncing it, but the machine does not crash. The
 /// next process continues from that meta page, and then the power fails.
 #[test]
-fn process_death_then_power_cut() {
+fn commits_survive_a_process_crash_followed_by_power_loss() {
     let shape = Shape { ops_max: 25, keys: 120, ..Shape::small() };
     for seed in 0..40 {
         let sim = SimDisk::new(seed);
@@ -170,7 +170,7 @@ fn process_death_then_power_cut() {
 /// page from the cache and continues from it, and then the power fails. The state before the failed
 /// sync must still be complete, because it may be the one that survives.
 #[test]
-fn failed_meta_sync_then_power_cut() {
+fn the_database_stays_consistent_after_a_failed_meta_sync_and_power_loss() {
     let shape = Shape { ops_max: 25, keys: 120, ..Shape::small() };
     let mut went_back = 0;
     for seed in 0..120 {

@@ -53,7 +53,7 @@ fn copied_bytes(model: &Model) -> u64 {
 }
 
 #[test]
-fn the_file_ends_near_the_size_of_a_copy_and_hardly_grows_on_the_way() {
+fn in_place_defragmentation_nearly_matches_a_fresh_copy_using_little_extra_space() {
     let mut rng = StdRng::seed_from_u64(1);
     let ranges = [(100, 100), (1000, 1000), (1900, 1900), (4200, 4200), (10, 9000), (10, 90_000)];
     let mut cases: Vec<Vec<usize>> = ranges
@@ -82,7 +82,7 @@ fn the_file_ends_near_the_size_of_a_copy_and_hardly_grows_on_the_way() {
 }
 
 #[test]
-fn rows_of_a_little_more_than_a_page_share_pages() {
+fn rows_slightly_larger_than_a_page_take_less_than_two_pages_each() {
     let model: Model = half_empty(&SimDisk::new(1), &[4200; 400]).1;
     assert!(copied_bytes(&model) < 310 * PAGE_BYTES);
 }
@@ -106,7 +106,7 @@ fn defragmentation_ends_despite_concurrent_commits() {
 
 /// The pages that a commit has freed become available only with the commit after it.
 #[test]
-fn shrinking_uses_what_the_last_commit_has_freed() {
+fn shrinking_reclaims_pages_freed_by_the_last_commit() {
     let mut bolt = open(&SimDisk::new(1).disk(), shape());
     bolt.commit(&rows((0..400).map(|number| (number, Some(3000))))).unwrap();
     bolt.commit(&rows((0..300).map(|number| (number, None)))).unwrap();
@@ -129,7 +129,7 @@ fn defragmentation_waits_for_a_view_instead_of_growing_the_file() {
 }
 
 #[test]
-fn a_full_disk_does_not_fail_the_engine() {
+fn defragmenting_on_a_full_disk_leaves_the_database_usable() {
     let sim = SimDisk::new(1);
     let (mut bolt, mut model) = (open(&sim.disk(), shape()), Model::new());
     // Five such rows fit into a page, but only four are appended to one. They fill a file of 1 MiB.

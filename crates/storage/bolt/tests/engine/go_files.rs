@@ -48,7 +48,7 @@ fn disk_with(bytes: &[u8]) -> Arc<dyn Disk> {
 
 /// Go's pages have no checksums, so only the structure shows that a page is used twice or misplaced.
 #[test]
-fn scanning_parts_first_does_not_change_the_check_result() {
+fn the_corruption_check_gives_the_same_result_after_partial_scans() {
     let file = load(FILES[0].0).open(db_path(), OpenMode::Read).unwrap();
     let mut whole = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
     file.read_exact_at(0, &mut whole).unwrap();
@@ -83,7 +83,7 @@ fn status_hash(view: &View) -> u32 {
 }
 
 #[test]
-fn files_of_go_are_read_correctly() {
+fn databases_written_by_go_have_the_expected_row_count_and_hash() {
     for (name, hash, rows) in FILES {
         let disk = load(name);
         let report = check(&*disk, db_path()).unwrap();
@@ -99,7 +99,7 @@ fn files_of_go_are_read_correctly() {
 }
 
 #[test]
-fn files_of_go_can_be_changed() {
+fn databases_written_by_go_stay_valid_after_new_commits() {
     for (seed, (name, ..)) in (0..).zip(FILES) {
         let disk = load(name);
         let shape = Shape::small();
@@ -166,7 +166,7 @@ fn with_stored_freelist(page_size: usize, long: bool, free: &[u64]) -> (Arc<dyn 
 }
 
 #[test]
-fn stored_freelist_is_checked_and_dropped() {
+fn a_database_with_a_stored_freelist_opens_and_accepts_commits() {
     for (page_size, long) in [(1024, false), (4096, true), (65536, false)] {
         let (disk, mut model) = with_stored_freelist(page_size, long, &[1, 2, 3]);
         assert_checked(&disk, &model, "stored freelist");

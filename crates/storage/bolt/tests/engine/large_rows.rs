@@ -22,7 +22,7 @@ fn commit(bolt: &mut Bolt, rows: impl IntoIterator<Item = (u64, Option<usize>)>)
 }
 
 #[test]
-fn appended_rows_are_written_with_little_padding_and_deletes_take_no_space() {
+fn large_rows_need_little_padding_and_deletes_do_not_increase_usage() {
     for (row_bytes, percent_max) in [(2100, 125), (4200, 110), (6000, 115)] {
         let sim = SimDisk::new(1);
         let mut bolt = open_default(&sim);
@@ -39,7 +39,7 @@ fn appended_rows_are_written_with_little_padding_and_deletes_take_no_space() {
 
 /// As under Kubernetes: sizes differ, and each compaction leaves a few rows for a while.
 #[test]
-fn the_gaps_that_compactions_leave_are_used_again() {
+fn pages_freed_by_compaction_are_reused() {
     let (sim, mut rng) = (SimDisk::new(1), StdRng::seed_from_u64(1));
     let mut bolt = open_default(&sim);
     let (mut live, mut next, mut most_in_use) = (Vec::new(), 0, 0);

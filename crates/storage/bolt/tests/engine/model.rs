@@ -63,14 +63,14 @@ fn run(seed: u64, shape: Shape, commits: usize) {
 }
 
 #[test]
-fn random_batches_small_pages() {
+fn random_batches_match_the_model_with_small_pages() {
     for seed in 0..20 {
         run(seed, Shape::small(), 60);
     }
 }
 
 #[test]
-fn random_batches_default_pages() {
+fn random_batches_match_the_model_with_default_pages() {
     let shape = Shape { page_size: 4096, keys: 2000, ops_max: 150, ..Shape::small() };
     for seed in 100..106 {
         run(seed, shape, 50);
@@ -78,7 +78,7 @@ fn random_batches_default_pages() {
 }
 
 #[test]
-fn random_batches_large_pages_and_values() {
+fn random_batches_match_the_model_with_large_pages_and_values() {
     let shape = Shape { page_size: 16384, large_every: 4, ..Shape::small() };
     for seed in 200..204 {
         run(seed, shape, 30);
@@ -86,7 +86,7 @@ fn random_batches_large_pages_and_values() {
 }
 
 #[test]
-fn random_batches_long_keys() {
+fn random_batches_match_the_model_with_long_keys() {
     let shape = Shape { key_padding: 3000, keys: 60, ..Shape::small() };
     for seed in 300..306 {
         run(seed, shape, 40);
@@ -101,7 +101,7 @@ fn put(bucket: &'static str, rows: &[(&[u8], &[u8])]) -> SortedBatch {
 }
 
 #[test]
-fn longest_key_and_large_value() {
+fn maximum_length_keys_with_large_values_are_read_back() {
     let sim = SimDisk::new(1);
     let disk = sim.disk();
     let mut bolt = open(&disk, Shape { page_size: 4096, ..Shape::small() });
@@ -119,7 +119,7 @@ fn longest_key_and_large_value() {
 }
 
 #[test]
-fn batches_that_break_a_rule_change_nothing() {
+fn invalid_batches_are_refused_and_the_database_stays_usable() {
     let sim = SimDisk::new(1);
     let disk = sim.disk();
     let mut bolt = open(&disk, Shape::small());
@@ -168,7 +168,7 @@ fn second_open_is_refused_until_engine_and_views_are_dropped() {
 }
 
 #[test]
-fn appended_rows_are_dense_and_deleted_ones_free_space() {
+fn appends_fill_pages_densely_and_deletes_let_the_file_shrink() {
     let sim = SimDisk::new(1);
     let disk = sim.disk();
     let mut bolt = open(&disk, Shape { page_size: 4096, ..Shape::small() });
@@ -208,7 +208,7 @@ fn two_appended_rows_share_a_page_if_they_fit() {
 }
 
 #[test]
-fn sparse_leaves_are_joined() {
+fn sparse_leaf_pages_are_merged_after_deletes() {
     let sim = SimDisk::new(1);
     let disk = sim.disk();
     let mut bolt = open(&disk, Shape { page_size: 4096, ..Shape::small() });
@@ -228,7 +228,7 @@ fn sparse_leaves_are_joined() {
 
 /// A branch with a single child would make bbolt panic when it must merge pages below it.
 #[test]
-fn no_branch_is_left_with_a_single_child() {
+fn deletes_leave_no_branch_page_with_a_single_child() {
     let sim = SimDisk::new(1);
     let disk = sim.disk();
     let mut bolt = open(&disk, Shape { page_size: 4096, ..Shape::small() });
@@ -248,7 +248,7 @@ fn no_branch_is_left_with_a_single_child() {
 /// A large value at the end of a fragmented file may find no gap that is long enough. Shrinking the
 /// file must end nevertheless.
 #[test]
-fn shrinking_ends_with_long_runs_and_pins() {
+fn shrinking_terminates_despite_large_values_and_open_read_views() {
     for seed in 0..12 {
         let mut rng = StdRng::seed_from_u64(seed);
         let sim = SimDisk::new(seed);

@@ -76,7 +76,7 @@ fn a_view_does_not_change_during_hundreds_of_commits() {
 /// In a copy of a database, the newest metadata may be in the page that bbolt would use for the
 /// next commit.
 #[test]
-fn an_image_is_a_valid_database() {
+fn a_snapshot_of_a_view_opens_as_a_writable_database() {
     let shape = Shape::small();
     let sim = SimDisk::new(2);
     let disk = sim.disk();
@@ -102,7 +102,7 @@ fn an_image_is_a_valid_database() {
 }
 
 #[test]
-fn scan_respects_start_and_break() {
+fn a_scan_starts_at_the_given_key_and_stops_on_break() {
     let shape = Shape::small();
     let sim = SimDisk::new(3);
     let disk = sim.disk();
@@ -176,7 +176,7 @@ fn views_can_be_read_by_other_threads_during_commits() {
 }
 
 #[test]
-fn parts_have_about_equal_size_and_all_rows_in_order() {
+fn a_partitioned_scan_returns_all_rows_in_order_in_even_parts() {
     let sim = SimDisk::new(1);
     let disk = sim.disk();
     let mut bolt = Bolt::create_or_open(&*disk, Path::new("/db"), Options::default()).unwrap();

@@ -27,7 +27,7 @@ fn found(term: u64, last_index: u64, member: Option<&str>) -> Found {
 }
 
 #[test]
-fn the_longest_log_is_that_of_the_last_term() {
+fn recovery_picks_the_log_with_the_highest_term_then_index() {
     let m = Some("m");
     for (sources, expected) in [
         (vec![], None),
@@ -47,7 +47,7 @@ fn files(sim: &SimDisk) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn a_member_that_runs_is_refused() {
+fn recovery_from_a_running_members_directory_is_refused() {
     let member = Running::start();
     let refused = Found::read(&member.sim.disk(), Path::new("/d"), None).err().unwrap();
     assert_eq!(refused.to_string(), "/d/member/snap/db is in use: stop its member first");
@@ -94,7 +94,7 @@ fn a_recovered_cluster_has_all_data() {
 }
 
 #[test]
-fn a_recovery_that_fails_leaves_nothing() {
+fn a_failed_recovery_leaves_no_data_directory() {
     let sim = Running::start().stop();
     let disk = sim.disk();
     drop(Recovery::begin(&disk, Path::new("/new")).unwrap());

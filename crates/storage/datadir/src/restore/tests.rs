@@ -81,7 +81,7 @@ fn assert_starts(sim: &SimDisk, options: &Options) {
 }
 
 #[test]
-fn a_member_starts_with_the_old_keys_and_the_new_members() {
+fn a_restored_member_starts_with_the_old_keys_and_new_membership() {
     for raise_by in [0, 1, RAISE_DEFAULT] {
         let sim = with_file();
         let expected =
@@ -123,7 +123,7 @@ fn with_volumes(volumes: &[&str]) -> SimDisk {
 }
 
 #[test]
-fn any_directory_of_the_member_may_be_a_volume() {
+fn a_restore_succeeds_when_target_directories_are_mount_points() {
     for (volumes, wal_dir) in [
         (&["/new/m"][..], None),
         (&["/new/m/member"], None),
@@ -146,7 +146,7 @@ fn any_directory_of_the_member_may_be_a_volume() {
 }
 
 #[test]
-fn the_checksum_detects_corruption() {
+fn a_snapshot_with_a_wrong_or_missing_checksum_is_refused() {
     let sim = with_file();
     let disk = sim.disk();
     let file = disk.open(Path::new(FILE), OpenMode::ReadWrite).unwrap();
@@ -188,7 +188,7 @@ fn a_restore_on_a_full_disk_leaves_no_files() {
 /// After a power loss at any time, there is either no member or a complete one. The remains of an incomplete one do not
 /// disturb the next restore.
 #[test]
-fn a_power_loss_leaves_no_partial_directory_that_can_start() {
+fn a_member_never_starts_from_a_partial_restore_after_power_loss() {
     let volumes = ["/new/m/member/snap", "/fast/log"];
     let elsewhere = || Some("/fast/log".into());
     for (volumes, wal_dir) in [(&[][..], None), (&[], elsewhere()), (&volumes, elsewhere())] {

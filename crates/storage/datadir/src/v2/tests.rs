@@ -142,7 +142,7 @@ const ABOUT_MEMBERS: [&str; 2] = [
 ];
 
 #[test]
-fn a_running_member_is_left_alone() {
+fn backing_up_a_running_member_does_not_modify_its_files() {
     let mut member = Running::start();
     member.v3_put();
     member.v2_put("/1/dir/last", "2");
@@ -182,7 +182,7 @@ fn a_backup_ignores_a_torn_log_tail() {
 }
 
 #[test]
-fn a_v3_backup_includes_the_log_after_the_database() {
+fn a_v3_backup_includes_log_entries_not_yet_in_the_database() {
     let mut member = Running::start();
     member.v3_put();
     member.flush();
@@ -210,7 +210,7 @@ fn a_v3_backup_includes_the_log_after_the_database() {
 }
 
 #[test]
-fn v2_keys_do_not_depend_on_the_database_index() {
+fn a_backup_has_the_same_v2_keys_regardless_of_flush_timing() {
     // Entries that change the v2 index but do not belong in a backup, each followed by an in-order key.
     let other =
         Member { id: NodeId(8), peer_urls: vec!["http://o:2380".into()], ..Member::default() };
@@ -244,7 +244,7 @@ fn v2_keys_do_not_depend_on_the_database_index() {
 }
 
 #[test]
-fn a_database_without_any_entry_is_enough() {
+fn a_v3_backup_succeeds_before_the_first_database_flush() {
     let member = Running::start();
     backed_up(&member.sim, &to("/b", true)).unwrap();
     let (past, state) = read(&member.sim, "/b");
@@ -253,7 +253,7 @@ fn a_database_without_any_entry_is_enough() {
 }
 
 #[test]
-fn a_backup_is_complete_or_absent() {
+fn a_failed_backup_leaves_no_files() {
     let mut member = Running::start();
     member.v2_put("/1/k", "v");
     backed_up(&member.sim, &to("/b", false)).unwrap();
@@ -274,7 +274,7 @@ fn a_backup_is_complete_or_absent() {
 }
 
 #[test]
-fn a_separate_wal_directory_keeps_its_other_files() {
+fn a_backup_keeps_unrelated_files_in_the_target_wal_directory() {
     let member = Running::start();
     let disk = member.sim.disk();
     let with_log =
@@ -316,7 +316,7 @@ fn a_member_starts_from_a_backup_with_force_new_cluster() {
 }
 
 #[test]
-fn lines_look_like_those_of_etcds_tool() {
+fn backup_log_lines_have_the_same_format_as_go_etcdctl() {
     let line = log_line(1_795_327_890_012_345_678, &Note::ConfChange);
     assert_eq!(line, "2026-11-22 06:11:30.012345 I | ignoring EntryConfChange raft entry");
 }

@@ -26,7 +26,7 @@ fn written(kind: FileSystem, count: u64, entry_bytes: usize) -> (SimDisk, u64) {
 }
 
 #[test]
-fn writes_follow_the_file_systems_profile_and_produce_the_same_file() {
+fn write_sizes_adapt_to_the_file_system_but_wal_contents_stay_identical() {
     // Logical and physical sector size, journal, entry size, and the bytes written as a percentage
     // of the records. Buffered writes add 5 %, 512-byte blocks 12 %, and 4096-byte blocks 97 %.
     let cases = [

@@ -70,7 +70,7 @@ fn zeroed_body_of_the_last_record_is_repaired_as_etcd_does() {
 }
 
 #[test]
-fn cut_files_are_repaired_at_every_length() {
+fn a_last_segment_truncated_at_any_length_is_repaired() {
     let sim = log(ONE_SEGMENT);
     let path = segment(0, 0);
     let whole = content(&sim, &path);
@@ -115,7 +115,7 @@ fn torn_record_before_the_last_segment_is_fatal() {
 }
 
 #[test]
-fn corrupt_length_in_the_last_segment_cuts_nothing_off() {
+fn a_corrupt_record_length_in_the_last_segment_is_fatal() {
     let sim = log(ONE_SEGMENT);
     let path = segment(0, 0);
     let at = from_end(&content(&sim, &path), 7);
@@ -128,7 +128,7 @@ fn corrupt_length_in_the_last_segment_cuts_nothing_off() {
 /// A changed byte must not look like a torn write, wherever the record lies in its sectors. This
 /// includes a record whose length field ends a sector, and one that has only zeros in its last sector.
 #[test]
-fn a_changed_byte_cuts_no_records_off_wherever_sectors_end() {
+fn a_corrupt_byte_is_never_mistaken_for_a_torn_write() {
     for (shift, zeros) in (0..96_usize).flat_map(|shift| [(shift, 0), (shift, 10)]) {
         let sim = fresh(1);
         let mut wal = create(&sim, ONE_SEGMENT);
@@ -152,7 +152,7 @@ fn a_changed_byte_cuts_no_records_off_wherever_sectors_end() {
 }
 
 #[test]
-fn records_after_a_lost_length_are_kept_aside() {
+fn records_after_a_zeroed_length_are_saved_in_a_broken_file() {
     let sim = log(ONE_SEGMENT);
     let path = segment(0, 0);
     let at = from_end(&content(&sim, &path), 4);
@@ -182,7 +182,7 @@ fn segment_of_another_member_is_refused() {
 }
 
 #[test]
-fn wrong_records_are_named() {
+fn an_invalid_record_is_reported_with_its_reason_and_offset() {
     let cases: [(&str, u8, &str); 6] = [
         ("type 6", 6, ""),
         ("type 0", 0, ""),
@@ -207,7 +207,7 @@ fn wrong_records_are_named() {
 }
 
 #[test]
-fn missing_head_is_an_error() {
+fn a_segment_without_its_header_records_is_reported_as_corrupt() {
     for (bytes, offset) in [(vec![], 0), (vec![0; 2048], 0), (frame(&[8, 4]), 16)] {
         let sim = fresh(1);
         put_file(&sim.disk(), &segment(0, 0), &bytes);
@@ -243,7 +243,7 @@ proptest! {
 
     /// A changed byte is detected or harmless, or the lost records are kept in a `.broken` file.
     #[test]
-    fn no_synced_record_is_lost_silently(
+    fn random_corruption_never_silently_drops_a_synced_record(
         small in any::<bool>(),
         which in any::<prop::sample::Index>(),
         at in any::<prop::sample::Index>(),
@@ -273,7 +273,7 @@ proptest! {
 
     /// Random bytes after a valid header, or instead of it.
     #[test]
-    fn garbage_never_panics(
+    fn opening_a_wal_of_random_bytes_never_panics(
         garbage in prop::collection::vec(any::<u8>(), 0..2000),
         with_head in any::<bool>(),
     ) {

@@ -212,7 +212,7 @@ proptest! {
 
 /// Runs a fixed script with a power loss at each write, several times with different outcomes.
 #[test]
-fn every_boundary_of_a_script_is_survived() {
+fn the_wal_recovers_from_power_loss_at_every_write() {
     use Step::{Append, Commit, Flush, Replace, Snapshot};
     let steps = [
         Append(vec![100, 200, 1500]),
@@ -242,7 +242,7 @@ fn every_boundary_of_a_script_is_survived() {
 /// Two unsynced writes share a sector, and a power loss may keep the second without the first. The
 /// log must not look corrupt then, wherever in the sector the first write ends.
 #[test]
-fn two_unsynced_writes_to_one_sector_are_survived() {
+fn the_wal_recovers_from_power_loss_after_two_unsynced_writes_to_one_sector() {
     use Step::{Append, Flush};
     for size in (300..812).step_by(8) {
         let steps = [Append(vec![size]), Flush(false), Append(vec![10]), Flush(false)];
@@ -256,7 +256,7 @@ fn two_unsynced_writes_to_one_sector_are_survived() {
 
 /// Creating a log leaves the whole log or none.
 #[test]
-fn every_boundary_of_creation_is_survived() {
+fn power_loss_during_creation_leaves_a_valid_wal_or_none() {
     for crash_at in 1..12 {
         for seed in 0..16 {
             let sim = fresh(seed);

@@ -11,7 +11,7 @@ const GO_3_4: &[u8] = include_bytes!("../fixtures/go-3.4.23.wal");
 const GO_3_5: &[u8] = include_bytes!("../fixtures/go-3.5.1.wal");
 
 #[test]
-fn new_log_has_the_bytes_of_3_5() {
+fn a_new_wal_has_the_same_bytes_as_in_etcd_3_5() {
     let sim = fresh(1);
     let mut wal = create(&sim, Options::default());
     wal.append(&[entry(2, 1, Bytes::new())], Some(&state(1, 0, 3))).unwrap();
@@ -30,7 +30,7 @@ fn new_log_has_the_bytes_of_3_5() {
 }
 
 #[test]
-fn snapshot_record_carries_the_configuration() {
+fn snapshot_records_round_trip_with_and_without_a_conf_state() {
     let snapshot = WalSnapshot { index: 51, ..snapshot(51, 2) };
     assert_eq!(snapshot.encode()[..], hex("0833 1002 1a08 0801 0802 0803 2800"));
     assert_eq!(WalSnapshot::decode(&snapshot.encode()), Ok(snapshot));
@@ -114,14 +114,14 @@ fn check_entries(replay: &wal::Replay) {
 }
 
 #[test]
-fn logs_of_go_are_read_and_continued() {
+fn a_go_wal_can_be_read_and_appended_to() {
     check_go(GO_3_4, false);
     check_go(GO_3_5, true);
 }
 
 /// Writing the records of Go etcd's log again gives exactly the same bytes.
 #[test]
-fn logs_of_go_are_written_the_same() {
+fn rewriting_a_go_wal_gives_identical_bytes() {
     let source = adopt(GO_3_5, GO_3_5.len());
     let (_, replay) = open(&source, Options::default()).unwrap();
     let sim = fresh(1);
@@ -160,7 +160,7 @@ fn replay_record(wal: &mut Wal, record: &[u8]) {
 }
 
 #[test]
-fn lean_log_as_3_7_writes_it_is_read_and_continued() {
+fn an_etcd_3_7_wal_omitting_zero_fields_is_readable_and_appendable() {
     let mut crc = 0;
     let mut bytes = record_without_zeros(4, &mut crc, b"");
     assert_eq!(bytes, hex("0200000000000086 0804 000000000000"));

@@ -17,7 +17,7 @@ fn missing_and_empty_directories_hold_no_log() {
 }
 
 #[test]
-fn creation_refuses_a_log_and_leaves_all_else_alone() {
+fn create_refuses_an_existing_wal_and_keeps_unrelated_files() {
     let sim = fresh(1);
     drop(create(&sim, SMALL));
     let again = Wal::create(sim.disk(), dir(), METADATA, SMALL);
@@ -72,7 +72,7 @@ fn filled(sim: &simdisk::SimDisk, count: u64) -> Wal {
 }
 
 #[test]
-fn full_segments_are_cut_and_read_back() {
+fn full_segments_are_rotated_and_all_entries_are_read_back() {
     let sim = fresh(1);
     drop(filled(&sim, 30));
     let names = list(&*sim.disk());
@@ -91,7 +91,7 @@ fn full_segments_are_cut_and_read_back() {
 }
 
 #[test]
-fn stale_next_segments_are_removed() {
+fn opening_the_wal_removes_leftover_temporary_segments() {
     let sim = fresh(1);
     drop(filled(&sim, 3));
     put_file(&sim.disk(), &dir().join("0.tmp"), &[9; 3000]);
@@ -101,7 +101,7 @@ fn stale_next_segments_are_removed() {
 }
 
 #[test]
-fn later_entries_replace_earlier_ones() {
+fn appending_at_an_existing_index_replaces_the_log_from_that_index() {
     let sim = fresh(1);
     let mut wal = filled(&sim, 10);
     wal.append(&[entry(2, 4, "new"), entry(2, 5, "new")], Some(&state(2, 0, 3))).unwrap();
@@ -113,7 +113,7 @@ fn later_entries_replace_earlier_ones() {
 }
 
 #[test]
-fn opening_at_a_snapshot_skips_what_is_before() {
+fn opening_at_a_snapshot_replays_only_later_entries() {
     let sim = fresh(1);
     let mut wal = filled(&sim, 12);
     wal.save_snapshot(&snapshot(8, 1)).unwrap();
@@ -132,7 +132,7 @@ fn opening_at_a_snapshot_skips_what_is_before() {
 /// A crash can keep the record of a received snapshot and lose its commit index. The member then
 /// gets the entries instead, and the record becomes valid when they are committed.
 #[test]
-fn a_snapshot_record_is_found_in_a_segment_before_its_entry() {
+fn the_wal_opens_at_a_snapshot_recorded_in_an_earlier_segment() {
     let sim = fresh(1);
     let mut wal = filled(&sim, 2);
     wal.save_snapshot(&snapshot(20, 1)).unwrap();
@@ -151,7 +151,7 @@ fn a_snapshot_record_is_found_in_a_segment_before_its_entry() {
 }
 
 #[test]
-fn wrong_starts_are_refused() {
+fn opening_at_a_snapshot_with_the_wrong_index_or_term_fails() {
     let sim = fresh(1);
     let mut wal = filled(&sim, 12);
     wal.save_snapshot(&snapshot(8, 1)).unwrap();
@@ -179,7 +179,7 @@ fn snapshots_beyond_the_commit_are_not_valid() {
 }
 
 #[test]
-fn snapshot_record_needs_a_configuration() {
+fn saving_a_snapshot_record_without_a_conf_state_fails() {
     let sim = fresh(1);
     let mut wal = create(&sim, SMALL);
     let error = error_of(wal.save_snapshot(&WalSnapshot { index: 1, term: 1, conf_state: None }));
@@ -188,7 +188,7 @@ fn snapshot_record_needs_a_configuration() {
 }
 
 #[test]
-fn segment_after_a_received_snapshot_is_named_after_it() {
+fn segment_names_continue_from_the_index_of_a_received_snapshot() {
     let sim = fresh(1);
     let mut wal = filled(&sim, 2);
     wal.save_snapshot(&snapshot(500, 3)).unwrap();
@@ -201,7 +201,7 @@ fn segment_after_a_received_snapshot_is_named_after_it() {
 }
 
 #[test]
-fn what_a_received_snapshot_overruled_does_not_come_back() {
+fn entries_superseded_by_a_received_snapshot_are_not_replayed() {
     let sim = fresh(1);
     let mut wal = filled(&sim, 10);
     wal.save_snapshot(&snapshot(5, 2)).unwrap();
@@ -218,7 +218,7 @@ fn what_a_received_snapshot_overruled_does_not_come_back() {
 }
 
 #[test]
-fn two_owners_are_refused() {
+fn opening_an_already_open_wal_fails_with_a_lock_error() {
     let sim = fresh(1);
     let wal = filled(&sim, 3);
     assert!(matches!(error_of(open(&sim, SMALL)), WalError::Locked { .. }));
@@ -228,7 +228,7 @@ fn two_owners_are_refused() {
 }
 
 #[test]
-fn purge_takes_what_was_released() {
+fn purge_removes_only_released_segments() {
     let sim = fresh(1);
     let mut wal = filled(&sim, 30);
     let disk = sim.disk();
@@ -249,7 +249,7 @@ fn purge_takes_what_was_released() {
 }
 
 #[test]
-fn missing_segment_is_named() {
+fn a_missing_segment_is_reported_as_a_sequence_gap() {
     let sim = fresh(1);
     drop(filled(&sim, 30));
     sim.disk().remove_file(&segment(2, 13)).unwrap();
@@ -259,7 +259,7 @@ fn missing_segment_is_named() {
 }
 
 #[test]
-fn full_disk_names_the_file_and_fails_the_log() {
+fn a_full_disk_error_names_the_file_and_later_writes_fail() {
     let sim = fresh(1);
     let mut wal = create(&sim, SMALL);
     sim.set_space_limit(3000);
@@ -307,7 +307,7 @@ proptest! {
 
     /// For any sizes and grouping, all appended records are read back.
     #[test]
-    fn appended_is_read_back(
+    fn appended_entries_are_read_back_at_any_segment_size(
         sizes in prop::collection::vec((0_usize..700, any::<bool>()), 1..40),
         segment_bytes in 100_u64..3000,
     ) {
@@ -331,7 +331,7 @@ proptest! {
 }
 
 #[test]
-fn a_log_in_use_is_read_without_being_touched() {
+fn reading_a_wal_in_use_does_not_modify_its_files() {
     let sim = fresh(1);
     let mut wal = create(&sim, SMALL);
     for index in 1..=60 {
@@ -353,7 +353,7 @@ fn a_log_in_use_is_read_without_being_touched() {
 
 /// The replaced entries can have the higher term: their leader was deposed before it replicated them.
 #[test]
-fn entries_that_were_replaced_from_before_the_snapshot_stay_replaced() {
+fn entries_truncated_before_a_snapshot_do_not_reappear_on_replay() {
     let sim = fresh(1);
     let mut wal = create(&sim, SMALL);
     wal.append(&[1, 2, 3].map(|index| entry(3, index, "replaced")), None).unwrap();

@@ -40,7 +40,7 @@ fn write(wal: &mut Wal, runs: &[(u64, u64, u64)], bytes: usize) -> Vec<Entry> {
 }
 
 #[test]
-fn each_range_has_the_entries_that_were_written_last() {
+fn a_range_lookup_returns_the_latest_version_of_overwritten_entries() {
     // The third run overwrites entries of its own term, as `--force-new-cluster` does. The fifth
     // replaces entries of a later term by those of an earlier one.
     let runs = [(1, 1, 12), (2, 5, 20), (2, 9, 11), (4, 12, 25), (3, 12, 16), (5, 17, 24)];
@@ -63,7 +63,7 @@ fn each_range_has_the_entries_that_were_written_last() {
 }
 
 #[test]
-fn entries_that_a_snapshot_of_the_leader_has_replaced_are_not_returned() {
+fn looking_up_entries_superseded_by_a_leader_snapshot_fails() {
     for (snapshot_term, is_replaced) in [(1, false), (2, true)] {
         let sim = fresh(1);
         let mut wal = create(&sim, SMALL);
@@ -75,7 +75,7 @@ fn entries_that_a_snapshot_of_the_leader_has_replaced_are_not_returned() {
 }
 
 #[test]
-fn a_lookup_follows_the_writer() {
+fn a_reused_lookup_finds_newly_appended_entries() {
     let (sim, mut lookup) = (fresh(1), Lookup::default());
     let mut wal = create(&sim, SMALL);
     for index in 1..40 {
@@ -86,7 +86,7 @@ fn a_lookup_follows_the_writer() {
 }
 
 #[test]
-fn entries_that_are_purged_corrupt_or_skipped_are_errors() {
+fn looking_up_purged_corrupt_or_missing_entries_fails() {
     let (sim, mut lookup) = (fresh(1), Lookup::default());
     let (mut wal, disk) = (create(&sim, SMALL), sim.disk());
     write(&mut wal, &[(1, 1, 30)], 200);

@@ -44,7 +44,7 @@ fn valid(positions: &[(u64, u64)]) -> Vec<WalSnapshot> {
 }
 
 #[test]
-fn files_of_go_are_read_and_written_the_same() {
+fn rewriting_a_go_snap_file_gives_identical_bytes() {
     let (sim, store) = fresh(1);
     for (index, bytes) in (1_u64..).zip(GO) {
         let name = format!("{index:016x}-0000000000000009.snap");
@@ -58,7 +58,7 @@ fn files_of_go_are_read_and_written_the_same() {
 }
 
 #[test]
-fn newest_snapshot_that_the_log_knows_is_loaded() {
+fn the_newest_snapshot_recorded_in_the_wal_is_loaded() {
     let (_sim, store) = fresh(1);
     for (term, index) in [(1, 900), (2, 950), (3, 1000)] {
         store.save(&snapshot(term, index)).unwrap();
@@ -71,7 +71,7 @@ fn newest_snapshot_that_the_log_knows_is_loaded() {
 }
 
 #[test]
-fn unusable_files_are_set_aside() {
+fn corrupt_snap_files_are_skipped_and_renamed_to_broken() {
     let good = encode_file(&snapshot(1, 1));
     let mut flipped = good.clone();
     *flipped.last_mut().unwrap() ^= 1;
@@ -96,7 +96,7 @@ fn unusable_files_are_set_aside() {
 }
 
 #[test]
-fn leftovers_and_old_databases_are_removed() {
+fn temporary_files_and_old_snapshot_databases_are_removed() {
     let (sim, store) = fresh(1);
     let db = |index| store.db_snapshot_path(index);
     assert_eq!(db(LogIndex(51)), PathBuf::from("/member/snap/0000000000000033.snap.db"));
@@ -114,7 +114,7 @@ fn leftovers_and_old_databases_are_removed() {
 }
 
 #[test]
-fn purge_keeps_the_newest() {
+fn purge_keeps_the_newest_snap_files() {
     let (sim, store) = fresh(1);
     for index in 1..=8 {
         store.save(&snapshot(1, index)).unwrap();
@@ -130,7 +130,7 @@ proptest! {
     /// After a power loss at any point of a save, the old snapshot exists, and the new one is
     /// complete or missing.
     #[test]
-    fn save_is_all_or_nothing(seed in any::<u64>(), boundary in 1_u64..8) {
+    fn saving_a_snap_file_is_atomic_under_power_loss(seed in any::<u64>(), boundary in 1_u64..8) {
         let (sim, store) = fresh(seed);
         store.save(&snapshot(1, 1)).unwrap();
         sim.crash_at_write(sim.write_count() + boundary);
@@ -158,7 +158,7 @@ proptest! {
 }
 
 #[test]
-fn a_broken_file_of_a_running_member_is_passed_over() {
+fn a_read_only_search_skips_a_corrupt_snap_file_without_renaming_it() {
     let (sim, store) = fresh(1);
     store.save(&snapshot(1, 5)).unwrap();
     put_file(&sim.disk(), &dir().join("0000000000000001-0000000000000009.snap"), b"half");

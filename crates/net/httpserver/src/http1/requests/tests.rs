@@ -33,7 +33,7 @@ fn pass(
 }
 
 #[test]
-fn only_request_targets_are_changed() {
+fn request_targets_are_escaped_but_headers_and_bodies_are_not() {
     let stream = "GET /a#b HTTP/1.1\r\nX: #\"\r\n\r\n\r\nPUT /<?x=` HTTP/1.1\nA: b\n\n#<> #GET /#c\
                   POST /d HTTP/1.1\r\n\r\n5\r\nGET #\r\n0\r\n\r\nDELETE /`` HTTP/1.0\r\n\r\n";
     let expected = "GET /a%23b HTTP/1.1\r\nX: #\"\r\n\r\nPUT /%3C?x=%60 HTTP/1.1\nA: b\n\n#<> #GET /#c\
@@ -47,7 +47,7 @@ fn only_request_targets_are_changed() {
 }
 
 #[test]
-fn nothing_is_passed_on_before_hyper_reports_the_body_size() {
+fn input_after_a_body_of_unknown_length_is_an_error() {
     let stream = b"GET / HTTP/1.1\r\n\r\nDELETE /a#b HTTP/1.1\r\n\r\n";
     assert_eq!(pass(stream, 1000, &[]).unwrap_err(), UnknownStartError);
     assert_eq!(
