@@ -153,7 +153,7 @@ fn leftover_arguments_exit_with_1() {
 }
 
 #[test]
-fn settings_that_break_a_rule_exit_with_1_and_etcds_text() {
+fn invalid_settings_exit_with_1_and_etcds_error_message() {
     // [R] All rows of this table also pass with Go etcd 3.5.1.
     let rows: &[Row] = &[
         (
@@ -209,7 +209,7 @@ fn settings_that_break_a_rule_exit_with_1_and_etcds_text() {
 }
 
 #[test]
-fn invalid_variables_exit_with_1() {
+fn invalid_environment_variables_exit_with_1() {
     const SHADOWED: &str = "conflicting environment variable is shadowed by corresponding \
                             command-line flag (either unset environment variable or disable \
                             flag))\",\"environment-variable\":\"ETCD_NAME\"";
@@ -241,7 +241,7 @@ fn invalid_variables_exit_with_1() {
 }
 
 #[test]
-fn unusable_settings_are_refused() {
+fn unsupported_or_incomplete_settings_exit_with_an_error() {
     let rows: &[Row] = &[
         (
             &["--experimental-enable-v2v3=/a"],
@@ -269,7 +269,7 @@ fn unusable_settings_are_refused() {
 }
 
 #[test]
-fn help_goes_to_both_streams_and_exits_with_0() {
+fn help_prints_usage_to_stderr_and_flags_to_stdout() {
     // [R] Go etcd 3.5.1 does the same: it prints the usage on stderr and the flags on stdout, and
     // ignores arguments after the help flag.
     for arguments in [&["-h"][..], &["--help"], &["--name", "a", "--help", "--nope"]] {
@@ -299,7 +299,7 @@ fn version_is_printed_before_settings_are_validated() {
 }
 
 #[test]
-fn a_data_directory_of_two_kinds_is_refused() {
+fn a_data_directory_with_both_member_and_proxy_data_is_refused() {
     let dir = directory_of_two_kinds("two-kinds");
     let ended = run(&["--data-dir", &dir], &[]);
     assert_eq!(ended.code, Some(1), "{}", ended.stderr);
@@ -317,7 +317,7 @@ fn directory_of_two_kinds(name: &str) -> String {
 }
 
 #[test]
-fn notes_on_the_settings_are_logged_before_the_start() {
+fn flag_and_environment_warnings_are_logged_even_if_startup_fails() {
     // The invalid data directory aborts startup after the messages about the settings were logged.
     let dir = directory_of_two_kinds("notes");
     let ended = run(&["-config", "--data-dir", &dir], &[("ETCD_FOO", "1"), ("ETCD_NAME", "n")]);

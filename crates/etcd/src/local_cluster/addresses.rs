@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_give_the_addresses() {
+    fn member_addresses_come_from_the_members_host_and_ports_flags() {
         for (line, members) in [
             ("--members 2", "m1=127.0.0.1:2379 127.0.0.1:2380, m2=127.0.0.1:22379 127.0.0.1:22380"),
             ("--host ::1 --ports 5000", "m1=[::1]:5000 [::1]:5001"),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_keeps_its_members() {
+    fn stored_member_addresses_are_reused_and_conflicting_flags_are_refused() {
         let directory = std::env::temp_dir().join(format!("addresses-{}", std::process::id()));
         let first = choose(&flags("--ports 5000,6000"), &directory).expect("new");
         store(&first, &directory).expect("write");

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn text_of_users_cannot_control_the_terminal() {
+    fn control_characters_in_messages_and_fields_are_escaped() {
         let fields = [("name", json!("\u{1b}[2J\u{9b}1m\u{7f}\u{202e}a\tb\r\nc \\ Zoë 日本"))];
         assert_eq!(
             readable("red\u{1b}[31m\nfake", &fields).split_once("info  ").unwrap().1,

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn floods_are_thinned_and_start_afresh_each_second() {
+    fn repeated_messages_are_sampled_and_the_count_resets_each_second() {
         let mut sampler = Sampler::new();
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1000);
         let mut admitted = |now, count: u32| {

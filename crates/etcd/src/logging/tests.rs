@@ -54,7 +54,7 @@ fn json_lines_have_etcds_keys_in_etcds_order() {
 }
 
 #[test]
-fn events_become_lines_with_typed_fields() {
+fn tracing_events_are_logged_as_json_with_typed_fields() {
     let line = logged(LogLevel::Info, Format::Json, || {
         tracing::info!(
             "data-dir" = %"d.etcd", count = 3, ratio = 0.5, ok = true, urls = ?["a", "b"],
@@ -75,7 +75,7 @@ fn events_become_lines_with_typed_fields() {
 }
 
 #[test]
-fn level_decides_what_is_written() {
+fn messages_below_the_log_level_are_not_written() {
     let write_all = || {
         tracing::error!("e");
         tracing::warn!("w");
@@ -94,7 +94,7 @@ fn level_decides_what_is_written() {
 }
 
 #[test]
-fn messages_cannot_fake_lines() {
+fn newlines_in_a_message_do_not_split_the_log_line() {
     for format in [Format::Json, Format::Console, Format::Readable] {
         let text = logged(LogLevel::Info, format, || tracing::info!(who = "x\ny", "a\nb\rc"));
         assert_eq!(text.matches('\n').count(), 1, "{text:?}");
@@ -102,7 +102,7 @@ fn messages_cannot_fake_lines() {
 }
 
 #[test]
-fn outputs_that_cannot_be_opened_are_named() {
+fn the_error_for_an_unopenable_log_file_includes_its_path() {
     let outputs = [LogOutput::File("no-such-directory/log".into())];
     let error = Sink::open(LogLevel::Info, Format::Json, &outputs, None).err().unwrap_or_default();
     assert!(error.contains("no-such-directory/log"), "{error}");

@@ -17,7 +17,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_times_are_formatted() {
+    fn timestamps_are_formatted_as_rfc_3339_with_microseconds() {
         let cases = [
             (0, 0, "1970-01-01T00:00:00.000000Z"),
             (951_782_399, 999_999, "2000-02-28T23:59:59.999999Z"),

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headers_follow_go() {
+    fn basic_auth_headers_are_parsed_as_in_go() {
         let cases: [(&str, Option<(&str, &str)>); 12] = [
             ("Basic dTpw", Some(("u", "p"))),
             ("bAsIc dTpw", Some(("u", "p"))),

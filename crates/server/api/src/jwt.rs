@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn each_method_accepts_only_its_own_tokens() {
+    fn each_signing_method_verifies_only_tokens_that_it_signed() {
         let mut issued = Vec::new();
         for (methods, (private, public)) in [
             ("RS256 RS384 RS512 PS256 PS384 PS512", pair(&rcgen::PKCS_RSA_SHA256)),
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn unusable_keys_are_refused() {
+    fn missing_mismatched_or_wrong_type_signing_keys_are_refused() {
         let (private, public) = pair(&rcgen::PKCS_ECDSA_P256_SHA256);
         let (_, other) = pair(&rcgen::PKCS_ECDSA_P256_SHA256);
         for (method, private, public, expected) in [
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn key_files_may_come_from_windows() {
+    fn key_files_with_a_bom_and_crlf_are_accepted() {
         let (private, public) = pair(&rcgen::PKCS_ED25519);
         let saved =
             |pem| format!("\u{feff}{}", String::from_utf8(pem).unwrap().replace('\n', "\r\n"));
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn validity_includes_its_start_and_excludes_its_end() {
+    fn a_token_is_valid_at_its_start_time_but_not_at_expiry() {
         assert_eq!(
             [9, 10, 19, 20].map(|now| claims().is_valid_at(now)),
             [false, true, true, false]

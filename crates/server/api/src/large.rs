@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_are_bounded_and_add_up_to_the_whole_encoding() {
+    fn large_responses_split_into_bounded_chunks_without_changing_the_encoding() {
         let header = Some(ResponseHeader { revision: 7, ..ResponseHeader::default() });
         for sizes in [&[][..], &[0], &[RESPONSE_CHUNK_BYTES], &[40_000; 20]] {
             let kvs: Vec<_> = sizes.iter().map(|it| StoredKeyValue(vec![1; *it].into())).collect();

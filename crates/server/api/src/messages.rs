@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn ready_responses_become_one_batch_and_an_error_follows_them() {
+    fn ready_responses_are_batched_and_delivered_before_a_later_error() {
         let sizes = [3, 0, BATCH_BYTES, 1];
         let failure = Err(Error::new(GrpcCode::Internal, "end"));
         let batches = sizes.map(|bytes| put(bytes).into_batch()).into_iter();

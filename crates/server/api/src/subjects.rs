@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn each_row_names_exactly_the_fields_that_hold_a_subject() {
+    fn the_method_table_lists_the_audited_fields_of_each_request() {
         for row in METHODS {
             let Some(service) = descriptors().get_service_by_name(row.service) else { continue };
             check(

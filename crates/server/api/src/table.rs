@@ -173,7 +173,7 @@ mod tests {
     use crate::{Shape, descriptors};
 
     #[test]
-    fn every_declared_method_has_a_row_of_its_shape() {
+    fn the_method_table_lists_every_rpc_with_its_streaming_type() {
         for service in descriptors().services() {
             for declared in service.methods() {
                 let name = (service.full_name(), declared.name());

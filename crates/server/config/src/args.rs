@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_are_read_in_all_gos_spellings() {
+    fn flags_parse_with_one_or_two_dashes_and_optional_equals_sign() {
         let line = parse(&split("-name a --data-dir=d=e --pre-vote --max-wals 0x7 -pre-vote=f"));
         let line = line.unwrap();
         let flags: Vec<(&str, &str)> =
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_operand_ends_the_flags() {
+    fn flag_parsing_stops_at_the_first_positional_argument() {
         for (line, left) in [
             ("--pre-vote false --name a", "false --name a"),
             ("-- --name", "--name"),

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn token_options() {
+    fn jwt_token_options_are_parsed_and_invalid_options_are_refused() {
         let mut notes = Vec::new();
         let jwt = TokenType::Jwt {
             method: "HS256".to_owned(),
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn costs_out_of_range_become_the_default() {
+    fn an_out_of_range_bcrypt_cost_falls_back_to_the_default() {
         assert_eq!([3, 4, 31, 32].map(|cost| bcrypt_cost(cost, &mut Vec::new())), [10, 4, 31, 10]);
     }
 }

@@ -85,7 +85,7 @@ mod tests {
     use crate::load::{Outcome, parse};
 
     #[test]
-    fn a_console_listener_is_open_only_where_a_client_port_is() {
+    fn a_console_listener_more_exposed_than_the_client_listeners_is_detected() {
         let certificates = "--trusted-ca-file=ca";
         for (client, console, flag, is_open) in [
             ("http://127.0.0.1:1", "http://localhost:2", "", true),

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_content_determines_the_owner_of_a_directory() {
+    fn a_data_directory_is_classified_as_member_or_proxy_by_its_entries() {
         let names = |list: &[&str]| list.iter().map(|&name| name.to_owned()).collect::<Vec<_>>();
         let empty = classify(&[]).unwrap();
         assert!(empty.owner.is_none() && empty.unknown_names.is_empty());

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_read_or_refused_with_a_remedy() {
+    fn dns_flags_are_parsed_and_invalid_values_get_a_specific_error() {
         for (line, expected) in [
             ("--listen-dns=127.0.0.1:8053", "[127.0.0.1:8053] service.internal /skydns"),
             ("--listen-dns=[::1]:53,localhost:53,127.0.0.1:53", "[127.0.0.1:53, [::1]:53] "),

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_variable_may_repeat_its_flag() {
+    fn a_flag_and_its_environment_variable_conflict_only_if_values_differ() {
         let read = |value: &str| {
             let variables = [("ETCD_NAME".to_owned(), value.to_owned())];
             let mut notes = Vec::new();

@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flags_and_variables_of_the_log_are_found() {
+    fn a_log_format_or_output_set_by_flag_or_environment_is_detected() {
         let chooses = |line: &str, variable: &str| {
             let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             let variable =

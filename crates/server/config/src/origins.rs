@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn origins_match_what_browsers_send() {
+    fn cors_origins_are_normalized_to_the_form_browsers_send() {
         for (given, sent, is_allowed) in [
             ("https://a.example:443", "https://a.example", true),
             ("https://A.example/", "https://a.example", true),

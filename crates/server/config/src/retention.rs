@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn amounts_depend_on_the_mode() {
+    fn retention_parses_as_a_duration_or_revision_count_by_compaction_mode() {
         let period = |seconds| Some(Retention::Period(Duration::from_secs(seconds)));
         for (mode, amount, expected) in [
             ("periodic", "2", period(7200)),

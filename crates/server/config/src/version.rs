@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn version_text_has_etcds_four_lines_then_ours() {
+    fn version_output_has_etcds_four_lines_and_then_the_etch_version() {
         let text = text();
         let names: Vec<&str> =
             text.lines().map(|line| line.split(": ").next().unwrap_or("")).collect();

@@ -69,7 +69,7 @@ fn question(kind: RecordType, offered_bytes: Option<u16>) -> Vec<u8> {
 }
 
 #[test]
-fn malformed_packets_get_an_error_or_nothing() {
+fn malformed_packets_get_an_error_response_or_are_dropped() {
     let good = question(A, Some(1232));
     let with = |at: usize, bytes: &[u8]| [&good[..at], bytes, &good[at + bytes.len()..]].concat();
     let long_name = [&good[..12], &[1, b'a'].repeat(128), &good[16..]].concat();
@@ -99,7 +99,7 @@ fn malformed_packets_get_an_error_or_nothing() {
 }
 
 #[test]
-fn a_response_is_filled_as_far_as_the_client_allows() {
+fn a_large_udp_response_is_truncated_to_the_clients_buffer_size() {
     let mut served = Served::new(5000, host);
     for (offered, room) in [(None, 512), (Some(1232), 1232), (Some(65_535), 8192)] {
         for kind in [A, SRV] {
@@ -112,7 +112,7 @@ fn a_response_is_filled_as_far_as_the_client_allows() {
 }
 
 #[test]
-fn additional_records_are_left_out_in_whole_sets_without_truncation() {
+fn oversized_additional_record_sets_are_omitted_without_the_truncation_flag() {
     let fields = |number| format!(r#"{},"targetstrip":1"#, host(number));
     for (count, additionals) in [(20, 20), (40, 0)] {
         let (message, _) = Served::new(count, fields).respond(&question(SRV, None), Udp).unwrap();
@@ -122,7 +122,7 @@ fn additional_records_are_left_out_in_whole_sets_without_truncation() {
 }
 
 #[test]
-fn all_instances_get_their_turn_even_for_a_client_that_sees_every_second_response() {
+fn answer_rotation_covers_all_instances_even_in_every_second_response() {
     for (count, questions) in [(2, 20), (5000, 1000)] {
         let (mut served, mut firsts, mut seen) =
             (Served::new(count, host), BTreeSet::new(), BTreeSet::new());
@@ -148,7 +148,7 @@ fn a_truncated_srv_answer_is_stable_for_a_client_and_fair_across_clients() {
 }
 
 #[test]
-fn truncation_spares_the_lowest_priority() {
+fn truncation_keeps_the_srv_records_with_the_lowest_priority_value() {
     let fields = |number| format!(r#"{},"priority":{}"#, host(number), 2 - u8::from(number > 96));
     let mut served = Served::new(100, fields);
     for _ in 0..10 {
@@ -208,7 +208,7 @@ fn is_closed(stream: &mut TcpStream) -> bool {
 }
 
 #[test]
-fn a_new_connection_displaces_the_one_that_has_been_idle_longest() {
+fn at_the_connection_limit_the_longest_idle_connection_is_closed() {
     let (_server, address) = start(TcpLimits { connections: 2, time_limit: 2 * TIMEOUT });
     let [mut busy, mut idle] = [connect(address), connect(address)];
     converse(&mut idle, 1);
@@ -241,7 +241,7 @@ fn data_that_is_not_a_query_closes_the_connection() {
 }
 
 #[test]
-fn a_response_leaves_from_the_address_that_was_asked() {
+fn a_udp_response_is_sent_from_the_querys_destination_address() {
     let (_server, all) = start_on("0.0.0.0:0", TcpLimits::new(1));
     let asked = SocketAddr::from(([127, 97, 53, 2], all.port()));
     let client = UdpSocket::bind("127.97.53.3:0").unwrap();

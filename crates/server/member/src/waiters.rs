@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_ends_the_wait_for_entries_that_it_holds() {
+    fn installing_a_snapshot_fails_pending_proposals_but_not_reads() {
         let (waiters, _, apply) = Waiters::new(NodeId(1), Arc::new(SystemClock));
         let mut proposal = propose(&waiters, 1, 2, 2);
         let (_, mut read) = read(&waiters);

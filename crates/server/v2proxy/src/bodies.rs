@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn sizes_are_limited_announced_or_not() {
+    async fn oversized_bodies_are_refused_with_or_without_content_length() {
         let bodies = Bodies::default();
         let whole = |size: usize| Full::new(Bytes::from(vec![b'x'; size]));
         assert_eq!(bodies.read(whole(BODY_BYTES_MAX)).await.unwrap().bytes.len(), BODY_BYTES_MAX);

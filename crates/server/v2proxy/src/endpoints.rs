@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_endpoint_is_skipped_also_after_a_refresh() {
+    fn a_failed_endpoint_is_temporarily_skipped_even_after_a_list_refresh() {
         let endpoints = Endpoints::new(Duration::from_secs(5));
         let begin = Instant::now();
         let after = |seconds: u64| begin + Duration::from_secs(seconds);

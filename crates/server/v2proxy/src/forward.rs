@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forwarded_requests_have_the_right_headers() {
+    fn forwarding_strips_hop_by_hop_headers_and_extends_x_forwarded_for() {
         let request = Request::builder()
             .method(Method::PUT)
             .uri("http://proxy:2379/v2/keys/a%2Fb?x=%20")

@@ -67,7 +67,7 @@ fn a_blocked_output_drops_lines_and_reports_their_number() {
 }
 
 #[test]
-fn waiting_lines_are_bounded_in_bytes() {
+fn a_blocked_output_drops_lines_beyond_its_byte_limit() {
     let long: Arc<str> = "x".repeat(BYTES_MAX / 4).into();
     let (output, reader, lines) = hanging(&long);
     for _ in 0..20 {
@@ -80,7 +80,7 @@ fn waiting_lines_are_bounded_in_bytes() {
 }
 
 #[test]
-fn a_line_that_the_stream_refuses_is_counted_and_leaves_no_half_line() {
+fn after_a_write_error_lost_lines_are_reported_on_a_new_line() {
     let written: Arc<Mutex<Vec<u8>>> = Arc::default();
     /// A stream that accepts three bytes at a time, and nothing while it is full.
     struct Small(Arc<Mutex<Vec<u8>>>, Arc<Mutex<usize>>);

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_dropped_with_its_last_user() {
+    fn an_entry_is_removed_when_its_last_guard_is_dropped() {
         let table = InUse::<u8, u8>::default();
         let first = table.enter(1, 2, || 7);
         let second = table.enter(1, 2, || 8);

@@ -17,7 +17,7 @@ fn client(last: u8) -> Option<IpAddr> {
 }
 
 #[tokio::test]
-async fn hashes_are_those_that_go_reads() {
+async fn password_hashes_use_gos_bcrypt_format_and_72_byte_limit() {
     let passwords = Passwords::default();
     let hash = passwords.hash(None, "right".to_owned()).await.unwrap();
     assert!(hash.starts_with("$2a$10$") && hash.len() == 60, "{hash}");
@@ -33,7 +33,7 @@ async fn hashes_are_those_that_go_reads() {
 }
 
 #[tokio::test]
-async fn an_unknown_name_is_hashed_too() {
+async fn an_unknown_users_password_is_checked_against_a_dummy_hash() {
     // The dummy hash is valid and has the usual cost, so comparing a password with it does not fail
     // early.
     let dummy = Passwords::new(5).dummy_hash();
@@ -56,7 +56,7 @@ async fn verified_credentials_are_cached_per_stored_hash() {
 }
 
 #[tokio::test]
-async fn repeated_logins_need_no_hash_for_a_limited_time() {
+async fn repeated_logins_skip_bcrypt_until_the_cache_entry_expires() {
     let (passwords, hash) = (Passwords::default(), stored());
     let login = || passwords.check(None, "u", hash.clone(), b"right".to_vec());
     assert_eq!(login().await, Ok(true));
@@ -70,7 +70,7 @@ async fn repeated_logins_need_no_hash_for_a_limited_time() {
 }
 
 #[test]
-fn unused_credentials_are_dropped_first() {
+fn a_full_credential_cache_evicts_unused_entries_first() {
     let mut verified = Verified::default();
     let tag = |number: usize| {
         let mut tag = Tag::default();
@@ -86,7 +86,7 @@ fn unused_credentials_are_dropped_first() {
 }
 
 #[tokio::test]
-async fn a_flood_is_refused_beyond_a_limit_and_does_not_delay_others() {
+async fn one_clients_login_flood_is_capped_and_does_not_starve_other_clients() {
     const TOO_MANY: usize = 10;
     let passwords = Arc::new(Passwords::default());
     let (finished, refused) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
@@ -140,7 +140,7 @@ async fn hold_processors(passwords: &Passwords) -> OwnedSemaphorePermit {
 }
 
 #[test]
-fn an_ipv6_network_is_one_client() {
+fn ipv6_client_addresses_are_grouped_by_their_64_bit_prefix() {
     let cases = [
         ("192.0.2.1", "192.0.2.1"),
         ("::ffff:192.0.2.1", "192.0.2.1"),

@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn peer_urls_are_checked_before_the_proposal() {
+    fn malformed_or_missing_peer_urls_are_refused() {
         let check = |url: &str| check_peer_urls(&[url.to_owned()]).is_ok();
         assert!(check("http://127.0.0.1:2380"));
         assert!(check("https://[::1]:2380"));

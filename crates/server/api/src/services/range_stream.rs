@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_approach_the_wanted_size() {
+    fn the_keys_per_chunk_adapt_to_the_target_chunk_size() {
         for (asked, got, bytes, next) in [
             (10, 10, 40, 20),
             (10, 10, 49, 20),

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_piece_is_the_checksum() {
+    async fn a_snapshot_stream_ends_with_the_sha256_of_the_database() {
         let chunk = CHUNK_BYTES as u64;
         let chunks = fetch(&SnapshotSlots::new(), chunk * 5 + 7);
         let (chunks, error) = rest(chunks).await;
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_does_not_read_gets_an_error() {
+    async fn a_snapshot_download_fails_if_the_client_stops_reading() {
         let chunks = fetch(&SnapshotSlots::new(), CHUNK_BYTES as u64 * 9);
         advance(SNAPSHOT_STALL_SECONDS + 1).await;
         let (chunks, error) = rest(chunks).await;

@@ -342,7 +342,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn jitter_adds_a_tenth_at_most() {
+    fn jitter_lengthens_an_interval_by_at_most_ten_percent() {
         let interval = Duration::from_secs(600);
         let jittered = with_jitter(interval);
         assert!(jittered >= interval && jittered <= interval + interval / 10);

@@ -20,7 +20,7 @@ fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 }
 
 #[test]
-fn map_syntax_groups_and_sorts() {
+fn initial_cluster_urls_are_grouped_by_member_and_sorted() {
     let cluster = parse_initial_cluster("b=http://x:2,,a=http://z:1,b=http://x:1,").unwrap();
     assert_eq!(cluster_text(&cluster), "a=http://z:1,b=http://x:1,b=http://x:2");
     assert_eq!(cluster[1].1.len(), 2);
@@ -30,7 +30,7 @@ fn map_syntax_groups_and_sorts() {
 }
 
 #[test]
-fn new_member_must_be_in_the_map_as_it_advertises_itself() {
+fn a_new_members_name_and_peer_urls_must_match_initial_cluster() {
     let own = "--name a --initial-advertise-peer-urls";
     let one = "http://10.0.0.1:1";
     let cases = [
@@ -102,7 +102,7 @@ fn new_member_must_be_in_the_map_as_it_advertises_itself() {
 }
 
 #[test]
-fn joining_member_need_not_advertise_what_the_map_says() {
+fn a_joining_members_peer_urls_may_differ_from_initial_cluster() {
     let line = "--name a --initial-cluster-state existing --initial-cluster \
                 a=http://10.0.0.1:1,b=http://10.0.0.2:1";
     assert_eq!(verify(&config(line), &mut resolve).unwrap().len(), 2);
@@ -112,7 +112,7 @@ fn joining_member_need_not_advertise_what_the_map_says() {
 }
 
 #[test]
-fn system_resolver_knows_literals_and_gives_up_in_time() {
+fn the_resolver_accepts_an_ip_address_but_not_with_leading_zeros() {
     let mut resolve = system_resolver(Duration::ZERO);
     assert_eq!(resolve("10.0.0.1", 7).unwrap(), ["10.0.0.1:7".parse().unwrap()]);
     assert!(resolve("010.0.0.1", 7).is_err());

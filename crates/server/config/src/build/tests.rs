@@ -22,7 +22,7 @@ fn config_of(line: &str) -> Config {
 }
 
 #[test]
-fn defaults_are_those_of_the_governing_release() {
+fn without_flags_every_setting_has_its_default_value() {
     let (config, notes) = run("", &[]).unwrap();
     assert_eq!(config.flags.name, "default");
     assert_eq!(config.flags.data_dir, PathBuf::from("default.etcd"));
@@ -57,7 +57,7 @@ fn defaults_are_those_of_the_governing_release() {
 }
 
 #[test]
-fn environment_sets_what_the_line_does_not() {
+fn environment_variables_set_flags_missing_from_the_command_line() {
     let (config, _) = run(
         "--heartbeat-interval 50",
         &[
@@ -82,7 +82,7 @@ fn environment_sets_what_the_line_does_not() {
 }
 
 #[test]
-fn an_open_listener_beside_a_default_url_advertises_the_detected_host() {
+fn default_advertise_urls_use_the_detected_host_with_a_wildcard_listener() {
     let config = config_of(
         "--name a --listen-peer-urls http://0.0.0.0:5 --listen-client-urls http://0.0.0.0:6 \
          --advertise-client-urls http://localhost:2379",
@@ -97,7 +97,7 @@ fn an_open_listener_beside_a_default_url_advertises_the_detected_host() {
 }
 
 #[test]
-fn no_history_is_shorter_than_that_of_etcd() {
+fn v2_history_events_below_1000_is_refused() {
     assert_eq!(config_of("--v2-history-events=1000").flags.v2_history_events, 1000);
     let error = run("--v2-history-events=999", &[]).unwrap_err();
     assert!(error.to_string().contains("the minimum is 1000"), "{error}");
@@ -105,7 +105,7 @@ fn no_history_is_shorter_than_that_of_etcd() {
 }
 
 #[test]
-fn older_names_win_over_newer_ones_with_a_note() {
+fn a_deprecated_flag_overrides_its_replacement_and_is_logged() {
     let (config, notes) = run(
         "--experimental-snapshot-catchup-entries=7 --snapshot-catchup-entries=9 --log-output stdout",
         &[],
@@ -179,7 +179,7 @@ fn settings_without_effect_only_cause_warnings() {
 }
 
 #[test]
-fn gates_and_their_older_flags() {
+fn feature_gates_are_set_by_list_or_experimental_flag_but_not_both() {
     for (line, expected) in [
         ("", Ok(false)),
         ("--feature-gates=InitialCorruptCheck=true,", Ok(true)),
@@ -206,7 +206,7 @@ fn gates_and_their_older_flags() {
 }
 
 #[test]
-fn surprising_sizes_are_noted() {
+fn an_oversized_quota_or_request_limit_logs_a_warning() {
     let (_, notes) =
         run("--quota-backend-bytes=9000000000 --max-request-bytes=20000000", &[]).unwrap();
     let messages: Vec<&str> = notes.iter().map(|note| note.message).collect();
@@ -215,7 +215,7 @@ fn surprising_sizes_are_noted() {
 }
 
 #[test]
-fn log_outputs_are_sorted_and_checked() {
+fn log_outputs_are_sorted_deduplicated_and_may_not_be_empty() {
     let config = config_of("--log-outputs=stderr,/var/log/e.log,stdout,stderr");
     let expected = [LogOutput::File("/var/log/e.log".into()), LogOutput::Stderr, LogOutput::Stdout];
     assert_eq!(config.log_outputs, expected);
@@ -224,14 +224,14 @@ fn log_outputs_are_sorted_and_checked() {
 }
 
 #[test]
-fn what_is_logged_has_no_secrets() {
+fn the_logged_configuration_omits_the_discovery_password() {
     let (config, notes) = run("", &[("ETCD_DISCOVERY_PASSWORD", "hunter2")]).unwrap();
     let logged = format!("{:?}", (config.effective, notes));
     assert!(logged.contains("ETCD_DISCOVERY_PASSWORD") && !logged.contains("hunter2"), "{logged}");
 }
 
 #[test]
-fn watch_progress_has_a_default_and_a_minimum() {
+fn the_watch_progress_interval_has_a_default_and_a_minimum() {
     let cases = [
         ("", 600_000),
         ("--watch-progress-notify-interval=0", 600_000),
@@ -250,7 +250,7 @@ fn watch_progress_has_a_default_and_a_minimum() {
 }
 
 #[test]
-fn limits_of_connections_follow_etcd() {
+fn keepalive_and_max_streams_flags_have_etcds_defaults_and_bounds() {
     let (config, _) = run("", &[]).unwrap();
     assert_eq!(config.streams_max(), u32::MAX);
     assert_eq!(config.keepalive_min_time().as_secs(), 5);
@@ -281,7 +281,7 @@ fn limits_of_connections_follow_etcd() {
 }
 
 #[test]
-fn compaction_and_warnings_have_defaults_and_older_names() {
+fn compaction_and_slow_request_flags_have_defaults_and_experimental_aliases() {
     let config = config_of("");
     assert_eq!(
         (config.compaction_batch_rows(), config.compaction_interval().as_millis()),
@@ -319,7 +319,7 @@ fn compaction_and_warnings_have_defaults_and_older_names() {
 }
 
 #[test]
-fn hosts_and_origins() {
+fn host_whitelist_and_cors_accept_a_list_or_a_wildcard() {
     let allowed = |line: &str| {
         let config = config_of(line);
         let list = |set: Option<std::collections::BTreeSet<String>>| {

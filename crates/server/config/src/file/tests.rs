@@ -13,7 +13,7 @@ fn flags(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn all_spellings_give_the_same_settings() {
+fn yaml_json_and_env_files_parse_to_the_same_settings() {
     for text in [
         YAML,
         VARIABLES,
@@ -32,7 +32,7 @@ fn all_spellings_give_the_same_settings() {
 }
 
 #[test]
-fn syntax_specific_to_config_files_is_parsed() {
+fn yaml_anchors_duplicate_keys_and_number_formats_are_parsed() {
     for (text, expected) in [
         ("", ""),
         (
@@ -62,7 +62,7 @@ fn syntax_specific_to_config_files_is_parsed() {
 }
 
 #[test]
-fn bad_files_name_line_and_cause() {
+fn config_file_errors_report_the_line_and_the_cause() {
     let doubling = (0..40).map(|n| format!("a{}: &a{} [*a{n}, *a{n}], ", n + 1, n + 1));
     let doubling = format!("{{a: &a0 x, {}}}", doubling.collect::<String>());
     let cases: [(&[u8], usize, &str); 25] = [
@@ -100,7 +100,7 @@ fn bad_files_name_line_and_cause() {
 
 proptest::proptest! {
     #[test]
-    fn an_error_is_in_a_line_of_the_file(text in "(name|ETCD_NAME|[-:=&*a'\"#\\\\{}\\[\\],|>é \t\n]){0,30}") {
+    fn parse_errors_for_random_input_have_a_line_number_in_range(text in "(name|ETCD_NAME|[-:=&*a'\"#\\\\{}\\[\\],|>é \t\n]){0,30}") {
         let line = parse(text.as_bytes(), &mut Vec::new()).err().map_or(1, |error| error.0);
         assert!((1..=text.lines().count() + 2).contains(&line));
     }

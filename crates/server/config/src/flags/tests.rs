@@ -23,7 +23,7 @@ fn names_are_unique_and_defaults_parse() {
 }
 
 #[test]
-fn environment_names_follow_etcds_rule() {
+fn a_flags_environment_variable_is_upper_case_with_the_etcd_prefix() {
     let flag = find("listen-peer-urls").expect("in the table");
     assert_eq!(flag.env_name(), "ETCD_LISTEN_PEER_URLS");
 }

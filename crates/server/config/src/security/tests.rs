@@ -44,7 +44,7 @@ fn https_listeners_need_a_certificate_and_its_key() {
 }
 
 #[test]
-fn rules_for_clients_are_read() {
+fn client_certificate_and_cipher_flags_are_parsed_into_tls_settings() {
     let flags = "--cert-file c --key-file k --trusted-ca-file ca --client-cert-auth \
                  --client-crl-file crl --client-cert-allowed-hostname a,b --tls-min-version= \
                  --cipher-suites TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384 --tls-max-version TLS1.2";
@@ -61,7 +61,7 @@ fn rules_for_clients_are_read() {
 }
 
 #[test]
-fn listeners_without_tls_are_told_apart() {
+fn tls_flags_are_ignored_with_a_warning_for_http_listeners() {
     let ignored =
         "scheme is HTTP while key and cert files are present; ignoring key and cert files";
     let flags = "--cert-file c --key-file k";
@@ -73,7 +73,7 @@ fn listeners_without_tls_are_told_apart() {
 }
 
 #[test]
-fn a_listener_for_metrics_is_named_if_it_lacks_the_certificate() {
+fn an_https_metrics_listener_without_a_certificate_is_refused() {
     let expected = "client TLS key/cert (--cert-file, --key-file) must be provided for metrics \
                     secure url https://127.0.0.1:3";
     assert_eq!(run(&[PLAIN, "--listen-metrics-urls https://127.0.0.1:3"]), Err(expected.into()));

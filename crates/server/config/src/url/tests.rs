@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn accepted_urls_keep_their_text() {
+fn valid_urls_parse_into_host_port_and_socket_path_and_round_trip() {
     let cases = [
         ("http://10.0.0.1:2380", "10.0.0.1", 2380, ""),
         (" http://localhost:80 ", "localhost", 80, ""),
@@ -25,7 +25,7 @@ fn accepted_urls_keep_their_text() {
 }
 
 #[test]
-fn refused_urls_carry_gos_text() {
+fn invalid_urls_are_refused_with_gos_error_messages() {
     let cases = [
         ("", "URL scheme must be http, https, unix, or unixs: "),
         ("foo", "URL scheme must be http, https, unix, or unixs: foo"),
@@ -57,7 +57,7 @@ fn refused_urls_carry_gos_text() {
 }
 
 #[test]
-fn lists_are_sorted_and_without_repetitions() {
+fn url_lists_are_sorted_and_deduplicated() {
     let urls = EndpointUrl::parse_list("http://b:2,http://a:10,http://b:2, http://a:1").unwrap();
     assert_eq!(join(&urls), "http://a:1,http://a:10,http://b:2");
     assert!(EndpointUrl::parse_list("http://a:1,").is_err());
@@ -65,7 +65,7 @@ fn lists_are_sorted_and_without_repetitions() {
 
 proptest::proptest! {
     #[test]
-    fn no_text_makes_the_parser_panic(input in ".{0,40}", tail in "[a-z:/\\[\\]@?# 0-9]{0,20}") {
+    fn the_url_parser_never_panics_on_random_input(input in ".{0,40}", tail in "[a-z:/\\[\\]@?# 0-9]{0,20}") {
         let _ = EndpointUrl::parse(&input);
         let _ = EndpointUrl::parse(&format!("http://{tail}"));
         let _ = EndpointUrl::parse(&format!("unix:{tail}"));
@@ -73,7 +73,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn passwords_are_not_for_logs() {
+fn passwords_in_urls_are_masked() {
     for (text, shown) in [
         ("--discovery-proxy=http://u:p@w@h:1/x@y", "--discovery-proxy=http://u:xxxxx@h:1/x@y"),
         ("http://u@h:1", "http://u@h:1"),

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_files_together_stay_below_400_kb() {
+    fn the_gzipped_console_bundle_is_below_400_kb() {
         let bytes: usize = FILES.iter().map(|file| file.gzip.len()).sum();
         assert!((10_000..400_000).contains(&bytes), "{bytes}");
     }

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_those_of_the_time_between_two_readings() {
+    fn percentiles_cover_only_durations_recorded_since_the_previous_sample() {
         // Each case has numbers of durations in microseconds, and the two percentiles in ms.
         let cases: [(&[_], [f32; 2]); 6] = [
             (&[], [0.0, 0.0]),

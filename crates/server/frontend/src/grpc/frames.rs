@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_are_checked_for_any_split_of_the_bytes() {
+    fn the_message_size_limit_is_enforced_across_chunk_boundaries() {
         let stream = || check(3, Encoding::None, Shape::BidiStream);
         let two = [0, 0, 0, 0, 3, 1, 2, 3, 0, 0, 0, 0, 1, 9];
         assert_eq!(feed(stream(), &[&two]), Ok(two.to_vec()));
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_before_a_bad_one_are_passed_on() {
+    fn valid_messages_before_an_invalid_message_are_still_delivered() {
         let good = [0, 0, 0, 0, 3, 1, 2, 3];
         for bad in [&[0, 0, 0, 0, 4][..], &[9, 0, 0, 0, 0], &[1, 0, 0, 0, 1, 7]] {
             let mut check = check(3, Encoding::None, Shape::BidiStream);
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unary_call_has_one_message() {
+    fn a_unary_call_needs_one_complete_message_and_ignores_extra_data() {
         let unary = || check(3, Encoding::None, Shape::Unary);
         let message = [0, 0, 0, 0, 1, 7];
         assert_eq!(feed(unary(), &[&message]), Ok(message.to_vec()));
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_messages_in_streams_have_their_own_code() {
+    fn a_truncated_stream_message_fails_with_code_internal() {
         let message = [0, 0, 0, 0, 1, 7];
         for shape in [Shape::ServerStream, Shape::BidiStream] {
             for length in 1..message.len() {
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn compression_flags() {
+    fn an_unexpected_or_unknown_compression_flag_is_refused() {
         let text = "grpc: compressed flag set with identity or empty encoding".to_owned();
         let packed = gzip(b"abc");
         assert_eq!(feed(check(99, Encoding::None, Shape::Unary), &[&packed]), Err((13, text)));
@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn compressed_messages_are_unpacked_within_the_limit() {
+    fn gzip_messages_are_decompressed_unless_oversized_or_corrupt() {
         let unary = |limit| check(limit, Encoding::Gzip, Shape::Unary);
         let packed = gzip(b"abc");
         let plain = b"\0\0\0\0\x03abc".to_vec();

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_without_a_version_count_as_older() {
+    fn a_missing_or_invalid_client_version_counts_as_older_than_3_6() {
         let cases = [
             (None, false),
             (Some("3.4"), false),

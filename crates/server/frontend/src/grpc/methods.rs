@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_split_at_the_last_slash() {
+    fn a_path_splits_into_service_and_method_at_the_last_slash() {
         assert_eq!(find("/etcdserverpb.KV/Range"), Found::Method(0));
         let service = "etcdserverpb.KV";
         assert_eq!(find("/etcdserverpb.KV/Nope"), Found::UnknownMethod { service, method: "Nope" });

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn content_types() {
+    fn only_grpc_content_types_are_accepted() {
         for (given, responded) in [
             ("application/grpc", None),
             ("application/grpc+proto", Some("application/grpc+proto")),

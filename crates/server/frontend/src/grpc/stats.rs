@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_cannot_grow_the_table_of_versions() {
+    fn the_number_of_tracked_client_versions_is_bounded() {
         let stats = CallStats::new(false);
         for number in 0..3 * VERSIONS_MAX {
             stats.version("unary", &number.to_string());

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn pairs_follow_go() {
+    fn query_strings_are_parsed_as_in_go() {
         let cases: [(&str, &[(&str, &str)]); 7] = [
             ("", &[]),
             ("&&", &[]),
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_pair_is_left_out_and_named() {
+    fn a_malformed_query_parameter_is_skipped_and_reported() {
         let (pairs, result) = parsed("a=%zz&b=%1&c=3");
         assert_eq!(pairs, [("c".to_owned(), "3".to_owned())]);
         assert_eq!(result, Err("invalid URL escape \"%zz\"".to_owned()));

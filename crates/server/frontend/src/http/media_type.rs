@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn types_follow_go() {
+    fn content_types_are_parsed_as_in_go() {
         let cases: [(&str, Result<bool, &str>); 19] = [
             ("", Ok(false)),
             (FORM, Ok(true)),

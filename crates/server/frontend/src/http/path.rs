@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clean_keeps_a_final_slash() {
+    fn cleaning_a_path_resolves_dots_and_keeps_a_trailing_slash() {
         let cases = [
             ("/", "/"),
             ("//", "/"),
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn redirects_keep_every_byte() {
+    fn a_redirect_preserves_percent_encoded_bytes_and_the_query() {
         let cases = [
             ("/v2/keys//a%20b%3f", None, "/v2/keys/a%20b%3F"),
             ("/v2/keys/%ff%fe/./x", Some("quorum=%20true"), "/v2/keys/%FF%FE/x?quorum=%20true"),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn unescape_names_the_bad_escape() {
+    fn unescape_returns_the_invalid_percent_escape_as_its_error() {
         assert_eq!(unescape(b"a%20b+c", Plus::Space), Ok(b"a b c".to_vec()));
         assert_eq!(unescape(b"a%zz1", Plus::Space), Err(&b"%zz"[..]));
         assert_eq!(unescape(b"%41%4", Plus::Space), Err(&b"%4"[..]));

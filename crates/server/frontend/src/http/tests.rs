@@ -37,7 +37,7 @@ fn alarm(kind: AlarmType) -> AlarmMember {
 }
 
 #[tokio::test]
-async fn a_healthy_member() {
+async fn a_healthy_member_returns_200_for_version_health_livez_and_readyz() {
     let rows = [
         ("/version", 200, r#"{"etcdserver":"3.5.33","etcdcluster":"3.4.0"}"#),
         ("/health", 200, r#"{"health":"true","reason":""}"#),
@@ -64,7 +64,7 @@ const READYZ_OK: &str = "[+]data_corruption ok\n[+]serializable_read ok\n[+]line
 const READ_OK: &str = "[+]serializable_read ok\n[+]linearizable_read ok\nok\n";
 
 #[tokio::test]
-async fn a_member_without_a_leader() {
+async fn without_a_leader_health_and_readyz_fail_but_livez_succeeds() {
     let member = FakeMember {
         leader: None,
         cluster_fault: Some(EtcdError::Timeout),
@@ -140,7 +140,7 @@ async fn health_accepts_only_get() {
 }
 
 #[tokio::test]
-async fn health_is_counted() {
+async fn health_and_readyz_requests_update_their_metrics() {
     let context = HttpContext::with_version("3.5.33".to_owned(), true);
     let well = FakeMember { version: Some(ClusterVersion::new(3, 5)), ..FakeMember::default() };
     let ill = FakeMember { leader: None, ..FakeMember::default() };

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_hidden_in_every_spelling() {
+    fn passwords_and_tokens_in_the_command_line_are_masked() {
         let line = "etcd --discovery-password S -discovery-token=S --name=a-user --x=http://u:S@h";
         let shown = without_secrets(line.split(' ').map(str::to_owned));
         assert_eq!(shown.join(" "), line.replace('S', HIDDEN));

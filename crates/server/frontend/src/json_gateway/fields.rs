@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whole_numbers_are_exact() {
+    fn json_numbers_convert_to_i64_exactly_or_are_refused() {
         for (text, expected) in [
             ("9223372036854775807", Some(i64::MAX)),
             ("-9.223372036854775808e18", Some(i64::MIN)),
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn every_field_of_every_request_can_be_read() {
+    fn every_request_field_can_be_decoded_from_json() {
         let services = api::descriptors().services();
         let requests =
             services.flat_map(|it| it.methods().map(|it| it.input()).collect::<Vec<_>>());

@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn objects_are_found_for_any_size_of_chunks() {
+    async fn a_body_is_split_into_json_objects_at_any_chunk_size() {
         let objects = [r#"{"a":"}\"\\"}"#, "{}", r#"{"b":[{"c":"["}]}"#];
         let body = format!(" {}\r\n{}{} \n", objects[0], objects[1], objects[2]);
         for size in 1..=body.len() {

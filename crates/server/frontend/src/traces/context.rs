@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_well_formed_parents_count() {
+    fn only_well_formed_traceparent_headers_are_accepted() {
         let ids = format!("{:032x}-{:016x}", 0xa, 0xb);
         for (text, expected) in [
             (format!("00-{ids}-01"), Some((0xa, 0xb, true))),
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rate_is_per_million() {
+    fn the_sampling_rate_sets_the_traced_calls_per_million() {
         let sampled =
             |rate| (0..10_000).filter_map(|_| Context::sample(&HeaderMap::new(), rate)).count();
         assert_eq!((sampled(0), sampled(1_000_000)), (0, 10_000));

@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_silent_collector_fills_neither_memory_nor_the_time_to_stop() {
+    async fn with_an_unresponsive_collector_excess_spans_are_dropped_and_shutdown_completes() {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let settings = Tracing {
             address: silent.local_addr().unwrap().to_string(),

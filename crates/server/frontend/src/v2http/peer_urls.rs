@@ -104,7 +104,7 @@ mod tests {
 
     /// The expected texts are replies of etcd 3.4.23.
     #[test]
-    fn bad_bodies_are_named_as_etcd_does() {
+    fn invalid_peer_url_bodies_get_etcds_error_messages() {
         let cases = [
             ("", "unexpected end of JSON input"),
             ("{}", "no valid URLs given"),

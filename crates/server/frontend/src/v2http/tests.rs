@@ -134,7 +134,7 @@ fn body(reply: &Reply) -> &str {
 }
 
 #[tokio::test]
-async fn replies_equal_those_of_etcd() {
+async fn v2_responses_match_a_transcript_recorded_from_etcd() {
     let member = FakeMember::default();
     let exchanges = transcript();
     assert!(exchanges.len() > 500);
@@ -177,7 +177,7 @@ async fn options_is_served_for_every_valid_path() {
 }
 
 #[tokio::test]
-async fn reads_never_reach_the_log() {
+async fn reads_make_no_raft_proposal_even_with_quorum() {
     let member = FakeMember::default();
     for target in ["/v2/keys", "/v2/keys?quorum=true", "/v2/keys?quorum=true&wait=true"] {
         assert_eq!(send(&member, request("GET", target, "")).await.status(), 200);
@@ -188,7 +188,7 @@ async fn reads_never_reach_the_log() {
 }
 
 #[tokio::test]
-async fn cluster_errors_have_code_300() {
+async fn a_raft_timeout_returns_v2_error_code_300() {
     let member = FakeMember { cluster_fault: Some(EtcdError::Timeout), ..FakeMember::default() };
     for (method, target) in [("PUT", "/v2/keys/a"), ("GET", "/v2/keys/a?quorum=true")] {
         let reply = send(&member, request(method, target, "")).await;
@@ -203,7 +203,7 @@ async fn cluster_errors_have_code_300() {
 }
 
 #[tokio::test]
-async fn v2_writes_are_refused_if_members_would_stop_on_them() {
+async fn v2_writes_are_refused_from_cluster_version_3_6() {
     for (version, allowed) in [((3, 4), true), ((3, 5), true), ((3, 6), false), ((4, 0), false)] {
         let version = Some(ClusterVersion::new(version.0, version.1));
         let member = FakeMember { version, ..FakeMember::default() };
@@ -218,7 +218,7 @@ async fn v2_writes_are_refused_if_members_would_stop_on_them() {
 }
 
 #[tokio::test]
-async fn a_form_is_read_up_to_its_limit() {
+async fn a_form_over_the_size_limit_is_refused() {
     let member = FakeMember::default();
     let form = |bytes: usize| {
         let mut form = String::from("value=");
@@ -249,7 +249,7 @@ impl Body for Broken {
 }
 
 #[tokio::test]
-async fn a_broken_body_writes_nothing() {
+async fn a_put_with_a_truncated_body_gets_400_and_writes_nothing() {
     let member = FakeMember::default();
     let (parts, _) = request("PUT", "/v2/keys/a", "").into_parts();
     let reply = whole(route(&member, &context(true), (&parts, &Default::default()), Broken).await);
@@ -275,7 +275,7 @@ async fn all_paths_are_404_while_v2_is_disabled() {
 }
 
 #[tokio::test]
-async fn members_without_a_leader_or_a_name() {
+async fn without_a_leader_members_are_listed_but_the_leader_endpoint_returns_503() {
     let mut member = FakeMember { leader: None, ..FakeMember::default() };
     member.members.push(ClusterMember {
         id: NodeId(0x0abc),
@@ -295,7 +295,7 @@ async fn members_without_a_leader_or_a_name() {
 }
 
 #[test]
-fn paths_name_resources() {
+fn v2_paths_are_routed_to_the_matching_resource() {
     let cases = [
         ("/v2/keys", Some(Resource::Keys(""))),
         ("/v2/keys/", Some(Resource::Keys("/"))),

@@ -25,7 +25,7 @@ fn gzip(message: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn paths_and_headers() {
+async fn unknown_methods_and_invalid_headers_get_grpc_errors() {
     let member = Setup::new().start().await;
     let body = frame(&range());
     for (path, text) in [
@@ -65,7 +65,7 @@ async fn paths_and_headers() {
 }
 
 #[tokio::test]
-async fn malformed_messages() {
+async fn malformed_messages_get_a_specific_grpc_code_and_error_message() {
     let member = Setup::new().start().await;
     let plain = frame(&range());
     let wire = "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data";
@@ -98,7 +98,7 @@ async fn malformed_messages() {
 }
 
 #[tokio::test]
-async fn truncated_messages_in_streams() {
+async fn a_truncated_watch_or_keep_alive_message_fails_with_unexpected_eof() {
     let member = Setup::new().start().await;
     for path in ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseKeepAlive"] {
         for body in [&b"\0\0\0"[..], b"\0\0\0\0\x04\x0a\x01a"] {
@@ -110,7 +110,7 @@ async fn truncated_messages_in_streams() {
 }
 
 #[tokio::test]
-async fn compressed_requests() {
+async fn gzip_requests_are_served_and_snappy_or_oversized_requests_are_refused() {
     let member = Setup::new().start().await;
     let body = gzip(&range().encode_to_vec());
     let encoding: [(&str, &[u8]); 1] = [("grpc-encoding", b"gzip")];
@@ -166,7 +166,7 @@ async fn request_size_limits_are_enforced() {
 }
 
 #[tokio::test]
-async fn without_a_leader() {
+async fn without_a_leader_serializable_reads_succeed_and_quorum_requests_time_out() {
     let member = Setup::new().start_without_quorum();
     let body = frame(&RangeRequest { serializable: true, ..range() });
     assert_eq!(call(&member, RANGE, &[], &body).await.code, 0);
@@ -192,7 +192,7 @@ async fn without_a_leader() {
 }
 
 #[tokio::test]
-async fn health_service() {
+async fn grpc_health_check_and_watch_report_the_server_as_serving() {
     let member = Setup::new().start().await;
     let check = "/grpc.health.v1.Health/Check";
     let response = call(&member, check, &[], b"\0\0\0\0\0").await;
@@ -210,7 +210,7 @@ async fn health_service() {
 }
 
 #[tokio::test]
-async fn streams_end_with_the_server() {
+async fn shutdown_ends_open_streams_with_a_server_stopped_error() {
     let member = Setup::new().start().await;
     let watch = call(&member, "/grpc.health.v1.Health/Watch", &[], b"\0\0\0\0\0");
     let close = async {

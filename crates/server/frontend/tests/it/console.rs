@@ -135,7 +135,7 @@ async fn without_auth_access_depends_on_the_clients_address() {
 }
 
 #[tokio::test]
-async fn auth_in_one_store_does_not_open_the_other() {
+async fn the_v2_root_user_gains_no_access_to_v3_keys() {
     let member = start(None).await;
     let local = Client::local(&member);
     let user = r#"{"user":"root","password":"pw"}"#;
@@ -153,7 +153,7 @@ async fn auth_in_one_store_does_not_open_the_other() {
 }
 
 #[tokio::test]
-async fn with_v3_auth_only_its_root_reaches_v2() {
+async fn with_v3_auth_enabled_only_root_can_access_v2_keys() {
     let member = start(None).await;
     let local = Client::local(&member);
     for name in ["root", "ann"] {
@@ -174,7 +174,7 @@ async fn with_v3_auth_only_its_root_reaches_v2() {
 }
 
 #[tokio::test]
-async fn a_read_only_console_adds_nothing_to_the_log() {
+async fn a_read_only_console_commits_no_raft_entries() {
     let member = start(Some(false)).await;
     let client = Client::local(&member);
     let request =
@@ -189,7 +189,7 @@ async fn a_read_only_console_adds_nothing_to_the_log() {
 }
 
 #[tokio::test]
-async fn every_response_confines_the_page_and_has_no_cors_header() {
+async fn every_response_has_a_strict_csp_and_no_cors_headers() {
     let member = start(None).await;
     let client = Client::local(&member);
     for (method, path, expected) in [
@@ -222,7 +222,7 @@ async fn every_response_confines_the_page_and_has_no_cors_header() {
 }
 
 #[tokio::test]
-async fn histories_and_leases_come_in_pages_without_gaps() {
+async fn key_history_and_leases_are_paginated_without_gaps_or_duplicates() {
     let member = start(None).await;
     let client = Client::local(&member);
     for number in 1..=120 {
@@ -259,7 +259,7 @@ async fn histories_and_leases_come_in_pages_without_gaps() {
 }
 
 #[tokio::test]
-async fn a_read_only_console_lists_members_but_moves_no_leader() {
+async fn a_read_only_console_lists_members_but_refuses_leader_transfer() {
     for (writes, expected) in [(false, 403), (true, 200)] {
         let member = start(Some(writes)).await;
         let client = Client::local(&member);
@@ -273,7 +273,7 @@ async fn a_read_only_console_lists_members_but_moves_no_leader() {
 }
 
 #[tokio::test]
-async fn a_header_marks_a_write_as_a_revert() {
+async fn a_write_with_the_revert_header_is_recorded_as_a_revert() {
     let mut setup = Setup::new();
     setup.options.policies.records_authors = true;
     let member = setup.start().await;
@@ -287,7 +287,7 @@ async fn a_header_marks_a_write_as_a_revert() {
 }
 
 #[tokio::test]
-async fn only_a_browser_is_sent_from_the_root_to_the_console() {
+async fn the_root_path_redirects_only_browsers_to_the_console() {
     let mut member = start(None).await;
     let program = Client { headers: &[LOCAL, ("accept", "*/*")], ..Client::local(&member) };
     let browser = Client { headers: &[LOCAL, ("accept", "text/html,*/*;q=0.8")], ..program };

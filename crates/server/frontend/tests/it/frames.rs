@@ -193,7 +193,7 @@ async fn unread_messages_block_only_their_own_stream() {
 
 /// A request that arrives with its headers takes a shorter path than one that follows them.
 #[tokio::test]
-async fn a_request_is_served_however_its_frames_arrive() {
+async fn a_request_gets_the_same_response_for_any_split_into_frames() {
     let member = Setup::new().start().await;
     let mut client = Client::open(&member).await;
     let message = raw::frame(&RangeRequest { key: "k".into(), ..RangeRequest::default() });
@@ -255,7 +255,7 @@ async fn data_after_the_end_of_a_call_is_ignored() {
 }
 
 #[tokio::test]
-async fn any_number_of_calls_may_be_cancelled_at_once() {
+async fn a_connection_survives_20000_calls_cancelled_at_once() {
     const CALLS: u32 = 20_000;
     let member = Setup::new().start().await;
     let mut client = Client::open(&member).await;

@@ -96,7 +96,7 @@ async fn a_large_range_is_consistent_during_writes_and_compaction() {
 }
 
 #[tokio::test]
-async fn read_only_transactions_write_no_entry_and_may_be_serializable() {
+async fn read_only_transactions_bypass_the_raft_log_and_can_be_serializable() {
     let member = Setup::new().start().await;
     let mut kv = KvClient::new(member.channel().await);
     kv.put(put(1, "a")).await.unwrap();
@@ -139,7 +139,7 @@ async fn stream(kv: &mut KvClient<Channel>, request: RangeRequest) -> Vec<RangeR
 }
 
 #[tokio::test]
-async fn chunks_of_a_stream_make_up_the_range() {
+async fn range_stream_chunks_add_up_to_the_range_response() {
     let mut setup = Setup::new();
     setup.options.max_request_bytes = 4_000;
     let member = setup.start().await;
@@ -175,7 +175,7 @@ async fn chunks_of_a_stream_make_up_the_range() {
 }
 
 #[tokio::test]
-async fn a_stream_does_not_see_writes_and_ends_at_a_compaction() {
+async fn a_range_stream_ignores_later_writes_and_fails_after_a_compaction() {
     // This is more data than the windows and buffers of a connection hold, so the server cannot
     // read to the end of the range before the client reads.
     const KEYS: usize = 5_000;

@@ -30,7 +30,7 @@ async fn renew(member: &Member, ids: &[i64]) -> Result<Vec<LeaseKeepAliveRespons
 }
 
 #[tokio::test]
-async fn errors_of_invalid_messages_in_a_stream() {
+async fn an_invalid_keep_alive_message_ends_the_stream_with_an_error() {
     let member = Setup::new().start().await;
     let wire = "grpc: failed to unmarshal the received message: \
                 proto: cannot parse invalid wire-format data";
@@ -53,7 +53,7 @@ async fn errors_of_invalid_messages_in_a_stream() {
 }
 
 #[tokio::test]
-async fn responses_come_in_the_order_of_the_requests() {
+async fn keep_alive_responses_arrive_in_request_order() {
     let member = Setup::new().start().await;
     let mut leases = client(&member).await;
     for (id, ttl) in [(1, 60), (2, 70)] {
@@ -68,7 +68,7 @@ async fn responses_come_in_the_order_of_the_requests() {
 }
 
 #[tokio::test]
-async fn a_renewal_without_a_leader_fails_after_a_while() {
+async fn keep_alive_and_time_to_live_fail_without_a_leader() {
     let member = Setup::new().start_without_quorum();
     let mut leases = client(&member).await;
     let (renewed, told) = tokio::join!(

@@ -37,7 +37,7 @@ async fn status(maintenance: &mut MaintenanceClient<Channel>) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn the_quota_refuses_writes_and_nothing_else_until_the_alarm_is_disarmed() {
+async fn an_exceeded_quota_blocks_only_writes_until_the_alarm_is_disarmed() {
     let mut setup = Setup::new();
     setup.options.quota_bytes = 2 << 20;
     let member = setup.start().await;
@@ -92,7 +92,7 @@ async fn the_quota_refuses_writes_and_nothing_else_until_the_alarm_is_disarmed()
 }
 
 #[tokio::test]
-async fn an_alarm_of_another_member_refuses_writes_too() {
+async fn an_alarm_raised_for_another_member_also_blocks_writes() {
     let member = Setup::new().start().await;
     let channel = member.channel().await;
     let mut kv = KvClient::new(channel.clone());
@@ -120,7 +120,7 @@ async fn an_alarm_of_another_member_refuses_writes_too() {
 }
 
 #[tokio::test]
-async fn streams_beyond_the_limit_of_a_connection_wait() {
+async fn a_call_over_the_stream_limit_waits_until_a_stream_closes() {
     let mut setup = Setup::new();
     setup.limits.streams = 2;
     let member = setup.start().await;

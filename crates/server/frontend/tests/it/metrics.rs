@@ -136,7 +136,7 @@ async fn scrape_of_all() -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_metric_of_etcd_exists_or_is_excused() {
+async fn every_etcd_metric_is_exported_or_listed_as_missing_with_a_reason() {
     let shown = families(&scrape_of_all().await);
     let missing: BTreeSet<&str> = lines(MISSING)
         .map(|line| {
@@ -183,7 +183,7 @@ async fn every_metric_of_etcd_exists_or_is_excused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_are_counted() {
+async fn v2_and_v3_requests_update_their_metrics() {
     let text = scrape_of_all().await;
     let requests = "etcd_server_request_duration_seconds_count";
     let applied = "etcd_server_apply_duration_seconds_count";
@@ -224,7 +224,7 @@ async fn requests_are_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failures_without_a_leader_are_counted() {
+async fn requests_without_a_leader_increment_the_failure_metrics() {
     let member = Setup::new().start_without_quorum();
     let (mut reader, mut writer) =
         (KvClient::new(member.channel().await), KvClient::new(member.channel().await));
@@ -244,7 +244,7 @@ async fn failures_without_a_leader_are_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slow_operations_are_counted() {
+async fn a_slow_apply_increments_the_slow_apply_metric() {
     let mut setup = Setup::new();
     setup.options.warning_apply_duration = Duration::ZERO;
     let member = setup.start().await;
@@ -259,7 +259,7 @@ async fn slow_operations_are_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn labels_and_buckets_are_those_of_the_reference() {
+async fn metric_labels_and_buckets_match_etcds() {
     let text = scrape_of_all().await;
     let mut compared = 0;
     for line in include_str!("../../../../../tests/etcd/server-config.md").lines() {

@@ -14,7 +14,7 @@ use crate::member::Setup;
 use crate::v2::{QUIET, TIMEOUT, put, read_until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_may_wait_before_any_request() {
+async fn an_idle_connection_stays_open_but_incomplete_headers_time_out() {
     let mut setup = Setup::new();
     setup.limits.start_timeout = QUIET / 4;
     let member = setup.start().await;
@@ -40,7 +40,7 @@ fn frame(kind: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_early_response_over_http2_is_not_reset() {
+async fn responding_before_the_request_ends_does_not_reset_the_http2_stream() {
     const PING: u8 = 6;
     const ACK: u8 = 1;
     let member = Setup::new().start().await;
@@ -99,7 +99,7 @@ impl Body for IncompleteBody {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn half_a_request_over_http2_changes_nothing() {
+async fn an_http2_write_with_an_incomplete_body_changes_no_key() {
     let member = Setup::new().start().await;
     put(&member, "k", "old").await;
     let read = async || {

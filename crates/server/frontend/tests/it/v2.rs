@@ -59,7 +59,7 @@ async fn eventually(member: &Member, watchers: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_poll_outlives_the_time_outs_of_its_connection() {
+async fn a_long_poll_stays_open_past_the_request_header_timeout() {
     let mut setup = Setup::new();
     setup.limits.start_timeout = QUIET / 4;
     let member = setup.start().await;
@@ -148,7 +148,7 @@ async fn an_incomplete_body_does_not_delay_other_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn request_heads_are_checked_like_in_go() {
+async fn host_expect_and_unescaped_urls_are_handled_as_in_go() {
     let member = Setup::new().start().await;
     let close = "Connection: close\r\n\r\n";
     let missing = "HTTP/1.1 400 Bad Request: missing required Host header\r\n";
@@ -174,7 +174,7 @@ async fn request_heads_are_checked_like_in_go() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn watches_over_http2() {
+async fn long_poll_and_streaming_watches_deliver_events_over_http2() {
     let member = Setup::new().start().await;
     let mut channel = member.channel().await;
     let mut open = Vec::new();

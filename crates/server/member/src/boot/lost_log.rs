@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_commands_name_the_member() {
+    fn the_suggested_etcdctl_commands_include_the_members_id_name_and_urls() {
         let mut membership = Membership::new(types::ClusterId(1));
         let member = Member {
             id: NodeId(0xab),

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limits_follow_the_memory_between_128_mib_and_4_gib() {
+    fn limits_scale_with_memory_between_128_mib_and_4_gib() {
         assert_eq!(
             MemoryBudget::of(4 << 30),
             MemoryBudget { total_bytes: 4 << 30, ..Default::default() }

@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_are_read_only_between_a_compaction_and_an_unfinished_delete() {
+    fn events_are_read_only_from_uncompacted_and_fully_applied_revisions() {
         let kept = Kept { forgotten: 5, complete: 8, current: 10 };
         let (gap, rows) = (Some((10, true)), None);
         for (after, expected) in [

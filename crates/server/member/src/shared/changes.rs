@@ -63,7 +63,7 @@ mod tests {
 
     /// The letters stand for `note`, `take` and `wait`.
     #[test]
-    fn a_wait_ends_once_and_misses_no_change() {
+    fn a_waiter_is_woken_once_by_a_pending_or_later_change() {
         for (calls, wake_ups) in
             [("nnn", 0), ("w", 0), ("wnnn", 1), ("nw", 1), ("ntw", 0), ("wtn", 0), ("wntwn", 2)]
         {

@@ -115,14 +115,14 @@ mod tests {
     }
 
     #[test]
-    fn a_stuck_read_delays_a_compaction_only_for_a_while() {
+    fn a_stuck_read_stops_blocking_compaction_after_a_timeout() {
         let readers = readers();
         let _stuck = readers.open(Revision(5)).unwrap();
         assert!(!readers.hold_back(Revision(6), Instant::now() + PROTECTED_MAX));
     }
 
     #[test]
-    fn reads_are_counted() {
+    fn reads_beyond_the_concurrency_limit_get_too_many_requests() {
         let readers = readers();
         let open: Vec<_> =
             (0..limits::READS_PROTECTED_MAX).map(|_| readers.open(Revision(1)).unwrap()).collect();

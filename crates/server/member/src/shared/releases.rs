@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_counts_until_it_is_removed_or_runs_another_release() {
+    fn recorded_peer_versions_are_updated_on_version_change_and_member_removal() {
         let (releases, mut membership) = (Releases::default(), members(&[0xa, 0xb]));
         let etch = Release::Etch(Etch { version: [0, 3, 0], archives: true });
         let only_etch = Some(Op::put(Bucket::V2Meta, ROW_KEY, "a etch 0.3.0 archive\n"));
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_was_not_heard_from_can_apply_only_what_all_releases_can() {
+    fn a_peer_of_unknown_version_is_assumed_to_lack_newer_request_types() {
         let (releases, membership) = (Releases::default(), members(&[1, 2]));
         // A put, and a request about a downgrade.
         let kinds = [&[0x22, 0][..], &[0xb2, 0x51, 0]].map(|data| Kind::of(data).unwrap());
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_cannot_fill_the_table() {
+    fn versions_of_non_members_are_capped_and_not_persisted() {
         let (releases, membership) = (Releases::default(), members(&[7]));
         (1..5_000).for_each(|id| _ = releases.record(NodeId(id), Release::Go([3, 5, 1])));
         assert_eq!(releases.lock().peers.len(), PEERS_MAX);

@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_carry_member_time_and_counter() {
+    fn a_request_id_consists_of_member_id_timestamp_and_counter() {
         let ids = RequestIds::new(NodeId(0xabcd_1234), Duration::from_millis(0x1_02_03));
         assert_eq!(ids.next().0, 0x1234_0000_0102_0301);
         assert_eq!(ids.next().0, 0x1234_0000_0102_0302);

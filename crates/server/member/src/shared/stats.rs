@@ -327,7 +327,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_of_nested_transactions_count() {
+    fn operations_inside_nested_transactions_are_counted() {
         let stats = Stats::default();
         let txn = |responses| TxnReply { succeeded: true, responses, revision: Revision::ZERO };
         let put = || OpReply::Put(mvcc::PutReply { prev_kv: None, revision: Revision(2) });
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn v2_operations_are_counted_by_difference() {
+    fn v2_counters_exclude_operations_inherited_from_a_snapshot() {
         let stats = V2Stats::default();
         // Operations contained in the statistics of a received snapshot were not done by this
         // member.

@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_snapshot_the_oldest_rows_are_still_deleted_first() {
+    fn compaction_still_deletes_the_oldest_rows_first_after_a_snapshot_install() {
         use proto::etcdserverpb::{
             CompactionRequest, DeleteRangeRequest, InternalRaftRequest as Request, PutRequest,
         };
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_of_large_rows_ends_by_its_size() {
+    fn a_compaction_batch_of_large_rows_stops_at_the_byte_limit() {
         let pair =
             KeyValue { key: "k".into(), value: vec![0; 1 << 20].into(), ..Default::default() };
         let (row, mut rows) = (Bytes::from(pair.encode_to_vec()), Rows::default());

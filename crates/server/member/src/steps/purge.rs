@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn snapshot_files_stay_until_they_are_outdated() {
+    fn purge_deletes_only_outdated_snapshot_files() {
         let (disk, paths) = (simdisk::SimDisk::new(0).disk(), disk::Paths::new("/".as_ref(), None));
         disk.create_dir_all(&paths.snap).unwrap();
         let snaps = SnapStore::new(disk.clone(), &paths.snap);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn segments_lose_their_names_then_shrink_in_steps_and_no_timer_stays() {
+    fn purged_wal_segments_are_unlinked_and_then_truncated_in_steps() {
         let (disk, paths) = (simdisk::SimDisk::new(0).disk(), disk::Paths::new("/".as_ref(), None));
         disk.create_dir_all(&paths.snap).unwrap();
         disk.create_dir_all(&paths.wal).unwrap();

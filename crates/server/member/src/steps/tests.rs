@@ -56,7 +56,7 @@ fn during_long_entry<T: Send>(shared: &Shared, work: impl FnOnce() -> T + Send) 
 }
 
 #[test]
-fn raft_runs_during_a_long_entry_next_to_a_member_without_v2() {
+fn a_slow_apply_blocks_no_proposal_from_a_go_3_7_peer() {
     let Lone { host, mut steps, .. } = Lone::start();
     steps.shared.releases.record(NodeId(2), Release::Go([3, 7, 1]));
     let (message_type, entries) = (MessageType::Prop, vec![Entry::default()]);
@@ -70,7 +70,7 @@ fn raft_runs_during_a_long_entry_next_to_a_member_without_v2() {
 }
 
 #[test]
-fn a_lease_is_renewed_during_a_long_entry() {
+fn a_slow_apply_does_not_block_lease_renewal() {
     let lone = with_lease();
     let renewal = renew(&lone);
     let attempt = during_long_entry(&lone.steps.shared, || poll(pin!(renewal)));
@@ -88,7 +88,7 @@ fn a_renewal_after_a_stall_waits_for_a_quorum_but_not_for_apply() {
 }
 
 #[test]
-fn a_renewal_waits_for_a_committed_revocation_of_its_own_lease_only() {
+fn an_unapplied_revoke_delays_renewals_of_only_the_revoked_lease() {
     let mut lone = with_lease();
     lone.applies = false;
     let mut revoke_and_renew = |id| {
@@ -106,7 +106,7 @@ fn a_renewal_waits_for_a_committed_revocation_of_its_own_lease_only() {
 
 /// The trigger of etcd's report 20615.
 #[test]
-fn a_lease_that_is_revoked_while_its_checkpoint_is_cleared_is_not_renewed() {
+fn a_checkpointed_lease_with_a_pending_revoke_is_not_renewed() {
     let mut lone = with_lease();
     lone.pass(PAST_CHECKPOINT);
     let lease_revoke = Some(LeaseRevokeRequest { id: LEASE.0 });
@@ -117,7 +117,7 @@ fn a_lease_that_is_revoked_while_its_checkpoint_is_cleared_is_not_renewed() {
 }
 
 #[test]
-fn a_checkpoint_is_cleared_without_apply_and_once_per_term() {
+fn renewal_clears_a_lease_checkpoint_once_without_waiting_for_apply() {
     let mut lone = with_lease();
     lone.pass(PAST_CHECKPOINT);
     lone.applies = false;
@@ -139,7 +139,7 @@ fn a_lease_whose_grant_is_not_applied_is_not_reported_as_missing() {
 }
 
 #[test]
-fn stalls_do_not_count_against_a_lease() {
+fn a_process_pause_or_slow_apply_does_not_consume_lease_ttl() {
     const STALL: Duration = Duration::from_secs(100);
     let suspend: fn(&mut Lone) = |lone| *lone.host.now.lock() += STALL;
     let apply_slowly = |lone: &mut Lone| {
@@ -159,7 +159,7 @@ fn stalls_do_not_count_against_a_lease() {
 }
 
 #[test]
-fn a_request_awaits_a_long_entry_and_checks_permissions_meanwhile() {
+fn a_slow_apply_blocks_state_reads_but_not_permission_checks() {
     let Lone { steps, .. } = with_lease();
     let shared = Arc::clone(&steps.shared);
     let mut read = pin!(steps.shared.state.read_async());
@@ -173,7 +173,7 @@ fn a_request_awaits_a_long_entry_and_checks_permissions_meanwhile() {
 
 #[tokio::test]
 #[should_panic(expected = "a task must await the state lock")]
-async fn a_task_cannot_block_on_the_state_lock() {
+async fn blocking_on_the_state_lock_in_an_async_task_panics() {
     let state = Arc::clone(&Lone::start().steps.shared.state);
     let executor = executor::Executor::start().unwrap();
     executor.spawn(executor::Priority::Normal, async move { drop(state.blocking_read()) }).await;
@@ -181,7 +181,7 @@ async fn a_task_cannot_block_on_the_state_lock() {
 
 #[test]
 #[should_panic(expected = "is applied, but the durable log ends at")]
-fn rows_are_not_committed_with_the_receipt_for_earlier_entries() {
+fn flushing_entries_not_yet_confirmed_by_the_wal_panics() {
     let Lone { host, mut steps, .. } = Lone::start();
     let receipt = steps.shared.state.read().receipt;
     let entry = Entry { index: receipt.index().next().0, term: 9, ..Entry::default() };

@@ -53,7 +53,7 @@ async fn index_of(events: &mut V2Events) -> u64 {
 }
 
 #[tokio::test]
-async fn a_watcher_gets_one_event_and_a_stream_many() {
+async fn a_long_poll_gets_one_event_and_a_streaming_watch_continues() {
     let mut scene = Scene::new();
     let mut once = scene.watch("/1/k", false, 0);
     let mut stream = scene.watch("/1/k", true, 2);
@@ -69,7 +69,7 @@ async fn a_watcher_gets_one_event_and_a_stream_many() {
 }
 
 #[tokio::test]
-async fn a_body_is_made_once_for_all() {
+async fn an_event_is_serialized_once_for_all_watchers() {
     let mut scene = Scene::new();
     let mut watches = [scene.watch("/1/k", false, 0), scene.watch("/1/k", false, 0)];
     scene.set("/1/k");
@@ -83,7 +83,7 @@ async fn a_body_is_made_once_for_all() {
 }
 
 #[tokio::test]
-async fn a_slow_stream_gets_its_queued_events_and_ends() {
+async fn an_overflowing_streaming_watch_gets_its_queued_events_and_is_closed() {
     let mut scene = Scene::new();
     let mut slow = scene.watch("/1/k", true, 0);
     for _ in 0..=limits::V2_WATCHER_EVENTS_MAX {
@@ -98,7 +98,7 @@ async fn a_slow_stream_gets_its_queued_events_and_ends() {
 }
 
 #[tokio::test]
-async fn a_stream_from_the_past_gets_one_event_and_waits_for_the_end_of_the_server() {
+async fn a_streaming_watch_from_a_past_index_gets_one_event_then_idles() {
     let mut scene = Scene::new();
     scene.set("/1/k");
     let mut past = scene.watch("/1/k", true, 1);
@@ -131,7 +131,7 @@ async fn a_completed_watcher_is_removed_only_once() {
 }
 
 #[tokio::test]
-async fn all_events_of_one_entry_fit_into_the_queue() {
+async fn an_event_burst_disconnects_only_watchers_that_were_already_behind() {
     let mut scene = Scene::new();
     let mut healthy = scene.watch("/1/k", true, 0).events;
     let mut behind = scene.watch("/1/k", true, 0).events;
@@ -159,7 +159,7 @@ async fn all_events_of_one_entry_fit_into_the_queue() {
 }
 
 #[tokio::test]
-async fn watchers_get_the_events_skipped_by_a_snapshot_or_end() {
+async fn after_a_snapshot_watchers_get_the_skipped_events_or_are_closed() {
     for (changes, is_told) in [(1000, true), (1001, false)] {
         let mut scene = Scene::new();
         let mut watch = scene.watch("/1/k", false, 0);

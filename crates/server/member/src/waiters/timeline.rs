@@ -116,7 +116,7 @@ mod tests {
     use crate::clock::{Clock as _, SystemClock};
 
     #[test]
-    fn time_counts_for_the_stage_that_an_entry_is_in() {
+    fn waiting_time_is_attributed_to_the_log_write_or_the_quorum() {
         let start = SystemClock.now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let seen = |timeline: &Timeline, now| {

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_whole_databases_are_timed() {
+    fn only_completed_snapshot_transfers_record_a_save_duration() {
         let disk = SimDisk::new(1).disk();
         let dir = Path::new("/snap");
         disk.create_dir_all(dir).unwrap();

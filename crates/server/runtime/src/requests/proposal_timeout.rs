@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reason_follows_from_leader_and_connections() {
+    fn a_proposal_timeout_error_distinguishes_leader_failure_from_connection_loss() {
         let now = Instant::now();
         let at = |seconds: u64| now + Duration::from_secs(seconds);
         let error = |began, leader_elected: Option<u64>, connected| {

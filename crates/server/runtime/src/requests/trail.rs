@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stages_add_up_and_the_longest_is_named() {
+    fn stage_durations_sum_to_the_total_and_the_slowest_is_reported() {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         for (taken, log_write, committed, applied, slowest) in [

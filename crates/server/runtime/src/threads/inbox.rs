@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn control_comes_before_clients_and_full_lanes_refuse() {
+    fn full_client_queues_refuse_requests_and_control_messages_go_first() {
         let inbox = Inbox::default();
         assert!(inbox.poll_take(Waker::noop(), false).is_pending());
         for _ in 0..limits::INBOX_CLIENT_MAX {
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_end_with_the_stop_and_after_it() {
+    fn a_stopped_inbox_fails_both_queued_and_new_reads() {
         let inbox = Inbox::default();
         let ((early, mut before), (late, mut after)) = (oneshot::channel(), oneshot::channel());
         inbox.read(early).unwrap();
@@ -234,14 +234,14 @@ mod tests {
     }
 
     #[test]
-    fn client_work_is_taken_in_bounded_batches() {
+    fn proposals_are_dequeued_in_size_limited_batches() {
         let inbox = Inbox::default();
         assert!((0..5).all(|_| propose(&inbox, limits::INBOX_BATCH_MAX_BYTES / 2, usize::MAX)));
         assert_eq!([(); 4].map(|()| take(&inbox).proposals.len()), [2, 2, 1, 0]);
     }
 
     #[test]
-    fn both_lanes_are_bounded_by_bytes() {
+    fn the_client_and_peer_queues_enforce_their_byte_limits() {
         let inbox = Inbox::default();
         let data = Bytes::from(vec![0; limits::INBOX_PEER_MAX_BYTES / 256]);
         let append = |count| {

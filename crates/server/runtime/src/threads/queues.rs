@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_from_before_the_close_are_still_taken() {
+    fn a_closed_queue_delivers_earlier_messages_and_drops_new_ones() {
         let (queue, mut taken) = (Queue::default(), VecDeque::new());
         assert_eq!(queue.poll_take(Waker::noop(), false, &mut taken), Poll::Pending);
         assert_eq!(queue.poll_take(Waker::noop(), true, &mut taken), Poll::Ready(true));

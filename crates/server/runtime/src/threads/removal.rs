@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn removal_completes_after_both_steps_in_either_order() {
+    fn removal_completes_once_applied_and_refused_by_peers_in_either_order() {
         for (first, second) in [(Step::Applied, Step::Refused), (Step::Refused, Step::Applied)] {
             let removal = Progress::default();
             assert_eq!(removal.take(first), (true, false));

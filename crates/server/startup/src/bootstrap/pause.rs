@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_a_limit() {
+    fn the_retry_backoff_doubles_up_to_256_seconds() {
         let mut pause = Pause::default();
         let seconds: Vec<u64> = (0..10).map(|_| pause.next().as_secs()).collect();
         assert_eq!(seconds, [2, 4, 8, 16, 32, 64, 128, 256, 256, 256]);

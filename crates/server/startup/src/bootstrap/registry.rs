@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_are_taken_apart() {
+    fn a_discovery_url_is_split_into_endpoint_and_decoded_path() {
         for (url, expected) in [
             ("http://h:1/v2/keys/t", Some(("http://h:1", "/v2/keys/t"))),
             ("https://discovery.etcd.io/abc", Some(("https://discovery.etcd.io", "/abc"))),

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn keep_alive_is_enabled() {
+fn accepted_client_sockets_have_tcp_keepalive_enabled() {
     let listener = std::net::TcpListener::bind("127.97.5.1:0").unwrap();
     let _client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     let (accepted, _) = listener.accept().unwrap();

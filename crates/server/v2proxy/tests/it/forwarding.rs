@@ -47,7 +47,7 @@ async fn http2_clients_are_served_too() {
 }
 
 #[tokio::test]
-async fn a_connection_serves_many_requests() {
+async fn the_upstream_connection_is_reused_across_requests() {
     let cluster = cluster(&[Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     for _ in 0..5 {
@@ -59,7 +59,7 @@ async fn a_connection_serves_many_requests() {
 /// A connection with a read timeout must not be reused: the timeout would continue between two
 /// requests, and could end too early for the second one.
 #[tokio::test]
-async fn a_connection_with_a_read_timeout_serves_one_request() {
+async fn upstream_connections_are_not_reused_when_a_read_timeout_is_set() {
     let cluster = cluster(&[Responds]);
     let mut settings = settings(ProxyMode::On);
     settings.read_timeout = Some(TIMEOUT);
@@ -71,7 +71,7 @@ async fn a_connection_with_a_read_timeout_serves_one_request() {
 }
 
 #[tokio::test]
-async fn the_next_member_is_tried_and_the_failed_one_skipped() {
+async fn requests_fail_over_when_a_member_refuses_connections() {
     let cluster = cluster(&[Responds, Refuses, Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     for _ in 0..20 {
@@ -87,7 +87,7 @@ async fn the_next_member_is_tried_and_the_failed_one_skipped() {
 }
 
 #[tokio::test]
-async fn without_a_response_a_read_is_repeated_and_a_write_is_not() {
+async fn when_a_member_hangs_up_reads_are_retried_but_writes_are_not() {
     for (method, attempts) in [("GET", 3), ("HEAD", 3), ("PUT", 1), ("POST", 1), ("DELETE", 1)] {
         let cluster = cluster(&[HangsUp, HangsUp, HangsUp]);
         let proxy = start(&cluster, settings(ProxyMode::On)).await;
@@ -102,7 +102,7 @@ async fn without_a_response_a_read_is_repeated_and_a_write_is_not() {
 }
 
 #[tokio::test]
-async fn a_request_passes_a_proxy_once() {
+async fn a_request_that_loops_back_to_the_proxy_gets_508() {
     let cluster = cluster(&[LeadsBack, LeadsBack, Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     assert_eq!(proxy.told("POST /v2/keys/a", "value=1").await.0, 200);
@@ -126,7 +126,7 @@ async fn an_error_is_returned_when_no_member_responds() {
 }
 
 #[tokio::test]
-async fn a_silent_member_is_given_up_only_by_a_read_timeout() {
+async fn unresponsive_members_cause_a_502_after_the_read_timeout() {
     let cluster = cluster(&[IsSilent, IsSilent]);
     let mut settings = settings(ProxyMode::On);
     settings.read_timeout = Some(Duration::from_millis(50));
@@ -137,7 +137,7 @@ async fn a_silent_member_is_given_up_only_by_a_read_timeout() {
 }
 
 #[tokio::test]
-async fn blocked_members_are_skipped() {
+async fn a_dial_or_write_timeout_fails_over_to_the_next_member() {
     let limit = Some(Duration::from_millis(50));
     for (behaviour, body) in [(IsFarAway, 1), (IsStuck, 200_000)] {
         let cluster = cluster(&[behaviour, behaviour, Responds]);

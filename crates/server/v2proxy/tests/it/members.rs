@@ -10,7 +10,7 @@ use crate::cluster::Behaviour::{Refuses, Responds};
 use crate::cluster::{Directory, cluster, settings, start, until};
 
 #[tokio::test]
-async fn new_members_are_found_and_written_down() {
+async fn new_members_are_discovered_and_saved_to_the_cluster_file() {
     let cluster = cluster(&[Responds]);
     let mut settings = settings(ProxyMode::On);
     settings.refresh_interval = Duration::from_millis(5);
@@ -31,7 +31,7 @@ async fn new_members_are_found_and_written_down() {
 }
 
 #[tokio::test]
-async fn members_that_cannot_be_asked_are_not_forgotten() {
+async fn an_unreachable_member_is_used_again_after_it_recovers() {
     let cluster = cluster(&[Responds, Responds]);
     let mut settings = settings(ProxyMode::On);
     settings.refresh_interval = Duration::from_millis(1);
@@ -45,7 +45,7 @@ async fn members_that_cannot_be_asked_are_not_forgotten() {
 }
 
 #[test]
-fn a_file_is_used_only_if_a_proxy_wrote_it() {
+fn etcds_cluster_file_is_read_and_empty_or_malformed_files_are_refused() {
     let directory = Directory::new();
     let file = ClusterFile::below(directory.path()).unwrap();
     assert!(file.read().unwrap().is_none());

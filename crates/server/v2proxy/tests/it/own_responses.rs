@@ -6,7 +6,7 @@ use crate::cluster::Behaviour::Responds;
 use crate::cluster::{cluster, settings, start, start_with};
 
 #[tokio::test]
-async fn a_readonly_proxy_lets_get_through_alone() {
+async fn a_readonly_proxy_forwards_only_get_requests() {
     let cluster = cluster(&[Responds]);
     let proxy = start(&cluster, settings(ProxyMode::Readonly)).await;
     for method in ["PUT", "POST", "DELETE", "HEAD", "OPTIONS", "PATCH"] {
@@ -17,7 +17,7 @@ async fn a_readonly_proxy_lets_get_through_alone() {
 }
 
 #[tokio::test]
-async fn the_proxy_serves_its_own_routes() {
+async fn config_metrics_and_options_requests_are_served_without_forwarding() {
     let cluster = cluster(&[Responds]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     let listed = proxy.ask("GET /v2/config/local/proxy", "").await;

@@ -30,7 +30,7 @@ async fn read_to(stream: &mut DuplexStream, end: &str) -> String {
 }
 
 #[tokio::test]
-async fn events_are_passed_on_as_they_come() {
+async fn watch_events_are_forwarded_without_buffering() {
     let cluster = cluster(&[Streams]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     let mut client = watch(&proxy).await;
@@ -45,7 +45,7 @@ async fn events_are_passed_on_as_they_come() {
 }
 
 #[tokio::test]
-async fn a_disconnected_client_cancels_its_request() {
+async fn a_client_disconnect_closes_the_upstream_connection() {
     for behaviour in [IsSilent, Streams] {
         let cluster = cluster(&[behaviour]);
         let proxy = start(&cluster, settings(ProxyMode::On)).await;
@@ -58,7 +58,7 @@ async fn a_disconnected_client_cancels_its_request() {
 }
 
 #[tokio::test]
-async fn a_stop_does_not_wait_for_watches() {
+async fn stopping_the_proxy_closes_open_watches() {
     let cluster = cluster(&[IsSilent]);
     let proxy = start(&cluster, settings(ProxyMode::On)).await;
     let mut client = watch(&proxy).await;

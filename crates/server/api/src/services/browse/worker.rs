@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_full_queue_refuses_and_abandoned_reads_are_skipped() {
+    async fn a_full_queue_refuses_new_reads_and_cancelled_reads_never_run() {
         let worker = Worker::default();
         let ((began, has_begun), (release, is_released)) = (channel(), channel::<()>());
         let mut first = Box::pin(worker.run(move || began.send(()).map(|()| is_released.recv())));

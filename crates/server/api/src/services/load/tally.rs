@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_busiest_is_found_among_any_number_of_names_and_nothing_is_lost() {
+    fn an_overflowing_tally_keeps_the_busiest_prefix_and_the_total_count() {
         let mut tally = Tally::new(0);
         for number in 0..50_000 {
             let key = if number % 100 == 0 {

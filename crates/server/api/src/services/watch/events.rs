@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn joined_parts_are_the_bytes_of_the_whole_response() {
+    fn responses_built_from_shared_events_equal_the_plain_protobuf_encoding() {
         let pair = |mod_revision| {
             KvView { key: b"k", create_revision: Revision(2), mod_revision, ..KvView::default() }
                 .encode_pair()
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn large_events_keep_no_shared_encoding() {
+    fn the_encoding_of_large_events_is_not_cached() {
         let kv = vec![0; SHARED_MAX_BYTES].into();
         let large =
             Event { kind: EventKind::Put, key: "k".into(), kv, prev: None, lacks_prev: false };

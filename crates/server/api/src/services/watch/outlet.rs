@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_transport_that_only_joins_responses_is_not_drained() {
+    fn the_outlet_counts_as_drained_only_after_two_empty_polls() {
         let (outlet, mut responses) = Outlet::open();
         let mut drained = Box::pin(outlet.drained());
         for _ in 0..2 {

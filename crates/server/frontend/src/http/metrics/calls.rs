@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_codes_are_those_of_go() {
+    fn grpc_status_code_names_match_gos() {
         let names: Vec<String> = (0..CODES).map(code_name).collect();
         assert_eq!(
             names.join(" "),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn every_method_and_code_is_there_from_the_start() {
+    fn grpc_metrics_have_series_even_for_unused_methods_and_codes() {
         let call_stats = CallStats::new(true);
         call_stats.handled(0, tonic::Code::Ok, Duration::from_millis(7));
         let mut families = Families::default();

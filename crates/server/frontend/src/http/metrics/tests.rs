@@ -190,7 +190,7 @@ fn a_scrape_has_every_metric_once_sorted_by_name() {
 }
 
 #[test]
-fn types_are_those_of_etcd() {
+fn metric_types_match_etcds() {
     let text =
         String::from_utf8(Metrics::new().text(&readings(), &Stats::default(), None).unwrap())
             .unwrap();
@@ -207,7 +207,7 @@ fn types_are_those_of_etcd() {
 }
 
 #[test]
-fn without_peers_and_process_the_rest_is_shown() {
+fn a_scrape_omits_peer_and_process_metrics_when_unavailable() {
     let mut readings = readings();
     readings.peers.clear();
     readings.process = None;

@@ -79,7 +79,7 @@ fn certified(names: &[&str]) -> impl FnOnce(&mut Request<()>) {
 }
 
 #[test]
-fn paths_name_users_roles_or_the_switch() {
+fn auth_paths_are_routed_to_users_roles_or_enable() {
     let cases = [
         ("/enable", Some(AuthPath::Enable)),
         ("/enable/", None),
@@ -100,7 +100,7 @@ fn paths_name_users_roles_or_the_switch() {
 }
 
 #[tokio::test]
-async fn certificates_count_only_without_a_password() {
+async fn a_client_certificate_identifies_the_user_only_without_basic_auth() {
     let server = Server::guarded().await;
     assert_eq!(server.get("/v2/keys/a", |_| {}).await, 401);
     // The first name in the certificate chain that belongs to a user counts, even if a later name
@@ -120,7 +120,7 @@ async fn certificates_count_only_without_a_password() {
 }
 
 #[tokio::test]
-async fn watches_are_checked_when_they_begin() {
+async fn starting_a_watch_requires_read_permission() {
     let server = Server::guarded().await;
     assert_eq!(server.get("/v2/keys/a?wait=true", |_| {}).await, 401);
     assert_eq!(server.get("/v2/keys/a?wait=true", shows(ALICE)).await, 200);
@@ -128,7 +128,7 @@ async fn watches_are_checked_when_they_begin() {
 }
 
 #[tokio::test]
-async fn the_first_write_takes_four_steps_before_its_own() {
+async fn the_first_auth_write_initializes_auth_storage_with_four_extra_writes() {
     let server = Server::new();
     let index = || server.member.store.lock().index();
     let before = index();

@@ -7,7 +7,7 @@ fn parsed(method: Method, query: &str) -> Result<KeysRequest, V2Error> {
 }
 
 #[test]
-fn every_parameter_reaches_its_field() {
+fn each_query_parameter_sets_the_matching_request_field() {
     let query = "value=v&dir=1&ttl=7&refresh=0&prevExist=t&prevValue=p&prevIndex=9&recursive=T\
                  &sorted=True&quorum=TRUE&waitIndex=11&stream=true&noValueOnSuccess=1";
     let expected = V2Request {
@@ -33,7 +33,7 @@ fn every_parameter_reaches_its_field() {
 }
 
 #[test]
-fn absent_and_empty_differ() {
+fn an_absent_or_empty_ttl_never_expires_and_zero_expires_now() {
     let absent = parsed(Method::PUT, "").unwrap();
     let request = &absent.request;
     assert_eq!((request.prev_exist, request.refresh, request.expiration), (None, None, 0));
@@ -44,7 +44,7 @@ fn absent_and_empty_differ() {
 }
 
 #[test]
-fn checks_come_in_order() {
+fn invalid_parameters_are_reported_in_a_fixed_order() {
     use V2Code::{IndexNotNumber, InvalidField, PrevValueRequired, RefreshTtlRequired};
     use V2Code::{RefreshValue, TtlNotNumber};
     // Invalid parameters in the order in which they are checked. Each query below consists of one
@@ -77,7 +77,7 @@ fn checks_come_in_order() {
 }
 
 #[test]
-fn numbers_and_booleans_follow_go() {
+fn numbers_and_booleans_are_parsed_as_in_go() {
     let numbers = [
         ("0", Some(0)),
         ("007", Some(7)),
@@ -106,7 +106,7 @@ fn numbers_and_booleans_follow_go() {
 }
 
 #[test]
-fn seconds_wrap_as_in_go() {
+fn a_huge_ttl_overflows_the_expiration_time_as_in_go() {
     let cases = [
         (0, NOW),
         (5, NOW + 5_000_000_000),
@@ -121,7 +121,7 @@ fn seconds_wrap_as_in_go() {
 }
 
 #[test]
-fn keys_are_cleaned_below_their_name_space() {
+fn keys_get_the_store_prefix_and_lose_their_trailing_slash() {
     for (key, path) in [("", "/1"), ("/", "/1"), ("/a", "/1/a"), ("/a/b/", "/1/a/b")] {
         let form = Form::default();
         assert_eq!(parse(&Method::GET, key, &form, NOW).unwrap().request.path, path);

@@ -24,7 +24,7 @@ const OWN_URL: &str = r#"{"peerURLs":["http://127.77.13.1:2380"]}"#;
 const NEW_URL: &str = r#"{"peerURLs":["http://b:1","http://a:1"]}"#;
 
 #[tokio::test]
-async fn replies_to_membership_changes() {
+async fn member_add_update_and_remove_return_the_expected_status_and_body() {
     let removed = vec![NodeId(0xdead)];
     let member = FakeMember { removed, ..FakeMember::default() };
     let added = r#"{"id":"abc","name":"","peerURLs":["http://a:1","http://b:1"],"clientURLs":[]}"#;
@@ -62,7 +62,7 @@ async fn replies_to_membership_changes() {
 }
 
 #[tokio::test]
-async fn cluster_errors_hide_their_reason() {
+async fn cluster_errors_in_a_membership_change_return_a_generic_500() {
     for error in [EtcdError::Timeout, EtcdError::Unhealthy, EtcdError::MemberNotEnoughStarted] {
         let member = FakeMember { cluster_fault: Some(error), ..FakeMember::default() };
         for (method, target) in [("POST", "/v2/members"), ("PUT", OWN), ("DELETE", OWN)] {
@@ -73,7 +73,7 @@ async fn cluster_errors_hide_their_reason() {
 }
 
 #[tokio::test]
-async fn a_new_member_id_may_already_exist() {
+async fn adding_a_member_with_an_existing_id_returns_409() {
     let member =
         FakeMember { cluster_fault: Some(EtcdError::MemberExist), ..FakeMember::default() };
     let found = ask(&member, "POST", "/v2/members", NEW_URL).await;
@@ -81,7 +81,7 @@ async fn a_new_member_id_may_already_exist() {
 }
 
 #[tokio::test]
-async fn only_json_is_read() {
+async fn member_add_refuses_non_json_and_oversized_bodies() {
     let member = FakeMember::default();
     for (content_type, status, expected) in [
         ("text/plain", 415, "Bad Content-Type text/plain, accept application/json"),

@@ -57,7 +57,7 @@ async fn headers_are_sent_first_and_the_event_ends_a_long_poll() {
 }
 
 #[tokio::test]
-async fn a_stream_has_a_line_for_each_event_until_the_server_stops() {
+async fn a_streaming_watch_sends_one_line_per_event_until_shutdown() {
     let member = FakeMember::default();
     let mut body = watch(&member, "/v2/keys/k?wait=true&stream=true").await.into_body();
     for index in [4, 5] {
@@ -97,7 +97,7 @@ async fn past_events_in_the_history_are_returned_at_once() {
 }
 
 #[tokio::test]
-async fn a_refused_watch_gets_a_complete_reply() {
+async fn a_watch_request_that_starts_no_watch_gets_a_non_streaming_response() {
     let member = FakeMember::default();
     let reply = send(&member, request("GET", "/v2/keys?wait=true&quorum=true", "")).await;
     assert_eq!(reply.status(), 200);

@@ -243,7 +243,7 @@ fn old_member(sim: &SimDisk) {
 }
 
 #[test]
-fn an_old_log_is_refused_beside_restored_data() {
+fn a_freshly_restored_database_refuses_the_wal_from_before_the_restore() {
     for ids in [&[1][..], &[1, 2, 3], &[4, 5]] {
         let sim = SimDisk::new(1);
         old_member(&sim);
@@ -271,7 +271,7 @@ fn an_old_log_is_refused_beside_restored_data() {
 }
 
 #[test]
-fn an_old_log_is_refused_beside_restored_data_in_use() {
+fn a_restored_database_with_new_writes_still_refuses_the_old_wal() {
     let sim = SimDisk::new(1);
     old_member(&sim);
     restore(&sim, "/old", "/new", &[1]);
@@ -310,7 +310,7 @@ fn the_log_of_an_earlier_restore_is_refused() {
 }
 
 #[test]
-fn a_copy_of_the_log_may_stay_in_the_data_directory() {
+fn a_member_starts_from_a_moved_wal_despite_a_leftover_copy() {
     for is_restored in [false, true] {
         for (before, after) in [(0, 0), (0, 1), (3, 0), (3, 1), (3, 9)] {
             let sim = SimDisk::new(1);
@@ -355,7 +355,7 @@ fn a_restored_member_starts_without_its_snapshot_file() {
 }
 
 #[test]
-fn a_log_without_a_database_and_the_reverse() {
+fn a_missing_wal_is_an_error_but_a_missing_database_is_rebuilt() {
     let sim = SimDisk::new(1);
     old_member(&sim);
     let lost = contradiction(&options(&sim, "/old", Some("/empty")));
@@ -366,7 +366,7 @@ fn a_log_without_a_database_and_the_reverse() {
 }
 
 #[test]
-fn a_log_brings_an_older_database_up_to_date() {
+fn replaying_the_wal_brings_an_older_database_up_to_date() {
     let sim = SimDisk::new(1);
     let live = options(&sim, "/old", Some("/wal"));
     let mut member = Running::start(&live, &[1, 2]);
@@ -386,7 +386,7 @@ fn a_log_brings_an_older_database_up_to_date() {
 }
 
 #[test]
-fn a_log_that_begins_later_needs_its_snapshot() {
+fn a_database_older_than_the_start_of_the_wal_is_refused() {
     let sim = SimDisk::new(1);
     let live = options(&sim, "/old", Some("/wal"));
     let mut member = Running::start(&live, &[1]);
@@ -423,7 +423,7 @@ fn a_log_that_begins_later_needs_its_snapshot() {
 }
 
 #[test]
-fn a_snapshot_counts_although_a_crash_lost_the_commit_index() {
+fn a_snapshot_is_used_even_if_a_crash_lost_the_commit_index() {
     let live = options(&SimDisk::new(0), "/data", None);
     let mut member = Running::start(&live, &[1]);
     member.put_all("k", 5);
@@ -440,7 +440,7 @@ fn a_snapshot_counts_although_a_crash_lost_the_commit_index() {
 }
 
 #[test]
-fn a_start_that_installs_a_snapshot_survives_a_power_loss_at_each_write() {
+fn snapshot_installation_at_startup_survives_a_power_loss_at_any_write() {
     for (writes, seed) in (1..30).flat_map(|writes| (0..4).map(move |seed| (writes, seed))) {
         let sim = SimDisk::new(seed);
         let (ahead, behind) = (options(&sim, "/ahead", None), options(&sim, "/behind", None));
@@ -469,7 +469,7 @@ fn a_start_that_installs_a_snapshot_survives_a_power_loss_at_each_write() {
 }
 
 #[test]
-fn a_start_on_several_threads_has_the_keys_of_its_own_or_of_a_received_database() {
+fn multithreaded_startup_loads_the_local_database_or_a_received_snapshot() {
     let sim = SimDisk::new(1);
     let on_threads = |dir| Options { start_threads: 2, ..options(&sim, dir, None) };
     let (ahead, behind) = (on_threads("/ahead"), on_threads("/behind"));

@@ -70,7 +70,7 @@ fn votes_for(Booted { mut driver, .. }: Booted, index: u64) -> bool {
 }
 
 #[test]
-fn any_flipped_bit_of_the_log_is_harmless_or_found() {
+fn any_flipped_bit_in_the_wal_is_detected_or_harmless() {
     let (whole, booted) = member();
     let read = |sim: &SimDisk| Wal::read(&*sim.disk(), &options(sim).paths.wal, Default::default());
     let (written, bytes) = (read(&whole).unwrap(), booted.wal.tail_bytes());
@@ -93,7 +93,7 @@ fn any_flipped_bit_of_the_log_is_harmless_or_found() {
 }
 
 #[test]
-fn promises_and_corrupt_files_survive_a_power_loss_at_each_write() {
+fn wal_repair_keeps_the_vote_and_corrupt_segment_across_power_loss() {
     let damaged = with_flipped(&member().0, 100 * 8);
     for (writes, seed) in (1..80).flat_map(|writes| (0..4).map(move |seed| (writes, seed))) {
         let sim = damaged.fork();

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_ends_between_two_revisions() {
+    fn a_full_response_is_cut_only_at_a_revision_boundary() {
         let (small, large) = (Some(&b"v"[..]), vec![0; 600_000]);
         assert_eq!(collect(&[1; 1000], small), (1000, 1000, false, false));
         assert_eq!(collect(&[1; 1001], small), (1000, 1000, true, false));
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_that_is_too_large_ends_a_response_and_then_is_a_gap() {
+    fn a_revision_with_too_many_events_is_reported_as_a_gap() {
         let small = Some(&b"v"[..]);
         assert_eq!(collect(&[5000, 1], small), (5000, 1, true, false));
         assert_eq!(collect(&[2, 5001, 1], small), (2, 1, true, false));

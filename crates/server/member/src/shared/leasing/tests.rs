@@ -42,7 +42,7 @@ fn expire(leasing: &Leasing) {
 }
 
 #[test]
-fn deadlines_begin_with_the_first_entry_of_the_own_term() {
+fn a_leader_renews_leases_only_after_applying_an_entry_of_its_term() {
     let (leasing, raft) = elected();
     assert!(renew(&leasing).is_none());
     leasing.promote(Term(4), &table(), GRACE);
@@ -59,7 +59,7 @@ fn deadlines_begin_with_the_first_entry_of_the_own_term() {
 }
 
 #[test]
-fn a_second_empty_entry_of_a_term_changes_no_deadline() {
+fn lease_deadlines_are_reset_only_once_per_term() {
     let (leasing, raft) = leading();
     expire(&leasing);
     assert!(matches!(renew(&leasing), Some(Renewal::Undecided)));
@@ -75,7 +75,7 @@ fn a_second_empty_entry_of_a_term_changes_no_deadline() {
 }
 
 #[test]
-fn deadlines_end_with_the_leadership() {
+fn losing_leadership_discards_lease_deadlines_and_pending_revocations() {
     // This member lost the leadership and won it again in a later term, and the deadlines were not
     // used in between.
     for role in [role(5, false), role(6, false), role(6, true)] {

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_sole_voter_that_has_applied_the_start_of_its_term_is_up_to_date() {
+    fn a_sole_voter_is_current_only_after_applying_its_terms_first_entry() {
         let sole_member = SoleMember::default();
         for (sole_term, begun_term, expected) in [
             (None, 0, false),
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_acknowledged_by_others_must_be_applied_first() {
+    fn a_newly_sole_voter_is_current_only_after_applying_earlier_entries() {
         let sole_member = SoleMember::default();
         sole_member.term_begun(Term(3));
         sole_member.set_sole_term(Some(Term(3)), LogIndex(100));

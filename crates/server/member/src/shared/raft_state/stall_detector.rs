@@ -84,7 +84,7 @@ mod tests {
     const TICK: Duration = Duration::from_millis(100);
 
     #[test]
-    fn after_a_stall_the_role_must_be_confirmed() {
+    fn a_long_gap_between_ticks_requires_reconfirming_the_raft_role() {
         let stall_detector = StallDetector::new(Instant::now());
         let at = |ms: u64| stall_detector.origin + Duration::from_millis(ms);
         assert!(!stall_detector.record_tick(at(100), TICK));

@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_cumulated() {
+    fn duration_histogram_buckets_are_cumulative() {
         let times = Times::<DiskBounds>::default();
         for millis in [0, 1, 2, 3, 8192, 8193] {
             times.observe(Duration::from_millis(millis));

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_due_after_enough_bytes_for_the_size_of_the_tree() {
+    fn the_log_bytes_between_snapshots_scale_with_the_v2_store_size() {
         for (tree_bytes, due_after) in [(0, 1_000), (500, 2_000), (1 << 20, 8_000)] {
             let mut trigger = SnapshotTrigger::new(10, 8_000, LogIndex(0));
             assert!(trigger.begin(LogIndex(1), 5_000));
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn large_trees_are_written_as_the_log_grows() {
+    fn snapshotting_a_large_v2_store_waits_for_equal_log_growth() {
         let large = 40 << 20;
         assert!(is_worth_it(limits::SNAP_LIGHT_BYTES, 0, 1), "small trees are written every time");
         assert!(!is_worth_it(large, large - 1, 1));

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_majority_decides_between_two_clocks() {
+    fn when_two_clocks_disagree_the_last_majority_identifies_the_skewed_clock() {
         let now = Instant::now();
         // The true time is second 100. Member 3 is right, and responds at most once.
         for (own, peer, had_third, expected) in [

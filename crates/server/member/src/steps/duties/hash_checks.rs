@@ -262,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_majority_can_name_suspects() {
+    fn a_member_is_blamed_only_if_a_majority_shares_another_hash() {
         let cases: [(usize, &[u32], &[u64]); 7] = [
             (1, &[7], &[]),
             (5, &[7, 7], &[]),

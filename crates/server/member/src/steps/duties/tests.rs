@@ -4,7 +4,7 @@ use super::*;
 use crate::steps::fixture::lone::{Lone, STEP};
 
 #[test]
-fn the_duties_sleep_until_a_lease_ends_and_then_for_ever() {
+fn background_tasks_sleep_until_a_lease_expires_and_then_go_idle() {
     let mut lone = Lone::start();
     assert_eq!(lone.next, Next::Idle);
     lone.grant(1, 5);
@@ -17,7 +17,7 @@ fn the_duties_sleep_until_a_lease_ends_and_then_for_ever() {
 }
 
 #[test]
-fn a_stream_of_entries_does_not_wake_the_duties_for_each() {
+fn forty_entries_wake_the_background_tasks_at_most_five_times() {
     let mut lone = Lone::start();
     let mut runs = 0;
     for id in 1..=40 {

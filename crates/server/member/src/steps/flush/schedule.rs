@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_most_urgent_request_since_the_last_commit_decides() {
+    fn the_most_urgent_flush_request_sets_the_next_commit_time() {
         use Urgency::{Later, Now, Soon};
         let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);

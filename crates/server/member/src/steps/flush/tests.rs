@@ -76,7 +76,7 @@ impl Pair {
 }
 
 #[test]
-fn commits_follow_volume_age_flags_and_quota_and_then_nothing_wakes() {
+fn commit_frequency_depends_on_write_volume_age_flags_and_quota() {
     let (default, second) = (Tuning::default(), Duration::from_secs(1));
     let interval = Tuning { flush_interval: second, flush_pause: second, ..default };
     // Tuning, quota, number and size of the puts, milliseconds between them, and the commits.
@@ -125,7 +125,7 @@ fn a_write_is_committed_within_a_second_even_if_it_arrives_during_a_commit() {
 }
 
 #[test]
-fn the_size_includes_a_write_before_and_after_its_commit() {
+fn the_database_size_includes_a_write_both_before_and_after_commit() {
     let mut pair = Pair::new(Tuning::default(), 0);
     let before = pair.steps.shared.state.sizes().in_use_bytes;
     pair.put(100_000);

@@ -112,7 +112,7 @@ mod tests {
     const INDEX: LogIndex = LogIndex(9);
 
     #[test]
-    fn the_log_stays_until_the_last_follower_has_caught_up() {
+    fn log_truncation_waits_for_followers_catching_up_from_a_snapshot() {
         let (mut keeper, start) = (LogKeeper::new(RETENTION, LogIndex(0)), Instant::now());
         let due = |keeper: &mut LogKeeper, at: Instant| keeper.due(at, 0);
         assert_eq!(due(&mut keeper, start), None);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn early_snapshots_leave_the_log_alone() {
+    fn a_snapshot_truncates_the_log_only_after_enough_entries_or_bytes() {
         let mut keeper = LogKeeper::new(RETENTION, LogIndex(5));
         for (index, bytes, truncates) in
             [(9, 0, false), (15, 1_000, false), (16, 0, true), (20, 0, false), (21, 1_001, true)]
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_log_shrinks_even_if_a_follower_needs_it() {
+    fn an_oversized_log_is_truncated_even_during_a_snapshot_transfer() {
         let (mut keeper, start) = (LogKeeper::new(RETENTION, LogIndex(0)), Instant::now());
         keeper.sending(NodeId(1), start);
         keeper.put_off(INDEX);

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_that_stays_slower_than_its_quorum_hands_over() {
+    fn leadership_is_transferred_only_if_the_leaders_disk_stays_slower_than_followers() {
         for (case, timeout, interval, syncs, commit, expected) in [
             ("healthy", 1_000, 100, &[20][..], 10, &[][..]),
             ("slower, but usable", 1_000, 100, &[200], 10, &[]),
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_hands_over_if_only_its_followers_recover_from_a_shared_stall() {
+    fn leadership_is_transferred_if_only_followers_recover_from_a_disk_stall() {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         for (writes_go_on, expected) in [(true, 62), (false, 70)] {

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quiet_ticks_are_slept_through_and_a_delay_adds_no_others() {
+    fn the_ticker_sleeps_through_idle_ticks_and_caps_catch_up_ticks() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         // Quiet ticks, the planned and the real time of waking, and the ticks that follow.

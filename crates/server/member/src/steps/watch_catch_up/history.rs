@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_of_view_and_overlay_come_once_and_in_order() {
+    fn committed_and_unflushed_rows_are_merged_in_order_without_duplicates() {
         let mut engine = MemoryEngine::new();
         let mut overlay = Overlay::new();
         overlay.extend([row(2, 0), row(3, 0), row(3, 1)]);
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_new_rows_are_cut_behind_a_whole_revision() {
+    fn an_oversized_catch_up_batch_is_cut_at_a_revision_boundary() {
         let mut overlay = Overlay::new();
         let many = i64::try_from(limits::WATCH_CATCH_UP_REVISIONS).unwrap();
         overlay.extend((0..=many + 5).map(|sub| row(2, sub)));

@@ -29,7 +29,7 @@ fn search(key: &str, from: u64, until: u64) -> Search {
 }
 
 #[test]
-fn one_pass_serves_all_searches() {
+fn one_history_scan_finds_the_first_match_for_each_watch() {
     let mut searches = Searches::default();
     for (number, (key, from)) in
         [("/1/k3", 1), ("/1/k3", 4), ("/1/k3", 14), ("/1/none", 1)].into_iter().enumerate()
@@ -47,7 +47,7 @@ fn one_pass_serves_all_searches() {
 }
 
 #[test]
-fn reading_ends_where_events_are_forgotten() {
+fn a_history_scan_stops_at_the_first_missing_event() {
     let seen = |events, indexes| rows(events, indexes).visit(|_, _| Some(())).unwrap();
     assert_eq!(seen(1200, 200..300), 200, "the first event was deleted");
     assert_eq!(seen(1200, 201..300), 300);

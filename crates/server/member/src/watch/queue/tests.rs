@@ -30,7 +30,7 @@ fn offer(queue: &Queue, bytes: usize) -> bool {
 }
 
 #[test]
-fn watchers_share_the_encoding_of_the_same_events_only() {
+fn watchers_share_a_cached_encoding_only_for_identical_events() {
     let (queues, hub) = (BTreeMap::from([(0, queue())]), hub());
     let (one, other) = (event(1), event(1));
     let with_previous = Event { prev: Some(other.kv.clone()), ..one.clone() };
@@ -71,7 +71,7 @@ fn drain(queue: &Arc<Queue>) -> (usize, Option<usize>) {
 }
 
 #[test]
-fn a_full_queue_refuses_events_until_half_of_it_is_gone() {
+fn a_full_queue_refuses_events_until_it_is_half_drained() {
     let queue = queue();
     for _ in 0..limits::WATCH_STREAM_RESPONSES {
         assert!(offer(&queue, 1));
@@ -91,7 +91,7 @@ fn a_full_queue_refuses_events_until_half_of_it_is_gone() {
 }
 
 #[test]
-fn items_are_taken_in_chunks() {
+fn queued_events_are_dequeued_in_size_limited_chunks() {
     let queue = queue();
     let sizes = [1, 1, TAKEN_BYTES, TAKEN_BYTES / 2, 1, TAKEN_BYTES / 2];
     assert!(sizes.iter().all(|bytes| offer(&queue, *bytes)));
@@ -136,7 +136,7 @@ async fn a_reader_is_woken_when_the_sink_is_dropped() {
 }
 
 #[test]
-fn events_that_are_taken_back_arrive_once_in_order_and_before_their_progress() {
+fn events_evicted_under_memory_pressure_still_arrive_once_and_in_order() {
     let mut taken_back = 0;
     for schedule in 0..5_usize.pow(6) {
         let (hub, ample) = (hub(), || usize::MAX);

@@ -27,7 +27,7 @@ fn the_first_registered_members_form_the_cluster() {
 }
 
 #[test]
-fn events_update_the_list() {
+fn watch_events_update_the_list_of_registered_members() {
     let mut nodes = vec![node("a", "", 3)];
     let mut happens = |action: &str, name: &str, index: u64| {
         let response = Response {

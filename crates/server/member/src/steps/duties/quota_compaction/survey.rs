@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_that_alternate_in_step_with_the_stride_are_sampled_evenly() {
+    fn sampling_is_unbiased_when_rows_repeat_at_the_sampling_interval() {
         for stride in [200, 256, 1000, 1024] {
             let mut survey = Survey::new((stride as u64 - 1) * SAMPLES);
             let pairs = (0..SAMPLES).map(|_| [survey.weigh(stride / 2), survey.weigh(stride / 2)]);
