@@ -100,7 +100,9 @@ fn config_file_errors_report_the_line_and_the_cause() {
 
 proptest::proptest! {
     #[test]
-    fn parse_errors_for_random_input_have_a_line_number_in_range(text in "(name|ETCD_NAME|[-:=&*a'\"#\\\\{}\\[\\],|>é \t\n]){0,30}") {
+    fn parse_errors_for_random_input_have_a_line_number_in_range(
+        text in "(name|ETCD_NAME|[-:=&*a'\"#\\\\{}\\[\\],|>é \t\n]){0,30}"
+    ) {
         let line = parse(text.as_bytes(), &mut Vec::new()).err().map_or(1, |error| error.0);
         assert!((1..=text.lines().count() + 2).contains(&line));
     }

@@ -65,7 +65,10 @@ fn url_lists_are_sorted_and_deduplicated() {
 
 proptest::proptest! {
     #[test]
-    fn the_url_parser_never_panics_on_random_input(input in ".{0,40}", tail in "[a-z:/\\[\\]@?# 0-9]{0,20}") {
+    fn the_url_parser_never_panics_on_random_input(
+        input in ".{0,40}",
+        tail in "[a-z:/\\[\\]@?# 0-9]{0,20}"
+    ) {
         let _ = EndpointUrl::parse(&input);
         let _ = EndpointUrl::parse(&format!("http://{tail}"));
         let _ = EndpointUrl::parse(&format!("unix:{tail}"));
