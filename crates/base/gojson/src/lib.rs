@@ -253,7 +253,7 @@ mod tests {
     /// Tests every byte at every position of an eight-byte word. The neighbouring bytes are chosen
     /// so that the subtraction could borrow from one byte to the next.
     #[test]
-    fn escapes_are_found_at_every_position() {
+    fn a_byte_that_needs_escaping_is_found_at_every_offset() {
         for byte in 0..=0x7f {
             for place in 0..24 {
                 for neighbour in [b' ', b'!', b'~', b'\x7f'] {
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn floats_are_as_short_as_in_go() {
+    fn floats_are_formatted_as_go_formats_them() {
         let cases = [
             (0.0, "0"),
             (0.002_314, "0.002314"),
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_keep_order_and_write_nil_as_null() {
+    fn objects_keep_field_order_and_write_empty_lists_as_null() {
         let mut out = String::new();
         let mut object = Object::open(&mut out);
         object.number("id", u64::MAX);

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotes_follow_go() {
+    fn quote_escapes_bytes_like_go_and_unquote_restores_them() {
         for (bytes, expected) in [
             (&b"%"[..], r#""%""#),
             (b"%\"\\", r#""%\"\\""#),
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quoted_text_ends_at_its_quote() {
+    fn unquote_stops_at_the_closing_quote_and_refuses_malformed_strings() {
         assert_eq!(unquote(r#""a\101\"" = "b""#), Some((b"aA\"".to_vec(), " = \"b\"")));
         assert_eq!(unquote("`a\\n`)"), Some((b"a\\n".to_vec(), ")")));
         for text in ["", "a", "\"a", r#""\q""#, r#""\x4""#, r#""\ud800""#, "\"a\nb\""] {

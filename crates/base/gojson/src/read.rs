@@ -300,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_read() {
+    fn json_of_each_type_parses_to_the_expected_value() {
         let text = |text: &str| Value::Text(text.to_owned());
         let number = |text: &str| Value::Number(text.to_owned());
         let cases: [(&[u8], Value); 8] = [
@@ -326,7 +326,7 @@ mod tests {
 
     /// The expected messages are replies of etcd 3.4.23.
     #[test]
-    fn errors_are_worded_like_in_go() {
+    fn malformed_json_gives_the_same_error_messages_as_go() {
         let cases: [(&[u8], &str); 33] = [
             (b"", "unexpected end of JSON input"),
             (b"\"", "unexpected end of JSON input"),

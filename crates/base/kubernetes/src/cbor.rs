@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_of_all_types() {
+    fn cbor_of_each_type_is_decoded_and_malformed_cbor_is_refused() {
         let text = |text: &str| Value::Text(text.to_owned());
         let number = |text: &str| Value::Number(text.to_owned());
         for (bytes, expected) in [

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn encodings_are_told_apart() {
+    fn the_encoding_of_a_stored_value_is_detected_from_its_bytes() {
         let text = |text: &str| Stored::Text(text.to_owned());
         let encrypted = |provider: &str, key: &str| Stored::Encrypted {
             provider: provider.to_owned(),

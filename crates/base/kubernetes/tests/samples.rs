@@ -34,7 +34,7 @@ fn objects_are_shown_as_kubectl_shows_them() {
 /// The bytes are `k8s\0`, the API version `example.com/v1`, the kind `Shop`, and an object with metadata and an unknown
 /// field 2.
 #[test]
-fn a_kind_that_is_not_in_the_table_shows_its_metadata() {
+fn an_object_of_an_unknown_kind_still_shows_its_metadata() {
     let bytes = b"k8s\0\x0a\x16\x0a\x0eexample.com/v1\x12\x04Shop\x12\x0b\x0a\x05\x0a\x03abc\x12\x02\x08\x01";
     let Stored::Object(object) = read(bytes) else { panic!("no object") };
     let expected =
@@ -46,7 +46,7 @@ fn a_kind_that_is_not_in_the_table_shows_its_metadata() {
 /// Each pair of bytes in `containers` encodes an empty container of a pod, which would be shown with three values.
 /// Decoding must fail before the object takes too much memory.
 #[test]
-fn a_small_value_cannot_become_a_huge_object() {
+fn an_object_that_decodes_to_too_many_values_is_refused() {
     let containers = [0x12, 0].repeat(500_000);
     // The length of a field is a varint of three bytes, with seven bits each, lowest bits first.
     let field = |value: &[u8]| {
@@ -68,7 +68,7 @@ fn check(bytes: &[u8]) {
 
 proptest! {
     #[test]
-    fn any_bytes_give_a_result(
+    fn decoding_random_bytes_never_panics(
         prefix in prop::sample::select(vec![&b""[..], b"k8s\0", b"k8s:enc:", b"\xd9\xd9\xf7", b"{"]),
         bytes in prop::collection::vec(any::<u8>(), 0..300),
     ) {

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_caps_all_but_the_flag() {
+    fn the_memory_limit_caps_the_core_count_unless_the_flag_is_set() {
         for (flag, variable, visible, mib, count, source) in [
             (0, "", 64, 4096, 64, "visible cores"),
             (0, "", 64, 512, 8, "memory limit"),
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_variable_is_ignored() {
+    fn an_invalid_gomaxprocs_is_ignored() {
         for variable in ["0", "-1", "1.5", "500m", " 4", "0x4", "2147483648"] {
             assert_eq!(choose(0, variable, 3, u64::MAX).count, 3, "{variable}");
         }

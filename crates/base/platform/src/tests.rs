@@ -24,7 +24,7 @@ macro_rules! contract {
             use crate::$system::*;
 
             #[test]
-            fn a_new_setting_replaces_the_old_one_even_after_it_has_fired() {
+            fn clearing_resetting_or_waiting_makes_a_fired_alarm_unreadable() {
                 let alarm = Alarm::new().unwrap();
                 let discards: [fn(&Alarm); 3] =
                     [Alarm::clear, |it| it.set(LONG, None), |it| it.wait().unwrap()];
@@ -41,7 +41,7 @@ macro_rules! contract {
             }
 
             #[test]
-            fn an_interval_repeats() {
+            fn an_alarm_with_an_interval_fires_repeatedly() {
                 let alarm = Alarm::new().unwrap();
                 let began = Instant::now();
                 alarm.set(3 * SHORT, Some(SHORT));
@@ -52,7 +52,7 @@ macro_rules! contract {
             }
 
             #[test]
-            fn waiting_for_cpu_time_ends_when_another_thread_has_used_it() {
+            fn wait_for_cpu_time_returns_after_another_thread_uses_the_cpu() {
                 let before = cpu_time();
                 let waiter = std::thread::spawn(|| wait_for_cpu_time(10 * SHORT));
                 while !waiter.is_finished() {}
@@ -60,7 +60,7 @@ macro_rules! contract {
             }
 
             #[test]
-            fn the_process_knows_its_resources() {
+            fn open_file_counts_mount_ids_and_resource_limits_are_plausible() {
                 raise_open_files_limit().unwrap();
                 let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
                 assert!(soft >= hard.min(10_240));
@@ -90,13 +90,13 @@ fn signals_are_pending_while_blocked() {
 }
 
 #[test]
-fn rust_ignores_sigpipe() {
+fn is_ignored_is_true_for_sigpipe_and_false_for_sigusr2() {
     assert!(is_ignored(Signal::SIGPIPE));
     assert!(!is_ignored(Signal::SIGUSR2));
 }
 
 #[test]
-fn the_effective_group_counts() {
+fn is_in_group_is_true_for_the_effective_group_id() {
     assert!(is_in_group(nix::unistd::getegid().as_raw()));
     assert!(!is_in_group(0x7654_3210));
 }

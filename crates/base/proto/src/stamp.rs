@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stamp_is_read_back_and_changes_no_request() {
+    fn an_appended_author_stamp_is_readable_and_leaves_the_request_unchanged() {
         let (long, address) = ("ü".repeat(200), |text: &str| text.parse().ok());
         let user = Author { address: address("10.0.0.1"), name: "ada", ..Author::default() };
         let of_ipv6 = Author { address: address("fd00::1"), is_certificate: true, ..user };
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stamp_inside_a_value_is_ignored() {
+    fn an_author_stamp_inside_a_value_is_ignored() {
         let mut value = Vec::new();
         append(&mut value, 1, &Author { name: "root", ..Author::default() });
         assert!(requests(&value).iter().all(|request| Stamp::of(request).is_none()));

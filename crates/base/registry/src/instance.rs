@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_name_service_and_instance() {
+    fn a_valid_skydns_entry_parses_to_service_instance_id_and_endpoint() {
         let record = r#"{"host":"fd00::1","port":80}"#;
         for (key, value, expected) in [
             ("/skydns/internal/service/web/a", record, Some("web a [fd00::1]:80")),

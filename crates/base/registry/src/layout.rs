@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn each_layout_reads_what_it_writes() {
+    fn an_instance_survives_a_round_trip_in_each_registry_layout() {
         let record = Record { host: "fd00::5".into(), port: 80, ..Default::default() };
         let instance = Instance { service: "eu.web".into(), id: "a".into(), record };
         let grpc = r#"{"Op":0,"Addr":"[fd00::5]:80","Metadata":null}"#;
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_other_writers() {
+    fn entries_written_by_other_frameworks_are_parsed_or_skipped_if_invalid() {
         let kratos = r#"{"version":"v1","endpoints":["http://h:1?isSecure=false",7,"grpc://h:2"]}"#;
         for (name, key, value, expected) in [
             (

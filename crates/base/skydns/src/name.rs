@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_dns_refuses() {
+    fn invalid_dns_names_are_refused_with_a_specific_error() {
         let long = ["a".repeat(63).as_str(); 4].join(".");
         for (name, expected) in [
             ("Web.shop.lan.", Ok(())),
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn any_text_makes_a_label() {
+    fn any_string_converts_to_a_valid_dns_label() {
         assert_eq!(label("Node1:web.1:80"), "node1-web-1-80");
         let (first, second) = ("a".repeat(70) + "1", "a".repeat(70) + "2");
         assert_ne!(label(&first), label(&second));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_have_the_labels_from_the_right() {
+    fn the_key_of_a_dns_name_has_its_lowercased_labels_in_reverse() {
         assert_eq!(key("/skydns/", "1.WEB.shop.lan."), "/skydns/lan/shop/web/1");
     }
 }

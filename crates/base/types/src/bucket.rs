@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_are_listed_in_file_order() {
+    fn the_bucket_list_is_sorted_by_name() {
         assert!(Bucket::ALL.windows(2).all(|pair| pair[0].name() < pair[1].name()));
     }
 }

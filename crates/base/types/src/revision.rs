@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parse_inverts_encoding() {
+    fn revision_keys_survive_a_round_trip() {
         let revision = RevKey::new(Revision(2), 7);
         assert_eq!(RevKey::parse(&revision.to_live()), Some((revision, false)));
         assert_eq!(RevKey::parse(&revision.to_tombstone()), Some((revision, true)));

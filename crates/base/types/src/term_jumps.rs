@@ -59,7 +59,7 @@ impl TermJumps {
 }
 
 #[test]
-fn only_entries_of_other_logs_are_excluded() {
+fn term_jumps_exclude_only_index_and_term_pairs_absent_from_the_log() {
     let log = [0, 2, 2, 3, 9, 9, 10, 20].map(Term);
     let mut jumps = TermJumps::default();
     (1..).zip(log.windows(2)).for_each(|(index, it)| jumps.record(LogIndex(index), it[0], it[1]));

@@ -149,7 +149,7 @@ mod tests {
     };
 
     #[test]
-    fn v2_position_has_golden_bytes() {
+    fn a_v2_position_encodes_to_known_bytes_and_parses_back() {
         let op = POSITION.to_op();
         let mut expected = vec![1, 0x42, 0xe2, 0x4f, 0xa6, 0x5c, 0x5a, 0x7c, 0x6d];
         expected.extend([0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 0, 3]);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn v2_position_refuses_what_it_did_not_write() {
+    fn a_v2_position_of_the_wrong_length_or_format_is_refused() {
         let row = POSITION.to_op().value.unwrap();
         let mut other_format = row.to_vec();
         other_format[0] = 2;

@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hash_wins_over_a_clear_password_and_no_password_over_both() {
+    fn user_add_prefers_the_no_password_option_then_hash_then_plaintext() {
         let stored = |clear: &str, hashed: &str, no_password| {
             let (mut store, mut request) = (Store::default(), pb::AuthUserAddRequest::default());
             (request.name, request.password) = ("ann".into(), clear.into());
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_permission_must_cover_a_key() {
+    fn a_permission_with_an_empty_key_or_range_is_refused() {
         let mut store = Store::default();
         store
             .change(Change::RoleAdd(&pb::AuthRoleAddRequest { name: "r".into() }), [0; 16])

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_lives_while_it_is_used() {
+    fn a_token_expires_only_after_being_unused_for_its_ttl() {
         let mut tokens = Tokens::new(100);
         tokens.add(0, "secret", "ann");
         for (now_ms, user) in [(99, Some("ann")), (198, Some("ann")), (298, None), (299, None)] {

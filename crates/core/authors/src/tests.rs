@@ -43,7 +43,7 @@ impl Table {
 
 proptest! {
     #[test]
-    fn stamps_survive_restarts_and_pruning_keeps_what_is_kept(
+    fn author_stamps_of_retained_revisions_survive_restarts_and_pruning(
         steps in prop::collection::vec((1..4_u64, 0..1_u64 << 48, 0..200_u8, 0..20_u8), 1..400),
     ) {
         let (mut table, mut log, mut model) = (Table::default(), Log::default(), BTreeMap::new());
@@ -75,7 +75,10 @@ proptest! {
     }
 
     #[test]
-    fn any_row_can_be_read_and_continued(row in prop::collection::vec(0..6_u8, 0..64), top in any::<bool>()) {
+    fn an_author_stamp_can_be_appended_to_a_corrupt_row(
+        row in prop::collection::vec(0..6_u8, 0..64),
+        top in any::<bool>(),
+    ) {
         let (mut table, number) = (Table::default(), if top { u64::MAX >> 1 } else { 5 });
         table.0.insert(Series::V3.row_key(number).to_vec().into(), [vec![1], row].concat().into());
         let mut log = Log::restore(&table, number - 1, None, &mut Vec::new()).unwrap();
@@ -87,13 +90,13 @@ proptest! {
 }
 
 #[test]
-fn a_stamp_takes_about_three_bytes() {
+fn an_author_stamp_takes_about_three_bytes_of_storage() {
     let table = Table::of(&Vec::from_iter((0..12_800).map(|step| 1_800_000_000_000 + 3 * step)));
     assert!(table.0.values().map(Bytes::len).sum::<usize>() < 12_800 * 32 / 10);
 }
 
 #[test]
-fn stamps_of_v2_go_with_their_events_and_with_a_rebuilt_tree() {
+fn v2_author_stamps_are_deleted_with_old_events_and_on_a_rebuild() {
     let (mut table, mut log, mut ops) = (Table::of(&[5]), Log::default(), Vec::new());
     for index in 1..=2_000_u64 {
         log.push_v2(
@@ -111,7 +114,7 @@ fn stamps_of_v2_go_with_their_events_and_with_a_rebuilt_tree() {
 }
 
 #[test]
-fn a_moment_is_found_despite_wrong_clocks() {
+fn the_revision_at_a_given_time_is_found_despite_clock_jumps() {
     const HOUR: u64 = 3_600;
     // Each case: the times in seconds of revisions 2, 3, ...; the oldest readable revision; the
     // target time; and the expected `[revision, unknown, disordered]`.

@@ -144,7 +144,7 @@ proptest! {
 }
 
 #[test]
-fn a_timed_out_listing_has_exact_counts_and_resumable_sums() {
+fn a_timed_out_listing_counts_all_keys_and_can_resume_summing_sizes() {
     let keys: Vec<_> = (0..3000).map(|number| format!("big/{number}").into_bytes()).collect();
     let (store, model) = v3_store(&keys);
     let view = View { source: &store, readable: &[Span::below(b"")] };
@@ -171,7 +171,7 @@ fn large_keys_end_a_page_early() {
 }
 
 #[test]
-fn patterns_mean_what_their_options_say() {
+fn search_patterns_honor_the_regex_case_and_value_options() {
     let pair = mvcc::kv::KvView { key: b"a.b", value: b"\xffHello", ..Default::default() };
     let row = Row::Loaded(pair.encode_pair());
     let row: Fields<'_> = row.fields();
@@ -195,7 +195,7 @@ fn patterns_mean_what_their_options_say() {
 }
 
 #[test]
-fn excerpts_of_text_are_text() {
+fn excerpts_never_split_a_utf8_character() {
     let value = "a€".repeat(100);
     for at in 0..=value.len() {
         let part = std::str::from_utf8(excerpt(value.as_bytes(), at)).unwrap();

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_addresses_and_positions_are_refused() {
+    fn messages_with_an_invalid_sender_recipient_term_or_index_are_refused() {
         let vote = message(MessageType::Vote);
         assert!(admits(&LOCAL, &vote));
         assert!(!admits(&LOCAL, &Message { to: 3, ..vote.clone() }));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_carry_entries() {
+    fn proposals_and_read_requests_with_a_wrong_entry_count_are_refused() {
         for (message_type, counts) in [
             (MessageType::Prop, [false, true, true]),
             (MessageType::ReadIndex, [false, true, false]),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn appended_entries_follow_their_anchor() {
+    fn appends_with_inconsistent_indexes_or_terms_are_refused() {
         let append = |index, log_term, positions: &[_]| {
             let m = message(MessageType::App);
             admits(&LOCAL, &Message { index, log_term, entries: entries(positions), ..m })
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledgements_stay_in_the_log() {
+    fn an_acknowledgement_beyond_the_end_of_the_log_is_refused() {
         let ack = |index, term, reject| {
             let m = message(MessageType::AppResp);
             admits(&LOCAL, &Message { index, term, reject, ..m })
@@ -207,14 +207,14 @@ mod tests {
     }
 
     #[test]
-    fn heartbeats_commit_what_is_there() {
+    fn a_heartbeat_that_commits_beyond_the_end_of_the_log_is_refused() {
         let beat = |commit| admits(&LOCAL, &Message { commit, ..message(MessageType::Heartbeat) });
         assert!(beat(10));
         assert!(!beat(11));
     }
 
     #[test]
-    fn snapshots_have_a_position_and_a_simple_configuration() {
+    fn snapshots_with_an_invalid_index_term_or_configuration_are_refused() {
         let snap = |index, term, conf_state| {
             let metadata = SnapshotMetadata { conf_state, index, term };
             let snapshot = Some(Snapshot { metadata, ..Snapshot::default() });
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn transfers_pass_only_at_a_leader() {
+    fn only_a_leader_accepts_a_leadership_transfer_message() {
         let m = message(MessageType::TransferLeader);
         assert!(admits(&LOCAL, &m));
         assert!(!admits(&Local { leads: false, ..LOCAL }, &m));

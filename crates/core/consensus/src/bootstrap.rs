@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn survivor_removes_the_others_and_drops_a_change_that_was_not_committed() {
+    fn force_new_cluster_removes_other_members_and_drops_uncommitted_conf_changes() {
         let (mut entries, _) = new_cluster(&[member(1, "a"), member(2, "b"), member(3, "c")]);
         let normal = |index, term| Entry { index, term, ..Entry::default() };
         let change = Entry { index: 6, term: 2, ..entries[0].clone() };
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_that_a_killed_member_may_have_acknowledged_are_kept() {
+    fn force_new_cluster_keeps_requests_that_may_have_been_acknowledged() {
         let (mut entries, _) = new_cluster(&[member(1, "a"), member(2, "b")]);
         let normal = |index| Entry { index, term: 2, ..Entry::default() };
         let change = Entry { index: 5, term: 2, ..entries[0].clone() };
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_ends_before_the_database_is_filled() {
+    fn force_new_cluster_pads_a_short_log_up_to_the_consistent_index() {
         let (entries, hard_state) = new_cluster(&[member(1, "a")]);
         let force = |consistent: u64| {
             let (entries, none) = (entries.clone(), ConfState::default());
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn survivor_becomes_a_voter_first() {
+    fn force_new_cluster_makes_the_survivor_a_voter_before_removing_others() {
         let conf_state =
             ConfState { voters: vec![1, 3], learners: vec![2], ..ConfState::default() };
         let hard_state = HardState { term: 4, vote: 0, commit: 10 };

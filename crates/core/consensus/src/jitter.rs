@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn draws_stay_in_range_and_repeat_by_seed() {
+    fn random_election_timeouts_stay_in_range_and_are_reproducible_by_seed() {
         let draws = |id, seed| {
             let mut jitter = Jitter::new(NodeId(id), seed, 10);
             (0..100).map(|_| jitter.draw()).collect::<Vec<_>>()

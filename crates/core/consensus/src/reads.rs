@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_contexts_are_ignored() {
+    fn a_response_with_an_unknown_context_completes_no_read() {
         let mut reads = ReadRounds::new(NodeId(7), 1);
         let mut other = ReadRounds::new(NodeId(8), 1);
         reads.push(ids(&[1]));
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn retry_comes_after_its_ticks_and_only_with_reads() {
+    fn only_pending_reads_trigger_a_retry_every_five_ticks() {
         let mut reads = ReadRounds::new(NodeId(7), 1);
         for _ in 0..20 {
             assert_eq!(reads.tick(), None);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_reads_are_returned() {
+    fn reads_beyond_the_queue_limit_are_rejected() {
         let mut reads = ReadRounds::new(NodeId(7), 1);
         let all: Vec<u64> = (0..READS_MAX as u64 + 2).collect();
         assert_eq!(reads.push(ids(&all)).len(), 2);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn rounds_in_flight_are_bounded_and_the_rest_shares_one() {
+    fn reads_beyond_the_in_flight_limit_are_batched_into_one_round() {
         let mut reads = ReadRounds::new(NodeId(7), 1);
         let mut contexts = Vec::new();
         for request in 0..10 {

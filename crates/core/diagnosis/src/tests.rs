@@ -93,7 +93,7 @@ fn check(change: fn(&mut Scene), kinds: &str, may_fail: u32) {
 }
 
 #[test]
-fn each_state_has_its_findings() {
+fn each_cluster_problem_is_reported_as_its_own_finding() {
     check(|it| it.expire_in(31), "", 1);
     check(|it| it.expire_in(29), "certificate-expiring", 1);
     check(|it| it.expire_in(-1), "certificate-expired", 0);
@@ -114,7 +114,7 @@ fn each_state_has_its_findings() {
 }
 
 #[test]
-fn timeouts_show_a_stall_at_an_active_member_or_at_a_majority() {
+fn timeouts_count_as_a_stall_only_at_healthy_members_or_a_majority() {
     // At member 1, at 3, and at 2 and 3.
     let stalls = |change: fn(&mut Scene)| {
         let mut scene = Scene::healthy(3, 100);
@@ -132,7 +132,7 @@ fn timeouts_show_a_stall_at_an_active_member_or_at_a_majority() {
 }
 
 #[test]
-fn a_member_that_is_always_behind_but_keeps_up_does_not_lag() {
+fn a_member_a_constant_distance_behind_is_not_reported_as_lagging() {
     let mut examination = Examination::default();
     let mut round = |commit| {
         let mut scene = Scene::healthy(3, commit);
@@ -145,7 +145,7 @@ fn a_member_that_is_always_behind_but_keeps_up_does_not_lag() {
 }
 
 #[test]
-fn whichever_links_are_cut_a_connected_majority_survives_the_failures_allowed() {
+fn fault_tolerance_is_never_overstated_for_any_set_of_cut_links() {
     let links: Vec<_> = (1..=5).flat_map(|from| (1..from).map(move |to| (from, to))).collect();
     for choice in 0..1 << links.len() {
         let mut scene = Scene::healthy(5, 100);

@@ -94,7 +94,7 @@ mod tests {
     /// The store gets one revision per minute. Each row has the minutes and revisions of the first
     /// three compactions.
     #[test]
-    fn each_retention_compacts_on_its_schedule() {
+    fn periodic_and_revision_retention_compact_at_the_expected_times() {
         let minutes = |count: i64| Duration::from_secs(count.unsigned_abs() * 60);
         for (retention, expected) in [
             (Retention::Period(minutes(10)), [(10, 1), (20, 11), (30, 21)]),
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn few_calls_find_the_same_compactions_as_one_in_each_second() {
+    fn waking_only_when_scheduled_gives_the_same_compactions_as_polling() {
         let period = |seconds| Retention::Period(Duration::from_secs(seconds));
         for retention in [period(600), period(4000), Retention::Revisions(2)] {
             let (mut polled, mut woken) =

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn history_gets_a_share_of_what_live_data_leaves() {
+    fn the_history_budget_is_a_share_of_the_quota_unused_by_live_data() {
         for (ceiling_bytes, has_go_member, live, expected) in [
             (1000, false, 0, Some([600, 750, 833])),
             (1000, false, 500, Some([700, 750, 833])),

@@ -53,7 +53,7 @@ fn round(b: &str, c: &str) -> Round {
 }
 
 #[test]
-fn only_members_that_are_all_empty_bootstrap() {
+fn a_cluster_bootstraps_only_if_all_members_are_reachable_and_empty() {
     let states = ["empty", "standby", "down", "short list", "data", "other cluster", "removed"];
     for (b, c) in states.iter().flat_map(|b| states.map(|c| (*b, c))) {
         let count = |state| [b, c].iter().filter(|it| **it == state).count();
@@ -67,7 +67,7 @@ fn only_members_that_are_all_empty_bootstrap() {
 }
 
 #[test]
-fn a_plan_does_not_count_if_its_author_was_replaced_during_the_round() {
+fn a_bootstrap_plan_is_ignored_if_its_author_was_replaced_meanwhile() {
     let mut local = newcomer("b", 3, false);
     let plan = Plan::bootstrap(vec![identity(1, "a", "a"), local.own.clone()], Source::Nothing);
     let round =
@@ -90,7 +90,7 @@ fn an_unlisted_member_with_data_or_an_unshared_archive_prevents_a_bootstrap() {
 }
 
 #[test]
-fn data_is_given_up_only_on_evidence() {
+fn a_member_abandons_its_data_only_if_peers_prove_it_obsolete() {
     for (own, b, c, expected) in [
         ("data", "down", "down", "Run"),
         ("data", "empty", "down", "Run"),
@@ -115,7 +115,7 @@ fn data_is_given_up_only_on_evidence() {
 }
 
 #[test]
-fn a_leader_replaces_only_a_namesake_that_is_gone() {
+fn a_new_member_replaces_a_same_named_member_only_if_that_is_gone() {
     let mut membership = Membership::new(ClusterId(1));
     membership.members = voters().iter().map(|it| (it.id, it.to_member())).collect();
     for (name, host, present, connected, silent_for, expected) in [
@@ -142,7 +142,7 @@ fn a_leader_replaces_only_a_namesake_that_is_gone() {
 }
 
 #[test]
-fn a_drill_on_the_machines_of_retired_members_takes_no_data() {
+fn a_cluster_restored_on_retired_hosts_does_not_stop_the_original_member() {
     let listed = voters().into_iter().map(|it| (it.name, it.peer_urls)).collect();
     let resident = Resident::new(voters().remove(0), listed, Orders::default());
     let mut local = reply("a", "data").unwrap().running().unwrap().clone();
@@ -160,7 +160,7 @@ fn a_drill_on_the_machines_of_retired_members_takes_no_data() {
 }
 
 #[test]
-fn a_member_that_was_set_aside_does_not_rejoin_others_that_will_be() {
+fn a_reset_member_does_not_rejoin_peers_that_still_have_obsolete_data() {
     let mut local = newcomer("a", 3, false);
     local.discarded = vec![NodeId(1), NodeId(2)];
     for (b, asks_to_join) in [("data", false), ("empty", true)] {

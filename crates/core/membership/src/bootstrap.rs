@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn real_cluster_is_reproduced() {
+    fn bootstrap_computes_the_same_member_and_cluster_ids_as_etcd() {
         let map = cluster(&[
             ("m1", &["http://127.0.0.1:13211"]),
             ("m2", &["http://127.0.0.1:13212"]),
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_urls_are_refused_in_any_order() {
+    fn two_members_with_the_same_set_of_peer_urls_are_refused() {
         let map =
             cluster(&[("a", &["http://h:1", "http://h:2"]), ("b", &["http://h:2", "http://h:1"])]);
         assert!(matches!(initial_members(&map, "t"), Err(BootstrapError::IdenticalId(_))));

@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_equal_those_of_real_clusters() {
+    fn member_and_cluster_ids_match_those_computed_by_etcd() {
         let members = [
             ("http://127.0.0.1:13211", 0xad3c_d5bb_ed8f_0325),
             ("http://127.0.0.1:13212", 0xb479_028c_0ea1_6059),
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn order_of_urls_is_immaterial_and_time_is_not() {
+    fn a_member_id_depends_on_the_time_but_not_on_url_order() {
         let (a, b) = ("http://a:1".to_owned(), "http://b:1".to_owned());
         let forward = member_id(&[a.clone(), b.clone()], "", Some(7));
         assert_eq!(forward, member_id(&[b.clone(), a.clone()], "", Some(7)));

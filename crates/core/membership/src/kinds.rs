@@ -80,7 +80,7 @@ mod tests {
     use crate::Etch;
 
     #[test]
-    fn each_kind_that_this_program_decodes_has_a_row_and_no_other() {
+    fn the_request_kind_table_lists_exactly_the_decodable_request_fields() {
         let own = Release::Etch(Etch::this(false));
         for field in (1..10_000).filter(|field| !OTHER_FIELDS.contains(field)) {
             let mut data = Vec::new();
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_of_a_later_etch_is_known_to_no_other_member() {
+    fn a_new_etch_request_kind_is_unknown_to_go_and_older_etch() {
         let kind = Kind { fields: 3000..=3000, go: None, etch: [0, 10, 0], is_proposed: true };
         let etch = |version| Some(Release::Etch(Etch { version, archives: false }));
         let releases = [None, Some(Release::Go([3, 7, 1])), etch([0, 9, 9]), etch([0, 10, 0])];

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_applied_by_a_range_of_releases() {
+    fn can_apply_reports_which_go_releases_support_each_entry_type() {
         // The tags are those of the fields 4, 1300 and 1302 of `InternalRaftRequest`.
         let cases = [
             (Vec::new(), 4..=7),
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn the_announced_version_follows_a_higher_cluster_version() {
+    fn the_announced_version_is_raised_to_match_a_higher_cluster_version() {
         assert_eq!(announced_version("3.5.33", None), "3.5.33");
         for (minor, expected) in [(4, "3.5.33"), (5, "3.5.33"), (6, "3.6.14"), (8, "3.8.0")] {
             assert_eq!(announced_version("3.5.33", Some(ClusterVersion::new(3, minor))), expected);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn etch_names_its_version_and_whether_it_archives() {
+    fn the_etch_version_and_archive_flag_survive_printing_and_parsing() {
         for etch in [true, false].map(Etch::this) {
             assert_eq!(Etch::parse(&etch.to_string()), etch);
             assert!(Release::Etch(etch).can_apply_all());
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_of_go_need_three_numbers() {
+    fn a_go_version_parses_only_with_major_minor_and_patch() {
         assert_eq!(Release::parse_go("3.8.0-alpha.0"), Some(Release::Go([3, 8, 0])));
         for bad in ["", "3.5", "3.x.1", "3.5.99999"] {
             assert_eq!(Release::parse_go(bad), None, "{bad:?}");

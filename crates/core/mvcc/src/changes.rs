@@ -179,7 +179,9 @@ mod tests {
 
         /// Adds and removes changes at both ends, and compares the result with a plain list.
         #[test]
-        fn changes_behave_like_a_list(runs in prop::collection::vec((0..3u8, 1..3 * BLOCK), 1..20)) {
+        fn the_change_list_matches_a_vecdeque_under_random_pushes_and_pops(
+            runs in prop::collection::vec((0..3u8, 1..3 * BLOCK), 1..20),
+        ) {
             let (mut changes, mut main) = (Changes::one(change(0)), 0);
             let mut model = VecDeque::from([change(0)]);
             for (kind, len) in runs {

@@ -421,12 +421,12 @@ mod tests {
 
     /// The index has one [`KeyEntry`] per key, so the size of an entry matters.
     #[test]
-    fn an_entry_is_three_words() {
+    fn a_key_entry_takes_24_bytes() {
         assert_eq!(size_of::<KeyEntry>(), 24);
     }
 
     #[test]
-    fn a_key_with_one_revision_needs_no_list_wherever_its_put_stood_in_the_transaction() {
+    fn a_key_with_one_revision_allocates_no_list_at_any_sub_revision() {
         for sub in [0, 1, 499] {
             let put = |main, version| {
                 let (create_revision, mod_revision) = (Revision(2), Revision(main));

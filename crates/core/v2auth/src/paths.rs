@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_valid_names_have_a_path() {
+    fn an_empty_or_path_traversing_user_name_gets_no_storage_path() {
         for (name, place) in [
             ("u", Some("/2/users/u")),
             ("..u", Some("/2/users/..u")),
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn only_true_enables() {
+    fn auth_is_enabled_only_if_the_stored_flag_is_true() {
         for (content, expected) in
             [("true", true), (" true\n", true), ("false", false), ("", false), ("1", false)]
         {

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clean_follows_go() {
+    fn paths_are_normalized_as_in_go() {
         let cases = [
             ("", "/"),
             ("/", "/"),
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn split_and_join_invert() {
+    fn joining_a_split_path_gives_the_original_path() {
         assert_eq!(split("/"), None);
         for (path, parent, name) in [("/a", "/", "a"), ("/a/b", "/a", "b")] {
             assert_eq!(split(path), Some((parent, name)));
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_inclusive() {
+    fn paths_are_accepted_exactly_up_to_the_depth_and_length_limits() {
         let deep = "/a".repeat(DEPTH_MAX);
         assert!(check_limits(&deep, 1).is_ok());
         assert_eq!(check_limits(&(deep + "/a"), 7).unwrap_err().index, 7);

@@ -77,7 +77,7 @@ fn check(table: &[(&str, &str, Kind, &str)]) {
 }
 
 #[test]
-fn a_name_has_its_own_record_and_those_below() {
+fn a_query_returns_the_records_of_the_name_and_its_subdomains() {
     check(&[
         ("a 1.1.1.1; a/b/c 2.2.2.2; a2 3.3.3.3; a-b 4.4.4.4", "a.z", A, "a.z. 1.1.1.1, 2.2.2.2"),
         ("a/1 1.1.1.1 'ttl':9; a/2 1.1.1.1; a/3 2.2.2.2", "a.z", A, "a.z.(9) 1.1.1.1, 2.2.2.2"),
@@ -101,7 +101,7 @@ fn a_name_has_its_own_record_and_those_below() {
 }
 
 #[test]
-fn wildcards_in_questions_and_in_keys() {
+fn wildcards_match_both_in_queries_and_in_stored_keys() {
     let stored = "*/x 9.9.9.9; a/1 1.1.1.1; b/* web.y";
     check(&[
         ("a/1 1.1.1.1; b/1/c 2.2.2.2; b/2 3.3.3.3", "1.any.z", A, "1.any.z. 1.1.1.1, 2.2.2.2"),
@@ -143,7 +143,7 @@ fn cnames_are_followed_within_the_zones() {
 }
 
 #[test]
-fn targets_and_texts() {
+fn srv_mx_ns_and_txt_queries_return_the_expected_records() {
     let shared =
         "a/1 1.1.1.1 'targetstrip':1,'mail':true; a/2 2.2.2.2 'targetstrip':1,'weight':300";
     let named = "a b.z 'targetstrip':1,'text':'t'; b c.z; c 1.1.1.1";
@@ -167,7 +167,7 @@ fn targets_and_texts() {
 }
 
 #[test]
-fn the_shortest_key_sets_the_group() {
+fn answers_are_filtered_by_the_group_of_the_shortest_key() {
     let (g, h) = ("'group':'g'", "'group':'h'");
     for (lines, expected) in [
         (format!("a/1/x ::1 {h}; a/2 ::2 {g}; a/3/x ::3; a/4/x ::4 {g}"), "::2, ::3, ::4"),
@@ -179,7 +179,7 @@ fn the_shortest_key_sets_the_group() {
 }
 
 #[test]
-fn a_lease_shortens_the_ttl() {
+fn the_dns_ttl_is_derived_from_the_record_ttl_and_the_lease() {
     for (ttl, lease, expected) in [
         (5, 100, 5),
         (0, 20, 30),
@@ -197,7 +197,7 @@ fn a_lease_shortens_the_ttl() {
 }
 
 #[test]
-fn a_broken_record_hides_no_neighbour() {
+fn an_invalid_record_does_not_hide_valid_records_of_the_same_name() {
     let (long, large) = ("x".repeat(64), "x".repeat(40_000));
     for (line, reason, has_address) in [
         ("a/2 ::2 'port':'80'", "not a SkyDNS record", false),
@@ -224,7 +224,7 @@ fn a_broken_record_hides_no_neighbour() {
 }
 
 #[test]
-fn only_keys_below_the_prefix_and_in_a_zone_count() {
+fn keys_outside_the_prefix_or_the_zones_are_ignored() {
     let keys =
         ["/skydns/z/a", "/skydns2/z/a", "/z/a", "/skydns/z2/a", "/skydns/config", "/x/y/z/a"];
     for (prefix, zone, records, expected) in [
@@ -247,7 +247,7 @@ fn only_keys_below_the_prefix_and_in_a_zone_count() {
 }
 
 #[test]
-fn the_zone_itself_has_all_addresses_only_with_the_fallback() {
+fn an_apex_query_returns_subdomain_addresses_only_with_the_fallback_enabled() {
     for (apex_falls_back, expected) in [(true, "z. ::1, ::2"), (false, "z. ::1")] {
         let mut zones = Zones::new(Settings { apex_falls_back, ..settings() });
         zones.put(b"/skydns/z", br#"{"host":"::1"}"#, 0).unwrap();
@@ -259,7 +259,7 @@ fn the_zone_itself_has_all_addresses_only_with_the_fallback() {
 }
 
 #[test]
-fn without_memory_for_all_records_no_name_is_denied() {
+fn over_the_memory_limit_missing_names_get_servfail_instead_of_nxdomain() {
     let memory_bytes = 4 * zones("a ::1").counts().bytes;
     let mut zones = Zones::new(Settings { memory_bytes, ..settings() });
     let outcomes = ["a", "b", "c", "d", "d", "e"].map(|it| put(&mut zones, &format!("{it} ::1")));
@@ -280,7 +280,7 @@ fn without_memory_for_all_records_no_name_is_denied() {
 }
 
 #[test]
-fn a_maze_of_cnames_ends_at_the_limit_of_visits() {
+fn a_lookup_through_too_many_branching_cnames_fails() {
     const WIDTH: usize = 10;
     assert!(WIDTH.pow(9) > 1000 * VISITS_MAX);
     let mut zones = zones("");
@@ -291,7 +291,7 @@ fn a_maze_of_cnames_ends_at_the_limit_of_visits() {
 }
 
 #[test]
-fn a_large_answer_is_kept_until_one_of_its_keys_or_the_second_changes() {
+fn a_large_answer_is_cached_until_its_keys_change_or_a_second_passes() {
     let mut zones = zones(&(0..100).map(|at| format!("a/{at} ::{at}; ")).collect::<String>());
     let first = zones.answer(&name("a.z"), Srv, NOW);
     put(&mut zones, "b ::1").unwrap();
@@ -303,7 +303,7 @@ fn a_large_answer_is_kept_until_one_of_its_keys_or_the_second_changes() {
 }
 
 #[test]
-fn answers_do_not_depend_on_earlier_changes_and_questions() {
+fn incrementally_updated_zones_give_the_same_answers_as_freshly_loaded_zones() {
     let mut rng = SmallRng::seed_from_u64(1);
     let (mut used, mut lines) = (zones(""), BTreeMap::new());
     let services = ["a", "b", "c/d", "*", "dns/apex"];

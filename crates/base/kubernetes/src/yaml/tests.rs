@@ -67,7 +67,7 @@ fn map_keys_are_in_natural_sort_order() {
 }
 
 #[test]
-fn a_name_that_is_too_long_for_a_line_has_one_of_its_own() {
+fn an_overlong_map_key_is_written_on_its_own_line() {
     let name = "n".repeat(NAME_BYTES_MAX + 1);
     let map = Value::Map(vec![(name.clone(), Value::Bool(true))]);
     assert_eq!(yaml(&map), format!("? \"{name}\"\n: true\n"));

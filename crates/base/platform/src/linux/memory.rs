@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lowest_limit_counts() {
+    fn available_memory_is_the_lowest_of_ram_and_the_cgroup_limits() {
         const MACHINE: (&str, &str) = ("/proc/meminfo", "MemTotal:   1000 kB\nMemFree: 7 kB\n");
         const UNIT: (&str, &str) = ("/proc/self/cgroup", "0::/system.slice/etcd.service\n");
         const OWN: &str = "/sys/fs/cgroup/system.slice/etcd.service/memory.max";

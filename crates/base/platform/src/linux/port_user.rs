@@ -83,14 +83,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_listening_process_is_named() {
+    fn port_user_reports_the_pid_of_the_listening_process() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let text = port_user(listener.local_addr().unwrap(), Transport::Tcp);
         assert!(text.starts_with(&format!("process {} (", std::process::id())), "{text}");
     }
 
     #[test]
-    fn only_listeners_on_the_same_address_count() {
+    fn the_socket_lookup_finds_only_listeners_whose_address_conflicts() {
         let line = |address: &str, state: &str, inode: u32| {
             format!("0: {address} 00000000:0000 {state} 0:0 00:0 0 0 0 {inode} 1 0 100\n")
         };

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn network_bytes_are_found_by_name() {
+    fn network_byte_counts_are_read_from_netstat_by_column_name() {
         let netstat = "TcpExt: A\nTcpExt: 1\nIpExt: B InOctets OutOctets\nIpExt: 2 3 4\n";
         assert_eq!(network_bytes(netstat), Some((3, 4)));
         assert_eq!(network_bytes("IpExt: InOctets OutOctets\nIpExt: 3"), None);
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn program_names_may_contain_spaces_and_parentheses() {
+    fn proc_stat_parses_with_spaces_and_parentheses_in_the_process_name() {
         let mut stat = String::from("7 (a) b (c) R");
         (4..=52).for_each(|field| stat.push_str(&format!(" {field}")));
         let texts = Texts {

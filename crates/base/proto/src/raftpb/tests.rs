@@ -30,7 +30,7 @@ macro_rules! check_exact {
 }
 
 #[test]
-fn go_bytes_are_written_and_read() {
+fn raft_types_encode_to_and_decode_from_the_same_bytes_as_go() {
     let vote = 0xad3c_d5bb_ed8f_0325;
     check_exact!(HardState, HardState { term: 1, vote: 0, commit: 3 }, "0801 1000 1803");
     check_exact!(
@@ -66,7 +66,7 @@ fn go_bytes_are_written_and_read() {
 }
 
 #[test]
-fn conf_changes_use_etcd_numbers() {
+fn conf_change_types_are_encoded_with_the_enum_values_of_etcd() {
     let check = |change_type, text| {
         check_exact!(
             ConfChange,
@@ -106,7 +106,7 @@ fn link_heartbeats_of_all_releases_are_decoded() {
 }
 
 #[test]
-fn captured_messages_of_3_5_are_read() {
+fn messages_captured_from_etcd_3_5_are_decoded() {
     let append = hex(
         "0803 10d9c085f5c0d1c0bcb401 18a586bcecbeb7b59ead01 2002 2801 3003 3a06 080010021804 4003
          4a0a12080a02280010001800 5000 5800",
@@ -157,7 +157,7 @@ fn lists_are_decoded_packed_unpacked_and_mixed() {
 }
 
 #[test]
-fn only_snapshot_messages_have_a_snapshot() {
+fn the_snapshot_field_is_dropped_from_non_snapshot_messages() {
     let snapshot = Some(Snapshot { data: hex("01"), ..Snapshot::default() });
     let mut message = Message {
         message_type: MessageType::Snap,
@@ -171,7 +171,7 @@ fn only_snapshot_messages_have_a_snapshot() {
 }
 
 #[test]
-fn data_is_a_slice_of_the_input() {
+fn decoding_an_entry_does_not_copy_its_data() {
     let entry = Entry { data: Bytes::from(vec![7; 100]), ..Entry::default() };
     let bytes = entry.encode();
     let range = bytes.as_ptr_range();
@@ -209,7 +209,7 @@ fn malformed_bytes_have_specific_errors() {
 }
 
 #[test]
-fn local_kinds_of_messages_are_refused() {
+fn decoding_refuses_local_only_and_unknown_message_types() {
     for value in [0_u8, 1, 10, 11, 12, 19, 20, 21, 22, 23] {
         let error = Err(DecodeError::MessageTypeNotAllowed { value: value.into() });
         assert_eq!(Message::decode(Bytes::from(vec![8, value])), error);
@@ -241,7 +241,7 @@ fn publish() -> (V2Request, Bytes) {
 }
 
 #[test]
-fn publish_request_has_the_shape_of_3_5() {
+fn a_publish_request_encodes_to_the_same_bytes_as_etcd_3_5() {
     let (mut request, bytes) = publish();
     request.id = V2Request::decode(bytes.clone()).unwrap().id;
     assert_eq!(request.encode(), bytes);
@@ -251,7 +251,7 @@ fn publish_request_has_the_shape_of_3_5() {
 }
 
 #[test]
-fn v2_optional_booleans_keep_their_state() {
+fn optional_booleans_of_a_v2_request_survive_a_round_trip() {
     for state in [None, Some(false), Some(true)] {
         let request = V2Request {
             prev_exist: state,
@@ -288,7 +288,7 @@ fn plain_v2_requests_are_not_mistaken_for_v3_ones() {
 }
 
 #[test]
-fn payloads_of_v3_and_empty_entries() {
+fn decode_payload_recognizes_empty_v3_and_wrapped_v2_entries() {
     assert_eq!(decode_payload(&Bytes::new()), Ok(EntryPayload::Empty));
     let put = InternalRaftRequest {
         header: Some(RequestHeader { id: 7, ..RequestHeader::default() }),

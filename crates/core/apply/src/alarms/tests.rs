@@ -45,7 +45,7 @@ fn alarm_responses_and_rows_match_etcd() {
 }
 
 #[test]
-fn row_is_the_member_without_a_value() {
+fn an_alarm_is_stored_as_a_key_with_an_empty_value() {
     let (_, ops) = Alarms::default().apply(&request(ACTION_ACTIVATE, 5, NOSPACE));
     assert_eq!(ops, [Op::put(Bucket::Alarm, &b"\x08\x05\x10\x01"[..], &b""[..])]);
     let mut restored = Alarms::default();
@@ -55,7 +55,7 @@ fn row_is_the_member_without_a_value() {
 }
 
 #[test]
-fn checks_run_in_order() {
+fn a_corrupt_alarm_blocks_all_writes_and_nospace_only_those_needing_space() {
     let gate = |list: &[(u64, i32)], cost: i64| raised(list).check_write(|| cost);
     assert_eq!(gate(&[], 1), Ok(()));
     assert_eq!(gate(&[(1, NOSPACE)], 1), Err(EtcdError::NoSpace));
@@ -66,7 +66,7 @@ fn checks_run_in_order() {
 }
 
 #[test]
-fn a_txn_costs_as_much_as_its_larger_branch() {
+fn the_quota_cost_of_a_txn_is_that_of_its_larger_branch() {
     let put = |value: &'static [u8]| RequestOp {
         request: Some(request_op::Request::RequestPut(PutRequest {
             key: Bytes::from_static(b"k"),

@@ -31,7 +31,7 @@ fn guarded() -> Peer {
 }
 
 #[test]
-fn refused_entries_change_nothing() {
+fn requests_refused_by_auth_checks_write_nothing() {
     let mut peer = guarded();
     for (user, auth_revision, request, expected) in [
         ("", 0, put("k", "v"), Some(EtcdError::UserEmpty)),
@@ -71,7 +71,7 @@ fn malformed_rows_are_refused() {
 }
 
 #[test]
-fn auth_revision_is_written_once_and_kept() {
+fn the_auth_revision_starts_at_one_and_survives_a_restore() {
     let key = &b"authRevision"[..];
     assert_eq!(Peer::new().rows.row(Bucket::Auth, key), Some(&[0, 0, 0, 0, 0, 0, 0, 1][..]));
     let mut rows = Rows::default();

@@ -52,7 +52,7 @@ fn v2_value(peer: &Peer, path: &str) -> Option<String> {
 }
 
 #[test]
-fn publish_works_alike_in_both_styles() {
+fn publishing_member_attributes_by_v2_or_v3_request_gives_the_same_state() {
     const ID: u64 = 0xad3c_d5bb_ed8f_0325;
     let json = r#"{"name":"m1","clientURLs":["http://127.0.0.1:13201"]}"#;
     let mut v2_style = peer_with_member(ID);
@@ -97,7 +97,7 @@ fn publishing_is_fatal_for_unknown_members_and_skipped_for_removed_ones() {
 }
 
 #[test]
-fn version_works_alike_in_both_styles() {
+fn v2_and_v3_requests_store_the_cluster_version_identically() {
     let mut v2_style = Peer::new();
     let applied = v2_style.v2_request(&v2_put("/0/version", "3.4.0"));
     assert_eq!(applied.local, [Local::ClusterVersionSet(ClusterVersion::new(3, 4))]);
@@ -162,7 +162,7 @@ fn downgrade_info_is_kept_as_go_writes_it() {
 }
 
 #[test]
-fn user_requests_reach_the_tree_in_either_envelope() {
+fn a_v2_request_has_the_same_effect_bare_or_wrapped_in_v3() {
     let request = v2_put("/1/foo", "bar");
     let mut bare = Peer::new();
     let applied = bare.v2_request(&request);
@@ -181,7 +181,7 @@ fn user_requests_reach_the_tree_in_either_envelope() {
 }
 
 #[test]
-fn v2_errors_are_replies() {
+fn a_failed_v2_request_returns_an_error_and_writes_nothing() {
     let mut peer = Peer::new();
     let _ = peer.v2_request(&v2_put("/1/file", "x"));
     let under_file = v2_put("/1/file/below", "x");
@@ -200,7 +200,7 @@ fn v2_errors_are_replies() {
 }
 
 #[test]
-fn user_keys_that_look_like_members_stay_user_keys() {
+fn v2_keys_that_resemble_cluster_paths_change_no_member_or_version() {
     let mut peer = peer_with_member(1);
     for path in ["/1/0/members/1/attributes", "/0/members/1/attributes/more", "/1/0/version"] {
         let applied = peer.v2_request(&v2_put(path, "text"));

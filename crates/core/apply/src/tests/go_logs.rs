@@ -97,7 +97,7 @@ fn replay(recorded: &Recorded) -> Peer {
 }
 
 #[test]
-fn rows_tree_and_hash_are_those_of_go() {
+fn replaying_a_go_log_gives_the_same_rows_and_hash_as_go() {
     for (text, version) in [(GO_3_4_23, (3, 4)), (GO_3_5_1, (3, 5))] {
         let recorded = read(text);
         let peer = replay(&recorded);
@@ -126,7 +126,7 @@ fn rows_tree_and_hash_are_those_of_go() {
 }
 
 #[test]
-fn adopting_a_go_database_gives_what_its_log_gives() {
+fn restoring_a_go_database_gives_the_same_state_as_replaying_its_log() {
     for text in [GO_3_4_23, GO_3_5_1] {
         let recorded = read(text);
         let expected = replay(&recorded);

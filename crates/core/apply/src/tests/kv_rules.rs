@@ -66,7 +66,7 @@ fn put_writes_the_bytes_that_go_writes() {
 }
 
 #[test]
-fn old_id_field_wins_over_the_header() {
+fn the_legacy_request_id_field_overrides_the_id_in_the_header() {
     let mut peer = Peer::new();
     let applied = peer.request(&InternalRaftRequest { id: 99, ..put("a", "b") });
     assert_eq!(applied.request_id, RequestId(99));
@@ -111,7 +111,7 @@ fn failed_and_empty_requests_use_no_revision() {
 }
 
 #[test]
-fn delete_and_txn_share_one_revision_among_their_changes() {
+fn a_txn_or_delete_advances_the_revision_by_exactly_one() {
     let mut peer = Peer::new();
     let applied = peer.request(&txn(vec![put_op("a"), put_op("b"), range_op("a")]));
     assert_eq!(applied.revision, Revision(2));
@@ -124,7 +124,7 @@ fn delete_and_txn_share_one_revision_among_their_changes() {
 }
 
 #[test]
-fn compaction_schedules_and_is_carried_out_in_steps() {
+fn a_compaction_is_scheduled_first_and_deletes_rows_in_later_steps() {
     let mut peer = Peer::new();
     let _ = peer.request(&put("a", "1"));
     let _ = peer.request(&put("a", "2"));
@@ -148,7 +148,7 @@ fn compaction_schedules_and_is_carried_out_in_steps() {
 }
 
 #[test]
-fn alarms_forbid_what_etcd_forbids() {
+fn nospace_and_corrupt_alarms_block_the_same_requests_as_in_etcd() {
     let forbidden = [
         // A test case: the request, whether a NOSPACE alarm blocks it, and whether a CORRUPT alarm
         // blocks it.
@@ -181,7 +181,7 @@ fn alarms_forbid_what_etcd_forbids() {
 }
 
 #[test]
-fn corrupt_comes_before_no_space() {
+fn a_put_fails_as_corrupt_when_both_alarms_are_raised() {
     let mut peer = Peer::new();
     let _ = peer.request(&raise(AlarmType::Nospace));
     let _ = peer.request(&raise(AlarmType::Corrupt));
@@ -202,7 +202,7 @@ fn disarming_lets_writes_through_again() {
 }
 
 #[test]
-fn quota_changes_the_reply_and_never_the_data() {
+fn a_write_over_the_quota_is_applied_but_returns_no_space() {
     let mut settings = settings();
     settings.quota_bytes = 1_000;
     let over: Vec<(InternalRaftRequest, bool)> = vec![
@@ -230,7 +230,7 @@ fn quota_changes_the_reply_and_never_the_data() {
 }
 
 #[test]
-fn quota_of_zero_or_less_is_off() {
+fn a_zero_or_negative_quota_disables_the_quota_check() {
     for quota_bytes in [0, -1] {
         let mut peer = Peer::with(crate::Settings { quota_bytes, ..settings() });
         peer.machine.set_storage_bytes(u64::MAX);

@@ -38,7 +38,7 @@ fn row(peer: &Peer, id: i64) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn grants_as_etcd_does() {
+fn a_lease_grant_checks_id_and_ttl_as_etcd_does() {
     // A test case: the ID of the lease, the requested TTL, and the expected result.
     let cases = [
         (1, 500, Ok(500)),
@@ -69,7 +69,7 @@ fn grants_as_etcd_does() {
 }
 
 #[test]
-fn smallest_ttl_follows_the_election_timeout() {
+fn the_minimum_lease_ttl_is_derived_from_the_election_timeout() {
     for (election_timeout_ms, expected) in [(1_000, 2), (500, 1), (2_000, 3), (2_001, 4), (0, 0)] {
         let settings = crate::Settings { election_timeout_ms, ..settings() };
         assert_eq!(settings.lease_ttl_min_seconds(), expected, "{election_timeout_ms} ms");
@@ -96,7 +96,7 @@ fn revoke_deletes_the_keys_in_order_under_one_revision() {
 
 /// Renewing a lease deletes its checkpoint, even at cluster versions that do not store checkpoints.
 #[test]
-fn a_checkpoint_that_is_taken_back_leaves_no_trace() {
+fn a_zero_checkpoint_clears_the_remaining_ttl_of_a_lease() {
     let mut peer = Peer::new();
     let _ = peer.request(&grant(9, 600));
     let _ = peer.request(&checkpoint(9, 300));
@@ -140,7 +140,7 @@ fn revoke_without_keys_uses_no_revision() {
 }
 
 #[test]
-fn attachments_survive_a_restart_and_unknown_ones_are_noted() {
+fn a_restart_reattaches_keys_to_leases_and_reports_missing_leases() {
     let mut peer = Peer::new();
     let _ = peer.request(&grant(9, 60));
     let _ = peer.request(&put_with("a", 9));
@@ -157,7 +157,7 @@ fn attachments_survive_a_restart_and_unknown_ones_are_noted() {
 }
 
 #[test]
-fn checkpoints_are_persisted_from_three_six_on() {
+fn lease_checkpoints_are_persisted_only_from_cluster_version_3_6() {
     let mut settings = settings();
     settings.server_version = membership::ClusterVersion::new(3, 6);
     let mut peer = Peer::with(settings);

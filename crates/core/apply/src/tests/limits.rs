@@ -179,7 +179,7 @@ impl Member {
 
 proptest! {
     #[test]
-    fn limits_change_no_reply_row_or_event(
+    fn memory_and_delete_batch_limits_change_no_reply_row_or_event(
         memory_bytes in select(&[0, 150, usize::MAX][..]),
         delete_at_once_keys in 0..3_usize,
         script in vec((request(), range_request(), 0..20_u8), 1..80),
@@ -220,7 +220,7 @@ proptest! {
 }
 
 #[test]
-fn each_way_to_delete_takes_steps_and_lets_other_entries_pass() {
+fn large_deletes_run_in_steps_without_blocking_puts_to_other_keys() {
     let delete = |prev_kv| DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv };
     let success = vec![RequestOp { request: Some(Request::RequestDeleteRange(delete(true))) }];
     let txn = Some(TxnRequest { success, ..TxnRequest::default() });
@@ -248,7 +248,7 @@ fn each_way_to_delete_takes_steps_and_lets_other_entries_pass() {
 }
 
 #[test]
-fn memory_stays_within_the_limit_and_small_values_find_room() {
+fn the_value_cache_stays_within_its_limit_and_still_admits_small_values() {
     const LIMIT: usize = 400_000;
     let limited = Settings { store: Limits { memory_bytes: LIMIT, ..Limits::NONE }, ..settings() };
     let mut peer = Peer::with(limited.clone());
@@ -267,7 +267,7 @@ fn memory_stays_within_the_limit_and_small_values_find_room() {
 }
 
 #[test]
-fn a_reply_reads_a_limited_number_of_bytes() {
+fn a_range_over_the_read_limit_fails_with_response_too_large() {
     let mut peer =
         Peer::with(Settings { store: Limits { memory_bytes: 0, ..Limits::NONE }, ..settings() });
     for key in KEYS {

@@ -35,7 +35,7 @@ fn the_last_voter_stays_when_two_members_remove_each_other() {
 }
 
 #[test]
-fn verdicts_are_those_of_go() {
+fn conf_changes_are_accepted_or_refused_as_in_go() {
     let nobody = ConfChange { node_id: 0, ..remove(0) };
     let cases = [
         (add(&member(4)), Err(MembershipError::IdRemoved)),
@@ -71,7 +71,7 @@ fn verdicts_are_those_of_go() {
 }
 
 #[test]
-fn rows_and_tree_are_those_of_go() {
+fn members_are_stored_in_database_and_v2_tree_as_in_go() {
     let peer = peer();
     let row = |bucket, key: &[u8]| {
         peer.rows.row(bucket, key).map(|row| String::from_utf8_lossy(row).into_owned())
@@ -100,7 +100,7 @@ fn rows_and_tree_are_those_of_go() {
 }
 
 #[test]
-fn promotion_and_move_rewrite_row_and_tree() {
+fn promotion_and_peer_url_updates_are_written_to_storage() {
     let mut peer = peer();
     let applied = peer.conf_change(&promote(3));
     assert!(matches!(&applied.local[..], [Local::MemberUpdated(m)] if !m.is_learner));
@@ -131,7 +131,7 @@ fn refused_changes_are_not_passed_to_raft() {
 }
 
 #[test]
-fn the_own_removal_is_reported() {
+fn self_removed_is_reported_only_when_the_local_member_is_removed() {
     let mut peer = peer();
     let applied = peer.conf_change(&remove(1));
     assert_eq!(applied.local, [Local::MemberRemoved(NodeId(1)), Local::SelfRemoved]);
@@ -141,7 +141,7 @@ fn the_own_removal_is_reported() {
 }
 
 #[test]
-fn bootstrap_entry_with_a_name_fills_the_row_as_go_does() {
+fn a_bootstrap_entry_stores_the_member_name_but_no_v2_attributes() {
     let mut peer = Peer::new();
     let named = Member { name: "m3".to_owned(), ..member(3) };
     let change = ConfChange { id: 0, change_type: ConfChangeType::AddNode, ..add(&named) };

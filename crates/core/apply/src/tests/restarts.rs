@@ -240,7 +240,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn crashes_change_nothing(
+    fn applying_a_log_with_crashes_gives_the_same_state_as_without(
         log in log(),
         events in proptest::collection::vec((0usize..64, event()), 0..10),
     ) {
@@ -255,7 +255,10 @@ proptest! {
     }
 
     #[test]
-    fn equal_entries_give_equal_rows(log in log(), bytes in any::<u64>()) {
+    fn members_with_different_quotas_write_the_same_rows_for_the_same_log(
+        log in log(),
+        bytes in any::<u64>(),
+    ) {
         let mut one = Peer::new();
         let mut other = Peer::with(crate::Settings { quota_bytes: 1, ..settings() });
         other.machine.set_storage_bytes(bytes);

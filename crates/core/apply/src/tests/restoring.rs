@@ -50,7 +50,7 @@ fn restart(rows: &Rows, base: SnapshotBase, log: &[proto::raftpb::Entry]) -> Pee
 }
 
 #[test]
-fn trusted_rows_need_no_log() {
+fn an_up_to_date_database_restores_without_a_log_replay() {
     let (peer, _) = peer_with_log();
     let base = snapshot(&peer.machine);
     let mut restarted = Peer::restored(peer.durable.clone(), settings(), base);
@@ -60,7 +60,7 @@ fn trusted_rows_need_no_log() {
 }
 
 #[test]
-fn replay_over_trusted_rows_moves_only_the_configuration() {
+fn replaying_already_applied_entries_only_rebuilds_the_raft_configuration() {
     let (peer, log) = peer_with_log();
     let mut restarted = Peer::restored(peer.durable.clone(), settings(), SnapshotBase::default());
     assert!(restarted.machine.is_replaying());
@@ -76,7 +76,7 @@ fn replay_over_trusted_rows_moves_only_the_configuration() {
 }
 
 #[test]
-fn untrusted_v2_rows_are_rebuilt_from_the_log() {
+fn v2_rows_without_a_matching_position_are_rebuilt_from_the_log() {
     let (peer, log) = peer_with_log();
     let garbage = |rows: &mut Rows| rows.put(Bucket::V2, b"/1/stale", b"\xff");
     type Corruption<'a> = (&'a str, &'a dyn Fn(&mut Rows));
@@ -124,7 +124,7 @@ fn outdated_member_rows_are_rewritten_after_the_replay() {
 }
 
 #[test]
-fn rebuilding_tells_the_shell_about_members() {
+fn rebuilding_from_the_log_reports_added_and_removed_members() {
     let (peer, log) = peer_with_log();
     let mut rows = peer.durable.clone();
     rows.0.remove(&(Bucket::V2Meta, Bytes::from_static(b"position")));
@@ -137,7 +137,7 @@ fn rebuilding_tells_the_shell_about_members() {
 }
 
 #[test]
-fn own_removal_is_told_again_after_a_restart() {
+fn removal_of_the_local_member_is_reported_again_after_a_restart() {
     let mut peer = Peer::new();
     let mut log = Vec::new();
     for change in [add(&member(1)), add(&member(2)), remove(1)] {
@@ -152,7 +152,7 @@ fn own_removal_is_told_again_after_a_restart() {
 }
 
 #[test]
-fn a_received_snapshot_of_a_go_leader_is_taken_over() {
+fn a_snapshot_from_a_go_leader_restores_the_state_of_the_leader() {
     let (leader, _) = peer_with_log();
     let mut rows = leader.durable.clone();
     rows.0.retain(|(bucket, _), _| !matches!(bucket, Bucket::V2 | Bucket::V2Meta));
@@ -165,7 +165,7 @@ fn a_received_snapshot_of_a_go_leader_is_taken_over() {
 }
 
 #[test]
-fn a_snapshot_without_a_tree_leaves_the_member_rows_in_charge() {
+fn members_are_read_from_the_database_if_the_snapshot_lacks_v2_data() {
     let (peer, _) = peer_with_log();
     let mut rows = peer.durable.clone();
     rows.0.retain(|(bucket, _), _| !matches!(bucket, Bucket::V2 | Bucket::V2Meta));
@@ -188,7 +188,7 @@ fn a_database_behind_its_snapshot_is_refused() {
 }
 
 #[test]
-fn a_cluster_beyond_this_process_is_refused() {
+fn a_database_with_a_too_new_cluster_version_is_refused() {
     let mut rows = Rows::default();
     rows.put(Bucket::Cluster, b"clusterVersion", b"3.6.0");
     let error = Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap_err();
@@ -281,7 +281,7 @@ fn peer_with_history(events: usize) -> Peer {
 }
 
 #[test]
-fn a_snapshot_between_our_members_brings_the_whole_history() {
+fn a_snapshot_from_an_etch_leader_restores_all_v2_events() {
     let leader = peer_with_history(1_200);
     let received = Peer::restored(leader.durable, settings(), snapshot(&leader.machine));
     assert_eq!(received.machine.v2_events().bounds(), 1..1_201);
@@ -289,7 +289,7 @@ fn a_snapshot_between_our_members_brings_the_whole_history() {
 }
 
 #[test]
-fn a_snapshot_of_a_go_leader_brings_the_newest_thousand_events() {
+fn a_snapshot_from_a_go_leader_restores_the_last_thousand_v2_events() {
     let leader = peer_with_history(1_200);
     let mut rows = leader.durable;
     rows.0.retain(|(bucket, _), _| *bucket != Bucket::V2Meta);
@@ -303,7 +303,7 @@ fn a_snapshot_of_a_go_leader_brings_the_newest_thousand_events() {
 }
 
 #[test]
-fn a_history_of_another_state_is_not_trusted() {
+fn a_v2_history_that_does_not_match_the_tree_is_discarded() {
     let peer = peer_with_history(5);
     let key = (Bucket::V2Meta, Bytes::from_static(b"history"));
     let mut rows = peer.durable.clone();
@@ -323,7 +323,7 @@ fn a_history_of_another_state_is_not_trusted() {
 }
 
 #[test]
-fn rows_that_differ_from_their_own_snapshot_are_replaced() {
+fn v2_rows_that_differ_from_the_snapshot_are_replaced() {
     let peer = peer_with_history(5);
     let mut rows = peer.durable.clone();
     let mut row = rows.row(Bucket::V2, b"/1/k").unwrap().to_vec();

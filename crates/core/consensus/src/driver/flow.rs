@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_appends_that_continue_each_other_are_merged() {
+    fn only_consecutive_appends_with_the_same_recipient_and_term_are_merged() {
         let append = |(to, term, index, count): (u64, u64, u64, u64)| {
             let entries = (1..=count).map(|n| Entry { index: index + n, ..Entry::default() });
             let (message_type, entries) = (MessageType::App, entries.collect());

@@ -348,7 +348,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_overwritten_write_confirms_nothing() {
+    fn finishing_a_write_of_overwritten_entries_does_not_make_the_log_durable() {
         let mut writes = Writes::new(HardState::default());
         let then = &mut Vec::new();
         writes.push(1, Some(LogIndex(10)..=LogIndex(12)));

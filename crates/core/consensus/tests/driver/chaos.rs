@@ -174,7 +174,7 @@ fn run(seed: u64, steps: u64) -> Run {
 }
 
 #[test]
-fn faults_lose_nothing_and_end_in_agreement() {
+fn members_converge_without_data_loss_after_random_faults() {
     let (mut entries, mut reads, mut snapshots, mut leaders) = (0, 0, 0, 0);
     for seed in 0..SEEDS {
         println!("seed {seed}");

@@ -27,7 +27,7 @@ fn cost(net: &mut Net, action: impl FnOnce(&mut Net)) -> (usize, usize) {
 }
 
 #[test]
-fn each_request_costs_the_same_and_reaches_all_members_without_a_tick() {
+fn each_request_takes_a_fixed_number_of_messages_and_disk_writes() {
     for (ids, id, get, update) in [
         (&[1, 2, 3][..], 1, (4, 0), (6, 3)),
         (&[1, 2, 3], 2, (2, 0), (7, 3)),
@@ -82,7 +82,7 @@ fn a_lost_acknowledgement_is_repeated() {
 }
 
 #[test]
-fn quiet_ticks_of_a_follower_end_right_before_its_election() {
+fn a_follower_campaigns_on_the_first_tick_after_its_reported_quiet_ticks() {
     let mut net = led_by_1(&[1, 2, 3]);
     assert_eq!(net.peer(1).driver.quiet_ticks(), 0);
     let quiet = net.peer(2).driver.quiet_ticks();

@@ -18,7 +18,7 @@ fn a_leader_is_elected_and_replicates() {
 }
 
 #[test]
-fn leader_sends_before_its_own_write_and_counts_itself_after_it() {
+fn a_leader_replicates_at_once_but_counts_its_copy_only_when_durable() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     net.slow_disks.insert(1);
@@ -55,7 +55,7 @@ fn followers_acknowledge_only_what_is_durable() {
 }
 
 #[test]
-fn votes_wait_for_the_disk() {
+fn a_vote_is_sent_only_after_it_is_durable() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.slow_disks.extend([2, 3]);
     net.step(1, Input::Campaign);
@@ -72,7 +72,7 @@ fn votes_wait_for_the_disk() {
 }
 
 #[test]
-fn followers_forward_at_once() {
+fn followers_forward_proposals_without_waiting_for_their_disk() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     net.slow_disks.insert(2);
@@ -126,7 +126,7 @@ fn a_leader_without_quorum_steps_down() {
 }
 
 #[test]
-fn pre_vote_keeps_the_term_of_a_member_that_is_cut_off() {
+fn pre_vote_stops_a_partitioned_member_from_raising_its_term() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     let term = net.peer(3).driver.status().term;
@@ -209,7 +209,7 @@ fn a_sole_voter_sends_nothing_before_its_term_is_durable() {
 /// Vote requests are sent after the write that they depend on. The responses may arrive before the
 /// driver is told that the write is durable.
 #[test]
-fn votes_are_not_counted_before_the_own_log_is_durable() {
+fn a_candidate_becomes_leader_only_after_its_log_is_durable() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(2);
     net.slow_disks.insert(1);
@@ -245,7 +245,7 @@ fn votes_are_not_counted_before_the_own_log_is_durable() {
 }
 
 #[test]
-fn leader_proposals_are_never_forwarded() {
+fn leader_only_proposals_are_rejected_after_the_term_changes() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 3);
     net.elect(1);
     net.settle();
@@ -300,7 +300,7 @@ fn an_exited_leader_is_replaced_before_the_election_timeout() {
 }
 
 #[test]
-fn a_false_report_of_an_exit_keeps_leader_and_term() {
+fn a_false_report_that_the_leader_exited_changes_neither_leader_nor_term() {
     for who_believes_it in [&[2][..], &[3], &[2, 2, 3]] {
         let mut net = Net::bootstrapped(&[1, 2, 3], 7);
         net.elect(1);
@@ -321,7 +321,7 @@ fn a_false_report_of_an_exit_keeps_leader_and_term() {
 }
 
 #[test]
-fn a_report_of_an_exit_has_effect_once_per_term() {
+fn a_follower_acts_on_only_one_leader_exit_report_per_term() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.settle();

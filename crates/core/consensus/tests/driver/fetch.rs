@@ -44,7 +44,7 @@ fn catch_up(net: &mut Net) -> (usize, usize) {
 }
 
 #[test]
-fn a_follower_gets_from_the_files_what_has_left_memory() {
+fn a_lagging_follower_gets_evicted_entries_from_the_wal() {
     let mut net = with_absent_follower();
     assert_eq!(catch_up(&mut net), (19, 0));
     for peer in net.peers.values() {
@@ -54,7 +54,7 @@ fn a_follower_gets_from_the_files_what_has_left_memory() {
 }
 
 #[test]
-fn a_silent_follower_keeps_at_most_8_mib_in_memory() {
+fn a_leader_caches_at_most_8_mib_for_an_unreachable_follower() {
     let mut net = with_absent_follower();
     catch_up(&mut net);
     net.cut.insert(3);
@@ -63,7 +63,7 @@ fn a_silent_follower_keeps_at_most_8_mib_in_memory() {
 }
 
 #[test]
-fn a_follower_gets_a_snapshot_if_the_files_lack_its_entries_or_have_others() {
+fn a_follower_gets_a_snapshot_if_wal_entries_are_missing_or_wrong() {
     let faults: [fn(&mut Net); 3] = [
         |net| drop(net.peer(1).written.entries.remove(50)),
         |net| net.peer(1).written.entries[50].term += 1,

@@ -25,7 +25,7 @@ fn data_bytes(message: &Message) -> usize {
 }
 
 #[test]
-fn a_follower_that_was_away_gets_small_appends_and_few_at_a_time() {
+fn appends_to_a_lagging_follower_respect_size_and_in_flight_limits() {
     let (mut net, data) = (net(), Bytes::from(vec![b'x'; MIB / 4]));
     net.cut.insert(3);
     for request in 0..200 {
@@ -46,7 +46,7 @@ fn a_follower_that_was_away_gets_small_appends_and_few_at_a_time() {
 }
 
 #[test]
-fn appends_of_one_turn_are_merged_up_to_the_size_of_a_message() {
+fn queued_appends_are_merged_up_to_the_message_size_limit() {
     for (bytes, expected) in [(10, vec![5]), (MIB * 2 / 5, vec![2, 2, 1])] {
         let (mut net, data) = (net(), Bytes::from(vec![b'x'; bytes]));
         for request in 0..5 {
@@ -65,7 +65,7 @@ fn appends_of_one_turn_are_merged_up_to_the_size_of_a_message() {
 }
 
 #[test]
-fn a_member_that_applies_slowly_takes_no_more_than_its_backlog() {
+fn a_member_stops_accepting_entries_when_its_apply_backlog_is_full() {
     for slow in [1, 3] {
         let (mut net, data) = (net(), Bytes::from(vec![b'x'; 10_000]));
         let limits = ByteLimits { backlog_bytes: 50_000, ..ByteLimits::default() };

@@ -35,7 +35,7 @@ fn proposals_during_a_transfer_go_to_the_next_leader() {
 }
 
 #[test]
-fn proposals_between_two_leaders_go_to_the_next_one() {
+fn a_proposal_forwarded_during_an_election_reaches_the_new_leader() {
     let mut net = handing_over();
     net.propose(3, 1, "put a");
     // The old leader receives the vote request first and the forwarded proposal after it.
@@ -71,7 +71,7 @@ fn proposals_go_to_the_old_leader_when_a_transfer_fails() {
 }
 
 #[test]
-fn old_forwarded_proposals_are_dropped() {
+fn a_forwarded_proposal_is_dropped_if_no_leader_appears_in_time() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 11);
     net.elect(1);
     net.propose(3, 1, "put a");
@@ -91,7 +91,7 @@ fn old_forwarded_proposals_are_dropped() {
 /// Members running Go etcd do not reply to queries about logs, so the new member first waits for
 /// them until its timeout.
 #[test]
-fn a_restarted_member_takes_over_after_its_startup_check() {
+fn a_transfer_to_a_restarted_member_completes_after_its_startup_check() {
     for ticks_before in [0, 1, 5] {
         let mut net = Net::bootstrapped(&[1, 2, 3], 11);
         net.elect(1);
@@ -113,7 +113,7 @@ fn a_restarted_member_takes_over_after_its_startup_check() {
 }
 
 #[test]
-fn a_leader_stays_while_all_disks_are_slow() {
+fn a_leader_keeps_its_leadership_when_all_disks_are_slow() {
     let mut net = crate::costs::led_by_1(&[1, 2, 3]);
     net.slow_disks.extend([1, 2, 3]);
     net.propose(1, 1, "put a");

@@ -51,7 +51,7 @@ fn a_member_is_added_as_learner_promoted_updated_and_removed() {
 }
 
 #[test]
-fn a_forwarded_change_is_taken_in_etcds_encoding() {
+fn conf_changes_forwarded_by_etch_or_go_followers_are_applied() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.change(2, 10, AddLearnerNode, 4);
@@ -92,7 +92,7 @@ fn invalid_conf_change_proposals_are_dropped() {
 }
 
 #[test]
-fn a_refused_change_changes_nothing_and_blocks_nothing() {
+fn a_refused_conf_change_has_no_effect_and_blocks_no_later_change() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.change(1, 10, AddNode, 2);
@@ -105,7 +105,7 @@ fn a_refused_change_changes_nothing_and_blocks_nothing() {
 }
 
 #[test]
-fn changes_wait_for_the_one_before() {
+fn concurrent_conf_changes_are_queued_and_all_applied() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.slow_disks.extend([2, 3]);
@@ -121,7 +121,7 @@ fn changes_wait_for_the_one_before() {
 }
 
 #[test]
-fn changes_of_followers_wait_for_the_one_before() {
+fn a_forwarded_conf_change_waits_until_the_leader_applied_the_previous_one() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     // The follower applies the first change and responds to its client before the leader applies
@@ -158,7 +158,7 @@ fn a_removed_leader_steps_down_and_refuses_proposals() {
 }
 
 #[test]
-fn a_removed_leaders_own_writes_may_still_finish() {
+fn a_proposal_in_flight_still_commits_after_the_leader_is_removed() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.change(1, 10, RemoveNode, 1);
@@ -234,7 +234,7 @@ fn remove_leader_secretly(net: &mut Net) -> LogIndex {
 }
 
 #[test]
-fn a_removed_leader_repeats_the_removal_notice() {
+fn a_removed_leader_keeps_announcing_its_removal_to_an_unreachable_follower() {
     let mut net = Net::bootstrapped(&[1, 2], 7);
     let removal = remove_leader_secretly(&mut net);
     net.slow_apply.clear();
@@ -248,7 +248,7 @@ fn a_removed_leader_repeats_the_removal_notice() {
 }
 
 #[test]
-fn a_refused_vote_contains_the_commit_index() {
+fn a_candidate_learns_of_a_committed_removal_from_a_vote_rejection() {
     let mut net = Net::bootstrapped(&[1, 2], 7);
     let removal = remove_leader_secretly(&mut net);
     // Member 2 does not have this entry, so member 1 refuses its vote to member 2.
@@ -278,7 +278,7 @@ fn a_silent_removed_leader_is_replaced() {
 }
 
 #[test]
-fn a_removed_leader_that_does_not_know_it_is_replaced() {
+fn a_removed_leader_is_replaced_even_before_applying_its_removal() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.slow_apply.insert(1);
@@ -320,7 +320,7 @@ fn a_removed_leader_is_replaced_at_once() {
 }
 
 #[test]
-fn an_outdated_successor_is_replaced_at_once() {
+fn another_member_is_elected_quickly_if_the_chosen_successor_lacks_entries() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 7);
     net.elect(1);
     net.slow_apply.extend([1, 2, 3]);
@@ -350,7 +350,7 @@ fn an_outdated_successor_is_replaced_at_once() {
 }
 
 #[test]
-fn a_successor_that_lost_the_vote_leads_as_soon_as_it_is_alone() {
+fn the_last_voter_leads_even_if_the_removed_leader_refuses_its_vote() {
     let mut net = Net::bootstrapped(&[1, 2], 7);
     let removal = remove_leader_secretly(&mut net);
     // The removed member 1 has one more entry than member 2, so it refuses its vote. The response

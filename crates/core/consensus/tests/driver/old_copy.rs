@@ -84,7 +84,7 @@ fn a_member_with_lost_entries_does_not_lead() {
 /// The restarted member knows which entries are missing, and the only member that has them is
 /// offline again. Having no leader is better than a leader without these entries.
 #[test]
-fn no_leader_is_elected_without_the_lost_entries() {
+fn no_leader_is_elected_while_the_only_complete_log_is_unreachable() {
     for seed in 0..20 {
         let (mut net, copy) = net_with_an_old_copy(2, seed);
         // Member 1 replies to the queries, but no longer leads.
@@ -105,7 +105,7 @@ fn no_leader_is_elected_without_the_lost_entries() {
 
 /// The harness fails when two members lead in one term.
 #[test]
-fn an_old_copy_does_not_vote_twice_in_a_term() {
+fn a_member_restored_from_old_data_never_votes_twice_in_a_term() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     let copy = net.copy(2);
     net.cut.insert(3);
@@ -141,7 +141,7 @@ fn a_leader_that_ignores_log_queries_is_replaced() {
 
 /// When a majority has lost entries, the member that still has them must keep them.
 #[test]
-fn the_last_copy_of_committed_entries_is_kept() {
+fn a_member_keeps_committed_entries_that_the_majority_has_lost() {
     let (mut net, copy) = net_with_an_old_copy(2, 3);
     let (first, last) = (copy.0.entries.last().unwrap().index + 1, net.peers[&1].applied);
     let log = net.peers[&1].durable.entries.clone();
@@ -163,7 +163,7 @@ fn the_last_copy_of_committed_entries_is_kept() {
 
 /// The group does not wait for members that never return, even if their logs were the best.
 #[test]
-fn the_remaining_members_continue() {
+fn a_restarted_majority_elects_a_leader_without_the_unreachable_member() {
     for seed in 0..20 {
         let mut net = Net::bootstrapped(&[1, 2, 3], seed);
         net.elect(1);
@@ -182,7 +182,7 @@ fn the_remaining_members_continue() {
 
 /// A member ignores all candidates as long as it believes that it has a leader.
 #[test]
-fn a_member_with_lost_entries_gives_up_a_silent_leader() {
+fn a_member_with_lost_entries_forgets_an_unreachable_leader() {
     let (mut net, copy) = net_with_an_old_copy(2, 1);
     net.cut.insert(2);
     net.put_back(2, copy);
@@ -201,7 +201,7 @@ fn a_member_with_lost_entries_gives_up_a_silent_leader() {
 
 /// The restarted member would wait forever for a better log whose owner cannot lead.
 #[test]
-fn a_removed_member_does_not_offer_its_log() {
+fn a_restarted_member_does_not_wait_for_a_removed_members_longer_log() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 1);
     net.elect(1);
     net.cut.insert(2);
@@ -215,7 +215,7 @@ fn a_removed_member_does_not_offer_its_log() {
 }
 
 #[test]
-fn a_copy_that_knows_none_of_the_members_asks_the_candidate() {
+fn a_member_restored_with_outdated_membership_does_not_elect_a_stale_candidate() {
     use proto::raftpb::ConfChangeType::{AddNode, RemoveNode};
     let mut net = Net::bootstrapped(&[1, 2, 3], 1);
     net.elect(1);
@@ -239,7 +239,7 @@ fn a_copy_that_knows_none_of_the_members_asks_the_candidate() {
 }
 
 #[test]
-fn a_vote_request_waits_for_the_end_of_the_check() {
+fn a_vote_is_granted_only_after_the_startup_check_ends() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 1);
     net.elect(1);
     net.cut.insert(2);

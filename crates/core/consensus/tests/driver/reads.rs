@@ -22,7 +22,7 @@ fn every_member_serves_reads() {
 }
 
 #[test]
-fn reads_of_one_drain_share_a_round() {
+fn reads_submitted_together_share_one_read_index_message() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.elect(1);
     for request in 0..100 {
@@ -37,7 +37,7 @@ fn reads_of_one_drain_share_a_round() {
 }
 
 #[test]
-fn reads_before_the_first_commit_wait_for_it() {
+fn a_new_leader_serves_reads_only_after_its_first_commit() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.slow_disks.extend([2, 3]);
     net.step(1, Input::Campaign);
@@ -54,7 +54,7 @@ fn reads_before_the_first_commit_wait_for_it() {
 }
 
 #[test]
-fn a_follower_that_has_acknowledged_waits_for_the_first_commit_too() {
+fn follower_reads_wait_for_the_first_commit_of_a_new_leader() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.slow_disks.extend([2, 3]);
     net.step(1, Input::Campaign);
@@ -72,7 +72,7 @@ fn a_follower_that_has_acknowledged_waits_for_the_first_commit_too() {
 }
 
 #[test]
-fn lost_rounds_are_sent_again() {
+fn a_lost_read_index_request_is_sent_again() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 5);
     net.elect(1);
     net.cut.insert(2);
@@ -136,7 +136,7 @@ fn a_go_follower_gets_a_read_index() {
 
 /// Reproduces etcd issue 20418.
 #[test]
-fn a_repeated_request_is_not_confirmed_by_old_responses() {
+fn a_duplicated_read_request_and_delayed_responses_cause_no_stale_read() {
     let mut net = Net::bootstrapped(&[1, 2, 3, 4, 5], 5);
     net.elect(1);
     net.read(2, 1);
@@ -203,7 +203,7 @@ fn a_follower_read_waits_if_follower_and_leader_are_not_a_quorum() {
 }
 
 #[test]
-fn only_a_response_to_a_later_round_of_the_same_term_confirms_a_read() {
+fn only_a_heartbeat_response_with_matching_round_and_term_confirms_a_read() {
     for (terms_ago, round, confirms) in [(0, 2, true), (0, 1, false), (0, 3, false), (1, 2, false)]
     {
         let mut net = led_by_1(&[1, 2, 3]);

@@ -34,7 +34,7 @@ fn applied(driver: &mut Driver) -> Vec<u64> {
 }
 
 #[test]
-fn committed_entries_after_the_snapshot_are_returned_again() {
+fn a_restart_reapplies_the_committed_entries_after_the_snapshot() {
     let mut driver = Driver::new(options(1, 1), recovered()).unwrap();
     assert_eq!(applied(&mut driver), [11, 12]);
     let status = driver.status();
@@ -44,7 +44,7 @@ fn committed_entries_after_the_snapshot_are_returned_again() {
 }
 
 #[test]
-fn the_consistent_index_counts_as_committed() {
+fn a_restart_raises_the_commit_index_to_the_consistent_index() {
     let ahead = Recovered { consistent_index: LogIndex(14), ..recovered() };
     let mut driver = Driver::new(options(1, 1), ahead).unwrap();
     assert_eq!(applied(&mut driver), [11, 12, 13, 14]);
@@ -52,7 +52,7 @@ fn the_consistent_index_counts_as_committed() {
 }
 
 #[test]
-fn the_term_of_the_last_entry_counts() {
+fn a_restart_raises_the_term_to_that_of_the_last_entry() {
     let torn = Recovered { hard_state: HardState { term: 2, vote: 3, commit: 11 }, ..recovered() };
     let status = Driver::new(options(1, 1), torn).unwrap().status();
     assert_eq!((status.term, status.vote), (Term(3), NodeId(0)));
@@ -92,7 +92,7 @@ fn inconsistent_logs_are_refused() {
 }
 
 #[test]
-fn unacknowledged_entries_may_be_lost_in_a_crash() {
+fn a_follower_catches_up_after_losing_unsynced_entries_in_a_crash() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 11);
     net.elect(1);
     net.propose(1, 1, "put a");
@@ -108,7 +108,7 @@ fn unacknowledged_entries_may_be_lost_in_a_crash() {
 }
 
 #[test]
-fn a_whole_cluster_restarts() {
+fn committed_entries_survive_a_crash_of_all_members() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 11);
     net.elect(1);
     for request in 0..5 {

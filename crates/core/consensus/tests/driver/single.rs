@@ -8,7 +8,7 @@ use types::{LogIndex, RequestId};
 use crate::harness::{Net, options};
 
 #[test]
-fn commits_only_what_is_durable() {
+fn a_sole_voter_commits_only_durable_entries() {
     let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     net.slow_disks.insert(1);
@@ -27,7 +27,7 @@ fn commits_only_what_is_durable() {
 }
 
 #[test]
-fn leads_without_waiting_for_an_election_timeout() {
+fn a_sole_voter_leads_without_waiting_for_an_election_timeout() {
     let mut net = Net::bootstrapped(&[1], 1);
     assert_eq!(net.peer(1).role, Role::Leader);
     net.propose(1, 10, "put a");
@@ -39,7 +39,7 @@ fn leads_without_waiting_for_an_election_timeout() {
 }
 
 #[test]
-fn waits_for_the_election_timeout_unless_it_is_the_sole_voter() {
+fn a_member_with_other_voters_does_not_campaign_at_startup() {
     let mut net = Net::bootstrapped(&[1, 2], 1);
     net.join(3);
     net.settle();
@@ -55,7 +55,7 @@ fn waits_for_the_election_timeout_unless_it_is_the_sole_voter() {
 }
 
 #[test]
-fn wins_no_election_while_its_log_is_not_durable() {
+fn a_sole_voter_does_not_campaign_until_its_log_is_durable() {
     let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     net.slow_disks.insert(1);
@@ -86,7 +86,7 @@ fn wins_no_election_while_its_log_is_not_durable() {
 }
 
 #[test]
-fn a_drain_makes_one_batch() {
+fn proposals_submitted_together_are_persisted_in_one_write() {
     let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     let driver = &mut net.peer(1).driver;
@@ -106,7 +106,7 @@ fn a_drain_makes_one_batch() {
 }
 
 #[test]
-fn reads_at_its_commit_index_at_once() {
+fn a_sole_voter_serves_reads_immediately_at_its_commit_index() {
     let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     net.read(1, 7);
@@ -115,7 +115,7 @@ fn reads_at_its_commit_index_at_once() {
 }
 
 #[test]
-fn rejects_without_a_leader() {
+fn proposals_and_conf_changes_are_rejected_without_a_leader() {
     let mut net = Net::bootstrapped(&[1, 2], 1);
     net.propose(1, 10, "put a");
     net.change(1, 11, proto::raftpb::ConfChangeType::AddNode, 3);
@@ -133,7 +133,7 @@ fn rejects_without_a_leader() {
 }
 
 #[test]
-fn an_empty_member_never_campaigns() {
+fn a_member_with_an_empty_log_never_campaigns() {
     let mut driver = Driver::new(options(4, 1), Default::default()).unwrap();
     for _ in 0..100 {
         driver.step(Input::Tick);
@@ -143,7 +143,7 @@ fn an_empty_member_never_campaigns() {
 }
 
 #[test]
-fn entries_to_apply_stay_within_the_window() {
+fn entries_handed_out_to_apply_never_exceed_the_lag_limit() {
     let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     let base = net.peer(1).applied;
@@ -178,7 +178,7 @@ fn applied_count(effects: &[Effect]) -> u64 {
 }
 
 #[test]
-fn compaction_frees_memory_up_to_what_is_applied() {
+fn log_compaction_frees_entries_only_up_to_the_applied_index() {
     let mut net = Net::bootstrapped(&[1], 1);
     net.elect(1);
     for request in 0..10 {

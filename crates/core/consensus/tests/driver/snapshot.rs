@@ -73,7 +73,7 @@ fn a_snapshot_is_requested_only_once() {
 }
 
 #[test]
-fn a_snapshot_without_its_receiver_is_not_sent() {
+fn a_snapshot_whose_configuration_lacks_the_recipient_is_not_sent() {
     let mut net = net_with_a_slow_member();
     run_until_snapshot_is_wanted(&mut net);
     let mut stale = net.peer(1).durable.snapshot.clone();
@@ -117,7 +117,7 @@ fn a_lost_snapshot_is_created_again() {
 }
 
 #[test]
-fn nothing_is_applied_until_it_is_installed() {
+fn no_entry_is_applied_while_a_snapshot_is_being_installed() {
     let mut net = net_with_a_slow_member();
     run_until_snapshot_is_wanted(&mut net);
     net.respond_to_snapshot(1);
@@ -194,7 +194,7 @@ fn a_second_snapshot_waits_for_the_first_installation() {
 }
 
 #[test]
-fn a_crash_after_the_record_installs_at_the_next_start() {
+fn a_snapshot_recorded_before_a_crash_is_installed_at_restart() {
     let mut net = net_with_a_slow_member();
     run_until_snapshot_is_wanted(&mut net);
     net.respond_to_snapshot(1);
@@ -225,7 +225,7 @@ fn a_learner_joins_by_snapshot() {
 }
 
 #[test]
-fn a_change_older_than_a_received_snapshot_is_not_put_on_top() {
+fn a_conf_change_older_than_a_received_snapshot_is_ignored() {
     let mut net = Net::bootstrapped(&[1, 2, 3], 9);
     net.elect(1);
     net.slow_apply.insert(3);

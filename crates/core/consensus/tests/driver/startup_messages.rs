@@ -59,17 +59,17 @@ fn sent(effects: &[Effect]) -> String {
 }
 
 #[test]
-fn a_restarted_member_sends_the_released_query() {
+fn a_restarted_member_sends_its_log_query_in_the_released_wire_format() {
     assert_eq!(sent(&effects_of(2, Input::Tick)), QUERY);
 }
 
 #[test]
-fn the_released_query_gets_the_released_reply() {
+fn the_reply_to_a_log_query_keeps_the_released_wire_format() {
     assert_eq!(sent(&effects_of(1, received(QUERY))), REPLY);
 }
 
 #[test]
-fn the_released_reply_reveals_lost_entries() {
+fn lost_entries_are_detected_from_a_reply_in_the_released_wire_format() {
     let lost = Effect::LostEntries { first: LogIndex(4), last: LogIndex(4) };
     assert_eq!(effects_of(2, received(REPLY)), [lost]);
 }

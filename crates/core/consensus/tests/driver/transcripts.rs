@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use commands::Cluster;
 
 #[test]
-fn commands_print_the_recorded_output() {
+fn replaying_each_transcript_prints_its_recorded_output() {
     let mut differences = Vec::new();
     for path in files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/transcripts")) {
         // This names the file if one of the harness's own checks panics.
@@ -85,7 +85,7 @@ fn a_malformed_transcript_is_refused() {
 }
 
 #[test]
-fn changed_missing_and_extra_output_is_a_difference() {
+fn transcript_comparison_detects_changed_missing_and_extra_output() {
     let good = run("$ cluster 1\n$ status").unwrap();
     let differs = |recorded: &str| first_difference(recorded, &run(recorded).unwrap()).is_some();
     assert!(!differs(&good));

@@ -102,7 +102,7 @@ fn a_snapshot_older_than_the_pending_one_lets_replication_continue() {
 }
 
 #[test]
-fn an_entry_that_is_replaced_and_restored_waits_for_its_last_write() {
+fn an_entry_overwritten_twice_is_applied_only_after_the_last_disk_write() {
     let mut net = led_by_1(&[1, 2, 3, 4, 5]);
     let status = net.peer(5).driver.status();
     let (term, index) = (status.term.0, status.last_index.0);
@@ -131,7 +131,7 @@ fn an_entry_that_is_replaced_and_restored_waits_for_its_last_write() {
 }
 
 #[test]
-fn unapplied_changes_prevent_a_campaign() {
+fn unapplied_conf_changes_prevent_a_campaign() {
     let mut net = grown_to_five_without_3();
     net.slow_apply.insert(3);
     net.tick(2);
@@ -188,7 +188,7 @@ fn a_late_read_response_confirms_no_later_read() {
 }
 
 #[test]
-fn learners_and_repeated_responses_make_no_read_quorum() {
+fn learners_and_duplicate_responses_do_not_count_towards_a_read_quorum() {
     let mut net = led_by_1(&[1, 2, 3, 4, 5]);
     net.join(6);
     net.change(1, 1, ConfChangeType::AddLearnerNode, 6);

@@ -8,7 +8,7 @@ use crate::harness::Net;
 
 /// The codec refuses the message types that etcd uses only inside a member.
 #[test]
-fn message_types_inside_a_member_are_refused() {
+fn local_only_message_types_are_refused_from_the_network() {
     for kind in [0_u8, 1, 10, 11, 12, 19, 20, 21, 22, 23, 24, 127] {
         let bytes = Bytes::from(vec![0x08, kind, 0x10, 1, 0x18, 2, 0x20, 5]);
         assert!(Message::decode(bytes).is_err(), "kind {kind}");

@@ -19,7 +19,7 @@ fn tick(duties: &mut Duties, now_ms: u64) -> usize {
 }
 
 #[test]
-fn versions_are_asked_for_at_once_and_every_four_seconds() {
+fn a_new_leader_polls_member_versions_immediately_and_every_four_seconds() {
     let mut duties = leader(true);
     let asked: Vec<usize> =
         [100, 101, 4_099, 4_100, 4_101].map(|now| tick(&mut duties, now)).to_vec();
@@ -27,7 +27,7 @@ fn versions_are_asked_for_at_once_and_every_four_seconds() {
 }
 
 #[test]
-fn only_the_leader_has_duties() {
+fn a_non_leader_polls_no_versions_and_proposes_nothing() {
     let mut duties = Duties::new(Settings { v2_enabled: true, v2_expires: true });
     let seen = || Input::ClusterVersionsSeen(vec![Some("3.5.1".to_owned())]);
     let clock = || Input::V2Clock { now_ms: 0, unix_ns: 1, has_ttl: true, has_expired: true };
@@ -42,7 +42,7 @@ fn only_the_leader_has_duties() {
 }
 
 #[test]
-fn version_is_decided_once() {
+fn a_cluster_version_is_proposed_only_while_unset_or_provisional() {
     let up = |text: &str| Some(text.to_owned());
     // A test case: whether v2 is enabled, the current cluster version, the server versions of the
     // members, and the expected proposal.
@@ -104,7 +104,7 @@ fn a_downgrade_lowers_the_version_and_ends_when_all_members_have_it() {
 }
 
 #[test]
-fn an_expired_node_does_not_wait_for_the_next_regular_sync() {
+fn an_expired_v2_key_triggers_a_sync_immediately() {
     let clock =
         |now_ms, has_expired| Input::V2Clock { now_ms, unix_ns: 1, has_ttl: true, has_expired };
     let mut duties = leader(true);
@@ -114,7 +114,7 @@ fn an_expired_node_does_not_wait_for_the_next_regular_sync() {
 }
 
 #[test]
-fn sync_is_proposed_only_while_something_can_expire() {
+fn a_v2_sync_is_proposed_only_while_keys_can_expire() {
     let clock =
         |now_ms, has_ttl| Input::V2Clock { now_ms, unix_ns: 77, has_ttl, has_expired: false };
     let mut duties = leader(true);
@@ -143,7 +143,7 @@ fn sync_is_proposed_only_while_something_can_expire() {
 }
 
 #[test]
-fn the_batch_size_doubles_while_batches_are_full() {
+fn the_v2_expiry_batch_size_doubles_while_batches_are_full() {
     let mut duties = leader(true);
     let mut sizes = Vec::new();
     for was_full in [true, true, true, true, true, false, true] {

@@ -22,7 +22,7 @@ fn versions([cluster, oldest_go, newest_go]: [u16; 3]) -> Versions {
 }
 
 #[test]
-fn entries_are_v2_requests_while_3_4_may_have_to_read_them() {
+fn cluster_updates_use_v2_requests_while_etcd_3_4_may_read_them() {
     for version in [[0, 0, 0], [4, 0, 0], [5, 5, 5], [4, 4, 6]].map(versions) {
         let expected = V2Request {
             method: "PUT".to_owned(),
@@ -40,7 +40,7 @@ fn entries_are_v2_requests_while_3_4_may_have_to_read_them() {
 }
 
 #[test]
-fn from_three_six_on_entries_are_v3_requests() {
+fn cluster_updates_use_v3_requests_from_etcd_3_6() {
     for minors in [[0, 7, 7], [4, 5, 6], [5, 7, 7], [7, 0, 0]] {
         assert!(versions(minors).is_v3_style(), "{minors:?}");
     }

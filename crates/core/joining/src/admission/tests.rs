@@ -32,7 +32,7 @@ fn decide(members: &str, wants_vote: bool, waited: Duration) -> &'static str {
 }
 
 #[test]
-fn a_newcomer_passes_learners_only_if_the_quorum_does_not_need_it() {
+fn a_new_member_skips_the_learner_stage_only_if_quorum_stays_safe() {
     for (clusters, expected) in [
         ("v vv vvv", ["learner", "learner"]),
         ("vvS vvX vvM vvC vvvxS", ["voter", "voter"]),

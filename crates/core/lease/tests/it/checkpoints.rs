@@ -29,7 +29,7 @@ fn only_a_lease_that_was_not_renewed_in_this_term_gets_checkpoints() {
 }
 
 #[test]
-fn renewals_share_the_entry_that_clears_their_checkpoints() {
+fn checkpoints_of_several_renewed_leases_are_cleared_in_one_batch() {
     let table = table(&[(60, 20), (60, 20), (60, 20), (60, 0), (60, 0)]);
     let deadlines = Deadlines::new(&table, 0);
     let mut checkpoints = Checkpoints::new(&table, [3, 4].map(id).into());
@@ -42,7 +42,7 @@ fn renewals_share_the_entry_that_clears_their_checkpoints() {
 }
 
 #[test]
-fn a_client_that_waits_for_each_response_needs_few_entries() {
+fn sequential_renewals_of_many_leases_clear_checkpoints_in_few_batches() {
     let table = table(&vec![(60, 20); 3_000]);
     let deadlines = Deadlines::new(&table, 0);
     let mut checkpoints = Checkpoints::new(&table, BTreeSet::new());
@@ -58,7 +58,7 @@ fn a_client_that_waits_for_each_response_needs_few_entries() {
 }
 
 #[test]
-fn forgotten_checkpoints_are_cleared_before_a_renewal_waits() {
+fn checkpoints_forgotten_by_the_leader_are_cleared_before_any_renewal_arrives() {
     let table = table(&[(60, 0)]);
     let mut checkpoints = Checkpoints::new(&table, [id(1)].into());
     let batch = checkpoints.next_batch(0, Some(&Deadlines::new(&table, 0)));
@@ -67,7 +67,7 @@ fn forgotten_checkpoints_are_cleared_before_a_renewal_waits() {
 }
 
 #[test]
-fn an_uncommitted_checkpoint_must_be_cleared_too() {
+fn a_renewal_also_clears_a_checkpoint_that_was_still_uncommitted() {
     let table = table(&[(60, 0)]);
     let deadlines = Deadlines::new(&table, 0);
     let mut checkpoints = Checkpoints::new(&table, BTreeSet::new());
@@ -78,7 +78,7 @@ fn an_uncommitted_checkpoint_must_be_cleared_too() {
 }
 
 #[test]
-fn unwanted_checkpoints_are_cleared_in_paced_batches() {
+fn with_checkpointing_off_old_checkpoints_are_cleared_in_rate_limited_batches() {
     let mut checkpoints = Checkpoints::new(&table(&vec![(60, 30); 2_500]), BTreeSet::new());
     for (now_ms, count) in [(0, 1_024), (1, 0), (200, 1_024), (400, 452), (600, 0)] {
         let batch = checkpoints.next_batch(now_ms, None);

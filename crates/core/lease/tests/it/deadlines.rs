@@ -35,7 +35,7 @@ fn by_expiry(deadlines: &Deadlines) -> Vec<LeaseId> {
 }
 
 #[test]
-fn a_new_leader_adds_the_grace_only_to_a_full_ttl() {
+fn a_new_leader_adds_a_grace_period_only_to_leases_without_checkpoints() {
     let mut deadlines = Deadlines::new(&table(&[(10, 0), (600, 4), (600, 1)]), 2_000);
     assert_eq!(deadlines.expiries(), [(12_000, id(1)), (4_000, id(2)), (2_000, id(3))]);
     assert_eq!(deadlines.due(3_999, 9), [id(3)]);
@@ -43,7 +43,7 @@ fn a_new_leader_adds_the_grace_only_to_a_full_ttl() {
 }
 
 #[test]
-fn a_renewal_does_not_take_away_the_grace() {
+fn a_renewal_does_not_shorten_the_grace_period_after_an_election() {
     let mut deadlines = leading(&[(10, 0)]);
     deadlines.granted(0, id(2), 10);
     for lease in [id(1), id(2)] {
@@ -82,7 +82,7 @@ fn an_overdue_lease_has_a_negative_remaining_ttl() {
 }
 
 #[test]
-fn an_expired_lease_is_due_again_until_it_is_revoked() {
+fn revoking_an_expired_lease_is_retried_until_it_succeeds() {
     let mut deadlines = leading(&[(2, 0), (2, 0), (3, 0)]);
     assert_eq!(deadlines.due(3_000, 1), [id(1)]);
     assert_eq!(deadlines.due(3_000, 9), [id(2)]);
@@ -124,7 +124,7 @@ fn busiest_second(deadlines: &Deadlines, count: usize) -> usize {
 }
 
 #[test]
-fn deadlines_are_spread_from_a_thousand_leases_on() {
+fn a_new_leader_staggers_expiries_only_for_a_thousand_or_more_leases() {
     let few = leading(&vec![(60, 0); 999]);
     assert_eq!(busiest_second(&few, 999), 999);
     let same = leading(&vec![(60, 0); 3_000]);
@@ -141,7 +141,7 @@ fn deadlines_are_spread_from_a_thousand_leases_on() {
 }
 
 #[test]
-fn revokes_follow_each_other_in_bounded_batches() {
+fn many_expired_leases_are_revoked_in_consecutive_bounded_batches() {
     let count = 20_000;
     let mut deadlines = leading(&[]);
     for number in 1..=count {
@@ -179,7 +179,7 @@ fn a_revoke_in_progress_is_not_proposed_again() {
 }
 
 #[test]
-fn a_lease_with_a_new_deadline_is_not_revoked() {
+fn a_queued_revoke_is_skipped_if_the_lease_was_granted_again() {
     let leases = [(2, 0), (2, 0), (2, 0)];
     let mut deadlines = leading(&leases);
     let mut revokes = Revokes::new();
@@ -233,7 +233,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn deadlines_match_a_searched_list(
+    fn lease_deadlines_match_a_naive_model_under_random_operations(
         steps in proptest::collection::vec((0..7_u8, 1..6_usize, 1..5_i64, 0..2_500_u64), 0..80)
     ) {
         let (mut deadlines, mut naive, mut table) = (leading(&[]), Naive::default(), Table::new());

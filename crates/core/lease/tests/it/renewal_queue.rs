@@ -23,7 +23,7 @@ fn an_undecided_renewal_holds_back_later_responses_for_a_second() {
 }
 
 #[test]
-fn repetitions_of_an_overdue_renewal_take_no_room() {
+fn repeated_renewals_of_an_overdue_lease_share_one_queue_slot() {
     let mut queue = RenewalQueue::default();
     for number in 0..5_000 {
         queue.push(0, id(number % 600));

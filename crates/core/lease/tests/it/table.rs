@@ -51,7 +51,7 @@ fn revoking_returns_the_keys_in_order() {
 }
 
 #[test]
-fn revoked_leases_are_skipped() {
+fn attaching_a_key_to_a_missing_lease_does_nothing() {
     let mut table = Table::new();
     table.restore(LeaseId(8), 60, 0);
     table.reattach(&[(key("a"), LeaseId(7), LeaseId(8)), (key("b"), LeaseId(0), LeaseId(9))]);

@@ -44,7 +44,7 @@ fn members_are_written_as_go_does_and_read_back() {
 }
 
 #[test]
-fn promotion_context_has_null_urls() {
+fn a_promotion_is_encoded_as_json_with_null_peer_urls() {
     let member = Member { id: NodeId(7), ..Member::default() };
     let text = r#"{"id":7,"peerURLs":null,"isPromote":true}"#;
     assert_eq!(conf_change_context(&member, true), text);
@@ -85,7 +85,7 @@ fn conf_state_omits_empty_lists() {
 }
 
 #[test]
-fn readers_are_lenient_where_go_is_and_strict_elsewhere() {
+fn member_json_may_have_missing_or_unknown_fields_but_no_wrong_types() {
     let empty = Member::default();
     for text in ["{}", r#"{"peerURLs":null,"unknown":[1,{}]}"#, r#" {"name":"","clientURLs":[]} "#]
     {

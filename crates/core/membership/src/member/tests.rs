@@ -46,7 +46,7 @@ fn remove(id: u64) -> ConfChange {
 }
 
 #[test]
-fn validation_table() {
+fn valid_conf_changes_are_accepted_and_invalid_ones_get_specific_errors() {
     use MembershipError as E;
     let moved = |member: Member| Ok(Change::UpdatePeerUrls(member.id, member.peer_urls));
     let cases = [
@@ -85,14 +85,14 @@ fn validation_table() {
 }
 
 #[test]
-fn learner_limit_is_a_setting() {
+fn raising_max_learners_allows_a_second_learner() {
     let mut membership = membership();
     membership.max_learners = 2;
     assert!(membership.validate(&add(&learner(4, "http://d:1"))).is_ok());
 }
 
 #[test]
-fn every_change_writes_the_rows_that_mirror_it() {
+fn rows_written_by_membership_changes_restore_the_same_membership() {
     let mut membership = membership();
     let mut rows = membership.to_rows();
     let changes = [
@@ -126,7 +126,7 @@ fn every_change_writes_the_rows_that_mirror_it() {
 /// Observed with etcd 3.4.23: after `member update` of a learner, the other members treat the
 /// learner as a voter.
 #[test]
-fn old_update_of_a_learner_forgets_that_it_is_one() {
+fn a_member_update_from_etcd_3_4_clears_the_learner_flag() {
     let mut membership = membership();
     let go_entry = update(&member(3, "http://z:1"));
     let change = membership.validate(&go_entry).unwrap();
@@ -141,7 +141,7 @@ fn old_update_of_a_learner_forgets_that_it_is_one() {
 }
 
 #[test]
-fn update_of_a_learner_keeps_it_one_when_we_propose_or_the_cluster_is_new() {
+fn a_member_update_from_etch_or_etcd_3_6_keeps_the_learner_flag() {
     let urls = ["http://z:1".to_owned()];
     let kept = Ok(Change::UpdatePeerUrls(NodeId(3), urls.to_vec()));
     let mut membership = membership();
@@ -153,7 +153,7 @@ fn update_of_a_learner_keeps_it_one_when_we_propose_or_the_cluster_is_new() {
 }
 
 #[test]
-fn errors_are_worded_for_clients() {
+fn each_membership_error_maps_to_the_matching_etcd_error() {
     use types::EtcdError;
     let cases = [
         (MembershipError::IdRemoved, EtcdError::MemberNotFound),

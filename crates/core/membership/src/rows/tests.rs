@@ -6,7 +6,7 @@ const MEMBER: &str =
     r#"{"id":4335944934765476193,"peerURLs":["http://127.77.1.6:2380"],"isLearner":true}"#;
 
 #[test]
-fn rows_of_a_real_database_are_understood() {
+fn membership_is_restored_from_rows_written_by_etcd() {
     let rows = [
         (Bucket::Cluster, "clusterVersion", "3.4.0"),
         (Bucket::Cluster, "downgrade", r#"{"target-version":"","enabled":false}"#),
@@ -24,7 +24,7 @@ fn rows_of_a_real_database_are_understood() {
 }
 
 #[test]
-fn removed_wins_over_present() {
+fn a_member_stored_as_both_present_and_removed_counts_as_removed() {
     let rows = [
         (Bucket::Members, "3c2c5ef20259b961", MEMBER),
         (Bucket::MembersRemoved, "3c2c5ef20259b961", "removed"),
@@ -33,7 +33,7 @@ fn removed_wins_over_present() {
 }
 
 #[test]
-fn corrupt_rows_are_named() {
+fn the_error_for_a_corrupt_row_names_its_bucket_and_key() {
     let cases = [
         (Bucket::Members, "xyz", MEMBER),
         (Bucket::Members, "", MEMBER),

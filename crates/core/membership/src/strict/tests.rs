@@ -33,7 +33,7 @@ const STARTED: Result<(), EtcdError> = Err(EtcdError::MemberNotEnoughStarted);
 const UNHEALTHY: Result<(), EtcdError> = Err(EtcdError::Unhealthy);
 
 #[test]
-fn adding_a_voter() {
+fn adding_a_voter_requires_enough_started_and_connected_members() {
     let cases = [
         (1, 1, connections(&[], &[]), Ok(()), Ok(())),
         (1, 0, connections(&[], &[]), STARTED, STARTED),

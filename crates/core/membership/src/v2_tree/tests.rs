@@ -15,7 +15,7 @@ fn create(path: &str, value: &str) -> V2Write {
 }
 
 #[test]
-fn writes_are_those_of_go() {
+fn membership_changes_write_the_same_v2_keys_as_go() {
     const ID: NodeId = NodeId(0xcd70_0712_5cd8_5742);
     let mut membership = Membership::new(ClusterId(1));
     let learner = Member { is_learner: true, ..member(ID.0, "http://127.77.1.3:2380") };
@@ -60,7 +60,7 @@ fn writes_are_those_of_go() {
 }
 
 #[test]
-fn attribute_paths_name_their_member() {
+fn a_member_id_is_parsed_only_from_a_valid_attributes_path() {
     assert_eq!(
         attributes_owner("/0/members/ad3cd5bbed8f0325/attributes"),
         Some(NodeId(0xad3c_d5bb_ed8f_0325))
@@ -80,7 +80,7 @@ fn attribute_paths_name_their_member() {
 }
 
 #[test]
-fn leaves_bring_the_same_membership_back() {
+fn membership_survives_a_round_trip_through_v2_keys() {
     let mut membership = Membership::new(ClusterId(1));
     for change in [
         Change::AddVoter(member(1, "http://a:1")),
@@ -99,7 +99,7 @@ fn leaves_bring_the_same_membership_back() {
 }
 
 #[test]
-fn corrupt_leaves_are_named() {
+fn the_error_for_a_corrupt_v2_key_names_its_path() {
     let cases = [
         ("/0/members/xyz/raftAttributes", "{}"),
         ("/0/members/0/raftAttributes", "{}"),

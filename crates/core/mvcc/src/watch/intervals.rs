@@ -241,7 +241,7 @@ mod tests {
     proptest! {
         /// The tree finds the same watchers as a search through a list.
         #[test]
-        fn finds_the_same_watchers_as_a_list(
+        fn the_interval_tree_finds_the_same_watchers_as_a_linear_search(
             steps in proptest::collection::vec((interval(), 0_i64..8, any::<bool>()), 0..120),
         ) {
             let mut tree = Intervals::default();

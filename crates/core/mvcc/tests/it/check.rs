@@ -113,7 +113,7 @@ fn check_list(ops: Vec<RequestOp>, expected: Result<(), EtcdError>) {
 }
 
 #[test]
-fn a_key_changes_once_in_a_list() {
+fn a_txn_branch_cannot_put_a_key_it_also_puts_or_deletes() {
     let duplicate = Err(DuplicateKey);
     check_list(vec![put_op("k", "1"), put_op("k", "2")], duplicate);
     check_list(vec![put_op("k", "1"), put_op("l", "2")], Ok(()));
@@ -147,7 +147,7 @@ fn open_ended_deletes_do_not_conflict_with_puts() {
 }
 
 #[test]
-fn a_key_changes_once_across_nested_transactions() {
+fn duplicate_key_writes_are_detected_across_nested_transactions() {
     let nested = |ops| txn_op(success(ops));
     let branches =
         |then, other| txn_op(TxnRequest { success: then, failure: other, ..TxnRequest::default() });

@@ -26,7 +26,7 @@ fn mains(fixture: &Fixture) -> Vec<i64> {
 }
 
 #[test]
-fn revisions_that_can_be_compacted() {
+fn compacting_a_future_or_already_compacted_revision_fails() {
     let mut fixture = fixture();
     assert_eq!(fixture.compact(9), Err(EtcdError::FutureRev));
     assert_eq!(fixture.compact(-1), Err(EtcdError::Compacted));
@@ -38,7 +38,7 @@ fn revisions_that_can_be_compacted() {
 }
 
 #[test]
-fn rows_that_are_kept() {
+fn compaction_deletes_only_rows_obsolete_at_the_compacted_revision() {
     for (at, rows) in [
         (1, vec![2, 3, 4, 5, 6, 7, 8]),
         (2, vec![2, 3, 4, 5, 6, 7, 8]),
@@ -75,7 +75,7 @@ fn a_kept_tombstone_is_removed_by_the_next_compaction() {
 }
 
 #[test]
-fn markers_and_resumption() {
+fn an_interrupted_compaction_resumes_after_a_restart() {
     let mut fixture = fixture();
     assert_eq!(fixture.store.pending_compaction(), None);
     fixture.compact(7).unwrap();
@@ -100,7 +100,7 @@ fn markers_and_resumption() {
 }
 
 #[test]
-fn a_step_never_goes_beyond_the_compacted_revision() {
+fn a_compaction_step_deletes_nothing_beyond_the_compacted_revision() {
     let mut fixture = fixture();
     fixture.compact(3).unwrap();
     let batch = fixture.rows.batch(RevKey::default(), 8, 9);
@@ -109,7 +109,7 @@ fn a_step_never_goes_beyond_the_compacted_revision() {
 }
 
 #[test]
-fn compaction_keeps_is_correct_for_each_row() {
+fn compaction_keeps_returns_false_for_superseded_rows_and_unknown_keys() {
     let fixture = fixture();
     let keeps = |key: &str, main, at| {
         fixture.store.compaction_keeps(key.as_bytes(), RevKey::new(main, 0), at)
@@ -128,7 +128,7 @@ fn compaction_keeps_is_correct_for_each_row() {
 }
 
 #[test]
-fn restored_revision_is_the_largest_known() {
+fn the_restored_revision_is_the_highest_of_rows_and_compaction_markers() {
     let row = |main| {
         let pair = KvView {
             key: b"k",
@@ -175,7 +175,7 @@ fn a_bumped_revision_is_restored() {
 }
 
 #[test]
-fn a_key_without_its_first_revisions_is_restored() {
+fn a_store_restores_correctly_from_partly_compacted_rows() {
     let mut fixture = fixture();
     fixture.compact(8).unwrap();
     let batch = fixture.rows.batch(RevKey::default(), 8, 1);
@@ -190,7 +190,7 @@ fn a_key_without_its_first_revisions_is_restored() {
 }
 
 #[test]
-fn attachments_follow_from_the_latest_pairs() {
+fn a_restore_attaches_each_key_to_the_lease_of_its_latest_put() {
     let mut fixture = fixture();
     let leased = |key, lease| proto::etcdserverpb::PutRequest { lease, ..put(key, "") };
     for (key, lease) in [("x", 7), ("y", 7), ("x", 8), ("z", -1)] {
@@ -258,7 +258,7 @@ fn a_tombstone_without_a_put_is_ignored_and_compacted() {
 
 /// A member may still work on older compactions when a snapshot brings a later one.
 #[test]
-fn a_late_compaction_does_not_lower_the_stored_revision() {
+fn finishing_an_older_compaction_does_not_lower_the_stored_compact_revision() {
     let mut fixture = fixture();
     fixture.compact_fully(7);
     let ops = fixture.store.compact_finish(Revision(3));

@@ -13,7 +13,7 @@ fn hash(fixture: &Fixture, revision: i64) -> Result<HashReply, EtcdError> {
 }
 
 #[test]
-fn known_hashes() {
+fn the_hash_at_a_revision_keeps_its_known_value_after_later_puts() {
     let mut fixture = Fixture::default();
     fixture.put("q", "r");
     let reply = HashReply {
@@ -29,7 +29,7 @@ fn known_hashes() {
 }
 
 #[test]
-fn revisions_that_can_be_hashed() {
+fn hashing_a_future_or_compacted_revision_fails() {
     let mut fixture = Fixture::default();
     fixture.put("a", "1");
     fixture.put("a", "2");
@@ -85,7 +85,7 @@ fn a_completely_compacted_store_hashes_like_an_empty_one() {
 }
 
 #[test]
-fn a_hash_is_ambiguous_only_after_a_compaction_and_if_go_sees_no_key() {
+fn a_hash_is_flagged_ambiguous_only_after_compacting_and_deleting_all_keys() {
     let is_ambiguous = |fixture: &Fixture, at| hash(fixture, at).unwrap().may_be_ambiguous;
     let mut fixture = Fixture::default();
     fixture.put("a", "1");
@@ -129,7 +129,7 @@ fn a_revision_bump_row_is_hashed_and_compacted_but_is_not_a_key() {
 }
 
 #[test]
-fn a_compaction_computes_the_hash_that_its_revision_had() {
+fn the_hash_computed_during_compaction_equals_the_hash_before_compaction() {
     let history = || {
         let mut fixture = Fixture::default();
         for round in 0..3 {

@@ -31,7 +31,7 @@ fn encoding_equals_that_of_etcd() {
 }
 
 #[test]
-fn key_shares_the_buffer() {
+fn key_of_returns_the_key_without_copying() {
     let stored = Bytes::from_static(b"\x0a\x02a1\x10\x02");
     let key = key_of(&stored).unwrap();
     assert_eq!(key, "a1");

@@ -500,7 +500,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(400) })]
 
     #[test]
-    fn store_behaves_like_a_list_of_all_versions(
+    fn the_store_matches_a_naive_model_under_random_operations(
         steps in proptest::collection::vec((action(), read()), 1..50)
     ) {
         let fixture = Fixture::default();

@@ -59,7 +59,7 @@ fn a_range_reads_at_the_requested_revision() {
 }
 
 #[test]
-fn limits_and_counts() {
+fn a_limit_truncates_the_results_but_not_the_count() {
     let limited = |limit| RangeRequest { limit, ..range("a", "\0") };
     check(&limited(1), &["a=5 2/5/2"], true, 3);
     check(&limited(2), &["a=5 2/5/2", "c=9 4/4/1 lease 7"], true, 3);
@@ -100,7 +100,7 @@ fn filters_apply_before_the_limit_and_do_not_change_the_count() {
 }
 
 #[test]
-fn keys_only_leaves_out_nothing_but_values() {
+fn keys_only_omits_values_and_keeps_all_other_fields() {
     let keys = |sort_target| RangeRequest { keys_only: true, sort_target, ..range("a", "\0") };
     check(&keys(0), &["a= 2/5/2", "c= 4/4/1 lease 7", "d= 7/7/1"], false, 3);
     check(&keys(4), &["d= 7/7/1", "a= 2/5/2", "c= 4/4/1 lease 7"], false, 3);
@@ -149,7 +149,7 @@ fn a_cursor_reads_one_revision_while_the_store_changes() {
 }
 
 #[test]
-fn a_cursor_ends_when_its_revision_is_compacted() {
+fn a_cursor_fails_when_its_revision_is_compacted() {
     let mut fixture = fixture();
     let old = RangeRequest { revision: 5, ..range("a", "\0") };
     let mut stepped = fixture.store.cursor(&old).unwrap();
@@ -164,7 +164,7 @@ fn a_cursor_ends_when_its_revision_is_compacted() {
 }
 
 #[test]
-fn a_missing_row_is_an_error() {
+fn reading_an_old_revision_fails_if_its_database_row_is_missing() {
     let mut fixture = fixture();
     fixture.rows.key.clear();
     let old = RangeRequest { revision: 3, ..range("a", "") };

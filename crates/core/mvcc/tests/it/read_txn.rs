@@ -51,7 +51,7 @@ fn version_of(key: &str, end: &str, version: i64) -> Compare {
 }
 
 #[test]
-fn kinds_of_transactions() {
+fn a_txn_is_classified_as_read_only_or_serializable_by_its_operations() {
     let serializable =
         || op(Request::RequestRange(RangeRequest { serializable: true, ..range("a", "") }));
     for (ops, read_only, local) in [
@@ -91,7 +91,7 @@ fn all_ranges_read_one_revision_despite_changes_between_steps() {
 }
 
 #[test]
-fn a_read_of_deleted_revisions_ends_in_an_error() {
+fn a_read_txn_fails_if_compaction_deletes_its_revision_midway() {
     let mut fixture = fixture();
     let request = success(vec![range_op("a", "\0")]);
     let reply = run(&mut fixture, &request, 2, |fixture| {
@@ -153,7 +153,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(300) })]
 
     #[test]
-    fn replies_equal_those_of_logged_transactions(
+    fn a_read_only_txn_replies_the_same_as_through_the_write_path(
         compare in proptest::collection::vec(compare(), 0..3),
         success in ranges(),
         failure in ranges(),

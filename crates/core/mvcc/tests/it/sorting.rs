@@ -9,7 +9,7 @@ use proto::etcdserverpb::RangeRequest;
 use crate::rows::{Fixture, Rows, put, range};
 
 #[test]
-fn a_scan_holds_only_one_pair_beyond_the_limit() {
+fn a_sorted_range_keeps_only_limit_plus_one_pairs_in_memory() {
     let mut fixture = Fixture::default();
     for number in 0..100 {
         let _ =
@@ -39,7 +39,7 @@ proptest! {
 
     /// At an older revision, some values are in memory and the others in the database.
     #[test]
-    fn a_limit_only_cuts_the_sorted_reply(
+    fn a_limited_sorted_range_returns_a_prefix_of_the_unlimited_result(
         puts in proptest::collection::vec(("[a-f]{1,2}", "[xy]{0,2}"), 60..90),
         (revision, limit, keys_max) in (prop_oneof![Just(0), 20..60_i64], 1..30_u8, 1..50_usize),
         (min_mod_revision, max_create_revision) in prop_oneof![Just((0, 0)), (0..20_i64, 0..90_i64)],

@@ -12,7 +12,7 @@ use crate::rows::{
 };
 
 #[test]
-fn puts_count_revisions_and_versions() {
+fn each_put_increments_the_store_revision_and_the_key_version() {
     let mut fixture = Fixture::default();
     assert_eq!(fixture.put("a", "1"), 2);
     assert_eq!(fixture.put("a", "2"), 3);
@@ -110,7 +110,7 @@ fn holds(compare: Compare) -> bool {
 }
 
 #[test]
-fn compares_of_numbers() {
+fn version_revision_and_lease_compares_evaluate_all_four_operators() {
     type Union = fn(i64) -> TargetUnion;
     let targets: [(i32, Union, i64); 4] = [
         (0, TargetUnion::Version, 2),
@@ -138,7 +138,7 @@ fn compares_of_numbers() {
 }
 
 #[test]
-fn compares_of_values() {
+fn value_compares_use_byte_order_and_fail_for_missing_keys() {
     let value = |text: &str| Some(TargetUnion::Value(bytes(text)));
     for (operand, results) in [
         ("n", [false, false, true, true]),
@@ -155,7 +155,7 @@ fn compares_of_values() {
 }
 
 #[test]
-fn compares_of_ranges_hold_for_every_key() {
+fn a_range_compare_succeeds_only_if_every_key_matches() {
     let version = |number| Some(TargetUnion::Version(number));
     assert!(holds(compare(1, 0, version(0), "a", "c")));
     assert!(!holds(compare(1, 0, version(1), "a", "\0")));
@@ -165,14 +165,14 @@ fn compares_of_ranges_hold_for_every_key() {
 }
 
 #[test]
-fn unknown_comparisons_are_true_and_unknown_targets_equal() {
+fn an_unknown_compare_operator_succeeds_and_an_unknown_target_compares_equal() {
     assert!(holds(compare(9, 0, Some(TargetUnion::Version(50)), "a", "")));
     assert!(holds(compare(0, 9, Some(TargetUnion::Version(50)), "a", "")));
     assert!(!holds(compare(3, 9, Some(TargetUnion::Version(50)), "a", "")));
 }
 
 #[test]
-fn reads_see_earlier_writes_and_their_revision() {
+fn reads_in_a_txn_see_earlier_writes_of_the_same_txn() {
     let mut fixture = compare_fixture();
     let old = RangeRequest { revision: 3, ..range("a", "") };
     let outcome = fixture
@@ -213,7 +213,7 @@ fn reads_see_earlier_writes_and_their_revision() {
 /// After a write, a range in the same transaction reads an index that is one revision ahead of the
 /// store.
 #[test]
-fn a_range_after_writes_reads_and_counts_its_own_revision() {
+fn a_range_after_writes_in_a_txn_reads_the_requested_revision() {
     let mut fixture = Fixture::default();
     fixture.put("a", "1");
     fixture.put("b", "1");
@@ -261,7 +261,7 @@ fn list(items: &[String]) -> String {
 }
 
 #[test]
-fn nested_compares_see_the_state_before() {
+fn nested_compares_do_not_see_writes_of_the_enclosing_txn() {
     let mut fixture = Fixture::default();
     let exists = compare(1, 0, Some(TargetUnion::Version(0)), "a", "");
     let nested = TxnRequest {
@@ -308,7 +308,7 @@ fn errors_of_the_selected_branch_prevent_all_changes() {
 /// This transaction puts a key and also deletes a range that contains it. The static checks accept
 /// this only if the range is open-ended (see `check.rs`). Go panics on this request.
 #[test]
-fn an_error_after_writes_undoes_them() {
+fn a_txn_that_fails_midway_rolls_back_its_writes() {
     let mut fixture = compare_fixture();
     let keep = PutRequest { ignore_value: true, ..put("b", "") };
     let ops = vec![

@@ -182,7 +182,7 @@ fn pairs(expected: &[(&'static str, i64)]) -> Vec<(Bytes, i64)> {
 }
 
 #[test]
-fn a_watcher_from_now_receives_later_events() {
+fn a_watcher_without_a_start_revision_receives_only_new_events() {
     let mut bench = Bench::new();
     bench.put("a", "1");
     let watcher = bench.create(1, all(), 0);
@@ -197,7 +197,7 @@ fn a_watcher_from_now_receives_later_events() {
 }
 
 #[test]
-fn a_watcher_from_the_past_catches_up_and_continues() {
+fn a_watcher_at_a_past_revision_gets_old_events_then_new_ones() {
     for is_recent in [true, false] {
         let mut bench = Bench::new();
         bench.put("a", "1");
@@ -236,7 +236,7 @@ fn old_values_stay_in_memory_only_for_a_watcher_that_is_behind() {
 }
 
 #[test]
-fn a_watcher_from_the_future_receives_nothing_earlier() {
+fn a_watcher_at_a_future_revision_receives_no_earlier_events() {
     let mut bench = Bench::new();
     let watcher = bench.create(1, all(), 4);
     for value in ["1", "2", "3", "4"] {
@@ -264,7 +264,7 @@ fn a_watcher_created_between_apply_and_publish_misses_nothing() {
 }
 
 #[test]
-fn compacted_starts_end() {
+fn a_watcher_at_a_compacted_revision_ends_with_a_compaction_notice() {
     let mut bench = Bench::new();
     for value in ["1", "2", "3", "4"] {
         bench.put("a", value);
@@ -288,7 +288,7 @@ fn compacted_starts_end() {
 }
 
 #[test]
-fn watcher_ids_are_assigned_in_order_and_not_reused() {
+fn automatic_watcher_ids_ascend_and_are_not_reused() {
     let mut bench = Bench::new();
     let start = bench.start(0);
     let id = |bench: &mut Bench, wanted| bench.watchers.create(1, wanted, all(), start);
@@ -313,7 +313,7 @@ fn watcher_ids_are_assigned_in_order_and_not_reused() {
 }
 
 #[test]
-fn filters_and_previous_pairs_work_live_and_from_history() {
+fn filters_and_prev_kv_apply_to_both_live_and_past_events() {
     for is_live in [true, false] {
         let mut bench = Bench::new();
         let quiet = WatchSpec { no_put: true, no_delete: true, ..all() };
@@ -353,7 +353,7 @@ fn filters_and_previous_pairs_work_live_and_from_history() {
 }
 
 #[test]
-fn compacted_previous_pairs_are_omitted() {
+fn prev_kv_is_omitted_if_the_previous_value_was_compacted() {
     for is_recent in [true, false] {
         let mut bench = Bench::new();
         for value in ["1", "2", "3"] {
@@ -376,7 +376,7 @@ fn compacted_previous_pairs_are_omitted() {
 }
 
 #[test]
-fn a_chunk_without_previous_pairs_is_not_used_for_watchers_that_want_them() {
+fn a_watcher_created_during_a_history_read_still_gets_prev_kv() {
     let mut bench = Bench::new();
     bench.put("a", "1");
     bench.put("a", "2");
@@ -401,7 +401,7 @@ fn a_chunk_without_previous_pairs_is_not_used_for_watchers_that_want_them() {
 }
 
 #[test]
-fn chunks_end_with_the_revision_that_fills_them() {
+fn a_history_chunk_ends_at_the_revision_that_reaches_the_byte_limit() {
     for is_recent in [true, false] {
         let mut bench = Bench::new();
         for _ in 0..3 {
@@ -446,7 +446,7 @@ fn progress_is_reported_to_idle_watchers_only() {
 }
 
 #[test]
-fn a_full_stream_delays_only_itself_and_loses_nothing() {
+fn a_full_watch_stream_loses_no_events_and_delays_no_other_stream() {
     let mut bench = Bench::new();
     let slow = bench.create(1, all(), 0);
     let fast = bench.create(2, all(), 0);
@@ -467,7 +467,7 @@ fn a_full_stream_delays_only_itself_and_loses_nothing() {
 }
 
 #[test]
-fn skipped_revisions_come_from_history() {
+fn revisions_that_were_never_published_reach_watchers_from_history() {
     let mut bench = Bench::new();
     let watcher = bench.create(1, all(), 0);
     let future = bench.create(1, all(), 9);

@@ -86,14 +86,14 @@ const CASES: &[(Option<&str>, &str, &str, u16, &str)] = &[
 ];
 
 #[test]
-fn replies_to_role_requests() {
+fn each_role_put_returns_the_expected_status_and_body() {
     for (old, name, body, status, text) in CASES {
         assert_eq!(put(*old, name, body), (*status, (*text).to_owned()), "{old:?} {body}");
     }
 }
 
 #[test]
-fn patterns_match_the_path_as_it_was_sent() {
+fn permission_patterns_match_keys_literally_except_for_a_trailing_star() {
     let cases = [
         ("/r1/*", "/r1/x", true, true),
         ("/r1/*", "/r1/", true, true),

@@ -116,14 +116,14 @@ const CASES: &[(Option<&str>, &str, &str, u16, &str)] = &[
 ];
 
 #[test]
-fn replies_to_user_requests() {
+fn each_user_put_returns_the_expected_status_and_body() {
     for (old, name, body, status, text) in CASES {
         assert_eq!(put(*old, name, body), (*status, (*text).to_owned()), "{old:?} {body}");
     }
 }
 
 #[test]
-fn user_root_cannot_lose_role_root() {
+fn a_user_is_root_by_name_or_by_having_the_root_role() {
     let stored = r#"{"user":"root","password":"$h","roles":[]}"#;
     assert!(User::parse(stored).unwrap().is_root());
     assert!(!User::parse(BOB).unwrap().is_root());
@@ -131,7 +131,7 @@ fn user_root_cannot_lose_role_root() {
 }
 
 #[test]
-fn a_reply_has_no_hash() {
+fn a_user_reply_omits_the_password_hash() {
     let user = User::parse(ALICE).unwrap();
     assert_eq!(user.to_reply(), r#"{"user":"alice","roles":["b","a"]}"#);
     assert_eq!(user.to_json(), ALICE);
@@ -144,7 +144,11 @@ fn names() -> impl Strategy<Value = Vec<String>> {
 proptest! {
     /// Either all grants and revocations of a request are applied, in order, or none.
     #[test]
-    fn a_change_equals_its_single_steps(held in names(), grant in names(), revoke in names()) {
+    fn role_grants_and_revokes_of_one_request_are_applied_atomically(
+        held in names(),
+        grant in names(),
+        revoke in names(),
+    ) {
         let old = User { name: "u".to_owned(), hash: "h".to_owned(), roles: Some(held.clone()) };
         let request = UserRequest {
             name: "u".to_owned(),
@@ -171,7 +175,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_panics(text in ".{0,60}", name in "[a-z]{0,3}") {
+    fn parsing_a_random_string_as_a_user_never_panics(text in ".{0,60}", name in "[a-z]{0,3}") {
         let _ = User::parse(&text);
         let _ = UserRequest::parse(&format!("{{\"user\":{text}"), &name).err();
     }

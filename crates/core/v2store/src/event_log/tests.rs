@@ -61,7 +61,7 @@ impl Scene {
 }
 
 #[test]
-fn the_event_limit_is_exact() {
+fn the_oldest_event_is_dropped_exactly_when_the_count_limit_is_exceeded() {
     let mut scene = Scene::new(LIMITS);
     for _ in 0..1500 {
         scene.set("v");
@@ -80,7 +80,7 @@ fn the_event_limit_is_exact() {
 }
 
 #[test]
-fn the_byte_limit_is_applied_in_steps() {
+fn a_full_event_log_stays_just_under_its_byte_limit() {
     let limits = HistoryLimits { events: 100_000, bytes: 400_000 };
     let mut scene = Scene::new(limits);
     let value = "x".repeat(100);
@@ -99,7 +99,7 @@ fn the_byte_limit_is_applied_in_steps() {
 }
 
 #[test]
-fn the_newest_thousand_events_are_kept_at_any_size() {
+fn the_newest_thousand_events_are_kept_even_over_the_byte_limit() {
     let mut scene = Scene::new(HistoryLimits { events: 2000, bytes: 1 });
     (0..1200).for_each(|_| scene.set("v"));
     assert_eq!(scene.log.first(), 201);
@@ -129,7 +129,7 @@ fn rows_of_an_earlier_history_are_deleted_gradually() {
 
 /// Go's server has written events without rows between two runs of this server.
 #[test]
-fn a_gap_between_histories_leaves_no_rows() {
+fn old_event_rows_are_deleted_after_a_large_index_gap() {
     let mut scene = Scene::new(LIMITS);
     let mut event = (*scene.store.set("/1/k", false, "v", Lifetime::default()).events[0]).clone();
     event.node.modified_index = 1_000_001;
@@ -141,7 +141,7 @@ fn a_gap_between_histories_leaves_no_rows() {
 }
 
 #[test]
-fn events_before_a_gap_are_dropped() {
+fn events_before_an_index_gap_are_dropped() {
     let mut scene = Scene::new(LIMITS);
     let mut event = (*scene.store.set("/1/k", false, "v", Lifetime::default()).events[0]).clone();
     event.node.modified_index = 7;
@@ -151,7 +151,9 @@ fn events_before_a_gap_are_dropped() {
 
 proptest! {
     #[test]
-    fn a_state_of_another_store_is_refused(state in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn restoring_an_event_log_that_does_not_match_the_store_fails(
+        state in proptest::collection::vec(any::<u8>(), 0..200),
+    ) {
         let total_at = |_| Ok::<_, Infallible>(Some(0));
         let _ = EventLog::restore(&state, 5, LIMITS, total_at);
         let mut scene = Scene::new(LIMITS);

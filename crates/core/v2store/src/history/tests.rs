@@ -32,7 +32,7 @@ fn history_has_the_last_thousand_events() {
 }
 
 #[test]
-fn ring_that_wrapped_survives_json() {
+fn a_wrapped_history_ring_buffer_survives_a_json_round_trip() {
     let store = store_with(1234);
     let json = store.to_json();
     let read = Store::from_json(&json).unwrap();
@@ -41,14 +41,14 @@ fn ring_that_wrapped_survives_json() {
 }
 
 #[test]
-fn new_store_has_dropped_no_events() {
+fn scanning_the_history_of_a_new_store_finds_nothing_without_error() {
     let store = Store::new();
     assert_eq!((store.history().start_index(), store.history().last_index()), (0, 0));
     assert_eq!(store.history().scan("/1/a", false, 1, 0).unwrap(), None);
 }
 
 #[test]
-fn store_from_rows_reports_missing_events() {
+fn scanning_for_events_from_before_a_restore_from_rows_fails() {
     let store = store_with(20);
     let mut read = Store::from_rows(store.rows(), 20).unwrap();
     assert!(read.history().scan("/1/k1", false, 20, 20).is_err());
@@ -59,7 +59,7 @@ fn store_from_rows_reports_missing_events() {
 }
 
 #[test]
-fn refreshes_take_a_slot_but_are_hidden() {
+fn ttl_refreshes_are_stored_in_the_history_but_skipped_by_scans() {
     let mut store = Store::new();
     let lasting = Lifetime { expiration: Some(i64::MAX), refresh: false };
     store.set("/1/a", false, "v", lasting).result.unwrap();

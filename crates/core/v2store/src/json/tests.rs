@@ -6,7 +6,7 @@ use super::*;
 use crate::{Lifetime, Store};
 
 #[test]
-fn error_bodies() {
+fn errors_are_written_as_json_with_code_message_cause_and_index() {
     let cases = [
         (
             V2Error::new(V2Code::KeyNotFound, "/1/nope", 5),
@@ -27,7 +27,7 @@ fn error_bodies() {
 }
 
 #[test]
-fn ttl_is_computed_for_the_reply_unless_the_event_has_a_fixed_one() {
+fn the_ttl_in_a_reply_counts_down_unless_fixed_at_write_time() {
     let second = 1_000_000_000;
     let base = 1_000_000_000 * second;
     let lasting = Lifetime { expiration: Some(base + 10 * second), refresh: false };

@@ -23,7 +23,7 @@ fn step(store: &mut Store, number: u64) -> Applied {
 }
 
 #[test]
-fn removed_paths_equal_those_of_applied_entries() {
+fn replaying_missed_events_finds_the_same_removed_paths_as_applying_them() {
     let mut trees = 0;
     for first in 0..40 {
         let mut store = Store::new();

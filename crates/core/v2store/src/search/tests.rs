@@ -17,7 +17,7 @@ fn change(store: &mut Store, key: &str, kind: u8) {
 
 proptest! {
     #[test]
-    fn common_searches_find_the_same_as_single_ones(
+    fn batched_history_searches_find_the_same_events_as_separate_scans(
         changes in proptest::collection::vec((2..KEYS.len(), 0u8..4), 1..60),
         wishes in proptest::collection::vec((0..KEYS.len(), any::<bool>(), 1u64..60), 1..12),
     ) {
@@ -45,7 +45,7 @@ proptest! {
 }
 
 #[test]
-fn a_search_checks_only_its_own_range() {
+fn a_search_matches_only_events_within_its_index_range() {
     let mut searches = Searches::default();
     let search = |from, until| Search { key: "/1/k".to_owned(), recursive: false, from, until };
     searches.add(search(5, 7), "a");

@@ -11,7 +11,7 @@ fn with_root(children: &str) -> String {
 }
 
 #[test]
-fn most_fields_are_optional() {
+fn a_snapshot_without_history_stats_or_version_still_loads() {
     let store = Store::from_json(with_root("{}").as_bytes()).unwrap();
     store.check_invariants();
     assert_eq!(store.index(), 7);
@@ -24,7 +24,7 @@ fn most_fields_are_optional() {
 }
 
 #[test]
-fn events_always_have_a_thousand_slots() {
+fn a_snapshot_of_an_empty_store_has_a_thousand_null_event_slots() {
     let text = String::from_utf8(Store::new().to_json()).unwrap();
     assert_eq!(text.matches("null").count(), CAPACITY);
     assert!(text.contains(
@@ -56,7 +56,7 @@ fn broken_snapshots_are_refused() {
 }
 
 #[test]
-fn a_root_that_is_a_file_is_named() {
+fn a_snapshot_whose_root_is_a_file_is_reported_as_corrupt() {
     let read = Store::from_json(with_root("null").as_bytes());
     assert!(matches!(read, Err(SnapshotError::Corrupt { at, .. }) if at == "/"));
 }
@@ -81,7 +81,7 @@ fn inconsistent_history_is_refused() {
 }
 
 #[test]
-fn deepest_tree_survives_on_a_small_stack() {
+fn a_tree_of_maximum_depth_does_not_overflow_a_small_stack() {
     let path = "/1".to_owned() + &"/a".repeat(path::DEPTH_MAX - 1);
     // Half of the default stack size of a thread in Rust.
     let small = std::thread::Builder::new().stack_size(1024 * 1024);

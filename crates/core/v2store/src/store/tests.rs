@@ -9,7 +9,7 @@ fn until(seconds: i64) -> Lifetime {
 }
 
 #[test]
-fn equal_deadlines_expire_in_order_of_paths() {
+fn keys_with_equal_deadlines_expire_in_path_order() {
     let mut store = Store::new();
     store.set("/1/d", true, "", until(5)).result.unwrap();
     for path in ["/1/z", "/1/d/k", "/1/c", "/1/d/l"] {
@@ -40,7 +40,7 @@ fn has_children_includes_hidden_keys() {
 }
 
 #[test]
-fn cluster_namespace_is_read_only_too() {
+fn setting_the_root_or_a_built_in_namespace_fails_as_read_only() {
     let mut store = Store::new();
     for path in ["/", "/0", "/1", "/1/../0", "//"] {
         let error = store.set(path, false, "v", Lifetime::default()).result.unwrap_err();
@@ -83,7 +83,7 @@ fn unknown_methods_and_long_paths_are_refused() {
 }
 
 #[test]
-fn files_include_hidden_ones() {
+fn listing_files_includes_hidden_keys() {
     let mut store = Store::new();
     for path in ["/1/_h/k", "/1/a", "/0/x"] {
         store.set(path, false, path, Lifetime::default()).result.unwrap();
@@ -95,7 +95,7 @@ fn files_include_hidden_ones() {
 }
 
 #[test]
-fn sync_returns_an_event_without_a_key() {
+fn a_sync_with_nothing_to_expire_succeeds_and_changes_nothing() {
     let mut store = Store::new();
     let request = V2Request { method: "SYNC".to_owned(), time: i64::MAX, ..V2Request::default() };
     let applied = store.apply(&request);
@@ -104,7 +104,7 @@ fn sync_returns_an_event_without_a_key() {
 }
 
 #[test]
-fn many_expirations_are_split_and_each_node_expires_once() {
+fn many_keys_expire_in_bounded_batches_and_each_exactly_once() {
     const NODES: i64 = 20_000;
     const MAX: usize = 64;
     let mut store = Store::new();

@@ -52,7 +52,7 @@ fn set(path: &'static str) -> impl Fn(&mut Store) -> Applied {
 type BoxedChange = Box<dyn Fn(&mut Store) -> Applied>;
 
 #[test]
-fn new_events_match_by_path_elements_and_existence() {
+fn a_change_notifies_only_the_watchers_of_affected_paths() {
     let delete_wd: Change = |store| store.delete("/1/wd", false, true);
     let expire: Change = |store| {
         let _ = store.update("/1/wd", "", Lifetime { expiration: Some(BASE), refresh: true });
@@ -105,7 +105,7 @@ fn new_events_match_by_path_elements_and_existence() {
 }
 
 #[test]
-fn refreshes_are_never_delivered() {
+fn ttl_refreshes_do_not_notify_watchers() {
     let mut scene = Scene::with(&["/1/k"]);
     live(&scene.watch("/1", true, true, 0));
     let lifetime = Lifetime { expiration: Some(BASE), refresh: true };
@@ -125,7 +125,7 @@ fn a_watcher_can_wait_for_a_future_index() {
 }
 
 #[test]
-fn past_events_match_by_other_rules() {
+fn a_watch_from_a_past_index_returns_the_first_matching_event() {
     let mut scene = Scene::with(&["/1/foo1/a", "/1/_hh", "/1/foo12"]);
     let found = |scene: &mut Scene, key: &str, recursive, since| match scene
         .watch(key, recursive, true, since)
@@ -153,7 +153,7 @@ fn past_events_match_by_other_rules() {
 }
 
 #[test]
-fn a_dropped_index_is_refused_with_the_oldest_one() {
+fn watching_a_cleared_index_fails_and_names_the_oldest_available_index() {
     let mut scene = Scene::default();
     for _ in 0..1121 {
         scene.change(set("/1/k"));
@@ -172,7 +172,7 @@ fn a_dropped_index_is_refused_with_the_oldest_one() {
 }
 
 #[test]
-fn events_that_are_only_in_rows_need_a_search() {
+fn a_watch_older_than_the_in_memory_history_requests_a_database_search() {
     let mut scene = Scene::default();
     for _ in 0..1500 {
         scene.change(set("/1/k"));
@@ -194,7 +194,7 @@ fn events_that_are_only_in_rows_need_a_search() {
 }
 
 #[test]
-fn removed_watchers_leave_no_data() {
+fn removed_watchers_get_no_events_and_leave_no_state() {
     let mut scene = Scene::with(&["/1/k"]);
     let ids: Vec<_> = (0..3).map(|_| live(&scene.watch("/1/k/", false, true, 0))).collect();
     scene.hub.remove(ids[1]);

@@ -72,7 +72,7 @@ fn membership_is_found_in_the_snapshot() {
 /// `etcd-3.4.23-members.snap.json`. The tree, the history and the counters must then equal those in
 /// that file.
 #[test]
-fn conf_changes_give_the_snapshot_of_etcd() {
+fn replaying_conf_changes_gives_the_same_snapshot_as_etcd() {
     const LEARNER: u64 = 14_803_339_750_615_308_098;
     let changes = [
         (

@@ -60,7 +60,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(192))]
 
     #[test]
-    fn rows_and_json_restore_an_equal_store(requests in prop::collection::vec(requests(), 1..80)) {
+    fn a_store_survives_a_round_trip_through_rows_and_through_json(
+        requests in prop::collection::vec(requests(), 1..80),
+    ) {
         let mut store = Store::new();
         let mut rows: BTreeMap<String, Bytes> = store.rows().into_iter().collect();
         for request in &requests {

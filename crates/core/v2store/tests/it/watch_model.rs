@@ -202,7 +202,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn the_hub_notifies_like_etcd(steps in prop::collection::vec(steps(), 1..120)) {
+    fn watch_notifications_match_a_model_of_etcd_under_random_operations(
+        steps in prop::collection::vec(steps(), 1..120),
+    ) {
         let mut bench = Bench::default();
         for step in steps {
             bench.step(step);

@@ -113,14 +113,14 @@ mod tests {
     }
 
     #[test]
-    fn the_three_terms_of_a_reply_have_their_own_fields() {
+    fn a_log_query_reply_encodes_its_three_terms_in_separate_fields() {
         let message = reply().encode(NodeId(2));
         assert_eq!((message.context[31], message.log_term, message.reject_hint), (3, 6, 8));
         assert_eq!(LogMessage::decode(&message), Some(reply()));
     }
 
     #[test]
-    fn other_and_truncated_messages_are_not_decoded() {
+    fn unrelated_or_truncated_messages_do_not_decode_as_log_messages() {
         let valid = reply().encode(NodeId(2));
         for other in [
             Message { term: 1, ..valid.clone() },
