@@ -77,14 +77,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_have_one_length_and_are_sorted_as_text() {
+    fn claimed_addresses_have_equal_length_and_sort_as_text() {
         let hosts = Addresses::new().claim_many(300);
         let texts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
         assert!(texts.is_sorted() && texts.iter().all(|text| text.len() == 15), "{texts:?}");
     }
 
     #[test]
-    fn claims_differ_and_hold() {
+    fn a_loopback_address_cannot_be_claimed_twice() {
         let (one, two) = (Addresses::new(), Addresses::new());
         let mut hosts = one.claim_many(3);
         hosts.extend(two.claim_many(3));

@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replies_are_parsed() {
+    fn plain_and_chunked_responses_parse_and_malformed_ones_do_not() {
         let plain = b"HTTP/1.1 404 Not Found\r\nX-Etcd-Index: 7\r\nContent-Length: 2\r\n\r\nno";
         let reply = parse(plain).expect("a reply");
         assert_eq!((reply.status, reply.body.as_str()), (404, "no"));

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn concurrent_users_share_one_object() {
+    fn a_shared_object_is_reused_until_its_last_user_drops_it() {
         static NUMBER: Shared<u32> = Shared::new();
         let first = NUMBER.get(|| 1);
         assert_eq!(*NUMBER.get(|| 2), 1);

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn copies_have_the_same_bytes() {
+    fn copy_tree_preserves_a_file_with_long_runs_of_zeros() {
         let directory = TempDir::new("copy");
         let mut bytes = vec![7; 3_000_000];
         bytes.extend(vec![0; 5_000_000]);

@@ -174,7 +174,7 @@ pub fn is_equal(_: &Step, expected: &Output, found: &Output) -> bool {
 }
 
 #[test]
-fn new_outputs_replace_the_old_ones() {
+fn blessing_a_transcript_records_the_actual_outputs() {
     let text = "% a b\n$ a\n< in\n| 1\n|\n! no\n= 4\n~ because\n| 3\n$ c\n# end\n";
     let page = "```console\n$ a watch b\n1\n```\n```console\n$ c\n```\nend\n";
     for (path, text, side, expected) in [

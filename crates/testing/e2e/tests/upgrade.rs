@@ -60,7 +60,7 @@ fn a_rolling_upgrade_and_rollback_under_load_lose_nothing() {
 }
 
 #[test]
-fn an_empty_compacted_store_raises_no_alarm() {
+fn an_empty_compacted_store_raises_no_corruption_alarm_across_releases() {
     let mut cluster = start("upgrade-hashes", &[Program::PreviousEtch, Program::Ours]);
     for line in ["put a 1", "put a 2", "compaction 3 --physical", "del a"] {
         etcdctl(&cluster, line);
@@ -77,7 +77,7 @@ fn an_empty_compacted_store_raises_no_alarm() {
 }
 
 #[test]
-fn archives_of_the_previous_release_restore_and_are_continued() {
+fn this_and_the_previous_release_can_append_to_the_same_archive() {
     const PUBLIC: &str = "age1j9zyzz3u0h0j2r3ekkuvt2fv6h556dp7sj5dn6y3zecmpekr0vkskzxr9f";
     const SECRET: &str =
         "AGE-SECRET-KEY-129YCMATHRYA2FHFU0FXU24J5PXRLPNVKM0XP7EECH4U3CX23A4QQU6CD6T";

@@ -21,12 +21,12 @@ const WRITES: usize = 5;
 const METRICS_PORT: u16 = 2381;
 
 #[test]
-fn kubernetes_1_23() {
+fn kubernetes_1_23_logs_no_more_failover_errors_than_with_go() {
     compare("1.23");
 }
 
 #[test]
-fn newest_kubernetes() {
+fn the_newest_kubernetes_logs_no_more_failover_errors_than_with_go() {
     compare("newest");
 }
 

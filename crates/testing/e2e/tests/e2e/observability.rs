@@ -38,7 +38,7 @@ fn debug_vars_show_the_process_and_raft() {
 }
 
 #[test]
-fn invalid_settings_are_refused_with_their_cause() {
+fn invalid_log_rotation_and_tracing_flags_are_refused_with_a_reason() {
     let cluster = Cluster::describe("bad-observing", &[Program::Ours], |_, spec| {
         let log = spec.data_dir().with_extension("rotated");
         spec.set("enable-log-rotation", "true")

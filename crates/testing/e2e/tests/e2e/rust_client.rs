@@ -72,7 +72,7 @@ fn a_mirror_recovers_from_a_compaction_during_an_outage() {
 }
 
 #[test]
-fn a_lost_lock_is_noticed_and_fenced_and_a_dropped_one_is_released() {
+fn a_lost_lock_fails_fenced_transactions_and_dropping_a_lock_releases_it() {
     with_client(async |_, etcd| {
         let first = etcd.lock("lock", 600).await?;
         tokio::join!(first.lost(), etcd.delete(first.key())).1?;
@@ -99,7 +99,7 @@ fn a_waiter_whose_key_is_gone_does_not_get_the_lock() {
 }
 
 #[test]
-fn a_watch_can_resume_after_the_revision_in_any_header() {
+fn resuming_a_watch_after_the_header_revision_misses_no_event() {
     with_client(async |_, etcd| {
         for _ in 0..40 {
             etcd.put_value("k", [0; 40_000]).await?;

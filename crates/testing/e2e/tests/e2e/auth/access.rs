@@ -107,7 +107,7 @@ fn a_deleted_user_leaves_the_queue_of_a_lock() {
 }
 
 #[test]
-fn a_member_that_catches_up_by_snapshot_has_the_users() {
+fn a_member_that_catches_up_by_snapshot_enforces_auth() {
     let options = [("snapshot-count", "5"), ("snapshot-catchup-entries", "1")];
     let mut cluster = Cluster::with_options("auth-snapshot", &[Program::Ours; 3], &options);
     let leader = cluster.wait_leader(TIMEOUT);

@@ -70,13 +70,13 @@ fn check_role_changes(program: Program) {
 }
 
 #[test]
-fn nothing_fails_while_roles_are_added() {
+fn logged_in_clients_keep_working_while_roles_are_added() {
     check_role_changes(Program::Ours);
 }
 
 #[cfg(feature = "real")]
 #[test]
-fn nothing_fails_while_roles_are_added_on_go() {
+fn logged_in_clients_keep_working_while_roles_are_added_on_go() {
     check_role_changes(Program::GoEtcd37);
 }
 

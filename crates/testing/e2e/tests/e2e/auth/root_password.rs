@@ -17,7 +17,7 @@ fn start(label: &str, count: usize) -> (Cluster, String) {
 }
 
 #[test]
-fn a_different_password_is_reported_and_stored_only_on_request() {
+fn a_changed_root_password_file_applies_only_with_the_reset_flag() {
     let (mut cluster, path) = start("root-reset", 2);
     assert!(!cluster.member(0).log().contains(MISMATCH));
     std::fs::write(path, "new\n").expect("write");

@@ -66,7 +66,7 @@ fn a_request_completed_after_its_user_lost_permissions_is_refused() {
 /// `--cors` must apply to normal responses and to those of watches. Only web pages from the sites
 /// in its list may read the responses.
 #[test]
-fn pages_of_other_sites_get_no_cors_permission() {
+fn only_configured_origins_get_a_cors_header() {
     let sandbox = Sandbox::new("v2-origins");
     let etcd = sandbox.single("v").set("cors", "http://a:1,http://b:1").start();
     let server = etcd.client();
@@ -84,7 +84,7 @@ fn pages_of_other_sites_get_no_cors_permission() {
 /// The database file contains the v2 keys and the password hashes. So only users with the role
 /// `root` may download it.
 #[test]
-fn only_root_may_save_the_database() {
+fn with_v2_auth_saving_a_snapshot_requires_the_root_role() {
     let sandbox = Sandbox::new("v2-auth-save");
     let etcd = guarded(&sandbox);
     let file = sandbox.directory.join("saved.db");

@@ -56,7 +56,7 @@ fn follow_advice(sandbox: &Sandbox, stderr: &str, spec: &Spec, data_dir: &str) {
 }
 
 #[test]
-fn a_database_that_lags_its_wal_is_reported_with_working_advice() {
+fn tools_print_a_working_recovery_command_if_the_database_lags_its_wal() {
     let sandbox = Sandbox::new("etcdutl-lagging-database");
     let spec = member_with_lagging_database(&sandbox);
     let stderr = stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir=a/"]);
@@ -75,7 +75,7 @@ fn a_database_that_lags_its_wal_is_reported_with_working_advice() {
 }
 
 #[test]
-fn only_a_database_that_is_known_to_be_complete_gets_no_warning() {
+fn restore_warns_unless_the_wal_shows_that_the_database_is_complete() {
     let sandbox = Sandbox::new("etcdutl-complete-database");
     member_with_lagging_database(&sandbox).start().terminate();
     let restore = |dir| stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir", dir]);

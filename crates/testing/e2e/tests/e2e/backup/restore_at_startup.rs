@@ -41,7 +41,7 @@ fn assert_restored(site: &mut Operator, value: &str) {
 }
 
 #[test]
-fn a_restore_flag_that_stays_set_does_not_roll_back_twice() {
+fn archive_restore_time_is_applied_only_once() {
     let mut site = site("loss-time");
     let (time, history) = (site.ok("now"), site.json("etcdctl archive status")["history"].clone());
     site.ok("etcdctl put /k wrong");
@@ -60,7 +60,7 @@ fn a_restore_flag_that_stays_set_does_not_roll_back_twice() {
 }
 
 #[test]
-fn all_members_start_from_the_same_snapshot_although_one_has_another_file() {
+fn members_with_different_snapshot_files_all_restore_the_same_snapshot() {
     let mut site = site("loss-snapshot");
     site.ok(
         "via $M0 get /k && via $M0 snapshot save ../m0.etcd.db && cp ../m0.etcd.db ../m1.etcd.db",
@@ -89,7 +89,7 @@ fn a_go_snapshot_is_restored_a_second_time_only_on_request() {
 }
 
 #[test]
-fn a_recovery_from_a_lagging_survivor_replaces_the_old_history() {
+fn recovering_from_a_lagging_member_discards_the_writes_it_missed() {
     let mut site = site("loss-recover");
     let id = site.ok("via $M0 get /k > /dev/null; etcdctl member list | grep m0 | cut -d, -f1");
     let _ = site.cluster.member_mut(0).terminate();

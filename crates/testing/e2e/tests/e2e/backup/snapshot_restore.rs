@@ -33,7 +33,7 @@ fn assert_only_saved_keys(etcd: &Etcd) {
 }
 
 #[test]
-fn watchers_notice_a_restore_unless_revisions_are_kept() {
+fn restore_bumps_and_compacts_revisions_unless_told_to_keep_them() {
     let sandbox = Sandbox::new("etcdutl-restore");
     let mut source = saved(&sandbox);
     let (revision, count) = keys(&source);

@@ -223,14 +223,14 @@ fn a_backup_includes_the_keys_in_snapshots() {
 }
 
 #[test]
-fn with_v3_includes_the_v3_keys_of_a_running_member() {
+fn a_backup_with_v3_includes_the_v3_keys_of_a_running_member() {
     with_v3(Program::Ours, Program::OurEtcdctl, Program::Ours);
 }
 
 /// If a member is killed right after its start, its database does not contain the last log entries
 /// yet. Not all of these entries are writes of keys.
 #[test]
-fn with_v3_works_on_a_member_killed_right_after_its_start() {
+fn a_backup_with_v3_works_for_a_member_killed_right_after_startup() {
     let sandbox = Sandbox::new("killed");
     let spec = sandbox.member(Program::Ours, "source");
     let mut etcd = spec.start();
@@ -261,30 +261,30 @@ mod real {
     }
 
     #[test]
-    fn go_starts_from_our_backups() {
+    fn a_go_server_starts_from_an_etch_backup() {
         back_up_and_start(GO, Program::OurEtcdctl, GO);
         back_up_and_start(OURS, Program::OurEtcdctl, GO);
     }
 
     #[test]
-    fn we_start_from_go_backups() {
+    fn an_etch_server_starts_from_a_go_backup() {
         back_up_and_start(OURS, Program::GoEtcdctl34, OURS);
         back_up_and_start(GO, Program::GoEtcdctl34, OURS);
     }
 
     #[test]
-    fn backups_with_snapshots_work_in_both_directions() {
+    fn go_and_etch_start_from_each_others_backups_with_snapshots() {
         of_a_stopped_member(GO, OURS);
         of_a_stopped_member(OURS, GO);
     }
 
     #[test]
-    fn our_tool_backs_up_go_3_5() {
+    fn etch_backs_up_go_3_5_and_starts_from_the_backup() {
         back_up_and_start(Program::GoEtcd351, Program::OurEtcdctl, OURS);
     }
 
     #[test]
-    fn with_v3_works_in_both_directions() {
+    fn go_and_etch_start_from_each_others_backups_with_v3_keys() {
         with_v3(OURS, Program::OurEtcdctl, GO);
         with_v3(GO, Program::OurEtcdctl, OURS);
         with_v3(GO, Program::GoEtcdctl34, OURS);

@@ -63,7 +63,7 @@ fn completion_works_in_zsh() {
 }
 
 #[test]
-fn the_scripts_of_all_binaries_have_valid_syntax() {
+fn the_completion_scripts_of_all_binaries_have_valid_syntax() {
     let directory = TempDir::new("completion");
     for program in PROGRAMS {
         for shell in ["bash", "zsh", "fish"] {
@@ -73,7 +73,7 @@ fn the_scripts_of_all_binaries_have_valid_syntax() {
 }
 
 #[test]
-fn groff_has_no_warning_about_the_pages() {
+fn groff_renders_the_man_pages_without_warnings() {
     let directory = TempDir::new("man");
     let path = directory.path().to_string_lossy();
     for program in PROGRAMS {

@@ -102,7 +102,7 @@ fn make_mirror_respects_the_transaction_limits_of_the_destination() {
 }
 
 #[test]
-fn no_summary_prints_control_characters() {
+fn tables_and_listings_escape_control_characters_in_names() {
     let (_cluster, mut shell) = start("etcdctl-escape", Program::Ours, &[]);
     shell.export("K", "a\u{1b}[2J\nb");
     let lease = shell.ok("etcdctl lease grant 600 | cut -d' ' -f2");

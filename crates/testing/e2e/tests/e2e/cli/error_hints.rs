@@ -207,7 +207,7 @@ fn wrong_endpoints_and_certificates_get_a_hint() {
 }
 
 #[test]
-fn commands_that_wait_say_why() {
+fn commands_waiting_for_an_unreachable_endpoint_print_a_hint() {
     let (addresses, directory) = (Addresses::new(), TempDir::new("hints-waiting"));
     let dead = client_url(addresses.claim());
     let mut shell = shell(&directory, &dead);

@@ -48,7 +48,7 @@ fn kubernetes_objects_are_decoded() {
 }
 
 #[test]
-fn a_streamed_range_is_printed_like_any_other() {
+fn get_prints_the_same_output_with_and_without_stream() {
     let cluster = Cluster::start("stored-stream", Program::Ours, 1);
     let etcdctl = cluster.etcdctl();
     with_client(&cluster, async |client| {

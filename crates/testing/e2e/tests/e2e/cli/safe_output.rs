@@ -7,7 +7,7 @@ use e2e::etcdctl::run;
 use e2e::{Api, Cluster, Etcdctl, Program, TIMEOUT, http};
 
 #[test]
-fn unknown_variables_do_not_reveal_secrets() {
+fn warnings_about_unknown_environment_variables_hide_secrets() {
     let cluster = Cluster::with_options("safe-variables", &[Program::Ours], &[]);
     let mut get = cluster.etcdctl().command(&["get", "k"]);
     get.envs(["ETCDCTL_PASSWD", "ETCDCTL_USR", "ETCDCTL_TOKEN"].map(|name| (name, "hunter2")));

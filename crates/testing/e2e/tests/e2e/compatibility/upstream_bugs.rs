@@ -12,7 +12,7 @@ const FREQUENT_SNAPSHOTS: &[(&str, &str)] =
     &[("snapshot-count", "5"), ("snapshot-catchup-entries", "1")];
 
 #[test]
-fn a_compaction_at_a_delete_keeps_its_event_and_revision() {
+fn a_delete_stays_watchable_after_compaction_at_its_revision() {
     let (mut cluster, client) = single("upstream-delete", &[]);
     client.ok("kv/put", KEY);
     let deleted = revision(&client.ok("kv/deleterange", KEY));
@@ -26,7 +26,7 @@ fn a_compaction_at_a_delete_keeps_its_event_and_revision() {
 }
 
 #[test]
-fn a_transaction_with_an_unreadable_revision_writes_on_no_member() {
+fn a_transaction_that_reads_a_compacted_or_future_revision_writes_nothing() {
     let mut cluster = Cluster::with_options("upstream-txn", &[Program::Ours; 2], &[]);
     let clients = cluster.connect_all();
     let compacted = revision(&clients[0].ok("kv/put", KEY));
@@ -86,7 +86,7 @@ fn a_snapshot_installed_during_defragmentation_keeps_watchers_and_data() {
 }
 
 #[test]
-fn a_member_restarts_after_snapshots_of_requests_that_change_nothing() {
+fn a_member_restarts_from_a_snapshot_taken_after_rejected_writes() {
     let (mut cluster, guest) = single("upstream-no-change", FREQUENT_SNAPSHOTS);
     let root = guest.enable_auth();
     root.add_user("ann");
@@ -124,7 +124,7 @@ fn a_learner_becomes_a_voter_only_by_promotion_and_stays_one() {
 }
 
 #[test]
-fn a_forced_new_cluster_drops_learners_from_the_log_and_from_a_snapshot() {
+fn force_new_cluster_removes_learners_with_or_without_a_snapshot() {
     for options in [&[], FREQUENT_SNAPSHOTS] {
         let (mut cluster, client) = single("upstream-force", options);
         add_learner(&client, &cluster.describe_joiner(Program::Ours).0);

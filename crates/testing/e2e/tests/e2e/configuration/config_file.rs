@@ -3,7 +3,7 @@
 use e2e::{Cluster, Etcdctl, Exit, Program, Sandbox, Spec, TIMEOUT, eventually, http};
 
 #[test]
-fn a_file_replaces_all_other_settings() {
+fn a_config_file_overrides_command_line_flags() {
     let sandbox = Sandbox::new("config-file");
     let (host, file) = (sandbox.addresses.claim(), sandbox.directory.join("etcd.yml"));
     let text = format!(

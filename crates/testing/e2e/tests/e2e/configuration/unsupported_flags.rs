@@ -16,7 +16,7 @@ const VARIABLES: &[(&str, &str, &str)] = &[
 ];
 
 #[test]
-fn a_member_starts_and_recommends_replacements() {
+fn unsupported_settings_log_a_warning_that_names_a_replacement() {
     let sandbox = Sandbox::new("watching");
     let spec = sandbox.single("w");
     let spec = VARIABLES.iter().fold(spec, |spec, (name, value, _)| spec.env(name, *value));

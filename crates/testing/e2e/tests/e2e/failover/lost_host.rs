@@ -17,7 +17,7 @@ const EARLY: Duration = Duration::from_millis(6700);
 const LONGEST_PAUSE: Duration = Duration::from_millis(4500);
 
 #[test]
-fn only_a_leader_whose_machine_vanishes_is_replaced_early() {
+fn an_unreachable_leader_is_replaced_early_but_a_paused_one_is_not() {
     namespace::isolated(|| {
         let spawn = |at| Member::spawn_with(at, Storage::MachineDisk, &SETTINGS);
         let mut members: Vec<Member> = (0..MEMBERS).map(spawn).collect();
@@ -74,7 +74,7 @@ fn short_outages_cause_no_election_with_a_long_timeout() {
 }
 
 #[test]
-fn a_leader_that_has_handed_over_is_not_reported_as_silent() {
+fn stopping_a_leader_gracefully_logs_no_lost_leader_warning() {
     let mut cluster = Cluster::with_options("silent-handover", &[e2e::Program::Ours; 3], &SETTINGS);
     let members = cluster.connect_all();
     // Each member leads in turn, so that the streams have opened before the last handover.
@@ -85,7 +85,7 @@ fn a_leader_that_has_handed_over_is_not_reported_as_silent() {
 }
 
 #[test]
-fn without_the_detection_followers_wait_for_their_timeout() {
+fn with_detect_lost_host_off_a_normal_election_replaces_the_leader() {
     namespace::isolated(|| {
         let settings = [("detect-lost-host", "false")];
         let spawn = |at| Member::spawn_with(at, Storage::MachineDisk, &settings);

@@ -16,7 +16,7 @@ const NEEDS_LEADER: [(&str, &str); 1] = [("hasleader", "true")];
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 #[test]
-fn calls_and_streams_wait_for_the_election() {
+fn requests_that_require_a_leader_wait_for_a_running_election() {
     let mut cluster = Cluster::with_options(
         "leader-needed",
         &[Program::Ours; 3],

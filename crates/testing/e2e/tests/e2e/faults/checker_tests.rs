@@ -45,7 +45,7 @@ fn an_unacknowledged_write_may_take_effect_at_most_once() {
 }
 
 #[test]
-fn a_wrong_comparison_is_rejected() {
+fn a_compare_and_swap_with_the_wrong_outcome_is_rejected() {
     let swap = |from: &str| sent(3, Action::Swap { expected: from.into(), value: "c".into() });
     assert_eq!(verdict([swap("a"), saw(3, 3, ("b", 3))]), Ok(()));
     assert_eq!(verdict([swap("b"), saw(3, 3, ("b", 3))]), Err("model"));

@@ -85,7 +85,7 @@ fn records_name_the_affected_member_lease_role_or_route() {
 }
 
 #[test]
-fn a_full_disk_stops_no_request_and_is_counted() {
+fn on_a_full_disk_requests_succeed_and_missed_audit_records_are_counted() {
     let mut site = Operator::start("audit-full", 1, &[("audit-log", "/dev/full")]);
     site.ok("etcdctl put /k 1 && etcdctl get /k");
     metrics::wait_for(site.cluster.member(0).client(), "\netcd_audit_missed_records_total 2\n");

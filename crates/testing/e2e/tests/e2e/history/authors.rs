@@ -98,7 +98,7 @@ fn v2_users_are_recorded_and_see_their_keys_only() {
 }
 
 #[test]
-fn recording_is_optional_and_does_not_reduce_the_value_size_limit() {
+fn recording_authors_is_optional_and_does_not_reduce_the_value_size_limit() {
     // The same member for both settings: the request ID counts towards the limit, and its encoded
     // size depends on the member ID.
     let mut site = Operator::start("authors-off", 1, &[("max-request-bytes", "2000")]);

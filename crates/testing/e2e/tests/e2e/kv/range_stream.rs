@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 const ALL: &str = r#""key":`0`,"range_end":`a`"#;
 
 #[test]
-fn the_chunks_add_up_to_the_range() {
+fn the_joined_chunks_equal_the_unary_range_response() {
     let cluster = Cluster::start("range-stream", Program::Ours, 1);
     let client = cluster.connect(0);
     put_keys(&client, "first");
@@ -34,7 +34,7 @@ fn the_chunks_add_up_to_the_range() {
 }
 
 #[test]
-fn writes_during_the_stream_are_not_in_it() {
+fn a_range_stream_excludes_writes_made_after_it_started() {
     let cluster = Cluster::start("range-stream", Program::Ours, 1);
     let client = cluster.connect(0);
     put_keys(&client, "first");

@@ -27,17 +27,17 @@ const LEADER_MOVES: Schedule = Schedule { renewals: &[0, 12, 22, 40], leader_mov
 const CLIENT_PAUSE: Schedule = Schedule { renewals: &[0, 20, 35], leader_moves: &[] };
 
 #[test]
-fn two_leader_moves_lose_no_lease() {
+fn leases_survive_two_leader_transfers() {
     check(Program::Ours, &LEADER_MOVES);
 }
 
 #[test]
-fn a_client_pause_loses_no_lease() {
+fn leases_survive_a_client_pause() {
     check(Program::Ours, &CLIENT_PAUSE);
 }
 
 #[test]
-fn no_lease_is_lost_on_go() {
+fn leases_survive_leader_transfers_and_a_client_pause_on_go() {
     check(Program::GoEtcd37, &LEADER_MOVES);
     check(Program::GoEtcd37, &CLIENT_PAUSE);
 }

@@ -77,18 +77,18 @@ enum Connection {
 }
 
 #[test]
-fn renewals_continue_without_auth() {
+fn renewals_continue_during_a_slow_apply_without_auth() {
     check(Program::Ours, Auth::Off, &[Role::Leader, Role::Follower]);
 }
 
 #[test]
-fn renewals_continue_with_auth() {
+fn renewals_continue_during_a_slow_apply_with_auth() {
     check(Program::Ours, Auth::On, &[Role::Leader, Role::Follower]);
 }
 
 /// Go's leader waits for apply before it handles a forwarded renewal.
 #[test]
-fn renewals_continue_at_the_leader_on_go() {
+fn renewals_continue_at_the_leader_during_a_slow_apply_on_go() {
     check(Program::GoEtcd37, Auth::Off, &[Role::Leader]);
 }
 

@@ -21,7 +21,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 const GREEDY_REQUESTS: u32 = 100_000;
 
 #[test]
-fn every_member_grants_renews_lists_and_revokes() {
+fn leases_can_be_granted_renewed_listed_and_revoked_through_any_member() {
     let cluster = Cluster::start("leases-members", Program::Ours, 3);
     let leader = cluster.wait_leader(AGREEMENT_TIMEOUT);
     let holders = cluster.connect_all();
@@ -93,7 +93,7 @@ fn renewed(server: SocketAddr) -> u64 {
 }
 
 #[test]
-fn a_client_that_does_not_read_delays_only_itself() {
+fn an_unread_keep_alive_stream_blocks_neither_other_clients_nor_shutdown() {
     let mut cluster = Cluster::start("leases-unread", Program::Ours, 1);
     let server = cluster.member(0).client();
     let id = Client::new(server).grant_with_id(0, 600).expect("grant").id;
@@ -126,7 +126,7 @@ fn a_client_that_does_not_read_delays_only_itself() {
 }
 
 #[test]
-fn streams_that_require_a_leader_end_without_one() {
+fn keep_alive_streams_that_require_a_leader_end_when_quorum_is_lost() {
     let mut cluster = Cluster::start("leases-leaderless", Program::Ours, 3);
     let leader = cluster.wait_leader(AGREEMENT_TIMEOUT);
     let left = (leader + 1) % 3;

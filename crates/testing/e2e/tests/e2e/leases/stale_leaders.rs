@@ -39,17 +39,17 @@ enum Fault {
 }
 
 #[test]
-fn a_leader_that_is_cut_off_reports_no_live_lease_as_gone() {
+fn a_partitioned_leader_never_reports_a_live_lease_as_missing() {
     namespace::isolated(|| check(&[Fault::Partition]));
 }
 
 #[test]
-fn a_leader_that_resumes_reports_no_live_lease_as_gone() {
+fn a_paused_and_resumed_leader_never_reports_a_live_lease_as_missing() {
     namespace::isolated(|| check(&[Fault::Pause]));
 }
 
 #[test]
-fn a_leader_that_resumes_without_its_peers_reports_no_live_lease_as_gone() {
+fn a_paused_and_partitioned_leader_never_reports_a_live_lease_as_missing() {
     namespace::isolated(|| check(&[Fault::Pause, Fault::Partition]));
 }
 

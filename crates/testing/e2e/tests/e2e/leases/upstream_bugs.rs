@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use crate::compatibility::upstream_bugs::{KEY, crash, move_leader};
 
 #[test]
-fn a_renewal_that_clears_a_checkpoint_after_a_revoke_is_refused() {
+fn a_renewal_that_races_with_a_revoke_returns_ttl_zero() {
     let options = [("election-timeout", "5000")];
     let mut cluster = Cluster::with_options("upstream-renewal", &[Program::Ours; 2], &options);
     let leader = 1 - cluster.wait_leader(TIMEOUT);

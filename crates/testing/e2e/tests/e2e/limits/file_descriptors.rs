@@ -15,7 +15,7 @@ fn busy_with_files(sandbox: &Sandbox) -> Spec {
 }
 
 #[test]
-fn too_many_connections_leave_descriptors_for_files() {
+fn writes_continue_when_connections_exceed_the_file_descriptor_limit() {
     let sandbox = Sandbox::new("many-clients");
     let spec = busy_with_files(&sandbox);
     let (wanted, mut command) = (spec.command(), Command::new("sh"));

@@ -187,7 +187,7 @@ fn renew(connection: &mut Connection, ids: &[i64]) -> u32 {
 }
 
 #[test]
-fn fifty_thousand_renewals_wait_for_a_leader() {
+fn fifty_thousand_pending_renewals_complete_when_a_leader_returns() {
     let mut cluster = Cluster::start("many-renewals", Program::Ours, 3);
     let leader = cluster.wait_leader(TIMEOUT);
     let ids: Vec<i64> = (1..).take(RENEWAL_STREAMS * LEASES).collect();

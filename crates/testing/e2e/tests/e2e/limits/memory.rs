@@ -33,7 +33,7 @@ fn with_little_memory(test: impl FnOnce() + Send) {
 }
 
 #[test]
-fn a_small_store_with_many_writes_fits_into_256_mib_while_a_follower_catches_up() {
+fn members_stay_within_256_mib_while_a_follower_catches_up() {
     with_little_memory(|| {
         let mut cluster = Cluster::start("memory", Program::Ours, 3);
         let leader = cluster.wait_leader(TIMEOUT);
@@ -174,7 +174,7 @@ fn idle_connections_keep_no_copy_of_a_large_response() {
 }
 
 #[test]
-fn thread_pools_are_sized_for_the_memory_unless_the_flag_is_set() {
+fn low_memory_limits_thread_pools_unless_the_cores_flag_is_set() {
     with_little_memory(|| {
         for (variable, flag, cores) in [("3", "0", 3), ("64", "0", 4), ("3", "9", 9)] {
             let sandbox = e2e::Sandbox::new("cores");

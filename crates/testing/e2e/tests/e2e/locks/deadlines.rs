@@ -41,7 +41,7 @@ fn a_holder_notices_its_loss_before_the_next_one_acquires_the_lock() {
 }
 
 #[test]
-fn a_session_that_is_never_renewed_expires_and_acquires_nothing() {
+fn a_session_without_renewal_responses_expires_and_cannot_acquire_locks() {
     with_site(async |site| {
         let link = site.link().await;
         link.delay_responses(TTL / 10);
@@ -72,7 +72,7 @@ fn a_revocation_ends_a_session_before_its_deadline() {
 }
 
 #[test]
-fn a_short_lease_survives_with_any_one_of_three_endpoints() {
+fn a_short_lease_survives_when_two_of_three_endpoints_hang() {
     with_site(async |site| {
         let case = async |(survivor, user): (usize, Option<User>)| {
             let case = format!("endpoint {survivor}, password: {}", user.is_some());
@@ -104,7 +104,7 @@ fn a_lease_survives_a_dead_connection_to_its_only_endpoint() {
 }
 
 #[test]
-fn renewals_resume_after_somebody_else_has_kept_the_lease() {
+fn a_paused_keep_alive_resumes_if_another_holder_renewed_the_lease() {
     with_site(async |site| {
         let session = Session::new(&site.etcd, TTL_SECONDS).await?;
         let mut keep_alive = site.etcd.keep_alive(session.lease());
@@ -118,7 +118,7 @@ fn renewals_resume_after_somebody_else_has_kept_the_lease() {
 }
 
 #[test]
-fn infrequent_renewals_report_expiry_during_a_network_outage() {
+fn a_rarely_polled_keep_alive_reports_expiry_during_a_network_outage() {
     with_site(async |site| {
         let link = site.link().await;
         let other = Session::new(&site.etcd, TTL_SECONDS).await?;
@@ -139,7 +139,7 @@ fn infrequent_renewals_report_expiry_during_a_network_outage() {
 }
 
 #[test]
-fn a_lease_survives_round_trips_of_most_of_its_ttl() {
+fn a_lease_survives_network_latency_close_to_its_ttl() {
     with_site(async |site| {
         let link = site.link().await;
         link.delay_responses(TTL * 3 / 5);

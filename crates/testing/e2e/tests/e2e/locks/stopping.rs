@@ -64,17 +64,17 @@ fn assert_no_overlap(fault: impl Fn(&Link, &mut Process)) {
 }
 
 #[test]
-fn a_command_stops_in_time_without_a_network() {
+fn a_command_stops_before_its_lock_expires_if_the_network_fails() {
     assert_no_overlap(|link, _| link.delay_requests(NEVER));
 }
 
 #[test]
-fn a_command_stops_in_time_while_etcdctl_is_paused() {
+fn a_command_stops_before_its_lock_expires_if_etcdctl_is_paused() {
     assert_no_overlap(|_, etcdctl| etcdctl.signal(Signal::SIGSTOP));
 }
 
 #[test]
-fn a_command_stops_in_time_after_etcdctl_is_killed() {
+fn a_command_stops_before_its_lock_expires_if_etcdctl_is_killed() {
     assert_no_overlap(|_, etcdctl| etcdctl.signal(Signal::SIGKILL));
 }
 
@@ -93,7 +93,7 @@ fn without_the_kill_flag_a_command_may_finish_its_cleanup() {
 }
 
 #[test]
-fn a_command_is_supervised_from_the_moment_it_starts() {
+fn a_command_stops_even_if_etcdctl_is_killed_right_after_starting_it() {
     with_site(async |site| {
         let link = site.link().await;
         let shell = shell(site, &link);
@@ -107,7 +107,7 @@ fn a_command_is_supervised_from_the_moment_it_starts() {
 }
 
 #[test]
-fn a_revocation_stops_the_command_but_no_other_child() {
+fn revoking_the_lease_stops_the_command_but_not_unrelated_child_processes() {
     with_site(async |site| {
         let link = site.link().await;
         let line =

@@ -24,7 +24,7 @@ fn version_3_7_is_reported_to_clients_by_default_but_not_to_peers() {
 }
 
 #[test]
-fn the_cluster_version_rises_on_request_and_returns_after_a_cancelled_downgrade() {
+fn upgrade_raises_the_cluster_version_and_downgrade_cancel_restores_it() {
     let mut cluster = Cluster::with_options("raise", &[Program::Ours; 3], &[]);
     let address = cluster.member(0).client();
     let etcdctl = cluster.member(0).etcdctl();
@@ -63,7 +63,7 @@ fn the_cluster_version_rises_on_request_and_returns_after_a_cancelled_downgrade(
 }
 
 #[test]
-fn reading_alarms_and_users_writes_no_log_entry_and_a_downgrade_lowers_the_version() {
+fn alarm_and_auth_reads_bypass_the_log_and_downgrade_lowers_the_version() {
     let cluster = Cluster::with_options("reads", &[Program::Ours], &[("enable-v2", "false")]);
     wait_for(cluster.member(0), "/version", r#""etcdcluster":"3.5.0""#);
     let member = cluster.connect(0);

@@ -92,7 +92,7 @@ fn a_member_that_catches_up_raises_no_alarm() {
 }
 
 #[test]
-fn recent_history_is_kept_and_the_busiest_writer_is_logged() {
+fn quota_compaction_keeps_recent_revisions_and_logs_the_busiest_writer() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);
     let (server, member) = (cluster.member(0), cluster.connect(0));
     overwrite(&[server.client()], 50_000, 5 * MIB / 2);
@@ -113,7 +113,7 @@ fn recent_history_is_kept_and_the_busiest_writer_is_logged() {
 }
 
 #[test]
-fn live_data_triggers_no_compaction_until_keys_are_deleted() {
+fn a_store_full_of_live_keys_is_compacted_only_after_deletes() {
     let mut cluster = start(&[Program::Ours], 0, 4 * MIB);
     let address = cluster.member(0).client();
     let (client, member) = (Client::new(address), Client::new(address));
@@ -129,7 +129,7 @@ fn live_data_triggers_no_compaction_until_keys_are_deleted() {
 }
 
 #[test]
-fn tombstones_that_nearly_fill_the_quota_do_not_keep_the_alarm() {
+fn writes_resume_after_a_delete_whose_tombstones_nearly_fill_the_quota() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);
     let address = cluster.member(0).client();
     let (client, member) = (Client::new(address), Client::new(address));
@@ -141,7 +141,7 @@ fn tombstones_that_nearly_fill_the_quota_do_not_keep_the_alarm() {
 }
 
 #[test]
-fn turning_the_flag_on_ends_an_alarm() {
+fn enabling_compact_before_quota_clears_an_existing_space_alarm() {
     let mut cluster = start(&[Program::Ours], 1, 4 * MIB);
     let address = cluster.member(0).client();
     let (client, member) = (Client::new(address), Client::new(address));

@@ -43,7 +43,7 @@ fn assert_last_is_blamed(cluster: &Cluster) {
 }
 
 #[test]
-fn the_initial_check_stops_only_the_member_that_differs() {
+fn the_initial_corruption_check_stops_only_the_diverged_member() {
     let mut cluster = diverged("hash-initial", &[("feature-gates", "InitialCorruptCheck=true")]);
     let (exit, log) = cluster.specs()[2].run_to_end(TIMEOUT);
     assert_refused(exit, &log, "found data inconsistency with peers");
@@ -53,14 +53,14 @@ fn the_initial_check_stops_only_the_member_that_differs() {
 }
 
 #[test]
-fn the_periodic_check_raises_the_alarm() {
+fn the_periodic_check_raises_an_alarm_for_a_diverged_member() {
     let mut cluster = diverged("hash-regular", &[("corrupt-check-time", "200ms")]);
     *cluster.member_mut(2) = cluster.specs()[2].spawn();
     assert_last_is_blamed(&cluster);
 }
 
 #[test]
-fn the_check_of_compactions_raises_the_alarm() {
+fn the_compaction_hash_check_raises_an_alarm_for_a_diverged_member() {
     let settings =
         [("feature-gates", "CompactHashCheck=true"), ("compact-hash-check-time", "200ms")];
     let mut cluster = diverged("hash-compaction", &settings);
@@ -72,7 +72,7 @@ fn the_check_of_compactions_raises_the_alarm() {
 /// Such a member skips the hash comparison with Go members, but must still compare with etch
 /// members.
 #[test]
-fn a_member_that_has_lost_all_keys_after_a_compaction_is_found() {
+fn corruption_checks_detect_a_member_that_lost_all_keys() {
     let adjust = |_, spec: Spec| spec.set("corrupt-check-time", "200ms");
     let mut cluster = Cluster::start_with("hash-empty", &[Program::Ours; 3], adjust);
     let put = parse(&etcdctl(cluster.member(2), "put k v -w json"));

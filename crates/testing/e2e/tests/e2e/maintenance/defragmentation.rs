@@ -90,7 +90,7 @@ fn a_full_store_accepts_writes_again_after_half_of_its_keys_are_deleted() {
 
 #[cfg(feature = "real")]
 #[test]
-fn a_defragmentation_ends_near_the_size_that_go_reaches() {
+fn a_defragmented_database_is_at_most_ten_percent_larger_than_with_go() {
     let [ours, go] = [Program::Ours, Program::GoEtcd351].map(|program| {
         let mut cluster = Cluster::with_options("as-small-as-go", &[program], &[]);
         let member = cluster.connect(0);

@@ -5,7 +5,7 @@ use e2e::{Client, Cluster, Program, TIMEOUT, eventually, metrics};
 use super::{purge, put_request};
 
 #[test]
-fn the_quota_warns_and_its_alarm_ends_when_there_is_space() {
+fn a_filling_database_warns_and_accepts_writes_again_once_space_is_available() {
     let mut cluster =
         Cluster::with_options("quota", &[Program::Ours], &[("quota-backend-bytes", "2000000")]);
     let fill = |member: &Client| {

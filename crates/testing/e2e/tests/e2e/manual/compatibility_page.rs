@@ -99,7 +99,7 @@ fn the_page_is_up_to_date_and_complete() {
 }
 
 #[test]
-fn each_row_of_the_error_table_has_its_code_and_text() {
+fn documented_errors_match_the_real_codes_and_messages() {
     let row = |it: &EtcdError| format!("| {it:?} | {} {:?} | `{it}` |", it.code() as u8, it.code());
     let ours: Vec<String> = EtcdError::ALL.iter().map(row).collect();
     let page = read("tests/etcd/api-v3.md");

@@ -156,7 +156,7 @@ fn a_queue_keeps_its_order_and_loses_no_job() {
 
 /// `push.sh` must fail if it stored nothing, so that a command after `&&` does not run.
 #[test]
-fn a_script_that_stored_nothing_fails() {
+fn example_scripts_fail_when_the_cluster_is_unreachable() {
     let addresses = Addresses::new();
     let scripts = Scripts::at("nobody", &e2e::etcd::client_url(addresses.claim()));
     for line in [
@@ -230,7 +230,7 @@ fn the_barrier_opens_when_the_last_process_arrives() {
 }
 
 #[test]
-fn the_monitor_reports_who_starts_and_stops() {
+fn the_monitor_script_reports_machines_going_up_and_down() {
     let scripts = Scripts::new("monitor");
     let monitor = scripts.shell.start("$E/monitoring/monitor.sh");
     let mut one = scripts.shell.start("$E/monitoring/report.sh one");

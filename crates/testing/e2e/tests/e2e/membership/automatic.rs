@@ -147,7 +147,7 @@ fn a_newcomer_cannot_replace_a_live_member_or_join_a_manual_cluster() {
 }
 
 #[test]
-fn retired_members_stay_out_and_rejoin_without_their_old_data() {
+fn retired_members_rejoin_only_after_a_restart_and_without_old_data() {
     let mut cluster = start("auto-retire", 3, |spec| spec.set("strict-reconfig-check", "false"));
     etcdctl(cluster.member(0), "put kept yes");
     cluster.member_mut(2).terminate();
@@ -185,7 +185,7 @@ fn recovery_from_a_lost_majority_requires_an_explicit_flag() {
 }
 
 #[test]
-fn flags_decide_whether_empty_members_restore_from_the_archive() {
+fn the_archive_restore_flag_controls_whether_wiped_members_restore() {
     let archive = TempDir::new("auto-store");
     let url = format!("file://{}", archive.path().display());
     let mut cluster = start("auto-archive", 3, |spec| spec.set("archive-url", &url));
@@ -223,7 +223,7 @@ fn flags_decide_whether_empty_members_restore_from_the_archive() {
 }
 
 #[test]
-fn a_member_that_joins_by_snapshot_leaves_the_archive_to_the_leader() {
+fn a_member_that_joins_by_snapshot_starts_no_second_archive_history() {
     let archive = TempDir::new("auto-stray");
     let mut cluster = start("auto-snapshot", 3, |spec| {
         let spec = spec.set("archive-url", format!("file://{}", archive.path().display()));

@@ -4,7 +4,7 @@ use e2e::{Cluster, Exit, Program, TIMEOUT, eventually};
 use serde_json::json;
 
 #[test]
-fn a_cluster_is_rebuilt_member_by_member() {
+fn wiping_members_in_turn_with_a_new_token_forms_a_new_cluster() {
     let mut cluster = Cluster::start("rebuilt", Program::Ours, 3);
     let old = cluster.connect(0).ok("kv/put", r#"{"key":`k`}"#);
     for number in 0..3 {

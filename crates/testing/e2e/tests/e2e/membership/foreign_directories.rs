@@ -5,7 +5,7 @@ use e2e::{Cluster, Etcd, Exit, Program, Spec, TIMEOUT};
 use super::commands::{assert_works, etcdctl, listed, restart_as};
 
 #[test]
-fn a_directory_from_another_cluster_does_not_disturb_this_one() {
+fn a_member_with_another_clusters_data_directory_does_not_disturb_its_peers() {
     let mut cluster = Cluster::start("own", Program::Ours, 3);
     let mut other = Cluster::start("other", Program::Ours, 2);
     etcdctl(other.member(0), "put foreign yes");

@@ -25,7 +25,7 @@ fn members_bootstrap_through_v3_discovery() {
 }
 
 #[test]
-fn a_member_announces_its_new_address() {
+fn a_member_restarted_at_a_new_address_updates_its_peer_url() {
     let mut cluster = Cluster::start("moved", Program::Ours, 3);
     let record = cluster.specs()[2].data_dir().join("member/peer-urls");
     eventually("the record", TIMEOUT, || std::fs::read(&record).ok().filter(|it| !it.is_empty()));

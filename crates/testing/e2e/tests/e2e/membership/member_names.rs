@@ -5,7 +5,7 @@ use e2e::{Api, Cluster, Etcdctl, Program};
 use super::commands::{etcdctl, listed, restart_as};
 
 #[test]
-fn an_empty_or_ambiguous_name_selects_nobody() {
+fn member_commands_reject_an_empty_or_ambiguous_name() {
     let mut cluster = Cluster::with_options(
         "member-names",
         &[Program::Ours; 2],

@@ -34,7 +34,7 @@ fn a_wiped_voter_rejoins_whether_the_standby_is_up_or_down() {
 }
 
 #[test]
-fn a_standby_that_hears_no_voter_reports_no_leader() {
+fn a_standby_reports_no_leader_when_all_voters_are_down() {
     let mut cluster = with_standby("learners-alone", 1);
     let client = cluster.connect(1);
     let [mut watch, mut renewals] = ["Watch/Watch", "Lease/LeaseKeepAlive"]

@@ -21,7 +21,7 @@ const GAP_MAX: Duration = Duration::from_secs(3);
 const WRITERS: usize = 6;
 
 #[test]
-fn a_fourth_member_joins_moves_and_leaves() {
+fn the_v2_api_adds_updates_and_removes_a_member() {
     let mut cluster = Cluster::start("v2-members-fourth", Program::Ours, 3);
     let server = cluster.member(0).client();
     let (url, spec) = cluster.describe_joiner(Program::Ours);
@@ -49,7 +49,7 @@ fn a_fourth_member_joins_moves_and_leaves() {
 }
 
 #[test]
-fn leaders_are_removed_until_one_member_is_left() {
+fn writes_continue_while_successive_leaders_are_removed() {
     let slow = |_: usize, spec: Spec| spec.set("election-timeout", ELECTION_TIMEOUT_MS);
     let mut cluster = Cluster::start_with("v2-members-leaders", &[Program::Ours; 3], slow);
     let mut left: BTreeMap<usize, SocketAddr> =

@@ -61,7 +61,7 @@ fn grown(label: &str) -> Cluster {
 }
 
 #[test]
-fn a_test_cluster_with_copied_secrets_stays_separate() {
+fn a_cluster_started_from_copied_volumes_does_not_affect_the_original() {
     let mut original = start("drill", 3, |spec| spec);
     etcdctl(original.member(0), "put kept yes");
     assert_whole(&original, "");
@@ -108,7 +108,7 @@ fn a_copied_volume_cannot_join_while_the_original_runs() {
 }
 
 #[test]
-fn a_volume_from_before_the_cluster_grew_rejoins() {
+fn a_member_rejoins_with_a_volume_from_before_the_cluster_grew() {
     let mut cluster = grown("grown");
     let (spec, short_list) = (cluster.specs()[0].clone(), cluster.member(0).spec().clone());
     cluster.member_mut(0).kill9();
@@ -124,7 +124,7 @@ fn a_volume_from_before_the_cluster_grew_rejoins() {
 }
 
 #[test]
-fn an_old_volume_that_served_alone_stops_when_the_others_return() {
+fn a_member_with_a_diverged_volume_stops_serving_when_its_peers_return() {
     let mut cluster = grown("forked");
     cluster.members_mut().iter_mut().for_each(Etcd::kill9);
     put_back(&cluster.specs()[0], &cluster.specs()[0]);
@@ -139,7 +139,7 @@ fn an_old_volume_that_served_alone_stops_when_the_others_return() {
 }
 
 #[test]
-fn the_snapshot_of_an_old_majority_does_not_replace_newer_data() {
+fn a_majority_started_from_old_volumes_does_not_overwrite_a_newer_member() {
     let mut cluster = start("overtaken", 3, |spec| {
         spec.set("snapshot-count", "5").set("snapshot-catchup-entries", "1")
     });
@@ -159,7 +159,7 @@ fn the_snapshot_of_an_old_majority_does_not_replace_newer_data() {
 }
 
 #[test]
-fn an_old_majority_does_not_revive_a_recovered_cluster() {
+fn members_with_volumes_from_before_a_recovery_refuse_to_serve() {
     let mut cluster = start("revived", 3, |spec| spec);
     cluster.members_mut()[..2].iter_mut().for_each(back_up);
     cluster.members_mut()[..2].iter_mut().for_each(wipe);
@@ -178,7 +178,7 @@ fn an_old_majority_does_not_revive_a_recovered_cluster() {
 }
 
 #[test]
-fn a_member_without_its_log_rejoins_or_salvages_its_database() {
+fn a_member_that_lost_its_wal_rejoins_or_recovers_from_its_database() {
     for count in [3, 1] {
         let mut cluster = start("no-log", count, |spec| spec);
         etcdctl(cluster.member(0), "put kept yes");
@@ -220,7 +220,7 @@ fn a_retired_member_does_not_rejoin_if_unlisted_or_forbidden() {
 }
 
 #[test]
-fn a_standby_keeps_the_writes_that_its_sole_voter_has_lost() {
+fn a_standby_stops_serving_if_its_only_voter_is_rolled_back() {
     let mut cluster = start("standby", 2, |spec| {
         let is_standby = spec.setting("name") == Some("m1");
         spec.set("learner-serves-clients", is_standby.to_string())
@@ -255,7 +255,7 @@ fn a_member_can_change_its_address_and_its_old_copy_cannot_rejoin() {
 }
 
 #[test]
-fn a_member_that_missed_a_second_restore_with_the_same_ids_stops() {
+fn a_member_left_out_of_a_second_restore_is_detected_as_diverged() {
     let mut cluster = start("restored", 3, |spec| spec);
     let file = cluster.directory().path().join("snapshot.db");
     for count in [3, 2] {

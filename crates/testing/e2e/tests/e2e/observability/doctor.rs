@@ -19,7 +19,7 @@ pub(crate) fn expect(endpoints: &[String], flags: &[&str], code: i32, kinds: &[&
 }
 
 #[test]
-fn a_lost_quorum_is_found_although_nobody_can_log_in() {
+fn doctor_reports_a_lost_quorum_even_when_login_is_impossible() {
     let mut cluster = Cluster::with_options("doctor-auth", &[Program::Ours; 3], &[]);
     let endpoints = cluster.endpoints();
     cluster.connect(0).enable_auth();
@@ -43,7 +43,7 @@ fn a_lost_quorum_is_found_although_nobody_can_log_in() {
 }
 
 #[test]
-fn foreign_and_unreachable_endpoints_are_reported() {
+fn doctor_reports_endpoints_that_are_down_or_in_another_cluster() {
     let [one, mut other] =
         ["doctor-a", "doctor-b"].map(|it| Cluster::with_options(it, &[Program::Ours], &[]));
     let endpoints = [one.endpoints(), other.endpoints()].concat();

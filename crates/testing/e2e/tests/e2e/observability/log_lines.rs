@@ -15,7 +15,7 @@ fn expect(member: &Etcd, line: &str) {
 }
 
 #[test]
-fn a_member_logs_whether_it_belongs_to_the_cluster() {
+fn startup_peer_connections_and_member_removal_are_logged() {
     let mut cluster = Cluster::with_options(
         "log-lines",
         &[Program::Ours; 3],

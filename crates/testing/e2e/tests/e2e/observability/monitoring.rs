@@ -83,7 +83,7 @@ mod promtool {
     }
 
     #[test]
-    fn alerts_fire_when_they_should() {
+    fn the_prometheus_alert_rules_pass_their_unit_tests() {
         run(&["check", "rules", "alerts.yml"], "", &[0]);
         run(&["test", "rules", "alerts.test.yml"], "", &[0]);
     }

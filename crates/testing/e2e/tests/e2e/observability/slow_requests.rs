@@ -14,7 +14,7 @@ fn warning(etcd: &Etcd, name: &str) -> Value {
 }
 
 #[test]
-fn writes_are_logged_with_all_stages() {
+fn a_slow_write_is_logged_with_the_duration_of_each_stage() {
     let cluster = Cluster::with_options(
         "stages",
         &[Program::Ours],

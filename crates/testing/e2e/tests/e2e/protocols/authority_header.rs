@@ -148,7 +148,7 @@ fn is_served(body: Option<String>) -> bool {
 }
 
 #[test]
-fn members_and_proxies_accept_the_values_that_real_clients_send() {
+fn members_and_proxies_accept_the_authority_headers_of_real_clients() {
     let cluster = start("authorities", Program::Ours, "*");
     let member = cluster.member(0).client();
     let (grpc, v2) = (Proxy::start("grpc-proxy", &cluster, &[]), v2_proxy(&cluster));
@@ -169,7 +169,7 @@ fn members_and_proxies_accept_the_values_that_real_clients_send() {
 }
 
 #[test]
-fn a_value_without_a_host_is_not_treated_as_loopback() {
+fn an_authority_header_without_a_host_is_not_treated_as_loopback() {
     let cluster = start("authorities-guard", Program::Ours, "localhost,::1");
     let member = cluster.member(0).client();
     // The whitelist applies only without TLS, so with TLS only the console's guard decides.
@@ -228,7 +228,7 @@ fn the_v2_proxy_counts_refused_requests() {
 
 #[cfg(feature = "real")]
 #[test]
-fn generated_values_are_validated_as_in_go() {
+fn generated_authority_headers_are_validated_as_in_go() {
     use rand::seq::IndexedRandom as _;
     use rand::{Rng as _, SeedableRng as _};
 

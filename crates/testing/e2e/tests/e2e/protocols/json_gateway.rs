@@ -169,7 +169,7 @@ fn websockets_carry_requests_responses_and_a_token() {
 }
 
 #[test]
-fn all_clients_share_the_limit_of_streams() {
+fn gateway_requests_beyond_max_concurrent_streams_get_status_429() {
     let cluster = Cluster::with_options(
         "gateway-streams",
         &[Program::Ours],

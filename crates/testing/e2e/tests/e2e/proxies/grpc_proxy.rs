@@ -144,7 +144,7 @@ fn renewals_are_pipelined_over_a_slow_link() {
 }
 
 #[test]
-fn a_renewal_that_waits_for_a_revocation_blocks_no_other() {
+fn renewing_an_expired_lease_does_not_block_other_renewals() {
     let cluster = Cluster::start("proxies", Program::Ours, 1);
     let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
     let [direct, proxied] = [cluster.member(0).client(), proxy.address].map(Client::new);

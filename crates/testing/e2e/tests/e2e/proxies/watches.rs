@@ -86,7 +86,7 @@ fn watches_and_leases_survive_the_loss_of_a_member() {
 }
 
 #[test]
-fn the_watches_of_a_stream_are_limited_in_bytes() {
+fn the_proxy_refuses_watches_beyond_the_byte_limit_of_a_stream() {
     let cluster = Cluster::start("proxies", Program::Ours, 1);
     let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
     let client = Client::new(proxy.address);

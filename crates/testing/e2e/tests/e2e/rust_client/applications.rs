@@ -61,7 +61,7 @@ async fn errors_are_classified_by_kind() {
 }
 
 #[tokio::test]
-async fn a_metrics_port_fails_the_connection_check() {
+async fn connecting_to_a_metrics_port_fails_with_an_explanation() {
     let directory = TempDir::new("client-metrics");
     let metrics = format!("unix://{}", directory.join("metrics").display());
     let server = start(&[&format!("--listen-metrics-urls={metrics}")]).await;
@@ -71,7 +71,7 @@ async fn a_metrics_port_fails_the_connection_check() {
 }
 
 #[test]
-fn debug_shows_no_secrets() {
+fn debug_output_contains_no_passwords_tokens_or_private_keys() {
     let secret = || "hunter2".to_owned();
     let mut config = Config::new(vec!["localhost:1".into()]);
     config.user = Some(User::Password { name: "app".into(), password: secret() });
@@ -111,7 +111,7 @@ async fn start_with_tls(authority: &Authority) -> (TestServer, Pem) {
 }
 
 #[tokio::test]
-async fn certificates_come_from_memory_and_a_wrong_ca_is_named() {
+async fn in_memory_certificates_work_and_a_wrong_ca_gives_a_tls_error() {
     let directory = TempDir::new("client-pem");
     let (server, pem) = start_with_tls(&Authority::new(directory.path(), "ca")).await;
     let endpoints = vec![server.endpoint().replace("https://", "")];

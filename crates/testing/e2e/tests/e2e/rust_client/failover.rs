@@ -123,7 +123,7 @@ fn other() -> Program {
 }
 
 #[test]
-fn a_lock_has_one_holder() {
+fn the_client_and_etcdctl_wait_for_each_others_lock() {
     let cluster = Cluster::start("etcdctl-lock", Program::Ours, 1);
     let etcdctl = e2e::Etcdctl::new(other(), e2e::Api::V3, cluster.endpoints());
     let start = |arguments: &[&str]| {
@@ -157,7 +157,7 @@ fn a_lock_has_one_holder() {
 }
 
 #[test]
-fn an_election_has_one_leader() {
+fn etcdctl_wins_an_election_only_after_the_client_resigns() {
     let cluster = Cluster::start("etcdctl-elect", Program::Ours, 1);
     let etcdctl = e2e::Etcdctl::new(other(), e2e::Api::V3, cluster.endpoints());
     run(async {

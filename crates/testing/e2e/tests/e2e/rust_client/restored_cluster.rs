@@ -268,7 +268,7 @@ async fn a_replaced_cluster_is_detected_through_a_go_proxy() {
 }
 
 #[test]
-fn etcdctl_watch_warns_and_continues() {
+fn etcdctl_watch_warns_and_continues_when_the_cluster_is_replaced() {
     let mut site = Site::start(Program::Ours);
     site.run("put k 1; put k old");
     let command = site.etcdctl().command(&["watch", "--rev", "1", "k"]);

@@ -109,7 +109,7 @@ fn a_template_that_starts_during_an_outage_does_not_shrink_its_file() {
 }
 
 #[test]
-fn an_instance_that_fails_after_an_outage_is_not_kept() {
+fn a_failed_health_check_removes_an_instance_despite_the_outage_grace_period() {
     let mut site = Site::start("service-kept", Program::Ours);
     site.write("web.tmpl", PORTS);
     let register = "etcdctl service register web --port 81 --ttl 5 --check-interval 50ms --check";

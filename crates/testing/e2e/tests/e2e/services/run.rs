@@ -100,7 +100,7 @@ fn run_exits_with_the_status_of_its_process_and_cleans_up() {
 }
 
 #[test]
-fn after_kill_9_the_process_stops_and_a_successor_takes_the_entry_over() {
+fn killing_service_run_stops_its_child_and_a_new_run_can_register() {
     let site = site();
     let mut killed = start(&site, "--ttl 3600");
     let server = site.shell.ok("cat server");

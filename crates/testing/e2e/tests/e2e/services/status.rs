@@ -21,7 +21,7 @@ fn metrics(site: &Site) -> String {
 }
 
 #[test]
-fn a_failure_is_shown_until_the_service_is_forgotten() {
+fn a_failed_service_is_listed_as_down_until_service_forget() {
     let site = Site::start("service-status", Program::Ours);
     site.shell.ok("touch up");
     let mut process = register(
@@ -60,7 +60,7 @@ fn a_failure_is_shown_until_the_service_is_forgotten() {
 }
 
 #[test]
-fn a_disabled_instance_stays_out_across_restarts() {
+fn a_disabled_instance_stays_disabled_after_a_restart() {
     let site = Site::start("service-disable", Program::Ours);
     let mut first = register(&site, "web --port 80 --check none --id a");
     wait_for(&first, ": registered", 1);
@@ -88,7 +88,7 @@ fn a_disabled_instance_stays_out_across_restarts() {
 }
 
 #[test]
-fn prometheus_gets_the_instances_that_its_user_may_read() {
+fn prometheus_discovery_lists_only_instances_that_the_user_may_read() {
     let site = Site::of(Cluster::start_with("service-sd", &[Program::Ours], |_, it| {
         it.set("bcrypt-cost", "4")
     }));
@@ -136,7 +136,7 @@ fn prometheus_gets_the_instances_that_its_user_may_read() {
 }
 
 #[test]
-fn a_service_that_crashes_before_its_first_check_passes_is_down() {
+fn a_service_is_listed_as_down_before_its_first_check_passes() {
     let site = Site::start("service-crash", Program::Ours);
     let _starting = register(&site, "web --port 80 --check cmd:false --check-interval 1h");
     site.wait_output(LIST, "web down\n0\n");
@@ -151,7 +151,7 @@ fn job(site: &Site, id: &str, flags: &str) -> Process {
 }
 
 #[test]
-fn only_a_job_that_ends_successfully_is_forgotten() {
+fn a_finished_job_is_reported_as_down_unless_it_succeeded() {
     let site = Site::start("service-job", Program::Ours);
     let start = |id| {
         let process = job(&site, id, "--check none");

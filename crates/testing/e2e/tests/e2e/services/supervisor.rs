@@ -7,7 +7,7 @@ use super::{Site, wait_for};
 const AS_PID_1: &str = "unshare --pid --fork --mount-proc --kill-child";
 
 #[test]
-fn a_server_that_outlives_its_start_script_finishes_its_work() {
+fn shutdown_waits_for_a_server_that_outlives_its_start_script() {
     let site = Site::start("service-pid-1", Program::Ours);
     site.write("start.sh", "sh server.sh $$; echo never");
     // It finishes only after its script has been reaped, and takes its time.
@@ -50,7 +50,7 @@ fn every_command_that_runs_processes_reaps_orphans() {
 }
 
 #[test]
-fn haproxy_survives_and_follows_changes_during_its_start_and_reloads() {
+fn haproxy_gets_the_latest_config_despite_changes_during_startup_and_reloads() {
     let site = Site::start("service-reload", Program::Ours);
     let host = site.cluster.addresses().claim();
     let frontend = format!(

@@ -50,7 +50,7 @@ fn assert_all_there(cluster: &Cluster) {
 /// One member is down, and a second one restarts with an older copy of its directory. Some
 /// acknowledged entries are now only on the third member, and must not be lost.
 #[test]
-fn a_member_with_a_lost_log_does_not_vote_for_another_one() {
+fn no_write_is_lost_when_one_follower_lags_and_another_loses_entries() {
     let mut cluster = start("lost-vote");
     let leader = cluster.wait_leader(START_TIMEOUT);
     let (old, late) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -73,7 +73,7 @@ fn a_member_with_a_lost_log_does_not_vote_for_another_one() {
 /// A member restarts with an older copy of its directory while the cluster is idle and keeps its
 /// leader. The member must still report the missing log entries, and must soon get them again.
 #[test]
-fn an_idle_leader_sends_a_member_its_lost_entries() {
+fn an_idle_leader_resends_entries_that_a_follower_lost() {
     let mut cluster = start("lost-idle");
     let leader = cluster.wait_leader(START_TIMEOUT);
     for number in 0..PUTS {
@@ -94,7 +94,7 @@ fn an_idle_leader_sends_a_member_its_lost_entries() {
 
 /// The leader stops and restarts with an older copy of its directory.
 #[test]
-fn a_former_leader_does_not_lead_without_its_log() {
+fn no_write_is_lost_when_the_leader_restarts_with_an_old_log() {
     let mut cluster = start("lost-leader");
     let leader = cluster.wait_leader(START_TIMEOUT);
     for number in 0..PUTS {
@@ -109,7 +109,7 @@ fn a_former_leader_does_not_lead_without_its_log() {
 /// Two members have lost log entries that the third member knows to be committed. The third member
 /// must stop and keep these entries. Its log output must say which entries only this member has.
 #[test]
-fn the_only_member_with_committed_entries_stops_and_keeps_them() {
+fn a_member_exits_with_its_data_intact_if_the_majority_lost_entries() {
     let mut cluster = start("lost-last");
     let leader = cluster.wait_leader(START_TIMEOUT);
     for number in 0..PUTS {

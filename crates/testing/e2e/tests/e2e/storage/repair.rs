@@ -72,7 +72,7 @@ fn repairs_at_the_start(label: &str, others: Program) {
 }
 
 #[test]
-fn a_start_repairs_the_log_and_the_database() {
+fn a_corrupt_wal_or_database_is_repaired_at_startup() {
     repairs_at_the_start("repair-start", Program::Ours);
 }
 
@@ -83,7 +83,7 @@ fn corrupt_files_are_repaired_from_go_members() {
 }
 
 #[test]
-fn the_scrub_repairs_a_running_leader() {
+fn the_background_scrub_repairs_the_corrupt_database_of_a_running_leader() {
     let (mut cluster, acknowledged) = start("repair-scrub", Program::Ours);
     let leader = cluster.wait_leader(TIMEOUT);
     cluster.member(leader).wait_log("saved snapshot", TIMEOUT);

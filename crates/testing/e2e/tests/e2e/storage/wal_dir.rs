@@ -71,7 +71,7 @@ fn assert_refused(spec: &Spec, paths: [&Path; 2]) {
 }
 
 #[test]
-fn a_log_from_before_the_restore_is_refused() {
+fn a_restored_database_is_refused_with_a_wal_from_before_the_restore() {
     for program in [Program::Ours, Program::GoEtcd34, Program::GoEtcd351] {
         let site = Site::new(program);
         let old_log = site.directory.join("wal");
@@ -106,7 +106,7 @@ const PUTS: [usize; 5] = [0, 1, 7, 30, 120];
 /// The log was copied from the data directory to a separate directory. The original log is still in
 /// the data directory, and the server must ignore it.
 #[test]
-fn a_moved_log_is_accepted_after_each_kill() {
+fn a_wal_moved_to_wal_dir_is_recovered_after_each_crash() {
     for program in [Program::Ours, Program::GoEtcd34, Program::GoEtcd351] {
         let sandbox = Sandbox::new("moved");
         let spec = sandbox.member(program, "m0");

@@ -134,7 +134,7 @@ fn a_full_disk_while_creating_a_wal_segment_loses_no_data() {
 
 /// The defragmentation moves pages within the file, so it helps when the disk is nearly full.
 #[test]
-fn a_defragmentation_needs_no_second_file() {
+fn defragmentation_succeeds_on_a_disk_without_free_inodes() {
     let sandbox = Sandbox::new("full-defrag");
     let (spec, mount) = beside_its_log(&sandbox);
     let (mut etcd, mut acknowledged) = started(&spec);
@@ -188,7 +188,7 @@ fn a_full_disk_for_log_output_does_not_stop_the_member() {
 }
 
 #[test]
-fn the_tools_leave_no_partial_files() {
+fn snapshot_save_and_restore_leave_no_partial_files_on_a_full_disk() {
     let sandbox = Sandbox::new("full-tools");
     let (etcd, mut acknowledged) = started(&sandbox.single("m"));
     let mount = Mount::new(&sandbox.directory.join("small"), "size=8k");

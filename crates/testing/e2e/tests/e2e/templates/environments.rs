@@ -40,7 +40,7 @@ fn rendering_survives_an_outage_of_go_3_5_without_v2() {
 }
 
 #[test]
-fn an_absent_key_is_an_error_where_only_v2_is_used() {
+fn a_missing_key_fails_rendering_if_the_cluster_has_only_v2_keys() {
     let cluster =
         Cluster::with_options("templates", &[Program::GoEtcd34], &[("enable-v2", "true")]);
     let script = r#"resource a x; once; set2 /other 1; once; put /other 1; once"#;

@@ -86,7 +86,7 @@ fn etcdctl_exits_with_the_code_of_the_child() {
 }
 
 #[test]
-fn the_reload_signal_waits_for_its_handler() {
+fn the_reload_signal_is_delayed_until_the_child_installs_a_handler() {
     let cluster = member();
     let host = Host::new(&cluster);
     let late = r#"echo $$ none > log; until grep -q new out/a; do sleep 0.05; done; sleep 0.3; trap "echo > reloaded" USR2"#;

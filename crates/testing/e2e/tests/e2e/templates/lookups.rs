@@ -17,7 +17,7 @@ fn zone(name: &str) -> Reply {
 }
 
 #[test]
-fn a_failed_lookup_is_not_an_empty_list() {
+fn a_dns_failure_fails_rendering_but_an_unknown_name_does_not() {
     with_network("", QUICK, zone, |network| {
         let cluster = Cluster::start("lookups", Program::Ours, 1);
         #[rustfmt::skip]
@@ -35,7 +35,7 @@ fn a_failed_lookup_is_not_an_empty_list() {
 }
 
 #[test]
-fn one_unresolvable_instance_blocks_no_other_and_weights_keep_their_ratio() {
+fn load_balancer_templates_tolerate_unknown_hosts_and_keep_weight_ratios() {
     with_network("", QUICK, zone, |_| {
         let cluster = Cluster::start("lookups", Program::Ours, 1);
         let host = Host::new(&cluster);

@@ -118,7 +118,7 @@ fn confd_resources_and_templates_are_rendered() {
 }
 
 #[test]
-fn flags_and_backends_are_accepted_or_rejected() {
+fn valid_flags_and_backends_are_accepted_and_invalid_ones_rejected() {
     check(&member(), COMMAND_LINES);
 }
 

@@ -133,7 +133,7 @@ fn tls_can_be_configured_with_confd_or_etcdctl_settings() {
 }
 
 #[test]
-fn v2_and_v3_keys_do_not_hide_each_other() {
+fn a_template_sees_both_v2_and_v3_keys_under_one_prefix() {
     let script = r#"resource a '{{getvs "/mixed/*/*"}}' 'keys = "/mixed"'
         put /mixed/web/a v3; put /mixed/both/a lost; set2 /mixed/both/a won; set2 /mixed/db/a v2; once; cat out/a"#;
     check(&member(), &[("mixed", script, "exit 0|[v2 v3 won]", "")]);
@@ -142,7 +142,7 @@ fn v2_and_v3_keys_do_not_hide_each_other() {
 /// Go's proxy confirms a shared watch with the requested revision, which hides a restore.
 #[cfg(feature = "real")]
 #[test]
-fn reused_revisions_are_noticed_behind_a_go_proxy() {
+fn rendering_resumes_when_the_cluster_behind_a_go_proxy_is_replaced() {
     let mut cluster = Cluster::start("templates-proxy", Program::Ours, 1);
     let (writer, address) = (Host::new(&cluster), format!("{}:2379", cluster.addresses().claim()));
     let proxy_line = format!(

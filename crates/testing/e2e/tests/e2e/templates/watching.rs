@@ -110,7 +110,7 @@ fn failures_are_retried_and_a_hanging_command_blocks_no_other_template() {
 }
 
 #[test]
-fn a_template_follows_the_keys_and_services_that_it_asks_for() {
+fn a_template_is_rendered_again_when_its_keys_or_services_change() {
     let cluster = member();
     let host = Host::new(&cluster);
     host.sh(r#"printf '{{range service (key "/asked")}}{{.Address}}:{{.Port}} {{end}}' > t
@@ -132,7 +132,7 @@ fn a_template_follows_the_keys_and_services_that_it_asks_for() {
 }
 
 #[test]
-fn ten_thousand_instances_that_flap_are_rendered_a_few_times() {
+fn adding_and_removing_ten_thousand_instances_causes_few_file_updates() {
     let cluster = member();
     let host = Host::new(&cluster);
     host.sh(r#"printf '{{len (service "web")}}' > t"#);
@@ -147,7 +147,7 @@ fn ten_thousand_instances_that_flap_are_rendered_a_few_times() {
 }
 
 #[test]
-fn many_templates_share_few_connections_and_only_one_is_rendered() {
+fn templates_share_watches_and_a_change_renders_only_the_affected_template() {
     let cluster = member();
     let host = Host::new(&cluster);
     host.sh(r#"printf '{{getv "/k" "none"}}' > etc/templates/t; for n in $(seq 100 199); do
@@ -168,7 +168,7 @@ fn many_templates_share_few_connections_and_only_one_is_rendered() {
 }
 
 #[test]
-fn a_directory_in_both_stores_is_reported_once() {
+fn a_directory_that_exists_in_v2_and_v3_causes_one_warning() {
     let cluster = Cluster::start("templates-both", e2e::Program::Ours, 1);
     let host = Host::new(&cluster);
     host.sh(r#"set2 /copied/k old; put /copied/k old; set2 /only2/k v; put /only3/k v

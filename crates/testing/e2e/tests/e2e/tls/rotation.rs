@@ -49,7 +49,7 @@ fn responds(connection: &mut TcpStream) -> bool {
 }
 
 #[test]
-fn every_port_closes_only_the_revoked_connections() {
+fn revoking_a_certificate_closes_only_its_connections_on_every_port() {
     let sandbox = TlsSandbox::new("tls-revoked");
     let host = sandbox.host;
     let _server = sandbox
@@ -129,7 +129,7 @@ fn long_running_clients_reconnect_with_their_renewed_certificate() {
 }
 
 #[test]
-fn a_connector_uses_the_latest_valid_files() {
+fn a_client_keeps_its_old_certificate_until_the_new_files_are_valid() {
     let sandbox = TlsSandbox::new("tls-connector");
     let _server = sandbox.server_with_crl().start();
     let identity = sandbox.numbered("app", LEAKED);

@@ -33,7 +33,7 @@ fn the_user_is_taken_only_from_the_client_certificate() {
 }
 
 #[test]
-fn a_console_that_needs_no_certificate_is_reported() {
+fn a_console_port_that_bypasses_client_certificates_logs_a_warning() {
     let sandbox = TlsSandbox::new("tls-plain-console");
     let spec = sandbox
         .server(&sandbox.identity())

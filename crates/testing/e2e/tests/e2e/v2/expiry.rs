@@ -29,7 +29,7 @@ fn a_key_is_gone_as_soon_as_its_ttl_has_ended() {
 }
 
 #[test]
-fn nodes_expire_under_every_leader_and_after_a_restart() {
+fn keys_still_expire_after_a_leader_change_or_restart() {
     let mut cluster = Cluster::start("v2-ttl", Program::Ours, 3);
     let leader = cluster.wait_leader(TIMEOUT);
     let server = cluster.member((leader + 1) % 3).client();

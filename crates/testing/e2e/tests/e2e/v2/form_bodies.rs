@@ -131,7 +131,7 @@ fn last_status(stream: &mut TcpStream) -> u16 {
 }
 
 #[test]
-fn half_closed_connections_execute_only_complete_requests_and_keep_no_watcher() {
+fn half_closed_connections_cause_no_partial_writes_or_leaked_watchers() {
     let sandbox = Sandbox::new("v2-half");
     let mut etcd = sandbox.single("v").start();
     let server = etcd.client();

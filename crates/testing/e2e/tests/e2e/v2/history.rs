@@ -210,7 +210,7 @@ fn try_index(server: SocketAddr) -> Option<u64> {
 }
 
 #[test]
-fn a_long_history_survives_a_restart_and_needs_no_memory() {
+fn a_long_event_history_survives_a_restart_and_uses_bounded_memory() {
     let events = std::env::var("ETCH_V2_HISTORY_EVENTS").ok().map(|text| text.parse());
     let events: u64 = events.map_or(LONG_HISTORY, |number| number.expect("a number"));
     let directory = TempDir::new("v2-long-history");

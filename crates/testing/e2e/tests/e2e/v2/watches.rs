@@ -103,7 +103,7 @@ fn a_long_poll_on_a_follower_survives_a_leader_failure() {
 }
 
 #[test]
-fn watchers_receive_removals_that_a_snapshot_skipped() {
+fn watchers_receive_deletes_when_their_member_catches_up_by_snapshot() {
     let mut cluster = Cluster::start_with("v2-jump", &[Program::Ours; 3], |_, spec| {
         let catchup = CATCHUP_ENTRIES.to_string();
         spec.set("snapshot-count", "10").set("snapshot-catchup-entries", catchup)
@@ -175,7 +175,7 @@ fn a_shutdown_aborts_open_watches() {
 }
 
 #[test]
-fn ten_thousand_idle_long_polls_cost_little() {
+fn ten_thousand_idle_long_polls_use_little_memory() {
     use nix::sys::resource::{Resource, getrlimit, setrlimit};
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).expect("the limit can be read");
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).expect("the limit can be raised");

@@ -40,7 +40,7 @@ const KEPT_REVISIONS: i64 = 400;
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
 #[test]
-fn a_slow_watcher_reports_every_compacted_gap() {
+fn a_slow_watcher_is_told_whenever_compaction_drops_its_events() {
     let sandbox = Sandbox::new("slow-watch");
     let etcd = sandbox.single("c").set("unsafe-no-fsync", "true").start();
     let client = etcd.connect();
@@ -115,7 +115,7 @@ struct ReadResult {
 }
 
 #[test]
-fn reads_of_many_keys_are_complete_or_refused() {
+fn large_reads_during_compaction_are_complete_or_refused() {
     let sandbox = Sandbox::new("long-range");
     let etcd = sandbox.single("c").set("unsafe-no-fsync", "true").start();
     let server = etcd.client();

@@ -76,7 +76,7 @@ fn read_until_progress(watch: &mut Stream, mut delivered: i64, revision: i64) ->
 /// Tests for a bug of etcd before 3.4.25 and 3.5.8: it sent progress notifications for revisions
 /// whose events it had not sent yet.
 #[test]
-fn progress_never_overtakes_the_events_before_it() {
+fn a_progress_notification_never_arrives_before_earlier_events() {
     let cluster = Cluster::start("kubernetes-progress", Program::Ours, 1);
     let client = cluster.connect(0);
     let first = client.put([PODS, b"0"].concat(), "");

@@ -19,7 +19,7 @@ fn site(label: &str, count: usize) -> Operator {
 }
 
 #[test]
-fn a_brief_forward_jump_does_not_affect_later_restores() {
+fn a_brief_forward_clock_jump_does_not_affect_later_restores() {
     let mut site = site("clock-jump", 1);
     site.ok("etcdctl put /k/first 1 && clock 0 +600 && etcdctl put /k/ahead 1");
     site.wait_for("etcdctl archive status", "revision 3 of 3");
@@ -63,7 +63,7 @@ fn a_fast_clock_on_a_former_leader_does_not_hide_an_outage() {
 }
 
 #[test]
-fn a_slow_clock_does_not_add_a_later_delete_to_a_restore() {
+fn restore_to_a_time_excludes_later_deletes_despite_a_slow_clock() {
     // The new leader and the member that takes the delete, counted from the slow one.
     for (writer, offset) in [(0, 0), (0, 1), (1, 0)] {
         let mut site = site("clock-behind", 3);

@@ -5,12 +5,12 @@ use e2e::{Operator, Program};
 use super::s3::metric;
 
 #[test]
-fn a_copy_does_not_modify_the_archive_of_the_original() {
+fn a_copied_member_does_not_modify_the_original_archive() {
     check("cp -r ../m0.etcd ../copy.etcd");
 }
 
 #[test]
-fn a_copy_does_not_modify_an_archive_that_records_no_addresses() {
+fn a_copied_member_does_not_modify_an_archive_without_recorded_addresses() {
     check("cp -r ../m0.etcd ../copy.etcd && rm -f $dir/*/labels/address-*");
 }
 

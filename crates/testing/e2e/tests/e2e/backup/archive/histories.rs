@@ -45,7 +45,7 @@ fn a_test_restore_is_not_confused_with_the_real_cluster() {
 
 #[cfg(feature = "slow")]
 #[test]
-fn a_copy_that_advertises_the_same_address_gets_a_history_of_its_own() {
+fn a_copied_member_with_the_same_peer_url_is_archived_separately() {
     let mut site = site("histories-copy");
     site.while_paused("cp -r ../m0.etcd ../copy.etcd");
     let spec = site.cluster.describe_outsider("copy");
@@ -66,7 +66,7 @@ fn a_copy_that_advertises_the_same_address_gets_a_history_of_its_own() {
 }
 
 #[test]
-fn a_delete_during_an_archive_gap_is_listed_or_the_gap_is_reported() {
+fn key_history_lists_a_delete_or_reports_the_archive_gap() {
     for is_compacted in [false, true] {
         let mut site = site("histories-gap");
         site.ok("etcdctl del /k");

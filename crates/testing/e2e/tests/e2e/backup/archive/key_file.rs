@@ -6,7 +6,7 @@ use e2e::{Program, Sandbox};
 const KEY: &str = "AGE-SECRET-KEY-15PQTQZEGY2R4Z6SAJQC5MKUUCHCWETFXU78G4UP7JYFPM4VQSTDQW6DFG7";
 
 #[test]
-fn the_encoding_of_a_key_file_does_not_matter() {
+fn key_files_in_utf16_or_latin1_are_accepted() {
     let sandbox = Sandbox::new("etcdutl-identity");
     let url = format!("file://{}", sandbox.directory.path().display());
     // The key is read first. If it is accepted, the command reports that the archive is empty.

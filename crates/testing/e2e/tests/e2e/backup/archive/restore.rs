@@ -3,7 +3,7 @@
 use e2e::{Operator, Program};
 
 #[test]
-fn neither_a_corrupt_base_nor_an_interrupted_run_stops_a_restore() {
+fn restore_succeeds_despite_leftover_files_or_one_corrupt_base_snapshot() {
     let mut site = Operator::archiving("restored-fallback", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("touch last.db.part last.db.replayed.part last.db.packed.part && restore");
@@ -38,7 +38,7 @@ fn compacted_revisions_take_no_space_in_the_restored_file() {
 }
 
 #[test]
-fn the_printed_commands_start_a_working_cluster_with_an_archive() {
+fn the_commands_printed_by_restore_start_a_working_cluster() {
     let mut site = Operator::archiving("restored-commands", &[Program::Ours], |spec| spec);
     site.wait_archived();
     site.ok("etcdctl put /k old && then=$(now) && etcdctl put /k undone");
@@ -52,7 +52,7 @@ fn the_printed_commands_start_a_working_cluster_with_an_archive() {
 }
 
 #[test]
-fn v2_keys_keep_their_times_and_authors() {
+fn restored_v2_keys_keep_their_timestamps_and_authors() {
     const HISTORY: &str = "etcdctl history --v2 --prefix /";
     let mut site = Operator::archiving("restored-v2", &[Program::Ours], |spec| {
         spec.set("backend-batch-interval", "1h")

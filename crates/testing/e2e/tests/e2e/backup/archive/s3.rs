@@ -117,7 +117,7 @@ fn restore_segments(count: u64, per_group: u64, behaviour: Behaviour) {
 }
 
 #[test]
-fn unrelated_objects_and_brief_errors_are_tolerated() {
+fn restore_succeeds_despite_unrelated_objects_and_a_brief_s3_outage() {
     let s3 = MockS3::start();
     for name in
         ["prod//snapshot.db", "prod/../a", "prod/.", "prod/", "prod/tab\t", "prod/bell&#7;/a"]

@@ -61,7 +61,7 @@ fn a_segment_that_vanishes_is_written_again() {
 }
 
 #[test]
-fn a_restarted_writer_checks_for_gaps_before_it_reports_data_as_safe() {
+fn a_restarted_member_repairs_a_gap_in_the_archive() {
     let mut site = three_segments("chain-restart");
     site.cluster.member_mut(0).kill9();
     site.ok("rm $dir/*/entries/*/*-3-*");
@@ -71,7 +71,7 @@ fn a_restarted_writer_checks_for_gaps_before_it_reports_data_as_safe() {
 }
 
 #[test]
-fn a_new_encryption_key_works_immediately_and_encryption_is_never_dropped() {
+fn the_archive_encryption_key_can_be_changed_but_not_removed() {
     let mut site = Operator::archiving("chain-keys", &[Program::Ours], |spec| {
         spec.set("archive-recipient", KEYS[0].0)
     });

@@ -77,7 +77,7 @@ impl Drop for Mounts {
 }
 
 #[test]
-fn the_tools_write_into_mount_points() {
+fn restore_recover_and_backup_can_write_into_mount_points() {
     let sandbox = Sandbox::new("etcdutl-mounts");
     let mut etcd = sandbox.member_with_v2(Program::Ours, "m").start();
     etcd.etcdctl().ok(&["put", "k", "v"]);

@@ -3,7 +3,7 @@
 use e2e::{Cluster, Etcdctl, Exit, Program, http};
 
 #[test]
-fn v2_data_is_detected_and_migration_reports_a_missing_user() {
+fn check_v2store_finds_v2_keys_and_migration_asks_for_target_user() {
     let cluster = Cluster::with_options(
         "v2store",
         &[Program::Ours],

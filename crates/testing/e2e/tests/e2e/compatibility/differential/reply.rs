@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_remaining_ttls_may_differ() {
+    fn response_comparison_tolerates_only_small_ttl_differences() {
         let reply = |fields: &[(&str, &str)]| {
             let mut reply = Reply::default();
             for (path, value) in fields {

@@ -115,7 +115,7 @@ mod tests {
     use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeResponse, ResponseHeader};
 
     #[test]
-    fn messages_are_decoded_to_fields() {
+    fn protobuf_messages_are_decoded_into_named_fields() {
         let put = PutRequest { key: "k\0".into(), lease: -7, ..PutRequest::default() };
         let put = line("/etcdserverpb.KV/Put", &put.encode_to_vec());
         assert_eq!(put, r#"Put{key:"k\x00", lease:-7}"#);

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_are_encoded_as_browsers_do() {
+    fn credentials_are_encoded_as_http_basic_auth() {
         assert_eq!(basic("a", "b"), "Basic YTpi");
         assert_eq!(basic("root", "p"), "Basic cm9vdDpw");
         assert_eq!(basic("u1", "p"), "Basic dTE6cA==");

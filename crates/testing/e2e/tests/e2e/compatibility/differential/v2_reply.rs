@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_order_and_times_are_ignored() {
+    fn v2_comparison_ignores_only_unsorted_node_order_and_expiry_times() {
         let request = |target: &str| Request::new("GET", target, "");
         let of = |request: &Request, body: &str| {
             let headers = vec![("X-Etcd-Index".to_owned(), "7".to_owned())];

@@ -189,7 +189,7 @@ fn difference(case: &Case, go: &Values, defaults: &Values) -> Option<String> {
 }
 
 #[test]
-fn every_shared_flag_has_the_same_effective_value() {
+fn every_flag_shared_with_go_parses_to_the_same_value() {
     let directory = TempDir::new("flags");
     let defaults = ask_go(&directory, &json!([{}])).remove(0).expect("defaults");
     let shared = Vec::from_iter(defaults.keys().map(|name| flags::find(name).expect(name)));

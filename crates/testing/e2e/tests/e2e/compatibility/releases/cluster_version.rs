@@ -17,7 +17,7 @@ fn cancelling_a_downgrade_through_a_go_member_restores_the_version() {
 }
 
 #[test]
-fn go_3_5_can_join_after_a_downgrade_and_blocks_another() {
+fn a_go_3_5_member_joins_after_a_downgrade_and_prevents_further_downgrades() {
     let mut cluster = start_with("release-lowered", &[Program::Ours], &[]);
     let etch = cluster.connect(0);
     etch.ok("etch/raise-version", r#"{"version":"3.6"}"#);

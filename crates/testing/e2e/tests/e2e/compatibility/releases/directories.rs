@@ -111,7 +111,7 @@ fn go_3_7_accepts_an_etch_directory_without_v2_keys() {
 
 /// Only a leader of 3.5 raises the cluster version to 3.5. Ours keeps it, and takes v2 writes.
 #[test]
-fn a_raised_cluster_version_persists_and_excludes_go_3_4() {
+fn go_3_4_refuses_a_directory_whose_cluster_version_rose_to_3_5() {
     const REFUSAL: &str = "cluster cannot be downgraded (current version: 3.4.23 is lower than \
                            determined cluster version: 3.5)";
     let mut cluster = start_with("release-raised", &[Program::Ours], &SHORT_LOG);
@@ -136,7 +136,7 @@ fn a_raised_cluster_version_persists_and_excludes_go_3_4() {
 
 /// Apart from its `.snap` files, a directory of 3.7 is like one of 3.8.
 #[test]
-fn without_snap_files_index_and_members_come_from_the_database() {
+fn etch_starts_from_a_go_directory_without_snap_files() {
     let mut cluster = start_settled("release-no-snap", Program::GoEtcd37, 1);
     let first = cluster.member_mut(0);
     let _ = first.terminate();

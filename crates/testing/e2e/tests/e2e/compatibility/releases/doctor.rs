@@ -80,7 +80,7 @@ fn hanging_disks_are_found_in_an_idle_cluster() {
 }
 
 #[test]
-fn a_member_that_is_down_does_not_hide_a_stall() {
+fn doctor_reports_stalled_disks_even_while_a_member_is_down() {
     let (mut cluster, leader) = start_idle(Program::GoEtcd37);
     cluster.member_mut((leader + 1) % 3).kill9();
     let _hanging = [leader, leader + 2].map(|member| hang_disk(&cluster, member));
@@ -105,7 +105,7 @@ fn a_member_forced_into_its_own_cluster_is_reported_as_critical() {
 }
 
 #[test]
-fn doctor_checks_the_go_members_that_an_etch_member_cannot() {
+fn doctor_checks_go_members_when_given_only_an_etch_endpoint() {
     let programs = [Program::Ours, Program::GoEtcd351, Program::GoEtcd351];
     let cluster = start_with("doctor-mixed", &programs, &[STEADY_LEADER]);
     assert_eq!(expect(&cluster.endpoints()[..1], &[], 0, &[])["quorum"]["may_fail"], 1);

@@ -51,7 +51,7 @@ fn an_etch_leader_downgrades_from_3_7_to_3_6() {
 }
 
 #[test]
-fn a_go_leader_downgrades_from_3_6_to_3_5_which_enables_v2() {
+fn v2_writes_work_after_a_go_leader_downgrades_to_3_5() {
     let cluster = finish(Program::GoEtcd36, Program::GoEtcd351, GO);
     assert_eq!(v2(cluster.member(OURS), "PUT", "a", "value=1").status, 201);
 }

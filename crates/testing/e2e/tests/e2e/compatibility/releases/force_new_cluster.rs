@@ -7,7 +7,7 @@ use super::contents::{self, Contents};
 use super::{SHORT_LOG, STEADY_LEADER, etcdutl, on_copy, start_with, v2};
 
 #[test]
-fn one_of_three_members_continues_as_a_new_cluster() {
+fn force_new_cluster_keeps_the_data_of_one_surviving_member() {
     let mut cluster = start_with("release-forced", &[Program::Ours; 3], &SHORT_LOG);
     let written = contents::write(cluster.member(0), "three", true);
     // These reads are linearizable, so every member knows that all entries are committed.
@@ -40,7 +40,7 @@ fn one_of_three_members_continues_as_a_new_cluster() {
 }
 
 #[test]
-fn after_a_clean_stop_a_delete_without_quorum_is_dropped() {
+fn force_new_cluster_drops_an_uncommitted_delete_after_a_clean_stop() {
     let mut cluster = with_uncommitted_delete();
     let member = cluster.member_mut(0);
     member.terminate();
@@ -59,7 +59,7 @@ fn after_a_clean_stop_a_delete_without_quorum_is_dropped() {
 
 /// The files do not show whether the killed member has acknowledged the delete.
 #[test]
-fn after_a_crash_a_delete_without_quorum_is_kept_and_logged() {
+fn force_new_cluster_applies_an_uncommitted_delete_after_a_crash_and_warns() {
     let assert_kept = |forced: Etcd| {
         assert!(!has_key(&forced));
         let is_warning =

@@ -78,7 +78,7 @@ fn wait_new_leader(cluster: &Cluster, old: usize) {
 }
 
 #[test]
-fn go_checks_our_hash_when_it_starts_and_while_it_leads() {
+fn go_initial_and_periodic_corruption_checks_accept_an_etch_member() {
     let mut cluster = start_with("release-corruption", &[Program::Ours, Program::GoEtcd351], &[]);
     cluster.connect(0).put("k", "v");
     let go = cluster.member_mut(1);

@@ -73,7 +73,7 @@ fn line(line: &str) -> String {
 }
 
 #[test]
-fn only_numbers_may_differ() {
+fn output_comparison_ignores_varying_numbers_and_unsorted_order() {
     let rows = [
         (
             "etcdctl rm /a",

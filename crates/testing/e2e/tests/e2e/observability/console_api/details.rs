@@ -6,7 +6,7 @@ use e2e::{Cluster, Program, TIMEOUT, eventually};
 use super::{list, unix_ms, write_v2};
 
 #[test]
-fn keys_come_with_excerpt_ttl_and_author() {
+fn key_details_include_a_value_excerpt_ttl_and_author() {
     let cluster = Cluster::with_options("browse-details", &[Program::Ours], &[]);
     let (root, began) = (cluster.connect(0).enable_auth(), unix_ms());
     let value = format!("{}needle", "x".repeat(200));
@@ -32,7 +32,7 @@ fn keys_come_with_excerpt_ttl_and_author() {
 }
 
 #[test]
-fn v2_keys_have_details_too() {
+fn v2_key_details_include_a_value_excerpt_ttl_and_timestamp() {
     let cluster = Cluster::with_options("browse-details-v2", &[Program::Ours], &[]);
     write_v2(cluster.member(0), "PUT", "/k", "value=v&ttl=600");
     let request = r#"{"v2":true,"prefix":`/`,"with_details":true}"#;

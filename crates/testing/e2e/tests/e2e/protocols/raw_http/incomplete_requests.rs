@@ -57,7 +57,7 @@ fn a_truncated_request_writes_nothing() {
 }
 
 #[test]
-fn a_body_with_another_content_type_is_ignored() {
+fn a_v2_put_ignores_a_json_body() {
     let sandbox = Sandbox::new("raw-types");
     let member = sandbox.member_with_v2(Program::Ours, "a").start();
     let json = [("Content-Type", "application/json")];
@@ -67,7 +67,7 @@ fn a_body_with_another_content_type_is_ignored() {
 }
 
 #[test]
-fn etcdctl_never_writes_an_altered_value() {
+fn etcdctl_refuses_v2_values_that_are_not_utf8() {
     let sandbox = Sandbox::new("raw-etcdctl");
     let member = sandbox.member_with_v2(Program::Ours, "a").start();
     let v2 = Etcdctl::new(Program::OurEtcdctl, Api::V2, vec![member.client_url()]);

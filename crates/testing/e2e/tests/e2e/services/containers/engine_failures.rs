@@ -55,7 +55,7 @@ fn registrations_survive_an_engine_that_restarts_or_hangs() {
 }
 
 #[test]
-fn retries_wait_for_a_cluster_that_starts_later() {
+fn registration_is_retried_until_the_cluster_starts() {
     let mut cluster = Cluster::start("containers", Program::Ours, 1);
     let mock = Mock::start(cluster.directory());
     mock.run("a", "1:80");
@@ -69,7 +69,7 @@ fn retries_wait_for_a_cluster_that_starts_later() {
 }
 
 #[test]
-fn the_user_flag_applies_to_the_registry_uri() {
+fn container_registration_logs_in_with_the_user_flag() {
     let cluster =
         Cluster::start_with("containers", &[Program::Ours], |_, spec| spec.set("bcrypt-cost", "4"));
     let mock = Mock::start(cluster.directory());

@@ -49,7 +49,7 @@ fn health_checks_control_registration_and_failures_are_reported() {
 }
 
 #[test]
-fn a_port_on_ipv6_gets_no_ipv4_address_and_swarms_ingress_is_skipped() {
+fn registration_uses_neither_ipv4_for_ipv6_ports_nor_the_swarm_ingress_network() {
     let cluster = Cluster::start("containers", Program::Ours, 1);
     let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
     let mut task = container("a", "");
@@ -73,7 +73,7 @@ fn a_port_on_ipv6_gets_no_ipv4_address_and_swarms_ingress_is_skipped() {
 }
 
 #[test]
-fn the_api_version_follows_upgrades_of_the_engine() {
+fn registration_continues_when_the_docker_api_version_changes() {
     let cluster = Cluster::start("containers", Program::Ours, 1);
     let (etcd, mock) = (cluster.member(0), Mock::start(cluster.directory()));
     mock.require_version(24..=41);

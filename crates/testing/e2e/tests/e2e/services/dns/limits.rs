@@ -62,7 +62,7 @@ fn each_query_of_a_burst_sees_the_preceding_write() {
 }
 
 #[test]
-fn a_flood_delays_no_heartbeat() {
+fn a_dns_query_flood_causes_no_leader_change() {
     // Followers wait for up to two election timeouts.
     const FLOOD: Duration = Duration::from_millis(2100);
     let cluster = start("dns-flood", 3, &[]);
@@ -104,7 +104,7 @@ fn a_port_in_use_is_reported_with_its_process() {
 }
 
 #[test]
-fn the_configuration_file_is_checked() {
+fn check_config_validates_the_dns_settings() {
     let cluster = Cluster::describe("dns-check", &[Program::Ours], |_, spec| spec);
     let (host, file) = (cluster.hosts()[0], cluster.directory().path().join("etcd.yaml"));
     for (lines, is_good, expected) in [

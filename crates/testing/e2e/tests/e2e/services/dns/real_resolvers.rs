@@ -81,7 +81,7 @@ fn has_alias(message: &Message) -> bool {
 }
 
 #[test]
-fn random_records_pass_unchanged_and_every_name_in_them_resolves() {
+fn real_resolvers_return_random_records_unchanged_and_resolve_their_targets() {
     let seed = std::env::var("ETCH_DIFFERENTIAL_SEED").map_or(1, |it| it.parse().unwrap());
     let mut rng = StdRng::seed_from_u64(seed);
     let mut zones: Vec<String> = (0..25).map(|number| format!("z{number}.lan")).collect();

@@ -59,7 +59,7 @@ fn names_and_record_types_are_handled_as_the_rfcs_require() {
 }
 
 #[test]
-fn errors_keep_edns_and_advertise_the_real_size() {
+fn unsupported_opcodes_get_notimp_with_the_servers_edns_payload_size() {
     let cluster = start("dns-edns", 1, &[]);
     let resolver = resolver(cluster.member(0));
     for opcode in [2, 4, 5, 15] {
@@ -75,7 +75,7 @@ fn errors_keep_edns_and_advertise_the_real_size() {
 }
 
 #[test]
-fn the_limits_are_configurable() {
+fn udp_size_record_limit_and_negative_ttl_are_configurable() {
     let settings =
         [("dns-max-udp-size", "1232"), ("dns-max-records", "80"), ("dns-negative-ttl", "1m")];
     let cluster = start("dns-limits", 1, &settings);

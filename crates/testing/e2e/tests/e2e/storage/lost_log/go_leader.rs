@@ -13,7 +13,7 @@ use super::{LOSS_MESSAGE, PUTS, assert_all_there, put_back};
 /// not support this request. Until the next term, Go's leader also assumes that a member still has
 /// all entries that it had acknowledged, even if it has lost them.
 #[test]
-fn a_go_leader_sends_a_member_its_lost_entries() {
+fn a_go_leader_resends_entries_that_a_follower_lost() {
     let programs = [Program::GoEtcd351, Program::GoEtcd351, Program::Ours];
     let mut cluster = Cluster::start_with("lost-go", &programs, |_, spec| spec);
     cluster.connect(0).put("old", "value");

@@ -15,7 +15,7 @@ fn save(cluster: &Cluster) -> String {
 /// is different. It must not join the cluster again, whether it was the leader or a follower
 /// before.
 #[test]
-fn a_single_member_restored_from_a_snapshot_is_refused() {
+fn a_member_restored_from_a_snapshot_cannot_rejoin_its_running_cluster() {
     for is_leader in [false, true] {
         let mut cluster = Cluster::start("restored-one", Program::Ours, 3);
         cluster.connect(0).put("a", "1");
@@ -40,7 +40,7 @@ fn a_single_member_restored_from_a_snapshot_is_refused() {
 /// If all members are restored from the same snapshot, they form a cluster. The last member may
 /// start much later than the others.
 #[test]
-fn a_restored_cluster_starts_in_any_order() {
+fn a_restored_member_that_starts_after_the_others_catches_up() {
     let mut cluster = Cluster::start("restored-all", Program::Ours, 3);
     cluster.connect(0).put("a", "1");
     let file = save(&cluster);

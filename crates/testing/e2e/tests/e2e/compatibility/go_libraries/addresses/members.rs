@@ -100,7 +100,7 @@ fn ipv4_and_ipv6_wildcard_urls_can_share_a_port() {
 }
 
 #[test]
-fn a_cluster_forms_from_ipv6_names_and_a_zone() {
+fn a_cluster_forms_with_ipv6_host_names_and_link_local_addresses() {
     let zone = |name: &str| if name == "six.test" { Reply::at(&["::1"]) } else { Reply::Unknown };
     with_network("", "", zone, |network| {
         run("ip address add fe80::1/64 dev lo nodad");
@@ -204,7 +204,7 @@ fn a_hanging_dns_lookup_does_not_block_accepting_a_peer() {
 }
 
 #[test]
-fn clients_find_the_records_of_a_named_service_by_priority() {
+fn client_srv_discovery_returns_endpoints_in_priority_order() {
     let zone = |name: &str| match name {
         "_etcd-client-ssl-blue._tcp.etcd.test" => Reply::Services(vec!["b".into(), "a".into()]),
         "_etcd-client-blue._tcp.etcd.test" => Reply::Services(vec!["c".into()]),
