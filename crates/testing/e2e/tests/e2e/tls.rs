@@ -177,26 +177,6 @@ fn an_incomplete_handshake_does_not_delay_other_clients_and_is_closed() {
 }
 
 #[test]
-fn a_renewed_certificate_needs_no_restart() {
-    let sandbox = TlsSandbox::new("tls-renewed");
-    let identity = sandbox.identity();
-    let mut server = sandbox.server(&identity).start();
-    let grpc = sandbox.tunnel(sandbox.secure(), None, Alpn::Http2);
-    let client = e2e::Client::new(grpc.entry);
-    client.put("k", "1");
-    let other = Authority::new(sandbox.directory.path(), "next");
-    identity.replace_with(&other.server("renewed", &[&sandbox.host.to_string()]));
-    client.put("k", "2");
-    let old = sandbox.tunnel(sandbox.secure(), None, Alpn::Http1);
-    assert!(http::get(old.entry, "/health").is_err());
-    assert_eq!(old.failures(), ["x509: certificate signed by unknown authority"]);
-    let settings = ClientSettings { ca: Some(other.ca), ..ClientSettings::default() };
-    let new = Tunnel::new(sandbox.addresses.claim(), sandbox.secure(), &settings, Alpn::Http1);
-    assert_eq!(http::get(new.entry, "/health").expect("a response").status, 200);
-    let _ = server.terminate();
-}
-
-#[test]
 fn etcdctl_speaks_https() {
     v2_commands_over_https("tls-etcdctl", Program::OurEtcdctl);
 }

@@ -1,11 +1,11 @@
-//! Tests that revoked certificates lose their connections, and that clients use renewed ones.
+//! Tests that revoked certificates lose their connections, and that renewed ones take effect.
 
 use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::TcpStream;
 
 use e2e::etcd::START_TIMEOUT;
-use e2e::{Identity, Process, Program, Spec, eventually, http};
-use tls::Alpn;
+use e2e::{Authority, Identity, Process, Program, Spec, eventually, http};
+use tls::{Alpn, ClientSettings};
 use tokio_tungstenite::tungstenite;
 
 use super::tunnel::Tunnel;
@@ -92,6 +92,26 @@ fn revoking_a_certificate_closes_only_its_connections_on_every_port() {
     });
     idle.get_mut().read_to_end(&mut Vec::new()).expect("the WebSocket is closed");
     assert!(!leaked.iter().any(|it| responds(&mut connect(it))));
+}
+
+#[test]
+fn a_renewed_certificate_needs_no_restart() {
+    let sandbox = TlsSandbox::new("tls-renewed");
+    let identity = sandbox.identity();
+    let mut server = sandbox.server(&identity).start();
+    let grpc = sandbox.tunnel(sandbox.secure(), None, Alpn::Http2);
+    let client = e2e::Client::new(grpc.entry);
+    client.put("k", "1");
+    let other = Authority::new(sandbox.directory.path(), "next");
+    identity.replace_with(&other.server("renewed", &[&sandbox.host.to_string()]));
+    client.put("k", "2");
+    let old = sandbox.tunnel(sandbox.secure(), None, Alpn::Http1);
+    assert!(http::get(old.entry, "/health").is_err());
+    assert_eq!(old.failures(), ["x509: certificate signed by unknown authority"]);
+    let settings = ClientSettings { ca: Some(other.ca), ..ClientSettings::default() };
+    let new = Tunnel::new(sandbox.addresses.claim(), sandbox.secure(), &settings, Alpn::Http1);
+    assert_eq!(http::get(new.entry, "/health").expect("a response").status, 200);
+    let _ = server.terminate();
 }
 
 #[test]
