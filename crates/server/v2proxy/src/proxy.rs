@@ -158,10 +158,16 @@ impl Handler for Connection {
         let (front, client) = (Arc::clone(&self.front), self.client);
         let busy = self.slot.busy();
         Box::pin(async move {
+            let is_head = request.method() == Method::HEAD;
             let mut reply = front.respond(request, client).await;
             drop(pending);
             if let Either::Right(response) = reply.body_mut() {
                 response.busy = Some(busy);
+            } else if is_head {
+                // `h2` would send the body.
+                let body = std::mem::replace(reply.body_mut(), Either::Left(Default::default()));
+                let length = http_body::Body::size_hint(&body).lower();
+                reply.headers_mut().insert(header::CONTENT_LENGTH, length.into());
             }
             Ok(reply.map(ReplyBody))
         })

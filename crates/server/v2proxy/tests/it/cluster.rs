@@ -166,9 +166,10 @@ impl Cluster {
         proxy_id.unwrap_or_default().clone_into(&mut self.proxy_id.lock());
         let client = parts.headers.get("x-forwarded-for").map(|value| value.to_str().unwrap());
         self.got.lock().push(format!("{line} for {}", client.unwrap_or("nobody")));
-        let whole = |text: String| Response::new(Full::from(text).boxed());
+        // A middlebox may add this header, which HTTP/2 forbids.
+        let head = Response::builder().header("proxy-connection", "keep-alive");
         match self.behaviour_of(name) {
-            Behaviour::Responds => Ok(whole(line)),
+            Behaviour::Responds => Ok(head.body(Full::from(line).boxed()).unwrap()),
             Behaviour::Fails => {
                 Ok(Response::builder().status(500).body(Full::from("broken").boxed()).unwrap())
             }

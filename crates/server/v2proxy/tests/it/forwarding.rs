@@ -44,6 +44,9 @@ async fn http2_clients_are_served_too() {
         let body = response.into_body().collect().await.unwrap().to_bytes();
         assert_eq!(body, format!("a: POST /v2/keys/{number} value=1"));
     }
+    let head = Request::head("http://p:1/metrics").body(Full::default()).unwrap();
+    let body = sender.send_request(head).await.unwrap().into_body();
+    assert_eq!(body.collect().await.unwrap().to_bytes(), "");
 }
 
 #[tokio::test]

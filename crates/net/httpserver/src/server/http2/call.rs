@@ -15,8 +15,12 @@ use super::body::Unread;
 use crate::server::{Call, ResponseBody};
 
 /// HTTP/1.1 headers that HTTP/2 forbids.
-const HTTP1_HEADERS: [header::HeaderName; 3] =
-    [header::CONNECTION, header::TRANSFER_ENCODING, header::UPGRADE];
+const HTTP1_HEADERS: [header::HeaderName; 4] = [
+    header::CONNECTION,
+    header::TRANSFER_ENCODING,
+    header::UPGRADE,
+    header::HeaderName::from_static("proxy-connection"),
+];
 /// Maximum size of a first response chunk that is passed to `h2` without waiting for flow-control
 /// credit. For most calls, the first chunk is the complete response.
 const FIRST_CHUNK_BYTES: usize = 16 << 10;
