@@ -86,7 +86,7 @@ fn a_password_change_aborts_a_snapshot_download() {
     let client = Client::new((&site, &proxies), Transport::Grpc, token.as_deref(), None);
     let mut call = client.open(method("Snapshot"), "{}").expect("a call");
     call.next(TIMEOUT).expect("the first part");
-    site.root.ok("auth/user/changepw", credentials("root"));
+    site.root.ok("auth/user/changepw", json!({"name": "root", "password": "new"}));
     let end = std::iter::from_fn(|| call.next(TIMEOUT).ok()).find(|it| it.starts_with("\"code"));
     assert_eq!(end.as_deref(), Some(r#""code":14, etcdserver: invalid auth token"#));
 }
@@ -144,7 +144,7 @@ fn change_users(Site { root, .. }: &Site, user: &str, event: Event) {
         Event::AuthEnabled => root.ok("auth/enable", "{}"),
         Event::UnrelatedChange => {
             root.add_user("other");
-            root.ok("auth/user/changepw", credentials("other"));
+            root.ok("auth/user/changepw", json!({"name": "other", "password": "new"}));
             root.ok("auth/user/delete", json!({"name": "other"}))
         }
         Event::PasswordChanged => {

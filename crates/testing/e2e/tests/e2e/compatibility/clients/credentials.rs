@@ -55,6 +55,11 @@ fn run(credential: Credential) {
 
     site.root.ok("auth/user/changepw", credentials("app"));
     expect_progress(&site, &mut holders, "same password set again");
+
+    // Another hash of the same password ends the streams, and lets the clients log in again.
+    let hash = "JDJhJDA0JGFiY2RlZmdoaWprbG1ub3BxcnN0dXVGa0FHSjlyQ2VCNVkvSHlOdmRoOUJ4V3EucmMuSTky";
+    site.root.ok("auth/user/changepw", json!({"name": "app", "hashedPassword": hash}));
+    expect_progress(&site, &mut holders, "streams ended");
 }
 
 fn hold(site: &Site, library: &str, identity: &Identity, has_password: bool) -> Process {
