@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_completes_only_earlier_reads() {
+    fn a_read_index_response_completes_only_reads_queued_before_its_round_began() {
         let mut reads = ReadRounds::new(NodeId(7), 1);
         reads.push(ids(&[1, 2]));
         let first = reads.start().unwrap();

@@ -67,7 +67,7 @@ fn a_cluster_bootstraps_only_if_all_members_are_reachable_and_empty() {
 }
 
 #[test]
-fn a_bootstrap_plan_is_ignored_if_its_author_was_replaced_meanwhile() {
+fn a_bootstrap_plan_is_ignored_once_its_sender_reappears_without_data() {
     let mut local = newcomer("b", 3, false);
     let plan = Plan::bootstrap(vec![identity(1, "a", "a"), local.own.clone()], Source::Nothing);
     let round =

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_special_bytes_are_escaped() {
+    fn request_targets_escape_quotes_angle_brackets_hashes_and_invalid_utf8() {
         let cases: [(&[u8], &str); 6] = [
             (b"/a<b>?c=\"d\"`e", "/a%3Cb%3E?c=%22d%22%60e"),
             (b"/app/db#old?x=#1", "/app/db%23old?x=%231"),

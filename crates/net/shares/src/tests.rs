@@ -147,7 +147,7 @@ async fn a_large_request_waits_for_memory_and_an_oversized_one_fails_early() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_client_holding_memory_blocks_no_request_that_still_fits() {
+async fn other_clients_get_response_memory_while_a_slow_client_waits_for_more() {
     let shares = measuring(|| Some(MEMORY * 2 / 3));
     let slow = connect(&shares, 1);
     let _held = slow.try_acquire(ResponseMemory, CAPACITY).unwrap();

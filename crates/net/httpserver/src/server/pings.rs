@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn pings_after_sent_data_and_ping_acks_are_allowed() {
+    fn the_ping_limit_ignores_acks_and_pings_that_follow_sent_data() {
         let mut pings = Pings::new(Some(Duration::from_secs(5)));
         let now = Instant::now();
         for _ in 0..20 {

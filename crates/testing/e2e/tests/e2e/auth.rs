@@ -3,7 +3,7 @@
 mod access;
 pub(crate) mod access_matrix;
 mod client_logins;
-mod model;
+mod key_permissions;
 #[cfg(feature = "slow")]
 mod root_password;
 mod tokens;
