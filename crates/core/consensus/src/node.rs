@@ -9,7 +9,7 @@
 //! Never:      hands out a reference to the library's state; calls `advance` or `advance_append`,
 //!             which count this member's own entries as durable at once.
 //! Invariants: the term never decreases.
-//! Source:     internals/raft-library.md.
+//! Source:     internals/raft-library.md, whose section "Traps" explains the preconditions.
 
 mod election;
 mod outbox;
@@ -32,7 +32,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Starts a follower that has applied none of the entries in `log` (trap 8).
+    /// Starts a follower that has applied none of the entries in `log`.
     pub(crate) fn new(options: &Options, log: MemoryLog) -> Result<Self, StartError> {
         let config = Config {
             id: options.id.0,
@@ -58,7 +58,7 @@ impl Node {
         Ok(node)
     }
 
-    /// Processes a message. One from the network must have passed `admit` (trap 2). Fails if the
+    /// Processes a message. One from the network must have passed `admit`. Fails if the
     /// sender is unknown or a proposal is refused.
     pub(crate) fn step(&mut self, message: eraftpb::Message) -> raft::Result<()> {
         self.raw.step(message)
@@ -176,7 +176,7 @@ impl Node {
         self.raw.raft.has_pending_conf()
     }
 
-    /// Applies a committed change, before any later entry (trap 8). Fails if no voter would remain.
+    /// Applies a committed change, before any later entry. Fails if no voter would remain.
     pub(crate) fn apply_conf_change(&mut self, change: &eraftpb::ConfChange) -> raft::Result<()> {
         self.raw.apply_conf_change(change).map(drop)
     }
@@ -202,7 +202,7 @@ impl Node {
         self.raw.mut_store()
     }
 
-    /// Ends a `Ready`. Its entries must be in [`Self::log`] (trap 4), but need not be durable.
+    /// Ends a `Ready`. Its entries must be in [`Self::log`], but need not be durable.
     pub(crate) fn finish_ready(&mut self, ready: Ready) {
         self.raw.advance_append_async(ready);
     }

@@ -74,7 +74,7 @@ impl Node {
         self.raw.raft.become_follower(term.0, raft::INVALID_ID);
     }
 
-    /// Begins a leadership transfer, during which raft-rs drops proposals (trap 6).
+    /// Begins a leadership transfer, during which raft-rs drops proposals.
     pub(crate) fn transfer_leader(&mut self, to: NodeId) {
         if to.0 != raft::INVALID_ID {
             self.raw.transfer_leader(to.0);

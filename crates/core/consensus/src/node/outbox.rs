@@ -1,6 +1,6 @@
 //! Changes to the messages that raft-rs has queued for the next `Ready`.
 //!
-//! Assumes that until then the library only appends to that queue (`batch_append` is off, trap 11).
+//! Assumes that until then the library only appends to that queue (`batch_append` is off).
 
 use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};
@@ -31,7 +31,7 @@ impl Node {
     }
 
     /// Sends heartbeats with a context, which followers return. Assumes that `ping` queues nothing
-    /// else, and that raft-rs has no read of its own that needs the context (trap 12).
+    /// else, and that raft-rs has no read of its own that needs the context.
     pub(crate) fn send_heartbeats(&mut self, context: &[u8]) {
         let Mark(first) = self.mark_outbox();
         self.raw.ping();

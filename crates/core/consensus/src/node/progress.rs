@@ -31,7 +31,7 @@ impl Node {
         self.raw.report_unreachable(id.0);
     }
 
-    /// Reports the end of a snapshot transfer. Until then the member gets no entries (trap 7).
+    /// Reports the end of a snapshot transfer. Until then the member gets no entries.
     pub(crate) fn report_snapshot(&mut self, to: NodeId, ok: bool) {
         let status = if ok { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
         self.raw.report_snapshot(to.0, status);

@@ -68,7 +68,7 @@ impl Gate {
         self.hold_bytes.store(bytes.unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// Whether writes never wait, because no compaction could make room.
+    /// Whether the gate lets all writes pass. It does so while live data fills the quota.
     pub(crate) fn is_lifted(&self) -> bool {
         self.hold_bytes.load(Ordering::Relaxed) == u64::MAX
     }
