@@ -45,7 +45,24 @@ update() { # BIND
   ! cmp -s "$config.new" "$config" || return 0
   haproxy -c -q -f "$config.new" || return 0
   mv "$config.new" "$config"
-  [ ! -s "$pid" ] || kill -USR2 "$(cat "$pid")"
+  [ ! -s "$pid" ] || reload "$(cat "$pid")"
+}
+
+# HAProxy loses signals while it starts or reloads, so this repeats the signal until there is a new worker.
+reload() { # PID
+  worker=$(pgrep -n -P "$1") || :
+  for _ in 1 2 3 4 5; do
+    kill -USR2 "$1" || return 1
+    sleep 1
+    [ "$(pgrep -n -P "$1")" = "$worker" ] || return 0
+  done
+}
+
+# Stops HAProxy between two reloads. During one, it would ignore the signal or leave its workers running.
+stop() { # PID
+  exec 9>"$HAPROXY_DIR/lock"
+  flock -w 10 9 || :
+  while kill "$1" 2>/dev/null; do sleep 0.2; done
 }
 
 if [ "${ETCD_WATCH_ACTION:-}" ]; then
@@ -82,10 +99,10 @@ until [ -s "$config" ]; do
 done
 follow "$@" & follower=$!
 haproxy -W -f "$config" -p "$pid" & proxy=$!
-trap 'kill "$proxy"' HUP INT TERM
+trap 'stop "$proxy" &' HUP INT TERM
 status=0
 wait "$proxy" || status=$?
 while kill -0 "$proxy" 2>/dev/null; do wait "$proxy" || status=$?; done
 kill "$follower"
-wait "$follower" || :
+wait
 exit "$status"
