@@ -27,6 +27,26 @@ impl Machine {
         self.password_revisions.get(name).copied().unwrap_or(0)
     }
 
+    /// Adds what the state before a snapshot tells about the age of each password, because a Go
+    /// member's snapshot does not record it. Returns the rows to store.
+    pub fn inherit_password_revisions(&mut self, before: &Self) -> Vec<Op> {
+        let hashes: BTreeMap<_, _> =
+            before.auth.users().map(|it| (&it.name, &it.password)).collect();
+        let mut ops = Vec::new();
+        for user in self.auth.users() {
+            let since = if hashes.get(&user.name) == Some(&&user.password) {
+                before.password_revision(&user.name)
+            } else {
+                self.auth.revision().min(before.auth.revision() + 1)
+            };
+            if since > self.password_revision(&user.name) {
+                self.password_revisions.insert(user.name.to_vec(), since);
+                ops.push(row(&user.name, since));
+            }
+        }
+        ops
+    }
+
     /// Applies a login. The proposing member has verified the password.
     pub(crate) fn login_entry(
         &self,
@@ -61,13 +81,12 @@ impl Machine {
     }
 
     fn record_password_revision(&mut self, name: &str) -> Op {
-        let key = row_key(name.as_bytes());
         if self.auth.user(name).is_err() {
             self.password_revisions.remove(name.as_bytes());
-            return Op::delete(Bucket::V2Meta, key);
+            return Op::delete(Bucket::V2Meta, row_key(name.as_bytes()));
         }
         self.password_revisions.insert(name.into(), self.auth.revision());
-        Op::put(Bucket::V2Meta, key, self.auth.revision().to_be_bytes().to_vec())
+        row(name.as_bytes(), self.auth.revision())
     }
 }
 
@@ -82,6 +101,10 @@ pub(crate) fn restore_password_revisions(
         }
     }
     Ok(revisions)
+}
+
+fn row(name: &[u8], revision: u64) -> Op {
+    Op::put(Bucket::V2Meta, row_key(name), revision.to_be_bytes().to_vec())
 }
 
 fn row_key(name: &[u8]) -> Vec<u8> {

@@ -50,17 +50,10 @@ struct Permissions {
 }
 
 impl Permissions {
-    fn of(machine: &Machine, previous: Option<&Self>) -> Self {
+    fn of(machine: &Machine) -> Self {
         let store = machine.auth().clone();
         let passwords = store.users().map(|user| {
-            let recorded = machine.password_revision(&user.name);
-            let since =
-                match previous.and_then(|it| Some((it.passwords.get(&user.name)?, &it.store))) {
-                    Some((known, _)) if known.hash == user.password => known.since.max(recorded),
-                    // A snapshot from a Go member does not record the change.
-                    Some((_, before)) => recorded.max(store.revision().min(before.revision() + 1)),
-                    None => recorded,
-                };
+            let since = machine.password_revision(&user.name);
             (user.name.clone(), Password { hash: user.password.clone(), since })
         });
         Self { passwords: passwords.collect(), store, leases: machine.shared_leases() }
@@ -71,7 +64,7 @@ impl Logins {
     pub(crate) fn new(machine: &Machine, token_ttl: Duration, stopwatch: Stopwatch) -> Self {
         let tokens = Mutex::new(Tokens::new(millis(token_ttl)));
         let revision = AtomicU64::new(revision_of(machine.auth()));
-        let permissions = Permissions::of(machine, None).into();
+        let permissions = Permissions::of(machine).into();
         Self { stopwatch, tokens, revision, permissions, changes: watch::Sender::default() }
     }
 
@@ -150,7 +143,7 @@ impl Logins {
     }
 
     fn publish(&self, machine: &Machine) {
-        let copy = Permissions::of(machine, Some(&self.permissions.read()));
+        let copy = Permissions::of(machine);
         let mut permissions = self.permissions.write();
         *permissions = copy;
         self.revision.store(revision_of(machine.auth()), Ordering::Release);

@@ -73,6 +73,40 @@ fn go_and_etch_accept_each_others_jwts(go: Program) {
     assert_tokens_travel(&members, "ann");
 }
 
+#[test]
+fn a_password_change_in_a_go_snapshot_revokes_old_jwts_across_restarts() {
+    let secret = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+    let jwt = format!("jwt,sign-method=HS256,ttl=1h,priv-key={secret}");
+    let options =
+        [("auth-token", &*jwt), ("snapshot-count", "5"), ("snapshot-catchup-entries", "1")];
+    let programs = [Program::Ours, Program::GoEtcd37, Program::GoEtcd37];
+    let mut cluster = start_with("release-jwt-snapshot", &programs, &options);
+    let members = cluster.connect_all();
+    move_leader(&members, 1);
+    let go = &members[1];
+    go.add_user("ann");
+    go.add_user("bob");
+    let root = enable_auth(&members, 1).remove(1);
+    let [revoked, unchanged] = ["ann", "bob"].map(|name| go.login(name).token);
+    cluster.member_mut(0).terminate();
+    root.ok("auth/user/changepw", r#"{"name":"ann","password":"new"}"#);
+    let root = go.login("root");
+    for _ in 0..250 {
+        root.ok("kv/put", r#"{"key":`k`}"#);
+    }
+    let member = cluster.member_mut(0);
+    for restarts in 0..2 {
+        member.restart();
+        if restarts == 0 {
+            member.wait_log("installing snapshot", TIMEOUT);
+        }
+        let grant = |token| member.connect().with_token(token).call("lease/grant", r#"{"TTL":60}"#);
+        eventually("a lease", TIMEOUT, || grant(unchanged.as_deref()).get("ID").cloned());
+        assert_eq!(grant(revoked.as_deref())["code"], 16, "after {restarts} restarts");
+        member.terminate();
+    }
+}
+
 fn users_survive_switching_between_go_and_etch(go: Program) {
     let mut cluster = start_settled("release-users", go, 1);
     let member = cluster.member_mut(0);
