@@ -41,6 +41,7 @@ END
 update() { # BIND
   exec 9>"$HAPROXY_DIR/lock"
   flock 9
+  exec 8>&-
   write_config "$1" >"$config.new" || return 1
   ! cmp -s "$config.new" "$config" || return 0
   haproxy -c -q -f "$config.new" || return 0
@@ -52,20 +53,22 @@ update() { # BIND
 reload() { # PID
   worker=$(pgrep -n -P "$1") || :
   for _ in 1 2 3 4 5; do
-    kill -USR2 "$1" || return 1
-    sleep 1
+    { flock 7 && kill -USR2 "$1" && sleep 1; } 7>"$HAPROXY_DIR/signal.lock" || return 1
     [ "$(pgrep -n -P "$1")" = "$worker" ] || return 0
   done
 }
 
 # Stops HAProxy between two reloads. During one, it would ignore the signal or leave its workers running.
 stop() { # PID
-  exec 9>"$HAPROXY_DIR/lock"
-  flock -w 10 9 || :
+  exec 7>"$HAPROXY_DIR/signal.lock"
+  flock 7
   while kill "$1" 2>/dev/null; do sleep 0.2; done
 }
 
 if [ "${ETCD_WATCH_ACTION:-}" ]; then
+  # If another update still waits for its turn, it will see this change too.
+  exec 8>"$HAPROXY_DIR/queue.lock"
+  flock -n 8 || exit 0
   # Must succeed, because nothing else repeats the update for this event.
   until update "$2"; do
     sleep 1
