@@ -41,7 +41,7 @@ END
 update() { # BIND
   exec 9>"$HAPROXY_DIR/lock"
   flock 9
-  exec 8>&-
+  exec 8>&- # Releases queue.lock, so that the next event can queue an update.
   write_config "$1" >"$config.new" || return 1
   ! cmp -s "$config.new" "$config" || return 0
   haproxy -c -q -f "$config.new" || return 0

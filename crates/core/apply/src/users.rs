@@ -27,8 +27,8 @@ impl Machine {
         self.password_revisions.get(name).copied().unwrap_or(0)
     }
 
-    /// Adds what the state before a snapshot tells about the age of each password, because a Go
-    /// member's snapshot does not record it. Returns the rows to store.
+    /// Fills in the password revisions that a Go member's snapshot lacks, by comparing each hash with
+    /// the one in `before`, the state that the snapshot replaces. Returns the rows to store.
     pub fn inherit_password_revisions(&mut self, before: &Self) -> Vec<Op> {
         let hashes: BTreeMap<_, _> =
             before.auth.users().map(|it| (&it.name, &it.password)).collect();

@@ -77,7 +77,8 @@ fn go_and_etch_accept_each_others_jwts(go: Program) {
 fn a_password_change_in_a_go_snapshot_revokes_old_jwts_across_restarts() {
     let secret = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
     let jwt = format!("jwt,sign-method=HS256,ttl=1h,priv-key={secret}");
-    // The setup must need no snapshot: after sending one, Go does not compact its log for a while.
+    // Go pauses log compaction after it sends a snapshot. With 100 entries kept, it sends none
+    // before our member stops.
     let options =
         [("auth-token", &*jwt), ("snapshot-count", "5"), ("snapshot-catchup-entries", "100")];
     let programs = [Program::Ours, Program::GoEtcd37, Program::GoEtcd37];
