@@ -43,6 +43,7 @@ pub use position::V2Position;
 pub use request::{is_known_entry, summarize_requests};
 pub use restore::{V2_ROWS_DIFFER, collect_run, read_run};
 pub use stamps::StampRows;
+pub use users::Passwords;
 pub use v2::has_v2_data;
 
 #[cfg(test)]

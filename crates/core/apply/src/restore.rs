@@ -6,6 +6,7 @@
 //! Invariants: a state machine restored from the rows of another one is equal to it.
 //! Source:     docs/format/engine-rows.md; internals/disk-formats.md.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -83,7 +84,7 @@ impl Machine {
         let (rows, ops) = (StampRows(source), &mut restored.ops);
         let mut machine = Self {
             authors: authors::Log::restore(&rows, revision.cast_unsigned(), v2_index, ops)?,
-            held: None,
+            held: BTreeMap::new(),
             kv,
             leases: lease::SharedTable::new(leases),
             password_revisions: crate::users::restore_password_revisions(source, &auth)?,
@@ -126,7 +127,10 @@ impl Machine {
     }
 }
 
-fn restore_auth(source: &dyn Source, restored: &mut Restored) -> Result<auth::Store, FatalError> {
+pub(crate) fn restore_auth(
+    source: &dyn Source,
+    restored: &mut Restored,
+) -> Result<auth::Store, FatalError> {
     let mut store = auth::Store::default();
     for bucket in auth::BUCKETS {
         visit_rows(source, bucket, |key, value| {

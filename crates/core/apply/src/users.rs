@@ -8,16 +8,57 @@ use auth::Change;
 use proto::etcdserverpb::InternalAuthenticateRequest;
 use types::{Bucket, Op};
 
-use crate::contract::{Applied, FatalError, Local, Response, Source};
+use crate::contract::{Applied, FatalError, Local, Response, Restored, Source};
 use crate::kv::V3Result;
 use crate::machine::Machine;
 use crate::position::read_number;
+use crate::restore::restore_auth;
 
 /// Keeps the key of a password revision's row within the database's limit.
 const NAME_MAX_BYTES: usize = 32_000;
 
 /// The auth revision at which each user's password was set, by user name.
 pub(crate) type PasswordRevisions = BTreeMap<Vec<u8>, u64>;
+
+/// The passwords of all users at one auth revision.
+pub struct Passwords {
+    auth_revision: u64,
+    /// The hash and the password revision, by user name.
+    users: BTreeMap<Vec<u8>, (Vec<u8>, u64)>,
+}
+
+impl Passwords {
+    /// Reads the passwords from a database.
+    ///
+    /// # Errors
+    /// The database cannot be read, or a row is malformed.
+    pub fn read(source: &dyn Source) -> Result<Self, FatalError> {
+        let store = restore_auth(source, &mut Restored::default())?;
+        Ok(Self::new(&store, &restore_password_revisions(source, &store)?))
+    }
+
+    fn new(store: &auth::Store, revisions: &PasswordRevisions) -> Self {
+        let users = store.users().map(|user| {
+            let since = revisions.get(&user.name[..]).copied().unwrap_or(0);
+            (user.name.to_vec(), (user.password.to_vec(), since))
+        });
+        Self { auth_revision: store.revision(), users: users.collect() }
+    }
+
+    /// Returns rows for the password revisions that a Go member's snapshot lacks. They follow from
+    /// comparing each hash with the one in `before`, the state that the snapshot replaces.
+    #[must_use]
+    pub fn missing_rows(&self, before: &Self) -> Vec<Op> {
+        let rows = self.users.iter().filter_map(|(name, (hash, stored))| {
+            let since = match before.users.get(name) {
+                Some((old_hash, since)) if old_hash == hash => *since,
+                _ => self.auth_revision.min(before.auth_revision + 1),
+            };
+            (since > *stored).then(|| row(name, since))
+        });
+        rows.collect()
+    }
+}
 
 impl Machine {
     /// Returns the auth revision at which a user's password was set. It is a lower bound, or 0, if
@@ -27,24 +68,10 @@ impl Machine {
         self.password_revisions.get(name).copied().unwrap_or(0)
     }
 
-    /// Fills in the password revisions that a Go member's snapshot lacks, by comparing each hash with
-    /// the one in `before`, the state that the snapshot replaces. Returns the rows to store.
-    pub fn inherit_password_revisions(&mut self, before: &Self) -> Vec<Op> {
-        let hashes: BTreeMap<_, _> =
-            before.auth.users().map(|it| (&it.name, &it.password)).collect();
-        let mut ops = Vec::new();
-        for user in self.auth.users() {
-            let since = if hashes.get(&user.name) == Some(&&user.password) {
-                before.password_revision(&user.name)
-            } else {
-                self.auth.revision().min(before.auth.revision() + 1)
-            };
-            if since > self.password_revision(&user.name) {
-                self.password_revisions.insert(user.name.to_vec(), since);
-                ops.push(row(&user.name, since));
-            }
-        }
-        ops
+    /// Returns a copy of the password hashes and their revisions.
+    #[must_use]
+    pub fn passwords(&self) -> Passwords {
+        Passwords::new(&self.auth, &self.password_revisions)
     }
 
     /// Applies a login. The proposing member has verified the password.

@@ -15,6 +15,7 @@ mod keys;
 mod log;
 pub mod lost_log;
 mod pair;
+mod received;
 pub mod repair;
 mod stored;
 pub mod volume;
@@ -43,6 +44,7 @@ use crate::shared::history::ViewSource;
 
 pub(crate) use self::adoption::adoption_op;
 pub use self::error::{BootError, ContradictionError};
+pub(crate) use self::received::replace_database;
 
 /// How many directories above `member/snap` the first start may have created: `member`, the data
 /// directory and its parent.
@@ -327,9 +329,8 @@ fn catch_up_database(
             ContradictionError::OlderThanSnapshot { database: consistent, snapshot, received };
         return Err(mismatch(options, why));
     }
-    drop(database);
-    disk.rename(&received, &options.paths.db()).map_err(io("rename received database"))?;
-    disk.sync_dir(&options.paths.snap).map_err(io("sync snapshot directory"))?;
+    let old = database.view();
+    replace_database(options, &received, &*old, received::read_passwords(&*old).as_ref())?;
     open_database(options)
 }
 

@@ -144,7 +144,7 @@ impl BoltEngine {
     }
 }
 
-/// A database file that was opened but not checked yet. It can only be read.
+/// A database file that was opened but not checked yet.
 pub struct UncheckedEngine {
     bolt: bolt::Unchecked,
 }
@@ -164,6 +164,14 @@ impl UncheckedEngine {
     #[must_use]
     pub fn view(&self) -> Arc<dyn View> {
         Arc::new(BoltView(self.bolt.view()))
+    }
+
+    /// Commits a few rows without checking the whole file.
+    ///
+    /// # Errors
+    /// As [`Engine::commit`].
+    pub fn commit_and_close(self, batch: &SortedBatch) -> Result<(), EngineError> {
+        Ok(self.bolt.trust().commit(batch)?)
     }
 
     /// Checks every page of the database file, and then allows writing to it.

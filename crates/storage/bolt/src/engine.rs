@@ -123,9 +123,9 @@ impl Unchecked {
     }
 
     /// Opens the database for writing without reading all its pages. Use this method only if the
-    /// whole file has just been checked. It does not know which pages are free, so changes are
-    /// written at the end of the file. The free pages are found when the database is next opened
-    /// with [`Unchecked::check`].
+    /// whole file has just been checked, or is checked before its next use. It does not know which
+    /// pages are free, so changes are written at the end of the file. The free pages are found
+    /// when the database is next opened with [`Unchecked::check`].
     #[must_use]
     pub fn trust(self) -> Bolt {
         let space = Space::new(self.metas.newest.high_water);

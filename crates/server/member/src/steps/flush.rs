@@ -16,6 +16,7 @@ use types::LogIndex;
 use wal::snap::SnapStore;
 
 use super::{FatalError, Next, Step};
+use crate::boot;
 use crate::host::Host;
 use crate::message::{CaptureFor, Message, ToApply, ToCompact, ToDuties, ToFlush, ToSnapshots};
 use crate::receipt::Receipt;
@@ -159,17 +160,14 @@ impl Flush {
         Ok(())
     }
 
-    /// A single rename replaces the file, so after a crash either the old or the received database
-    /// is complete.
     fn replace(&mut self, index: LogIndex) -> Result<Arc<dyn View>, EngineError> {
         // The old engine locks the file.
         (self.engine, self.flushed) = (None, None);
-        let options = &self.shared.options;
-        let (received, db) = (self.snaps.db_snapshot_path(index), options.paths.db());
-        let io = |source| bolt::BoltError::Io { path: received.clone(), source };
-        options.disk.rename(&received, &db).map_err(io)?;
-        options.disk.sync_dir(&options.paths.snap).map_err(io)?;
-        let engine = BoltEngine::open(options.disk.as_ref(), &db, options.no_sync)?;
+        let FlushHandles { options, state, .. } = &self.shared;
+        let received = self.snaps.db_snapshot_path(index);
+        let passwords = state.read().machine.passwords();
+        boot::replace_database(options, &received, &*state.view(), Some(&passwords))?;
+        let engine = BoltEngine::open(options.disk.as_ref(), &options.paths.db(), options.no_sync)?;
         Ok(self.engine.insert(Box::new(engine)).view())
     }
 }

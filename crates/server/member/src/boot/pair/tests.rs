@@ -111,9 +111,12 @@ impl Running {
 
     fn put(&mut self, key: &str) {
         let put = PutRequest { key: key.to_owned().into(), ..PutRequest::default() };
+        self.request(InternalRaftRequest { put: Some(put), ..Default::default() });
+    }
+
+    fn request(&mut self, request: InternalRaftRequest) {
         let header = Some(RequestHeader { id: self.last + 1, ..RequestHeader::default() });
-        let request = InternalRaftRequest { header, put: Some(put), ..Default::default() };
-        self.log(request.encode_to_vec().into());
+        self.log(InternalRaftRequest { header, ..request }.encode_to_vec().into());
     }
 
     fn log(&mut self, data: Bytes) {
@@ -492,4 +495,40 @@ fn multithreaded_startup_loads_the_local_database_or_a_received_snapshot() {
     member.save(&snapshot);
     drop(member);
     assert_eq!(Running::open(&behind, None).unwrap().revision(), 6);
+}
+
+#[test]
+fn password_revisions_survive_a_power_loss_while_a_go_snapshot_is_installed() {
+    use proto::etcdserverpb::AuthUserAddRequest;
+    let add_user = |name: &str| {
+        let hashed_password = "aGFzaA==".into();
+        let user = AuthUserAddRequest { name: name.into(), hashed_password, ..Default::default() };
+        InternalRaftRequest { auth_user_add: Some(user), ..Default::default() }
+    };
+    for writes in 1..40 {
+        let sim = SimDisk::new(writes);
+        let (ahead, behind) = (options(&sim, "/ahead", None), options(&sim, "/behind", None));
+        let mut member = Running::start(&behind, &[1]);
+        member.request(add_user("known"));
+        member.flush();
+        let mut leader = Running::start(&ahead, &[1]);
+        leader.request(add_user("known"));
+        leader.request(add_user("new"));
+        leader.pending.retain(|op| !op.key.starts_with(b"passwordRevision/"));
+        leader.flush();
+        let snapshot = leader.snapshot();
+        drop(leader);
+        let received = member.booted.snaps.db_snapshot_path(LogIndex(3));
+        behind.disk.rename(&ahead.paths.db(), &received).unwrap();
+        member.booted.wal.append(&[], Some(&HardState { term: 2, vote: 1, commit: 3 })).unwrap();
+        member.save(&snapshot);
+        drop(member);
+
+        sim.crash_at_write(sim.write_count() + writes);
+        assert!(boot::open(&behind, None).is_ok() || writes < 39, "not all writes were tried");
+        sim.crash();
+        let booted = boot::open(&options(&sim, "/behind", None), None).unwrap();
+        let revisions = ["known", "new"].map(|it| booted.machine.password_revision(it.as_bytes()));
+        assert_eq!(revisions, [2, 3], "write {writes}");
+    }
 }

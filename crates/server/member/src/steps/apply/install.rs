@@ -47,12 +47,11 @@ impl Apply {
         let base =
             SnapshotBase::of(&snapshot).map_err(FatalError::during("v2 tree of snapshot"))?;
         let index = base.index;
-        let source = ViewSource { view: view.as_ref(), threads: 1 };
-        let (mut machine, mut restored) = Machine::restore(&source, self.settings.clone(), base)?;
+        let source = ViewSource { view: view.as_ref(), threads: self.shared.options.start_threads };
+        let (machine, mut restored) = Machine::restore(&source, self.settings.clone(), base)?;
         host.observe(Observed::Installed(&machine, &restored.notes));
         // These rows must describe this member, not the sender.
         restored.ops.push(boot::adoption_op(self.is_adopted));
-        restored.ops.extend(machine.inherit_password_revisions(&self.shared.state.read().machine));
         self.shared.releases.database_replaced();
         let members = machine.membership().members.values();
         let peers = members.filter(|member| ![self.shared.local, NodeId(0)].contains(&member.id));
