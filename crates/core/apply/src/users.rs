@@ -52,6 +52,9 @@ impl Passwords {
         let rows = self.users.iter().filter_map(|(name, (hash, stored))| {
             let since = match before.users.get(name) {
                 Some((old_hash, since)) if old_hash == hash => *since,
+                // The time of the change is unknown. A valid JWT that this revokes is outdated
+                // anyway: etcd would ask for a new login at its next request for a key.
+                Some(_) if *stored <= before.auth_revision => self.auth_revision,
                 _ => self.auth_revision.min(before.auth_revision + 1),
             };
             (since > *stored).then(|| row(name, since))
@@ -61,7 +64,7 @@ impl Passwords {
 }
 
 impl Machine {
-    /// Returns the auth revision at which a user's password was set. It is a lower bound, or 0, if
+    /// Returns the auth revision at which a user's password was set. It is an estimate, or 0, if
     /// the change was applied by Go's etcd or etch 0.4, which do not record it.
     #[must_use]
     pub fn password_revision(&self, name: &[u8]) -> u64 {

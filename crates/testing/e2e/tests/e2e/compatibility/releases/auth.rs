@@ -91,7 +91,9 @@ fn a_password_change_in_a_go_snapshot_revokes_old_jwts_across_restarts() {
     let root = enable_auth(&members, 1).remove(1);
     let [revoked, unchanged] = ["ann", "bob"].map(|name| go.login(name).token);
     cluster.member_mut(0).terminate();
-    root.ok("auth/user/changepw", r#"{"name":"ann","password":"new"}"#);
+    root.ok("auth/role/add", r#"{"name":"unrelated"}"#);
+    let issued_meanwhile = go.login("ann").token;
+    go.login("root").ok("auth/user/changepw", r#"{"name":"ann","password":"new"}"#);
     let root = go.login("root");
     for _ in 0..250 {
         root.ok("kv/put", r#"{"key":`k`}"#);
@@ -104,7 +106,9 @@ fn a_password_change_in_a_go_snapshot_revokes_old_jwts_across_restarts() {
         }
         let grant = |token| member.connect().with_token(token).call("lease/grant", r#"{"TTL":60}"#);
         eventually("a lease", TIMEOUT, || grant(unchanged.as_deref()).get("ID").cloned());
-        assert_eq!(grant(revoked.as_deref())["code"], 16, "after {restarts} restarts");
+        for token in [&revoked, &issued_meanwhile] {
+            assert_eq!(grant(token.as_deref())["code"], 16, "after {restarts} restarts");
+        }
         member.terminate();
     }
 }
