@@ -36,6 +36,22 @@ impl KeyRange {
         }
     }
 
+    /// Returns the exclusive end, unless the range is open.
+    #[must_use]
+    pub fn end(&self) -> Option<Bytes> {
+        match self {
+            Self::One(key) => Some(Self::successor(key)),
+            Self::Interval(_, end) => Some(end.clone()),
+            Self::From(_) => None,
+        }
+    }
+
+    /// Returns the lowest key that is greater than `key`.
+    #[must_use]
+    pub fn successor(key: &[u8]) -> Bytes {
+        [key, &[0]].concat().into()
+    }
+
     /// Returns the lowest key that the range can contain.
     #[must_use]
     pub fn start(&self) -> &Bytes {

@@ -17,6 +17,7 @@ pub mod bucket;
 mod causes;
 mod ids;
 mod key_range;
+mod range_set;
 mod revision;
 mod term_jumps;
 
@@ -25,6 +26,7 @@ pub use causes::with_causes;
 pub use error::EtcdError;
 pub use ids::{ClusterId, LeaseId, LogIndex, NodeId, RequestId, Term};
 pub use key_range::KeyRange;
+pub use range_set::RangeSet;
 pub use revision::{RevKey, Revision};
 pub use term_jumps::TermJumps;
 pub use v2_error::{V2Code, V2Error};

@@ -161,6 +161,8 @@ pub struct Applied {
     pub events: Vec<mvcc::Event>,
     /// Number of keys that were deleted with their lease.
     pub revoked_keys: u64,
+    /// The number of keys that the entry has left to [`crate::Machine::delete_step`].
+    pub deferred_keys: usize,
     /// Changes of the v2 tree, including changes of the members that are stored there.
     pub v2_events: Vec<Arc<v2store::Event>>,
     /// For each element of `v2_events`, the paths of all nodes that it removed (see

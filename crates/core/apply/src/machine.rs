@@ -9,6 +9,8 @@
 //! Invariants: [`Machine::check_invariants`] checks them.
 //! Source:     internals/peer-protocol.md.
 
+use std::collections::BTreeMap;
+
 use std::ops::Deref;
 
 use auth::{Authorizer, Identity};
@@ -59,8 +61,8 @@ pub struct Machine {
     pub(crate) v2_applied: Position,
     pub(crate) term_jumps: TermJumps,
     pub(crate) storage_bytes: i64,
-    /// The result of an unfinished delete, held back until its reply is complete.
-    pub(crate) held: Option<Box<Applied>>,
+    /// The results of unfinished deletes, held back until their replies are complete.
+    pub(crate) held: BTreeMap<Revision, Applied>,
 }
 
 impl Machine {
@@ -94,14 +96,13 @@ impl Machine {
             }
             EntryPayload::V3(request) => {
                 applied.request_id = request_id(&request);
-                let had_delete = self.kv.unfinished_delete().is_some();
                 let revision = self.kv.current_revision();
                 let reply = self.apply_v3(stage, entry, &request, history, &mut applied)?;
                 if self.settings.records_authors && self.kv.current_revision() != revision {
                     self.stamp_revision(entry, identity(&request).name, &mut applied);
                 }
                 applied.reply = Some(Reply::V3(reply));
-                if self.kv.unfinished_delete().is_some() && !had_delete {
+                if self.kv.unfinished_delete().is_some() && self.kv.is_unfinished(revision + 1) {
                     self.delete_began(&mut applied);
                 }
             }

@@ -1,72 +1,37 @@
 //! The keys that a list of permissions covers, as merged intervals.
 
-use bytes::Bytes;
 use proto::authpb::Permission;
+use types::{KeyRange, RangeSet};
 
-/// Sorted intervals of keys that neither overlap nor touch.
+/// The keys of some permissions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeySet(Vec<(Bytes, End)>);
-
-/// The exclusive end of an interval.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum End {
-    Before(Bytes),
-    Open,
-}
+pub struct KeySet(RangeSet);
 
 impl KeySet {
-    /// Returns the keys that these permissions cover.
+    /// Returns the keys that these permissions cover. Old releases of etcd stored permissions with
+    /// an empty key or an empty range; these cover nothing.
     pub fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
-        let mut intervals: Vec<(Bytes, End)> = permissions.filter_map(interval).collect();
-        intervals.sort();
-        let mut merged: Vec<(Bytes, End)> = Vec::new();
-        for (start, end) in intervals {
-            match merged.last_mut() {
-                Some((_, last)) if End::Before(start.clone()) <= *last => {
-                    *last = end.max(last.clone());
-                }
-                _ => merged.push((start, end)),
-            }
-        }
-        Self(merged)
+        let range = |it: &Permission| KeyRange::from_request(it.key.clone(), it.range_end.clone());
+        Self(permissions.filter(|it| !it.key.is_empty()).map(range).collect())
     }
 
     /// Returns the start of each interval, and its exclusive end if it has one.
     pub fn intervals(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
-        self.0.iter().map(|(start, end)| match end {
-            End::Before(end) => (&**start, Some(&**end)),
-            End::Open => (&**start, None),
-        })
+        self.0.intervals()
     }
 
     /// Whether the set contains `key` and all other keys of the range of a request.
     #[must_use]
     pub fn covers(&self, key: &[u8], range_end: &[u8]) -> bool {
-        let after = self.0.partition_point(|(start, _)| **start <= *key);
-        match self.0[..after].last() {
-            None => false,
-            Some((_, End::Open)) => true,
-            Some((_, End::Before(end))) => *key < **end && range_end != [0] && *range_end <= **end,
-        }
+        self.0.covers(key, (range_end != [0]).then_some(range_end))
     }
-}
-
-/// Returns the interval of a permission. Old releases of etcd stored permissions with an empty key
-/// or an empty range; these cover nothing.
-fn interval(Permission { key, range_end, .. }: &Permission) -> Option<(Bytes, End)> {
-    let end = match **range_end {
-        [] => End::Before([key, &[0][..]].concat().into()),
-        [0] => End::Open,
-        _ => End::Before(range_end.clone()),
-    };
-    (!key.is_empty() && End::Before(key.clone()) < end).then(|| (key.clone(), end))
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use proptest::collection::vec;
     use proptest::prelude::*;
-    use types::KeyRange;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
-use types::{EtcdError, KeyRange, LeaseId};
+use types::{EtcdError, KeyRange, LeaseId, RangeSet};
 
 /// The longest TTL that a client may request, in seconds.
 pub const TTL_MAX_SECONDS: i64 = 9_000_000_000;
@@ -30,7 +30,9 @@ impl Lease {
 pub struct Table {
     leases: BTreeMap<LeaseId, Lease>,
     /// The keys in these ranges are deleted, but not detached yet.
-    hidden: Vec<KeyRange>,
+    hidden: RangeSet,
+    /// The keys in `hidden` that were attached after their deletion.
+    recreated: BTreeSet<Bytes>,
 }
 
 impl Table {
@@ -89,6 +91,9 @@ impl Table {
 
     /// Attaches a key to a lease; returns `false` if there is no such lease.
     pub fn attach(&mut self, id: LeaseId, key: Bytes) -> bool {
+        if self.hidden.contains(&key) && self.exists(id) {
+            self.recreated.insert(key.clone());
+        }
         self.leases.get_mut(&id).map(|lease| lease.keys.insert(key)).is_some()
     }
 
@@ -123,7 +128,7 @@ impl Table {
     /// The keys of a lease in order; none if there is no such lease.
     pub fn keys(&self, id: LeaseId) -> impl Iterator<Item = &Bytes> {
         let attached = self.get(id).into_iter().flat_map(|lease| &lease.keys);
-        attached.filter(|key| !self.hidden.iter().any(|range| range.contains(key)))
+        attached.filter(|key| !self.hidden.contains(key) || self.recreated.contains(*key))
     }
 
     /// The number of keys that [`Table::revoke`] would return.
@@ -132,9 +137,17 @@ impl Table {
         self.get(id).map_or(0, |lease| lease.keys.len())
     }
 
-    /// Leaves the keys in these ranges out of [`Table::keys`], until the next call.
+    /// Leaves the keys that are now in these ranges out of [`Table::keys`].
     pub fn hide(&mut self, ranges: impl Iterator<Item = KeyRange>) {
-        self.hidden = ranges.collect();
+        let ranges: RangeSet = ranges.collect();
+        self.recreated.retain(|key| !ranges.contains(key));
+        self.hidden.add(ranges);
+    }
+
+    /// Undoes [`Table::hide`]. Call it once all hidden keys are detached.
+    pub fn stop_hiding(&mut self) {
+        self.hidden = RangeSet::default();
+        self.recreated.clear();
     }
 
     /// All IDs in order.

@@ -106,6 +106,10 @@ impl Changes {
             let full = std::mem::take(&mut self.newer);
             self.older.get_or_insert_default().blocks.push_back(full);
         }
+        // Most deleted keys do not return, so a tombstone reserves no room for further changes.
+        if change.is_tombstone() && self.newer.is_empty() {
+            self.newer.reserve_exact(1);
+        }
         self.newer.push_back(std::mem::replace(&mut self.last, change));
     }
 

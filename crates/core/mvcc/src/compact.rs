@@ -115,7 +115,7 @@ impl Store {
 }
 
 /// The key of a row in the `key` bucket.
-pub(crate) fn row_key(revision: RevKey, tombstone: bool) -> Vec<u8> {
+fn row_key(revision: RevKey, tombstone: bool) -> Vec<u8> {
     if tombstone { revision.to_tombstone().to_vec() } else { revision.to_live().to_vec() }
 }
 

@@ -16,6 +16,7 @@ use crate::history::{History, HistoryError};
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
 use crate::store::Store;
+use crate::tree::Wanted;
 
 impl Store {
     /// Whether every compare is true for every key of its range.
@@ -45,7 +46,7 @@ impl Store {
                 Ok(holds(compare, &latest.without_value()))
             }
         };
-        let pairs = self.entries(&range, None).filter_map(|entry| self.live(entry));
+        let pairs = self.entries(&range, None, Wanted::LIVE).filter_map(|entry| self.live(entry));
         holds_for_all(compare, pairs.map(verdict))
     }
 }

@@ -1,105 +1,53 @@
-//! An incremental delete of many keys: a range, several ranges in one transaction, or a lease's
-//! keys.
+//! Incremental deletes of many keys: a range, several ranges in one transaction, or a lease's keys.
 //!
 //! The request takes its revision and reserves a sub revision for each key at once. From then on
 //! the store shows the keys as deleted. Their tombstones, rows, events and previous pairs follow
-//! step by step. Meanwhile other keys can be written.
+//! step by step. Meanwhile other requests can write, and start further deletes.
 //!
 //! Owns:       the keys that still lack their tombstones.
 //! Uses:       `store`, `writer`; `History` for previous pairs that are not in memory.
-//! Never:      runs two incremental deletes at a time; a second delete runs in a single step.
 //! Invariants: together, the steps return the same rows, events and pairs as a single-step delete.
-//!             Until the last step, the caller must not compact, commit, read rows at or after the
+//!             Until the last step, the caller must not commit, read or compact rows at or after the
 //!             delete's revision, or put a key for which [`Store::is_being_deleted`] is true.
 //! Source:     docs/decisions/0051-large-deletes-in-steps.md.
 
-use std::collections::{BTreeSet, VecDeque};
+mod parts;
+
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use types::{KeyRange, RevKey, Revision, limits};
+use types::{KeyRange, RevKey, Revision};
 
 use crate::history::{History, HistoryError, Metered};
 use crate::key_entry::KeyEntry;
 use crate::kv::Pair;
 use crate::latest::Latest;
 use crate::store::Store;
+use crate::tree::Wanted;
 use crate::txn::Outcome;
 use crate::writer::Writer;
-
-/// A request that has not written all its tombstones.
-#[derive(Clone, Debug)]
-pub(crate) struct Deletion {
-    pub(crate) revision: Revision,
-    /// The remaining operations, in request order. A key in two parts belongs to the first.
-    parts: VecDeque<Part>,
-    keys_left: usize,
-    /// How many more bytes may be read from the database for the reply; see [`Metered`].
-    read_bytes_left: Option<usize>,
-}
-
-/// What is left of one operation.
-#[derive(Clone, Debug)]
-pub(crate) struct Part {
-    pub(crate) keys: Keys,
-    /// The revision of the next tombstone.
-    pub(crate) next: RevKey,
-    /// The delete's position in its request, if the reply needs the deleted pairs; see
-    /// [`DeleteStep::prev_kvs`].
-    pub(crate) reply: Option<usize>,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) enum Keys {
-    /// The live keys from a start key to an optional exclusive end.
-    Range(Bytes, Option<Bytes>),
-    Listed(BTreeSet<Bytes>),
-}
+pub(crate) use parts::Deletions;
+use parts::{Keys, List, Part, ReplySlot, Span};
 
 /// What one step adds to the results of its request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeleteStep {
     /// The revision of the step's first row and event.
     pub first: RevKey,
-    /// The number of keys that later steps delete.
-    pub keys_left: usize,
-    /// Which of the request's executed deletes this step belongs to (counted from zero), and the
-    /// next previous pairs for that delete's reply.
-    pub prev_kvs: Option<(usize, Vec<Pair>)>,
+    /// The deleted pairs, if the reply needs them.
+    pub prev_kvs: Option<PrevKvs>,
 }
 
-impl Keys {
-    pub(crate) fn of(range: KeyRange) -> Self {
-        match range {
-            KeyRange::One(key) => Self::Range(key.clone(), Some([&key[..], &[0]].concat().into())),
-            KeyRange::Interval(start, end) => Self::Range(start, Some(end)),
-            KeyRange::From(start) => Self::Range(start, None),
-        }
-    }
-
-    fn contains(&self, key: &[u8]) -> bool {
-        match self {
-            Self::Range(start, end) => start <= key && end.as_ref().is_none_or(|end| key < end),
-            Self::Listed(keys) => keys.contains(key),
-        }
-    }
-
-    /// Removes the first keys, examining at most `keys_max`. Also returns whether more remain.
-    fn take(&mut self, store: &Store, keys_max: usize) -> (Vec<Bytes>, bool) {
-        match self {
-            Self::Range(start, end) => {
-                let mut entries = store.index.range(Bound::Included(start), before(end.as_deref()));
-                let copy = |entry: &KeyEntry| Bytes::copy_from_slice(entry.key());
-                let live = entries.by_ref().take(keys_max).filter(|entry| entry.latest().is_some());
-                let keys = live.map(copy).collect();
-                (keys, entries.next().map(|next| *start = copy(next)).is_some())
-            }
-            Self::Listed(keys) => {
-                let first = std::iter::from_fn(|| keys.pop_first()).take(keys_max).collect();
-                (first, !keys.is_empty())
-            }
-        }
-    }
+/// Consecutive previous pairs for the reply to a delete.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PrevKvs {
+    /// Which of the request's executed deletes they belong to, counted from zero.
+    pub delete: usize,
+    /// The position of the first pair in that delete's reply.
+    pub position: usize,
+    /// The pairs, in key order.
+    pub pairs: Vec<Pair>,
 }
 
 /// What the rest of the store needs to show the keys as deleted.
@@ -110,132 +58,241 @@ impl Store {
         entry.latest().filter(|_| self.pending_tombstone(entry).is_none())
     }
 
-    /// The revision of the unfinished delete, if it covers this key but has not written its
-    /// tombstone yet.
+    /// The revision of the delete that covers this key but has not written its tombstone yet.
     #[inline]
     pub(crate) fn pending_tombstone(&self, entry: &KeyEntry) -> Option<Revision> {
-        let revision = self.unfinished_delete()?;
-        (entry.latest().is_some() && self.is_being_deleted(entry.key())).then_some(revision)
+        self.unfinished_delete().and(entry.latest())?;
+        Some(self.deletions.covering(entry.key())?.main)
+    }
+
+    /// For a key that a delete up to the revision `through` has not reached: a later entry up to
+    /// which that holds for all keys without a tombstone, if one is known.
+    pub(crate) fn end_of_pending(&self, key: &[u8], through: Revision) -> Option<&KeyEntry> {
+        let (_, span) = self.deletions.span_around(key).filter(|it| it.0.next.main <= through)?;
+        self.index.nth_live(self.index.rank(span.end.as_deref()).checked_sub(1)?)
     }
 
     /// The number of live keys in `from..until`.
     #[must_use]
     pub fn count_between(&self, from: &[u8], until: Option<&[u8]>) -> usize {
-        let count = |from: &[u8], until: Option<&[u8]>| {
-            self.index.count(Bound::Included(from), before(until)).live
-        };
-        let all = count(from, until);
-        let Some(deletion) = self.deletion.as_ref().filter(|_| all > 0) else { return all };
-        let (mut deleted, mut ranges) = (0, Vec::new());
-        for part in &deletion.parts {
-            match &part.keys {
-                Keys::Range(start, end) => ranges.push((&start[..], end.as_deref())),
-                Keys::Listed(keys) => {
-                    deleted +=
-                        keys.range::<[u8], _>((Bound::Included(from), before(until))).count();
-                }
-            }
-        }
-        // The ranges may overlap, so each is counted from the end of those before it.
-        ranges.sort_unstable();
-        let mut counted_until = from;
-        for (start, end) in ranges {
-            deleted += count(start.max(counted_until), end.into_iter().chain(until).min());
-            let Some(end) = end else { break };
-            counted_until = counted_until.max(end);
-        }
-        all.saturating_sub(deleted)
+        self.count_without_deletes(from, until, Revision::MAX)
     }
 
-    /// Whether the request that creates `revision` may leave keys to later steps.
-    pub(crate) fn can_defer(&self, revision: Revision) -> bool {
-        self.unfinished_delete().is_none_or(|unfinished| unfinished == revision)
-    }
-
-    /// Leaves `count` keys to later steps.
-    pub(crate) fn defer(&mut self, part: Part, count: usize) {
-        let deletion = self.deletion.get_or_insert_with(|| Deletion {
-            revision: part.next.main,
-            parts: VecDeque::new(),
-            keys_left: 0,
-            read_bytes_left: Some(limits::REPLY_READ_BYTES_MAX),
+    /// The number of keys in `from..until` that have no tombstone, and get none from the unfinished
+    /// deletes up to the revision `through`.
+    pub(crate) fn count_without_deletes(
+        &self,
+        from: &[u8],
+        until: Option<&[u8]>,
+        through: Revision,
+    ) -> usize {
+        let all = self.index.count(from, until);
+        if all == 0 || self.unfinished_delete().is_none() {
+            return all;
+        }
+        let spans =
+            self.deletions.overlapping(from, until).filter(|(it, _)| it.next.main <= through);
+        let in_spans = spans.map(|(part, span)| match span.clip(from, until) {
+            clipped if clipped == (&span.start[..], span.end.as_deref()) => part.count,
+            (from, until) => self.count_unlisted(from, until),
         });
-        deletion.parts.push_back(part);
-        deletion.keys_left += count;
+        all.saturating_sub(in_spans.sum::<usize>() + self.deletions.listed(from, until, through))
+    }
+
+    /// The number of keys in `from..until` that have no tombstone and are in no list.
+    fn count_unlisted(&self, from: &[u8], until: Option<&[u8]>) -> usize {
+        let listed = self.deletions.listed(from, until, Revision::MAX);
+        self.index.count(from, until).saturating_sub(listed)
+    }
+
+    /// Returns the first `keys_max` live keys of a range.
+    pub(crate) fn live_keys(&self, range: &KeyRange, keys_max: usize) -> Vec<Bytes> {
+        let is_live = |entry: &&KeyEntry| self.live(entry).is_some();
+        if self.unfinished_delete().is_none() {
+            let entries = self.entries(range, None, Wanted::LIVE);
+            return entries.filter(is_live).take(keys_max).map(copy_key).collect();
+        }
+        let gaps = self.deletions.gaps(range);
+        let entries = gaps.iter().flat_map(|gap| self.entries_in(gap));
+        entries.filter(is_live).take(keys_max).map(copy_key).collect()
+    }
+
+    fn entries_in<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = &'a KeyEntry> {
+        let end = span.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        self.index.range(Bound::Included(&span.start), end, Wanted::LIVE)
+    }
+
+    /// Leaves the live keys of a range to later steps, and returns their number. `reply` is the
+    /// delete's position in its request, if the reply needs the pairs.
+    pub(crate) fn defer_range(
+        &mut self,
+        range: &KeyRange,
+        first: RevKey,
+        reply: Option<usize>,
+    ) -> usize {
+        let reply = reply.map(|delete| ReplySlot { delete, first_sub: first.sub });
+        let mut total = 0;
+        for gap in self.deletions.gaps(range) {
+            let count = self.count_unlisted(&gap.start, gap.end.as_deref());
+            let next = skip(first, total);
+            self.deletions.insert(Part { keys: Keys::Span(gap), next, count, reply });
+            total += count;
+        }
+        total
+    }
+
+    /// Leaves these keys, which must be live, to later steps.
+    pub(crate) fn defer_keys(&mut self, keys: BTreeSet<Bytes>, next: RevKey) {
+        let (count, keys) = (keys.len(), Keys::List(List::new(keys)));
+        self.deletions.insert(Part { keys, next, count, reply: None });
     }
 }
 
 /// Methods for the caller that drives the steps.
 impl Store {
-    /// The revision of the request that needs more calls of [`Store::delete_step`], if any.
+    /// The revision of the oldest request that needs more calls of [`Store::delete_step`], if any.
     #[inline]
     #[must_use]
     pub fn unfinished_delete(&self) -> Option<Revision> {
-        self.deletion.as_ref().map(|deletion| deletion.revision)
+        self.deletions.first().map(|first| first.main)
+    }
+
+    /// Whether the request that created `revision` needs more steps.
+    #[must_use]
+    pub fn is_unfinished(&self, revision: Revision) -> bool {
+        self.deletions.of(revision).next().is_some()
+    }
+
+    /// The number of tombstones that the request which created `revision` has yet to write.
+    #[must_use]
+    pub fn keys_left(&self, revision: Revision) -> usize {
+        self.deletions.of(revision).map(|part| part.count).sum()
     }
 
     /// Whether an unfinished delete covers this key and has not reached it.
     #[must_use]
     pub fn is_being_deleted(&self, key: &[u8]) -> bool {
-        self.parts().any(|part| part.keys.contains(key))
+        self.deletions.covering(key).is_some()
     }
 
-    /// Whether an unfinished delete has yet to reach some key in `from..until`.
+    /// Whether the delete at `revision` has yet to reach some key in `from..until`.
     #[must_use]
-    pub fn is_deleting_between(&self, from: &[u8], until: Option<&[u8]>) -> bool {
-        self.count_between(from, until)
-            < self.index.count(Bound::Included(from), before(until)).live
+    pub fn is_deleting_between(
+        &self,
+        revision: Revision,
+        from: &[u8],
+        until: Option<&[u8]>,
+    ) -> bool {
+        let count = |through| self.count_without_deletes(from, until, through);
+        count(revision) < count(revision - 1)
     }
 
-    /// The ranges that an unfinished delete has not reached.
-    pub fn ranges_being_deleted(&self) -> impl Iterator<Item = KeyRange> {
-        self.parts().filter_map(|part| match &part.keys {
-            Keys::Range(start, Some(end)) => Some(KeyRange::Interval(start.clone(), end.clone())),
-            Keys::Range(start, None) => Some(KeyRange::From(start.clone())),
-            Keys::Listed(_) => None,
+    /// The ranges that the delete at `revision` has not reached.
+    pub fn ranges_being_deleted(&self, revision: Revision) -> impl Iterator<Item = KeyRange> {
+        let spans = self.deletions.of(revision).filter_map(Part::span).cloned();
+        spans.map(|Span { start, end }| match end {
+            Some(end) => KeyRange::Interval(start, end),
+            None => KeyRange::From(start),
         })
     }
 
-    /// Whether the reply to the unfinished delete still needs previous pairs from later steps.
+    /// Whether the reply to the delete at `revision` needs previous pairs from later steps.
     #[must_use]
-    pub fn owes_prev_kvs(&self) -> bool {
-        self.parts().any(|part| part.reply.is_some())
+    pub fn owes_prev_kvs(&self, revision: Revision) -> bool {
+        self.deletions.of(revision).any(|part| part.reply.is_some())
     }
 
-    /// Writes the next tombstones of the unfinished delete, if there is one. Visits at most
-    /// `delete_at_once_keys` keys.
+    /// Writes the next tombstones of the oldest unfinished delete, visiting at most
+    /// `delete_at_once_keys` keys. With a `key`, instead takes only that key out of a delete that
+    /// covers it. Returns `None` if there is no such delete.
     ///
     /// # Errors
     ///
     /// If the deleted values cannot be read.
     pub fn delete_step(
         &mut self,
+        key: Option<&Bytes>,
         history: &dyn History,
     ) -> Result<Option<Outcome<DeleteStep>>, HistoryError> {
-        let Some(mut deletion) = self.deletion.take() else { return Ok(None) };
-        let Some(mut part) = deletion.parts.pop_front() else { return Ok(None) };
-        let (keys, has_more) = part.keys.take(self, self.limits.delete_at_once_keys.max(1));
-        let (first, mut writer) = (part.next, Writer::continuing(self, part.next));
-        let pairs: Vec<Latest> = keys.iter().filter_map(|key| writer.delete(key)).collect();
-        part.next = writer.next_revision();
-        deletion.keys_left = deletion.keys_left.saturating_sub(pairs.len());
-        let history = Metered::resume(history, deletion.read_bytes_left);
-        let load = || pairs.iter().map(|it| it.load_locked(&history)).collect::<Result<_, _>>();
-        let prev_kvs = part.reply.map(|reply| load().map(|pairs| (reply, pairs))).transpose()?;
-        deletion.read_bytes_left = history.bytes_left();
-        let outcome = writer.commit(DeleteStep { first, keys_left: deletion.keys_left, prev_kvs });
-        if has_more {
-            deletion.parts.push_front(part);
-        }
-        self.deletion = (!deletion.parts.is_empty()).then_some(deletion);
+        let id = key.map_or(self.deletions.first(), |key| self.deletions.covering(key));
+        let Some(part) = id.and_then(|id| self.deletions.remove(id)) else { return Ok(None) };
+        let reply = part.reply;
+        let (first, keys) = match key {
+            Some(key) => self.take_key(part, key),
+            None => self.take_first(part),
+        };
+        let history = Metered::resume(history, self.deletions.take_read_budget(first.main));
+        let mut writer = Writer::continuing(self, first);
+        let deleted: Vec<Latest> = keys.iter().filter_map(|key| writer.delete(key)).collect();
+        let load = |ReplySlot { delete, first_sub }| {
+            let pairs = deleted.iter().map(|it| it.load_locked(&history));
+            let position = usize::try_from(first.sub - first_sub).unwrap_or_default();
+            Ok(PrevKvs { delete, position, pairs: pairs.collect::<Result<_, _>>()? })
+        };
+        let outcome = writer.commit(DeleteStep { first, prev_kvs: reply.map(load).transpose()? });
+        self.deletions.keep_read_budget(first.main, history.bytes_left());
         Ok(Some(Outcome { is_reply_too_large: history.check().is_err(), ..outcome }))
     }
 
-    fn parts(&self) -> impl Iterator<Item = &Part> {
-        self.deletion.iter().flat_map(|deletion| &deletion.parts)
+    /// Returns the first keys of the oldest part, with the revision of the first one's tombstone.
+    /// The rest of the part stays pending.
+    fn take_first(&mut self, mut part: Part) -> (RevKey, Vec<Bytes>) {
+        let keys_max = self.limits.delete_at_once_keys.max(1);
+        let (skipped, keys) = match &mut part.keys {
+            Keys::List(list) => list.take_first(keys_max),
+            Keys::Span(span) => {
+                let entries: Vec<_> = self.entries_in(span).take(keys_max).collect();
+                let last = entries.last().expect("a part has a live key");
+                let rest = KeyRange::successor(last.key());
+                let live = entries.into_iter().filter(|entry| entry.latest().is_some());
+                let keys = live.map(copy_key).collect();
+                span.start = rest;
+                (0, keys)
+            }
+        };
+        let first = skip(part.next, skipped);
+        let (next, count) = (skip(first, keys.len()), part.count - keys.len());
+        self.deletions.insert(Part { next, count, ..part });
+        (first, keys)
+    }
+
+    /// Like [`Store::take_first`], for one key that the part covers. The key need not exist.
+    fn take_key(&mut self, part: Part, key: &Bytes) -> (RevKey, Vec<Bytes>) {
+        // A slice would keep the whole request in memory.
+        let key = Bytes::copy_from_slice(key);
+        let Part { keys, next, count, reply } = part;
+        let before = match keys {
+            Keys::List(mut list) => {
+                let before = list.take_key(key.clone());
+                self.deletions.insert(Part {
+                    keys: Keys::List(list),
+                    next,
+                    count: count - 1,
+                    reply,
+                });
+                before
+            }
+            Keys::Span(Span { start, end }) => {
+                let before = self.count_unlisted(&start, Some(&key));
+                let exists = self.index.get(&key).and_then(KeyEntry::latest).is_some();
+                let passed = before + usize::from(exists);
+                let keys = Keys::Span(Span { start, end: Some(key.clone()) });
+                self.deletions.insert(Part { keys, next, count: before, reply });
+                let keys = Keys::Span(Span { start: KeyRange::successor(&key), end });
+                let (next, count) = (skip(next, passed), count - passed);
+                self.deletions.insert(Part { keys, next, count, reply });
+                before
+            }
+        };
+        (skip(next, before), vec![key])
     }
 }
 
-fn before(end: Option<&[u8]>) -> Bound<&[u8]> {
-    end.map_or(Bound::Unbounded, Bound::Excluded)
+fn copy_key(entry: &KeyEntry) -> Bytes {
+    Bytes::copy_from_slice(entry.key())
+}
+
+/// Returns the revision that comes `changes` after `revision` in the same request.
+fn skip(revision: RevKey, changes: usize) -> RevKey {
+    RevKey::new(revision.main, revision.sub.saturating_add_unsigned(changes as u64))
 }

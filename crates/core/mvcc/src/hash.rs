@@ -7,14 +7,15 @@
 //!             compacted revision, whatever their version and the progress of their compactions.
 //! Source:     internals/peer-protocol.md.
 
-use std::ops::ControlFlow;
+use std::ops::{Bound, ControlFlow};
 
 use bytes::Bytes;
 use types::{EtcdError, RevKey, Revision};
 
-use crate::compact::row_key;
 use crate::history::{History, HistoryError};
+use crate::range::CursorStep;
 use crate::store::Store;
+use crate::tree::Wanted;
 
 /// The result of a hash request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,8 +41,10 @@ pub struct HashPlan {
     revision: Revision,
     compacted: Revision,
     /// Which revisions at or before `compacted` to include: those that a compaction at `revision`
-    /// would keep, in ascending order.
+    /// would keep.
     keep: Vec<RevKey>,
+    /// The next key of the index to visit; `None` when the plan is complete.
+    next: Option<Vec<u8>>,
     may_be_ambiguous: bool,
 }
 
@@ -57,14 +60,14 @@ impl Store {
         revision: Revision,
         history: &dyn History,
     ) -> Result<Result<HashReply, EtcdError>, HistoryError> {
-        match self.hash_plan(revision) {
+        let complete = |mut plan: HashPlan| plan.step(self, usize::MAX).map(|_| plan);
+        match self.hash_plan(revision).and_then(complete) {
             Ok(plan) => plan.run(history).map(Ok),
             Err(error) => Ok(Err(error)),
         }
     }
 
-    /// Collects the data that hashing needs from the index, so that the rows can then be read
-    /// without a lock on the store.
+    /// Begins to collect the data that hashing needs from the index; see [`HashPlan::step`].
     ///
     /// # Errors
     ///
@@ -78,19 +81,15 @@ impl Store {
         }
         let revision = if revision == Revision::ZERO { self.current_revision } else { revision };
         let compacted = self.compacted_revision;
-        let mut has_key = self.raise_at(revision).is_some();
-        let kept = self.index.iter().filter_map(|entry| {
-            let position = entry.visible_at(revision)?;
-            // Newer Go releases overlook a key that this very revision deletes and puts again.
-            let is_recreated = position > 0 && entry.change(position - 1).main == revision;
-            has_key |= !is_recreated;
-            Some(entry.change(position).revision())
-        });
-        let kept = kept.chain(self.raise_at(revision));
-        let mut keep: Vec<_> = kept.filter(|kept| kept.main <= compacted).collect();
-        keep.sort_unstable();
-        let may_be_ambiguous = !has_key && compacted > Revision::ZERO;
-        Ok(HashPlan { revision, compacted, keep, may_be_ambiguous })
+        let raise = self.raise_at(revision);
+        let is_compacted = compacted > Revision::ZERO;
+        Ok(HashPlan {
+            revision,
+            compacted,
+            keep: Vec::from_iter(raise),
+            next: (is_compacted && revision > Revision::ZERO).then(Vec::new),
+            may_be_ambiguous: is_compacted && raise.is_none(),
+        })
     }
 }
 
@@ -149,16 +148,53 @@ fn first_hash() -> u32 {
 }
 
 fn with_row(hash: u32, revision: RevKey, tombstone: bool, value: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c_append(hash, &row_key(revision, tombstone)), value)
+    let key = if tombstone { &revision.to_tombstone()[..] } else { &revision.to_live()[..] };
+    crc32c::crc32c_append(crc32c::crc32c_append(hash, key), value)
 }
 
 impl HashPlan {
+    /// The revision to hash. Compactions must not delete it before the last step.
+    #[must_use]
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// Visits at most `keys_max` further keys of the index. The store may change between steps.
+    ///
+    /// # Errors
+    ///
+    /// If a compaction has begun to delete the revision to hash.
+    pub fn step(&mut self, store: &Store, keys_max: usize) -> Result<CursorStep, EtcdError> {
+        let Some(from) = &self.next else { return Ok(CursorStep::Done) };
+        if self.revision < store.trimmed_revision {
+            return Err(EtcdError::Compacted);
+        }
+        let wanted = Wanted::LiveAt(self.revision);
+        let mut entries = store.index.range(Bound::Included(from), Bound::Unbounded, wanted);
+        for entry in entries.by_ref().take(keys_max) {
+            let Some(position) = entry.visible_at(self.revision) else { continue };
+            // Newer Go releases overlook a key that this very revision deletes and puts again.
+            let is_recreated = position > 0 && entry.change(position - 1).main == self.revision;
+            self.may_be_ambiguous &= is_recreated;
+            let kept = entry.change(position).revision();
+            self.keep.extend((kept.main <= self.compacted).then_some(kept));
+        }
+        self.next = entries.next().map(|entry| entry.key().to_vec());
+        Ok(if self.next.is_some() { CursorStep::More } else { CursorStep::Done })
+    }
+
     /// Reads the rows from `history` and computes their hash.
     ///
     /// # Errors
     ///
     /// If the rows cannot be read.
-    pub fn run(&self, history: &dyn History) -> Result<HashReply, HistoryError> {
+    ///
+    /// # Panics
+    ///
+    /// If the plan needs more steps.
+    pub fn run(mut self, history: &dyn History) -> Result<HashReply, HistoryError> {
+        assert!(self.next.is_none(), "the hash plan is incomplete");
+        self.keep.sort_unstable_by(|one, other| other.cmp(one));
         let mut hash = first_hash();
         let mut feed = |revision: RevKey, tombstone: bool, value: &Bytes| {
             if revision.main > self.revision {
@@ -185,7 +221,9 @@ impl HashPlan {
     /// etcd differs in one case: if a compaction at the hashed revision would keep nothing, it
     /// includes all rows that still exist. Its hash then changes while the compaction runs, so this
     /// behaviour is not copied; see [`HashReply::may_be_ambiguous`].
-    fn covers(&self, revision: RevKey) -> bool {
-        revision.main > self.compacted || self.keep.binary_search(&revision).is_ok()
+    fn covers(&mut self, revision: RevKey) -> bool {
+        // Rows ascend, and `keep` is sorted in descending order.
+        while self.keep.pop_if(|kept| *kept < revision).is_some() {}
+        revision.main > self.compacted || self.keep.last() == Some(&revision)
     }
 }

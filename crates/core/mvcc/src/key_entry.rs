@@ -76,6 +76,10 @@ impl tree::Entry for KeyEntry {
     fn is_live(&self) -> bool {
         self.latest().is_some()
     }
+
+    fn stable_since(&self) -> Revision {
+        self.last().main
+    }
 }
 
 impl KeyEntry {

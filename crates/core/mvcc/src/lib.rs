@@ -37,7 +37,7 @@ mod restore;
 pub mod watch;
 
 pub use check::{check_delete, check_put, check_range, check_txn};
-pub use deletion::DeleteStep;
+pub use deletion::{DeleteStep, PrevKvs};
 pub use hash::{CompactionHash, HashPlan, HashReply};
 pub use history::{History, HistoryError, LeaseView, Metered, NoHistory};
 pub use latest::{Latest, Value};

@@ -8,6 +8,7 @@
 //!             result.
 //! Source:     etcd's v3 API.
 
+mod count;
 mod selection;
 
 use std::cmp::Ordering;
@@ -20,6 +21,7 @@ use crate::history::{History, HistoryError};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair};
 use crate::store::Store;
+use crate::tree::Wanted;
 use selection::Selection;
 
 /// The reply to a range request.
@@ -63,17 +65,9 @@ pub struct RangeCursor {
     selection: Option<Box<Selection>>,
     /// The number of pairs that [`RangeCursor::drain`] has returned.
     drained: usize,
-    count: Count,
-}
-
-/// The number of keys in the range that are visible at the revision being read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Count {
-    /// The number of keys counted so far by visiting them. Used for old revisions, and when all
-    /// keys are visited anyway.
-    Visited(usize),
-    /// The total number, taken from the index. Keys beyond the limit then need not be visited.
-    Known(usize),
+    /// The number of keys up to `visited` that exist at the revision being read.
+    count: usize,
+    is_done: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -184,13 +178,12 @@ impl Store {
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
         let shape = Shape::of(request, order);
-        let is_cut = shape == Shape::CountOnly || limit.is_some();
-        // At the newest revision, the visible keys are exactly those that are not deleted, and the
-        // index can count these quickly.
-        let count = if is_cut && read_revision == current {
-            Count::Known(self.count_live(&range))
-        } else {
-            Count::Visited(0)
+        let skipped = match (order, limit) {
+            (Order::Sorted { target: SortTarget::Key, .. }, Some(limit)) if !filters.any() => {
+                // A sort by key is descending. One key beyond the limit sets `more`.
+                self.skip_to_last(&range, read_revision, limit.saturating_add(1))
+            }
+            _ => None,
         };
         let selection = match (order, limit) {
             (Order::Sorted { target, descending }, Some(limit)) if !is_cut_first => {
@@ -207,11 +200,12 @@ impl Store {
             order,
             filters,
             shape,
-            visited: None,
+            visited: skipped.map(|(key, _)| key.into()),
             items: Vec::new(),
             selection,
             drained: 0,
-            count,
+            count: skipped.map_or(0, |(_, count)| count),
+            is_done: false,
         })
     }
 }
@@ -249,12 +243,27 @@ impl RangeCursor {
         if self.read_revision < store.trimmed_revision {
             return Err(EtcdError::Compacted);
         }
-        if self.is_complete() {
-            return Ok((CursorStep::Done, 0));
+        let mut visited = 0;
+        if !self.is_done && !self.only_counts() {
+            visited = self.collect(store, keys_max);
         }
+        if !self.is_done && self.only_counts() && visited < keys_max {
+            let after = self.visited.as_deref();
+            let step = store.count_step(&self.range, after, self.read_revision, keys_max - visited);
+            visited += step.visited;
+            self.count += step.keys;
+            self.is_done = step.last.is_none();
+            self.visited = step.last.map(Box::from);
+        }
+        Ok((if self.is_done { CursorStep::Done } else { CursorStep::More }, visited))
+    }
+
+    /// Visits keys until the reply has all its pairs. Returns their number, at most `keys_max`.
+    fn collect(&mut self, store: &Store, keys_max: usize) -> usize {
         let range = self.range.clone();
         let after = self.visited.take();
-        let mut entries = store.entries(&range, after.as_deref());
+        let wanted = Wanted::LiveAt(self.read_revision);
+        let mut entries = store.entries(&range, after.as_deref(), wanted);
         // While a transaction makes its changes, the index is already one revision ahead of
         // `current_revision` of the store.
         let is_newest = self.read_revision >= store.current_revision.max(self.header_revision);
@@ -264,9 +273,17 @@ impl RangeCursor {
             && !self.filters.any();
         let mut last = None;
         let mut visited = 0;
-        for entry in entries.by_ref().take(keys_max) {
-            if sees_delete && store.is_being_deleted(entry.key()) && entry.latest().is_some() {
+        while visited < keys_max
+            && let Some(mut entry) = entries.next()
+        {
+            if sees_delete
+                && store.pending_tombstone(entry).is_some_and(|at| at <= self.read_revision)
+            {
                 // The key is deleted; its tombstone is just not written yet.
+                if let Some(end) = store.end_of_pending(entry.key(), self.read_revision) {
+                    entry = end;
+                    entries = store.entries(&range, Some(end.key()), wanted);
+                }
             } else if is_newest {
                 self.visit_newest(entry, takes_pairs);
             } else if let Some(position) = entry.visible_at(self.read_revision) {
@@ -274,13 +291,15 @@ impl RangeCursor {
             }
             visited += 1;
             last = Some(entry);
-            if self.is_complete() {
-                return Ok((CursorStep::Done, visited));
+            if self.only_counts() {
+                break;
             }
         }
-        let step = if entries.next().is_some() { CursorStep::More } else { CursorStep::Done };
-        self.visited = last.map(|entry| Box::from(entry.key())).or(after);
-        Ok((step, visited))
+        self.is_done = entries.next().is_none();
+        if !self.is_done {
+            self.visited = last.map(|entry| Box::from(entry.key())).or(after);
+        }
+        visited
     }
 
     /// The number of collected pairs that the cursor can still return.
@@ -353,7 +372,7 @@ impl RangeCursor {
         RangeReply {
             kvs: Vec::new(),
             more: self.limit.is_some_and(|limit| collected > limit),
-            count: self.count.total(),
+            count: self.total(),
             revision: self.header_revision,
         }
     }
@@ -379,11 +398,8 @@ impl RangeCursor {
     #[inline]
     fn visit_newest(&mut self, entry: &KeyEntry, takes_pairs: bool) {
         let Some(latest) = entry.latest() else { return };
-        if takes_pairs
-            && !self.only_counts()
-            && let Some(pair) = latest.whole()
-        {
-            self.count.add_one();
+        if takes_pairs && let Some(pair) = latest.whole() {
+            self.count += 1;
             self.items.push(Item { source: Source::Ready(pair.clone()), rank: 0 });
         } else {
             self.visit(entry, entry.len() - 1);
@@ -391,10 +407,7 @@ impl RangeCursor {
     }
 
     fn visit(&mut self, entry: &KeyEntry, position: usize) {
-        self.count.add_one();
-        if self.only_counts() {
-            return;
-        }
+        self.count += 1;
         let revision = entry.change(position).revision();
         let needs_origin = self.filters.need_origin() || self.order.needs_origin();
         let origin = if needs_origin { entry.origin(position) } else { Origin::default() };
@@ -421,9 +434,8 @@ impl RangeCursor {
         self.shape == Shape::CountOnly || is_full
     }
 
-    /// Whether the keys that were not visited yet cannot change the reply.
-    fn is_complete(&self) -> bool {
-        matches!(self.count, Count::Known(_)) && self.only_counts()
+    fn total(&self) -> i64 {
+        i64::try_from(self.count).unwrap_or(i64::MAX)
     }
 
     fn assemble<E: From<HistoryError>>(
@@ -431,7 +443,7 @@ impl RangeCursor {
         history: &dyn History,
         missing: &dyn Fn(RevKey) -> E,
     ) -> Result<RangeReply, E> {
-        let shape = self.shape;
+        let (shape, count) = (self.shape, self.total());
         let read = |at: RevKey| -> Result<Pair, E> {
             let row = history.value(at)?.ok_or_else(|| missing(at))?;
             Ok(shape.pair_of(&row)?)
@@ -459,7 +471,7 @@ impl RangeCursor {
             };
             kvs.push(if self.shape == Shape::KeysByValue { without_value(&pair)? } else { pair });
         }
-        Ok(RangeReply { kvs, more, count: self.count.total(), revision: self.header_revision })
+        Ok(RangeReply { kvs, more, count, revision: self.header_revision })
     }
 }
 
@@ -519,19 +531,6 @@ impl Order {
             Self::Sorted { target: SortTarget::Mod, .. } => revision.main.0,
             Self::Natural | Self::Sorted { target: SortTarget::Key | SortTarget::Value, .. } => 0,
         }
-    }
-}
-
-impl Count {
-    fn add_one(&mut self) {
-        if let Self::Visited(count) = self {
-            *count += 1;
-        }
-    }
-
-    fn total(self) -> i64 {
-        let (Self::Visited(count) | Self::Known(count)) = self;
-        i64::try_from(count).unwrap_or(i64::MAX)
     }
 }
 

@@ -4,8 +4,10 @@ use std::ops::Bound;
 
 use types::{KeyRange, RevKey, Revision};
 
+use crate::key_entry::KeyEntry;
 use crate::latest::Latest;
 use crate::store::Store;
+use crate::tree::Wanted;
 
 /// One change of a key that can still be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +29,7 @@ impl Store {
         visit: impl FnMut(&'a Latest),
     ) -> Option<Vec<u8>> {
         let until = until.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut entries = self.index.range(Bound::Included(from), until);
+        let mut entries = self.index.range(Bound::Included(from), until, Wanted::LIVE);
         entries.by_ref().take(keys_max).filter_map(|entry| self.live(entry)).for_each(visit);
         entries.next().map(|entry| entry.key().to_vec())
     }
@@ -45,10 +47,10 @@ impl Store {
         visit: &mut dyn FnMut(&[u8], RevKey, bool) -> bool,
     ) -> Option<Vec<u8>> {
         let mut last = None;
-        for (count, entry) in (1..=keys_max).zip(self.entries(range, after)) {
+        for (count, entry) in (1..=keys_max).zip(self.entries(range, after, Wanted::All)) {
             last = (count == keys_max).then(|| entry.key().to_vec());
             let Some(newest) = entry.newest_at(before.main) else { continue };
-            let oldest = entry.newest_at(self.compacted_revision).unwrap_or(0);
+            let oldest = self.oldest_kept(entry);
             let changes = (oldest..=newest).rev().map(|position| entry.change(position));
             changes
                 .filter(|change| change.revision() < before)
@@ -66,7 +68,7 @@ impl Store {
         let Some(newest) = entry.newest_at(Revision(before.0.saturating_sub(1))) else {
             return Vec::new();
         };
-        let oldest = entry.newest_at(self.compacted_revision).unwrap_or(0);
+        let oldest = self.oldest_kept(entry);
         let changes = (oldest..=newest).rev().map(|position| entry.change(position));
         let changes = changes.map(|change| (change.main, change.is_tombstone()));
         let unfinished = self.pending_tombstone(entry).filter(|at| *at < before);
@@ -75,5 +77,14 @@ impl Store {
             .filter(|change| !change.is_delete || change.revision >= self.compacted_revision)
             .take(changes_max)
             .collect()
+    }
+
+    /// The position of a key's newest change at the compacted revision. A tombstone that is not
+    /// written yet comes after the last position.
+    fn oldest_kept(&self, entry: &KeyEntry) -> usize {
+        if self.pending_tombstone(entry).is_some_and(|at| at <= self.compacted_revision) {
+            return entry.len();
+        }
+        entry.newest_at(self.compacted_revision).unwrap_or(0)
     }
 }

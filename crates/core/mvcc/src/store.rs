@@ -11,11 +11,11 @@ use std::ops::Bound;
 use proto::etcdserverpb::RangeRequest;
 use types::{KeyRange, RevKey, Revision};
 
-use crate::deletion::Deletion;
+use crate::deletion::Deletions;
 use crate::key_entry::KeyEntry;
 use crate::latest::Latest;
 use crate::limits::Limits;
-use crate::tree::Tree;
+use crate::tree::{Tree, Wanted};
 
 /// The revision of an empty store.
 const FIRST_REVISION: Revision = Revision(1);
@@ -40,7 +40,7 @@ pub struct Store {
     pub(crate) trimmed_revision: Revision,
     pub(crate) limits: Limits,
     pub(crate) held_bytes: usize,
-    pub(crate) deletion: Option<Deletion>,
+    pub(crate) deletions: Deletions,
 }
 
 /// Two stores are equal if their data is equal. The progress of compactions is not compared.
@@ -73,7 +73,7 @@ impl Store {
             trimmed_revision: NEVER_COMPACTED,
             limits: Limits::NONE,
             held_bytes: 0,
-            deletion: None,
+            deletions: Deletions::default(),
         }
     }
 
@@ -174,13 +174,15 @@ impl Store {
         &'a self,
         range: &'a KeyRange,
         after: Option<&[u8]>,
+        wanted: Wanted,
     ) -> impl Iterator<Item = &'a KeyEntry> + use<'a> {
         let one = match range {
             KeyRange::One(key) if after.is_none() => self.index.get(key),
             KeyRange::One(_) | KeyRange::Interval(..) | KeyRange::From(_) => None,
         };
-        let several = bounds(range)
-            .map(|(lower, upper)| self.index.range(after.map_or(lower, Bound::Excluded), upper));
+        let several = bounds(range).map(|(lower, upper)| {
+            self.index.range(after.map_or(lower, Bound::Excluded), upper, wanted)
+        });
         one.into_iter().chain(several.into_iter().flatten())
     }
 
@@ -190,7 +192,7 @@ impl Store {
         const SAMPLE_KEYS: usize = 256;
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
         let (mut keys, mut bytes) = (0, 0);
-        for entry in self.entries(&range, None).take(SAMPLE_KEYS) {
+        for entry in self.entries(&range, None, Wanted::LIVE).take(SAMPLE_KEYS) {
             let Some(latest) = entry.latest() else { continue };
             keys += 1;
             bytes += entry.key().len() + if request.keys_only { 0 } else { latest.value().size() };

@@ -9,7 +9,7 @@
 //!
 //! Owns:       the order of the entries, and the numbers of live and of all entries below each
 //!             node.
-//! Uses:       nothing.
+//! Uses:       `types`.
 //! Never:      copies keys, except as separators; uses anything of an entry except the methods of
 //!             the trait [`Entry`].
 //! Invariants: [`Tree::check_invariants`].
@@ -25,8 +25,11 @@ mod range;
 #[cfg(test)]
 mod tests;
 
+use types::Revision;
+
 use inner::Inner;
 use leaf::Leaf;
+pub(crate) use range::Wanted;
 
 /// The maximum number of entries in a leaf and of children in an inner node. A full leaf takes
 /// 1.5 KiB, and a million keys need three levels of inner nodes.
@@ -39,13 +42,19 @@ pub(crate) trait Entry {
 
     /// Whether the entry counts as live. In the key index, these are the keys that are not deleted.
     fn is_live(&self) -> bool;
+
+    /// A revision after which [`Entry::is_live`] has not changed.
+    fn stable_since(&self) -> Revision;
 }
 
-/// The number of entries in a subtree or range.
+/// The number of entries in a subtree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counts {
-    pub(crate) all: usize,
-    pub(crate) live: usize,
+struct Counts {
+    all: usize,
+    live: usize,
+    /// No entry was created or deleted after this revision, so `live` holds from there on. It may
+    /// be later than necessary.
+    stable_since: Revision,
 }
 
 /// An ordered map of entries, which contain their keys.
@@ -73,6 +82,17 @@ struct Child<E> {
 struct Shift {
     all: isize,
     live: isize,
+    stable_since: Revision,
+}
+
+impl Shift {
+    /// Describes the change of an existing entry.
+    fn of(was_live: bool, entry: &impl Entry) -> Self {
+        match isize::from(entry.is_live()) - isize::from(was_live) {
+            0 => Self::default(),
+            live => Self { all: 0, live, stable_since: entry.stable_since() },
+        }
+    }
 }
 
 impl<E, const MAX: usize> Default for Tree<E, MAX> {
@@ -85,6 +105,11 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     /// The number of entries, including dead ones.
     pub(crate) fn len(&self) -> usize {
         self.counts.all
+    }
+
+    /// A revision after which no entry was created or deleted.
+    pub(crate) fn stable_since(&self) -> Revision {
+        self.counts.stable_since
     }
 
     /// The entry of a key.
@@ -141,16 +166,16 @@ fn upsert<E: Entry, R, const MAX: usize>(
         Node::Leaf(entries) => match entries.position(key) {
             Ok(at) => {
                 let entry = entries.entry_mut(at);
-                let before = isize::from(entry.is_live());
+                let was_live = entry.is_live();
                 let (_, result) = change(Some(entry));
-                let shift = Shift { all: 0, live: isize::from(entry.is_live()) - before };
-                (shift, None, result)
+                (Shift::of(was_live, entry), None, result)
             }
             Err(at) => {
                 let (entry, result) = change(None);
                 let Some(entry) = entry else { return (Shift::default(), None, result) };
                 debug_assert_eq!(entry.key(), key);
-                let shift = Shift { all: 1, live: isize::from(entry.is_live()) };
+                let live = isize::from(entry.is_live());
+                let shift = Shift { all: 1, live, stable_since: entry.stable_since() };
                 (shift, insert_entry::<E, MAX>(entries, at, entry), result)
             }
         },
@@ -235,12 +260,12 @@ fn retain<E: Entry, const MAX: usize>(
     match node {
         Node::Leaf(entries) => {
             let Ok(at) = entries.position(key) else { return Shift::default() };
-            let before = isize::from(entries[at].is_live());
+            let was_live = entries[at].is_live();
             if keep(entries.entry_mut(at)) {
-                return Shift { all: 0, live: isize::from(entries[at].is_live()) - before };
+                return Shift::of(was_live, &entries[at]);
             }
             entries.remove(at);
-            Shift { all: -1, live: -before }
+            Shift { all: -1, live: -isize::from(was_live), ..Shift::default() }
         }
         Node::Inner(children) => {
             let at = children.child_of(key);
@@ -279,8 +304,7 @@ fn is_small_pair<E, const MAX: usize>(children: &[Child<E>], left: usize) -> boo
 fn join<E>(children: &mut Vec<Child<E>>, left: usize) {
     let right = children.remove(left + 1);
     let left = &mut children[left];
-    left.counts.all += right.counts.all;
-    left.counts.live += right.counts.live;
+    left.counts = left.counts.plus(right.counts);
     match (&mut left.node, right.node) {
         (Node::Leaf(leaf), Node::Leaf(mut more)) => {
             let entries = leaf.entries_mut();
@@ -313,15 +337,16 @@ pub(crate) fn common_len(left: &[u8], right: &[u8]) -> usize {
 }
 
 fn count<E: Entry>(entries: &[E]) -> Counts {
-    Counts { all: entries.len(), live: entries.iter().filter(|entry| entry.is_live()).count() }
+    let stable_since = entries.iter().map(Entry::stable_since).max().unwrap_or_default();
+    Counts { all: entries.len(), live: count_live(entries), stable_since }
+}
+
+fn count_live<E: Entry>(entries: &[E]) -> usize {
+    entries.iter().filter(|entry| entry.is_live()).count()
 }
 
 fn sum<E>(children: &[Child<E>]) -> Counts {
-    children.iter().fold(Counts::default(), |mut sum, child| {
-        sum.all += child.counts.all;
-        sum.live += child.counts.live;
-        sum
-    })
+    children.iter().fold(Counts::default(), |sum, child| sum.plus(child.counts))
 }
 
 impl<E> Node<E> {
@@ -337,6 +362,12 @@ impl Counts {
     fn shift(&mut self, shift: Shift) {
         self.all = self.all.saturating_add_signed(shift.all);
         self.live = self.live.saturating_add_signed(shift.live);
+        self.stable_since = self.stable_since.max(shift.stable_since);
+    }
+
+    fn plus(self, other: Self) -> Self {
+        let stable_since = self.stable_since.max(other.stable_since);
+        Self { all: self.all + other.all, live: self.live + other.live, stable_since }
     }
 
     fn take(&mut self, other: Self) {

@@ -29,7 +29,7 @@ mod intervals;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use types::{KeyRange, Revision, limits};
+use types::{KeyRange, RangeSet, Revision, limits};
 
 use crate::kv::KvView;
 use crate::txn::Event;
@@ -37,7 +37,7 @@ use by_key::ByKey;
 use intervals::{End, Intervals};
 
 pub use chunk::Chunk;
-pub use contract::{Created, Refusal, Sink, Start, WatchSpec, WatcherKey};
+pub use contract::{Backlog, Created, Horizon, Refusal, Sink, Start, WatchSpec, WatcherKey};
 
 /// Bytes of the latest revisions that stay in memory while no watcher is behind. They serve clients
 /// that list keys and then watch from the list's revision.
@@ -65,6 +65,8 @@ struct Watcher {
     state: State,
     /// Whether the watcher has received no event since the last check for progress notifications.
     is_quiet: bool,
+    /// Whether it was synced, and its stream has had room since; see [`Backlog::has_kept_up`].
+    has_kept_up: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -104,6 +106,8 @@ pub struct Watchers {
     recent_bytes: usize,
     recent_bytes_max: usize,
     published: Revision,
+    /// The unpublished revisions that come with the events of only these keys.
+    narrowed: BTreeMap<Revision, Arc<RangeSet>>,
 }
 
 impl Watchers {
@@ -122,6 +126,7 @@ impl Watchers {
             recent_bytes: 0,
             recent_bytes_max: limits::WATCH_RECENT_BYTES,
             published,
+            narrowed: BTreeMap::new(),
         }
     }
 
@@ -165,6 +170,23 @@ impl Watchers {
             })
     }
 
+    /// Whether a watcher that has kept up may still need rows that a compaction at `at` deletes.
+    /// That ends soon: the watcher gets its events, or its stream fills up.
+    #[must_use]
+    pub fn hold_back(&self, at: Revision) -> bool {
+        let mut waiting = self.waiting.iter().filter_map(|(_, key)| self.watchers.get(key));
+        (self.published < at && !self.is_empty())
+            || waiting.any(|it| it.has_kept_up && it.next <= at)
+    }
+
+    /// Returns the keys that are watched now, and lets [`Watchers::publish`] get only their events
+    /// for `revision`. A later watcher of other keys reads that revision from history.
+    pub fn narrow(&mut self, revision: Revision) -> Arc<RangeSet> {
+        let keys = Arc::new(self.watchers.values().map(|it| it.spec.range.clone()).collect());
+        self.narrowed.insert(revision, Arc::clone(&keys));
+        keys
+    }
+
     /// Adds a watcher; `wanted` is its ID, or 0 for the next free one of the stream.
     ///
     /// # Errors
@@ -196,7 +218,8 @@ impl Watchers {
         };
         let is_gone = next < start.compacted;
         let state = if is_gone { State::Ended } else { State::Behind { served: self.round } };
-        self.watchers.insert(key, Box::new(Watcher { spec, next, state, is_quiet: true }));
+        let watcher = Watcher { spec, next, state, is_quiet: true, has_kept_up: false };
+        self.watchers.insert(key, Box::new(watcher));
         if !is_gone {
             self.add_to_index(key);
         }
@@ -241,6 +264,11 @@ impl Watchers {
         if revision <= self.published {
             return;
         }
+        let narrowed = self.narrowed.remove(&revision);
+        if let Some(keys) = &narrowed {
+            let covers = |range: &KeyRange| keys.covers(range.start(), range.end().as_deref());
+            self.leave_behind(revision, |watcher| !covers(&watcher.spec.range));
+        }
         let mut told = self.matches(&events);
         told.sort_unstable();
         self.published = revision;
@@ -250,7 +278,9 @@ impl Watchers {
             wanted.extend(group.iter().map(|(_, position)| &events[*position]));
             self.deliver(group[0].0, revision, &mut wanted, sink);
         }
-        self.remember(revision, events);
+        if narrowed.is_none() {
+            self.remember(revision, events);
+        }
     }
 
     /// Marks all revisions up to `revision` as published without delivering their events, so that
@@ -260,11 +290,18 @@ impl Watchers {
         if revision <= self.published {
             return;
         }
+        self.narrowed.retain(|narrowed, _| *narrowed > revision);
+        self.leave_behind(revision, |_| true);
+    }
+
+    /// Marks the revisions up to `revision` as published. The synced watchers for which `misses`
+    /// is true must read them from history.
+    fn leave_behind(&mut self, revision: Revision, misses: impl Fn(&Watcher) -> bool) {
         let first = self.published + 1;
         self.published = revision;
         self.recent.clear();
         self.recent_bytes = 0;
-        let synced = self.watchers.iter().filter(|(_, watcher)| watcher.state == State::Synced);
+        let synced = self.watchers.iter().filter(|(_, it)| it.state == State::Synced && misses(it));
         let keys: Vec<WatcherKey> = synced.map(|(key, _)| *key).collect();
         for key in keys {
             self.detach(key);
@@ -275,12 +312,13 @@ impl Watchers {
         }
     }
 
-    /// The first and the last revision that the next watcher needs from history, or `None` if no
-    /// watcher needs any. Call [`Watchers::catch_up_recent`] first.
+    /// The revisions that the next watcher needs from history, or `None` if no watcher needs any.
+    /// Call [`Watchers::catch_up_recent`] first.
     #[must_use]
-    pub fn wanted_history(&self) -> Option<(Revision, Revision)> {
+    pub fn wanted_history(&self) -> Option<Backlog> {
         let (_, key) = self.waiting.first()?;
-        Some((self.watchers.get(key)?.next, self.published))
+        let watcher = self.watchers.get(key)?;
+        Some(Backlog { from: watcher.next, to: self.published, has_kept_up: watcher.has_kept_up })
     }
 
     /// Whether the next chunk of history must include the previous pairs, because one of the next
@@ -305,7 +343,7 @@ impl Watchers {
         bytes_max: usize,
         sink: &mut dyn Sink,
     ) -> bool {
-        let Some((from, _)) = self.wanted_history() else { return false };
+        let Some(Backlog { from, has_kept_up, .. }) = self.wanted_history() else { return false };
         if self.recent.front().is_none_or(|oldest| oldest.revision > from) {
             return false;
         }
@@ -318,7 +356,7 @@ impl Watchers {
             }
             size.add(recent.events.len(), recent.bytes);
             let events = Arc::clone(&recent.events);
-            let is_visible = recent.revision > compacted;
+            let is_visible = has_kept_up || recent.revision > compacted;
             let events = if is_visible { events } else { without_previous(&events) };
             revisions.push((recent.revision, events));
         }
@@ -329,14 +367,15 @@ impl Watchers {
         if self.wants_previous() && events.any(|event| event.lacks_prev) {
             return false;
         }
-        self.serve(&EventSpan { from, through, revisions: &revisions, has_previous: true }, sink);
+        let revisions = &revisions;
+        self.serve(&EventSpan { from, through, revisions, has_previous: true, has_kept_up }, sink);
         true
     }
 
     /// Delivers a chunk of history to watchers that are behind.
     pub fn catch_up(&mut self, chunk: Chunk, sink: &mut dyn Sink) {
         let is_gone = |key: &WatcherKey| {
-            self.watchers.get(key).is_some_and(|watcher| watcher.next < chunk.compacted)
+            self.watchers.get(key).is_some_and(|it| it.next < chunk.horizon.oldest(it.has_kept_up))
         };
         let gone: Vec<WatcherKey> =
             self.waiting.iter().map(|(_, key)| *key).filter(|key| is_gone(key)).collect();
@@ -345,13 +384,14 @@ impl Watchers {
             if let Some(watcher) = self.watchers.get_mut(&key) {
                 watcher.state = State::Ended;
             }
-            sink.compacted(key, chunk.compacted);
+            sink.compacted(key, chunk.horizon.compacted);
         }
         let chunk = EventSpan {
             from: chunk.from,
             through: chunk.through.min(self.published),
             revisions: &chunk.revisions,
             has_previous: chunk.has_previous,
+            has_kept_up: chunk.has_kept_up,
         };
         self.serve(&chunk, sink);
     }
@@ -452,7 +492,7 @@ impl Watchers {
         for key in keys {
             let Some(watcher) = self.watchers.get_mut(&key) else { continue };
             let spec = &watcher.spec;
-            if !chunk.holds(watcher.next) || (spec.prev_kv && !chunk.has_previous) {
+            if !chunk.suits(watcher) {
                 continue;
             }
             let wanted: Vec<&Event> = chunk
@@ -483,6 +523,7 @@ impl Watchers {
         let Some(watcher) = self.watchers.get_mut(&key) else { return };
         if watcher.next > self.published {
             watcher.state = State::Synced;
+            watcher.has_kept_up = true;
             let of_stream = self.streams.entry(key.stream).or_default();
             of_stream.synced += 1;
             if watcher.next > self.published + 1 {
@@ -503,6 +544,7 @@ impl Watchers {
         if let Some(watcher) = self.watchers.get_mut(&key) {
             watcher.next = next;
             watcher.state = State::Blocked;
+            watcher.has_kept_up = false;
             let of_stream = self.streams.entry(key.stream).or_default();
             self.blocked += usize::from(of_stream.blocked.insert(key.id));
         }
@@ -567,11 +609,15 @@ struct EventSpan<'a, E> {
     revisions: &'a [(Revision, E)],
     /// Whether the events include the previous pairs.
     has_previous: bool,
+    /// Which watchers the events were read for.
+    has_kept_up: bool,
 }
 
 impl<E: AsRef<[Event]>> EventSpan<'_, E> {
-    fn holds(&self, revision: Revision) -> bool {
-        (self.from..=self.through).contains(&revision)
+    fn suits(&self, watcher: &Watcher) -> bool {
+        (self.from..=self.through).contains(&watcher.next)
+            && (self.has_previous || !watcher.spec.prev_kv)
+            && self.has_kept_up == watcher.has_kept_up
     }
 
     fn events_from(&self, revision: Revision) -> impl Iterator<Item = &Event> {

@@ -14,7 +14,6 @@ use bytes::Bytes;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 use types::{Bucket, EtcdError, KeyRange, LeaseId, Op, RevKey, Revision, limits};
 
-use crate::deletion::{Keys, Part};
 use crate::history::{History, HistoryError, Metered};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair, leading_key};
@@ -100,7 +99,7 @@ impl<'a> Writer<'a> {
             Ok(reply) => return Ok(Ok(self.commit(reply))),
             Err(abort) => abort,
         };
-        self.store.deletion.take_if(|deletion| deletion.revision == self.main);
+        self.store.deletions.abort(self.main);
         for (key, latest) in self.replaced.into_iter().rev() {
             self.store.index.retain(&key, |entry| entry.undo(latest));
         }
@@ -179,26 +178,19 @@ impl<'a> Writer<'a> {
         has_put: &dyn Fn(&KeyRange) -> bool,
     ) -> Result<DeleteReply, HistoryError> {
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
-        let (store, mut keys) = (&*self.store, Vec::new());
-        let limit = store.limits.delete_at_once_keys;
+        let limit = self.store.limits.delete_at_once_keys;
         // The ranges of a transaction share the limit.
         let room = limit.saturating_sub(self.replaced.len());
         let room = if request.range_end.is_empty() { limit } else { room };
-        let mut entries = store.entries(&range, None);
-        let is_large = loop {
-            let Some(entry) = entries.next() else { break false };
-            if store.live(entry).is_none() {
-                continue;
+        let mut keys = self.store.live_keys(&range, room.saturating_add(1));
+        if keys.len() > room {
+            if !has_put(&range) {
+                let (first, reply) = (self.next_revision(), request.prev_kv.then_some(number));
+                let count = self.store.defer_range(&range, first, reply);
+                let prev_kvs = Vec::with_capacity(reply.map_or(0, |_| count));
+                return Ok(DeleteReply { prev_kvs, ..self.reserve(count) });
             }
-            if keys.len() == room && store.can_defer(self.main) && !has_put(&range) {
-                break true;
-            }
-            keys.push(Bytes::copy_from_slice(entry.key()));
-        };
-        drop(entries);
-        if is_large {
-            let count = store.count_live(&range);
-            return Ok(self.defer(Keys::of(range), count, request.prev_kv.then_some(number)));
+            keys = self.store.live_keys(&range, usize::MAX);
         }
         let pairs: Vec<Latest> = keys.iter().filter_map(|key| self.delete(key)).collect();
         let deleted = i64::try_from(pairs.len()).unwrap_or(i64::MAX);
@@ -209,27 +201,25 @@ impl<'a> Writer<'a> {
     }
 
     /// Deletes keys, or leaves many to later steps.
-    pub(crate) fn delete_keys(&mut self, keys: BTreeSet<Bytes>) -> DeleteReply {
+    pub(crate) fn delete_keys(&mut self, mut keys: BTreeSet<Bytes>) -> DeleteReply {
+        if self.store.unfinished_delete().is_some() {
+            keys.retain(|key| !self.store.is_being_deleted(key));
+        }
         let count = keys.len();
-        if count > self.store.limits.delete_at_once_keys && self.store.can_defer(self.main) {
-            return self.defer(Keys::Listed(keys), count, None);
+        if count > self.store.limits.delete_at_once_keys {
+            self.store.defer_keys(keys, self.next_revision());
+            return self.reserve(count);
         }
-        let mut deleted = 0;
-        for key in keys {
-            let is_left = self.store.deletion.is_none() || !self.store.is_being_deleted(&key);
-            deleted += i64::from(is_left && self.delete(&key).is_some());
-        }
+        let deleted = keys.iter().map(|key| i64::from(self.delete(key).is_some())).sum();
         DeleteReply { deleted, prev_kvs: Vec::new(), revision: self.revision() }
     }
 
     /// Reserves sub revisions for `count` keys, which later steps delete.
     #[cold]
-    fn defer(&mut self, keys: Keys, count: usize, reply: Option<usize>) -> DeleteReply {
-        self.store.defer(Part { keys, next: self.next_revision(), reply }, count);
+    fn reserve(&mut self, count: usize) -> DeleteReply {
         let deleted = i64::try_from(count).unwrap_or(i64::MAX);
         self.other_changes += deleted;
-        let prev_kvs = Vec::with_capacity(reply.map_or(0, |_| count));
-        DeleteReply { deleted, prev_kvs, revision: self.main }
+        DeleteReply { deleted, prev_kvs: Vec::new(), revision: self.main }
     }
 
     /// Deletes a key and returns its pair, if it had one.

@@ -20,18 +20,22 @@ mod shared_events;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 use std::vec::Drain;
 
 use mvcc::Event;
 use mvcc::watch::{WatcherKey, Watchers};
 use parking_lot::{Mutex, MutexGuard};
-use types::{Revision, limits};
+use types::{RangeSet, Revision, limits};
 
 use crate::options::tuning::Tuning;
 pub use item::WatchItem;
 use queue::Queues;
 pub(crate) use queue::{Queue, Taken};
 pub use shared_events::SharedEvents;
+
+/// Longest wait of the `Apply` step for the watcher table, once per large delete.
+const NARROW_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// Statistics about watch streams and watchers, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -131,7 +135,7 @@ impl WatchHub {
     }
 
     /// Whether any client has a watch stream.
-    pub(crate) fn has_streams(&self) -> bool {
+    fn has_streams(&self) -> bool {
         self.streams.load(Ordering::Acquire) > 0
     }
 
@@ -139,6 +143,13 @@ impl WatchHub {
     /// with a received snapshot. Watchers must read the events up to it from history.
     pub(crate) fn skip_to(&self, revision: Revision) {
         self.waiting.lock().skip(revision);
+    }
+
+    /// Calls [`Watchers::narrow`] for a revision with this many events. Returns `None` if that would
+    /// delay the caller, which must then pass on all events.
+    pub(crate) fn narrow(&self, revision: Revision, events: usize) -> Option<Arc<RangeSet>> {
+        let mut table = self.table.try_lock_for(NARROW_TIMEOUT)?;
+        (table.watchers.len() <= events).then(|| table.watchers.narrow(revision))
     }
 
     pub(crate) fn stats(&self) -> WatchStats {

@@ -47,6 +47,15 @@ pub trait Engine: Send {
     /// Disk errors or a corrupt file. After an error, the engine refuses all writes.
     fn commit(&mut self, batch: &SortedBatch) -> Result<(), EngineError>;
 
+    /// Writes several batches as one atomic commit, with only one in memory at a time.
+    ///
+    /// # Errors
+    /// As [`Engine::commit`].
+    fn commit_parts(
+        &mut self,
+        parts: &mut dyn Iterator<Item = SortedBatch>,
+    ) -> Result<(), EngineError>;
+
     /// Returns a view of the database after the last commit to it.
     fn view(&self) -> Arc<dyn View>;
 
@@ -186,6 +195,13 @@ impl UncheckedEngine {
 impl Engine for BoltEngine {
     fn commit(&mut self, batch: &SortedBatch) -> Result<(), EngineError> {
         Ok(self.bolt.commit(batch)?)
+    }
+
+    fn commit_parts(
+        &mut self,
+        parts: &mut dyn Iterator<Item = SortedBatch>,
+    ) -> Result<(), EngineError> {
+        Ok(self.bolt.commit_parts(parts)?)
     }
 
     fn view(&self) -> Arc<dyn View> {

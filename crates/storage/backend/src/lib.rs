@@ -13,6 +13,7 @@ mod engine;
 mod memory;
 mod overlay;
 mod reader;
+mod tombstones;
 
 pub use engine::{BoltEngine, Engine, EngineError, Sizes, UncheckedEngine, View, Visit};
 pub use memory::MemoryEngine;

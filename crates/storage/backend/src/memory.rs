@@ -41,6 +41,16 @@ impl Engine for MemoryEngine {
         Ok(())
     }
 
+    fn commit_parts(
+        &mut self,
+        parts: &mut dyn Iterator<Item = SortedBatch>,
+    ) -> Result<(), EngineError> {
+        for part in parts {
+            self.commit(&part)?;
+        }
+        Ok(())
+    }
+
     fn view(&self) -> Arc<dyn View> {
         Arc::new(self.clone())
     }

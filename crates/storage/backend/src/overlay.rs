@@ -8,10 +8,20 @@ use bolt::SortedBatch;
 use bytes::Bytes;
 use types::{Bucket, Op};
 
+use crate::tombstones::Tombstones;
+
+/// Maximum number of rows of the bucket `key` in one part of a commit.
+const PART_ROWS: usize = 32_768;
+
+/// The key of a row, and its new value; `None` marks a deleted row.
+type Change = (Bytes, Option<Bytes>);
+
 /// Changed rows of all buckets; `None` marks a deleted row.
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
     buckets: BTreeMap<Bucket, BTreeMap<Bytes, Option<Bytes>>>,
+    /// Further rows of the bucket `key`, which `ops` and `bytes` do not count.
+    tombstones: Tombstones,
     ops: usize,
     bytes: usize,
 }
@@ -26,48 +36,79 @@ impl Rows {
 
     /// Returns the change of a row, if there is one.
     #[must_use]
-    pub fn get(&self, bucket: Bucket, key: &[u8]) -> Option<&Option<Bytes>> {
-        self.buckets.get(&bucket)?.get(key)
+    pub fn get(&self, bucket: Bucket, key: &[u8]) -> Option<Option<Bytes>> {
+        let change = self.buckets.get(&bucket).and_then(|rows| rows.get(key)).cloned();
+        change.or_else(|| {
+            let (found, value) = self.tombstones_of(bucket)?.range(key).next()?;
+            (found == key).then_some(value)
+        })
     }
 
-    /// Returns the changes of one bucket in ascending order of their keys.
-    #[must_use]
-    pub fn bucket(&self, bucket: Bucket) -> Option<&BTreeMap<Bytes, Option<Bytes>>> {
-        self.buckets.get(&bucket)
+    /// Returns the changes of one bucket from the key `from` on, ascending.
+    pub fn range(&self, bucket: Bucket, from: &[u8]) -> impl Iterator<Item = Change> {
+        let bounds = (Bound::Included(from), Bound::Unbounded);
+        let rows = self.buckets.get(&bucket).map(|rows| rows.range::<[u8], _>(bounds));
+        let rows = rows.unwrap_or_default().map(|(key, value)| (key.clone(), value.clone()));
+        merge(self.tombstones_of(bucket).map(|it| it.range(from)), rows)
+    }
+
+    fn tombstones_of(&self, bucket: Bucket) -> Option<&Tombstones> {
+        (bucket == Bucket::Key && self.tombstones.rows > 0).then_some(&self.tombstones)
     }
 
     /// Returns all changes as a batch for the storage engine.
     #[must_use]
     pub fn to_batch(&self) -> SortedBatch {
-        let buckets = self.buckets.iter().map(|(bucket, rows)| {
-            let rows = rows.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-            (Bytes::from_static(bucket.name()), rows)
-        });
-        SortedBatch { buckets: buckets.collect() }
+        self.batch(self.buckets.keys())
     }
 
     /// Returns the batch for the first commit to a database. In addition to the changes, it creates
     /// all buckets of etcd and of this server.
     #[must_use]
     pub fn to_first_batch(&self) -> SortedBatch {
-        let buckets = Bucket::ALL.map(|bucket| {
-            let rows = self.buckets.get(&bucket).into_iter().flatten();
-            let rows = rows.map(|(key, value)| (key.clone(), value.clone())).collect();
+        self.batch(Bucket::ALL.iter())
+    }
+
+    /// Returns the content of [`Rows::to_batch`], or of [`Rows::to_first_batch`] if `is_first`. The
+    /// tombstones of large deletes are unpacked one part at a time.
+    pub fn to_parts(&self, is_first: bool) -> impl Iterator<Item = SortedBatch> {
+        let is_split = self.tombstones.rows > 0;
+        let buckets = Bucket::ALL.iter().filter(|it| is_first || self.buckets.contains_key(it));
+        let last = self.batch(buckets.filter(|it| !is_split || **it != Bucket::Key));
+        let mut rows = is_split.then(|| self.range(Bucket::Key, b""));
+        let parts = std::iter::from_fn(move || {
+            let part: Vec<_> = rows.as_mut()?.take(PART_ROWS).collect();
+            let name = Bytes::from_static(Bucket::Key.name());
+            (!part.is_empty()).then(|| SortedBatch { buckets: vec![(name, part)] })
+        });
+        parts.chain([last])
+    }
+
+    fn batch<'a>(&self, buckets: impl Iterator<Item = &'a Bucket>) -> SortedBatch {
+        let buckets = buckets.map(|bucket| {
+            let mut rows = Vec::with_capacity(self.buckets.get(bucket).map_or(0, BTreeMap::len));
+            rows.extend(self.range(*bucket, b""));
             (Bytes::from_static(bucket.name()), rows)
         });
-        SortedBatch { buckets: buckets.into() }
+        SortedBatch { buckets: buckets.collect() }
+    }
+
+    /// Returns [`Rows::ops`] and [`Rows::bytes`] without the rows of [`Overlay::add_tombstones`].
+    #[must_use]
+    pub fn without_tombstones(&self) -> (usize, usize) {
+        (self.ops, self.bytes)
     }
 
     /// Returns the number of changes added since this collection was last empty.
     #[must_use]
     pub fn ops(&self) -> usize {
-        self.ops
+        self.ops + self.tombstones.rows
     }
 
     /// Returns the size in bytes of the keys and values added since this collection was last empty.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.tombstones.bytes
     }
 }
 
@@ -91,6 +132,21 @@ impl Overlay {
         for op in ops {
             self.active.push(op);
         }
+    }
+
+    /// Adds the tombstone rows of one step of a large delete, which have consecutive revisions.
+    ///
+    /// # Panics
+    /// If a row has no value, or the keys differ in length.
+    pub fn add_tombstones(&mut self, rows: &[Op]) {
+        self.active.buckets.entry(Bucket::Key).or_default();
+        self.active.tombstones.add(rows);
+    }
+
+    /// Returns the latest changes of one bucket from the key `from` on, ascending.
+    pub fn range(&self, bucket: Bucket, from: &[u8]) -> impl Iterator<Item = Change> {
+        let older = self.flushing.as_ref().map(|rows| rows.range(bucket, from));
+        merge(older, self.active.range(bucket, from))
     }
 
     /// Returns the changes that wait for a flush.
@@ -127,26 +183,32 @@ impl Overlay {
     #[must_use]
     pub fn part(&self, bucket: Bucket, keys: Range<&[u8]>) -> Self {
         let mut part = Self::new();
-        if keys.is_empty() {
-            return part;
-        }
-        let bounds = (Bound::Included(keys.start), Bound::Excluded(keys.end));
-        let older = self.flushing.iter().map(AsRef::as_ref);
-        for rows in older.chain([&self.active]).filter_map(|rows| rows.bucket(bucket)) {
-            for (key, value) in rows.range::<[u8], _>(bounds) {
-                part.active.push(Op { bucket, key: key.clone(), value: value.clone() });
-            }
-        }
+        let changes = self.range(bucket, keys.start).take_while(|(key, _)| key < keys.end);
+        part.extend(changes.map(|(key, value)| Op { bucket, key, value }));
         part
     }
 
     /// Returns the latest change of a row, if there is one.
     #[must_use]
-    pub fn get(&self, bucket: Bucket, key: &[u8]) -> Option<&Option<Bytes>> {
+    pub fn get(&self, bucket: Bucket, key: &[u8]) -> Option<Option<Bytes>> {
         self.active
             .get(bucket, key)
             .or_else(|| self.flushing.as_ref().and_then(|rows| rows.get(bucket, key)))
     }
+}
+
+/// Merges two ascending lists of changes. Of two changes of one row, only the newer is returned.
+fn merge(
+    older: Option<impl Iterator<Item = Change>>,
+    newer: impl Iterator<Item = Change>,
+) -> impl Iterator<Item = Change> {
+    let (mut older, mut newer) = (older.map(Iterator::peekable), newer.peekable());
+    std::iter::from_fn(move || {
+        let Some(older) = &mut older else { return newer.next() };
+        let Some((key, _)) = newer.peek() else { return older.next() };
+        older.next_if(|(old, _)| old == key);
+        older.next_if(|(old, _)| old < key).or_else(|| newer.next())
+    })
 }
 
 #[cfg(test)]
@@ -158,17 +220,39 @@ mod tests {
     }
 
     #[test]
+    fn packed_tombstones_read_and_commit_like_separate_rows() {
+        let row = |number| Op::put(Bucket::Key, format!("{number:06}"), format!("{number}"));
+        let (mut packed, mut separate) = (Overlay::new(), Overlay::new());
+        for run in [7..8, 1..5, 9..PART_ROWS + 20, 6..7] {
+            packed.add_tombstones(&Vec::from_iter(run.clone().map(row)));
+            separate.extend(run.map(row));
+        }
+        let [packed, separate] = [packed, separate].map(|mut overlay| {
+            overlay.extend([0, 5, 99_999].map(row));
+            overlay.begin_flush()
+        });
+        for key in (0..12).map(|number| row(number).key) {
+            assert_eq!(packed.get(Bucket::Key, &key), separate.get(Bucket::Key, &key));
+            assert!(packed.range(Bucket::Key, &key).eq(separate.range(Bucket::Key, &key)));
+        }
+        let parts = Vec::from_iter(packed.to_parts(false).flat_map(|it| it.buckets).map(|it| it.1));
+        assert_eq!(parts.len(), 2);
+        assert_eq!(parts.concat(), separate.to_batch().buckets[0].1);
+        assert_eq!((packed.ops(), packed.bytes()), (separate.ops(), separate.bytes()));
+    }
+
+    #[test]
     fn writes_during_a_flush_override_the_rows_being_flushed() {
         let mut overlay = Overlay::new();
         overlay.extend([put("a", "1"), put("b", "1")]);
         let rows = overlay.begin_flush();
         assert_eq!((rows.ops(), rows.bytes()), (2, 4));
         overlay.extend([put("a", "2"), Op::delete(Bucket::Key, "b")]);
-        assert_eq!(overlay.get(Bucket::Key, b"a"), Some(&Some(Bytes::from("2"))));
-        assert_eq!(overlay.get(Bucket::Key, b"b"), Some(&None));
+        assert_eq!(overlay.get(Bucket::Key, b"a"), Some(Some(Bytes::from("2"))));
+        assert_eq!(overlay.get(Bucket::Key, b"b"), Some(None));
         let part = overlay.part(Bucket::Key, b"a"..b"b");
-        assert_eq!(part.get(Bucket::Key, b"a"), Some(&Some(Bytes::from("2"))));
-        assert_eq!((part.active().ops(), part.get(Bucket::Key, b"b")), (2, None));
+        assert_eq!(part.get(Bucket::Key, b"a"), Some(Some(Bytes::from("2"))));
+        assert_eq!((part.active().ops(), part.get(Bucket::Key, b"b")), (1, None));
         overlay.finish_flush();
         let batch = overlay.begin_flush().to_batch();
         assert_eq!(batch.buckets.len(), 1);

@@ -1,15 +1,14 @@
 //! Reads rows from the overlay (changes that are not in the database file yet) first, then from the
 //! database.
 
-use std::collections::BTreeMap;
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use types::Bucket;
 
 use crate::engine::{EngineError, View, Visit};
-use crate::overlay::{Overlay, Rows};
+use crate::overlay::Overlay;
 
 /// A read-only view that combines the overlay with a view of the database.
 ///
@@ -33,7 +32,7 @@ impl<'a> Reader<'a> {
     /// Errors of the storage engine.
     pub fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         match self.overlay.get(bucket, key) {
-            Some(change) => Ok(change.clone()),
+            Some(change) => Ok(change),
             None => self.view.get(bucket, key),
         }
     }
@@ -44,7 +43,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// Errors of the engine.
     pub fn scan(&self, bucket: Bucket, from: &[u8], visit: Visit<'_>) -> Result<(), EngineError> {
-        let mut changes = self.changes_from(bucket, from).into_iter().peekable();
+        let mut changes = self.overlay.range(bucket, from).peekable();
         let mut stopped = false;
         self.view.scan(bucket, from, &mut |key, value| {
             while let Some((changed, change)) =
@@ -76,17 +75,6 @@ impl<'a> Reader<'a> {
             }
         }
         Ok(())
-    }
-
-    fn changes_from(&self, bucket: Bucket, from: &[u8]) -> BTreeMap<Bytes, Option<Bytes>> {
-        let mut merged = BTreeMap::new();
-        let older = self.overlay.flushing().map(AsRef::<Rows>::as_ref);
-        for rows in older.into_iter().chain([self.overlay.active()]) {
-            let Some(table) = rows.bucket(bucket) else { continue };
-            let range = table.range::<[u8], _>((Bound::Included(from), Bound::Unbounded));
-            merged.extend(range.map(|(key, change)| (key.clone(), change.clone())));
-        }
-        merged
     }
 }
 

@@ -8,6 +8,7 @@
 //!             failed commit nothing more is written.
 //! Source:     docs/format/bolt.md 5 to 7.
 
+use std::borrow::Borrow;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -234,10 +235,35 @@ impl Bolt {
     pub fn commit(&mut self, batch: &SortedBatch) -> Result<(), BoltError> {
         self.require_usable()?;
         batch.validate()?;
+        self.commit_valid(std::iter::once(Ok(batch)))
+    }
+
+    /// Commits several batches as one transaction. The pages of each are written before those of
+    /// the next are built, so the memory needed does not grow with their number.
+    ///
+    /// # Errors
+    /// Like [`Bolt::commit`], but every error makes the engine unusable.
+    pub fn commit_parts(
+        &mut self,
+        parts: impl Iterator<Item = SortedBatch>,
+    ) -> Result<(), BoltError> {
+        self.require_usable()?;
+        self.commit_valid(parts.map(|part| part.validate().map(|()| part)))
+    }
+
+    fn commit_valid(
+        &mut self,
+        parts: impl Iterator<Item = Result<impl Borrow<SortedBatch>, BoltError>>,
+    ) -> Result<(), BoltError> {
         self.attempt(|bolt| {
             bolt.begin()?;
-            let (root, writes) = bolt.merge(&batch.buckets, None)?;
-            if root == bolt.meta.root { Ok(()) } else { bolt.publish(root, writes) }
+            let (mut root, mut sum_change) = (bolt.meta.root, 0);
+            for part in parts {
+                let (new_root, writes) = bolt.merge(root, &part?.borrow().buckets, None)?;
+                sum_change ^= bolt.write_synced(writes)?;
+                root = new_root;
+            }
+            if root == bolt.meta.root { Ok(()) } else { bolt.write_meta(root, sum_change) }
         })
     }
 
@@ -291,13 +317,15 @@ impl Bolt {
     /// Builds the pages that a batch of changes needs.
     pub(crate) fn merge(
         &mut self,
+        root: PageId,
         buckets: &[(Bytes, Ops)],
         moves: Option<Moves<'_>>,
     ) -> Result<(PageId, PageWrites), BoltError> {
         let txid = self.next_txid();
         let pinned = !self.store.pins().is_empty();
         let store = Arc::clone(&self.store);
-        let (root, limit) = (self.meta.root, self.meta.high_water);
+        // An earlier part of this transaction may have added pages.
+        let limit = self.meta.high_water.max(self.space.high_water);
         let space = &mut self.space;
         let mut tx =
             Tx { store: &store, limit, space, txid, pinned, moves, writes: PageWrites::default() };
@@ -319,7 +347,23 @@ impl Bolt {
     /// Makes a new state durable: writes its pages, syncs, writes the meta page that refers to
     /// them, and syncs again.
     pub(crate) fn publish(&mut self, root: PageId, writes: PageWrites) -> Result<(), BoltError> {
+        let sum_change = self.write_synced(writes)?;
+        self.write_meta(root, sum_change)
+    }
+
+    /// Writes and syncs pages. Returns the resulting change of the tree's checksum.
+    fn write_synced(&mut self, writes: PageWrites) -> Result<u32, BoltError> {
         assert!(!self.failed, "a commit follows a failed one");
+        self.grow()?;
+        let mut sum_change = writes.freed_sum;
+        if !writes.pages.is_empty() {
+            sum_change ^= self.write_pages(writes.pages)?;
+            self.sync()?;
+        }
+        Ok(sum_change)
+    }
+
+    fn write_meta(&mut self, root: PageId, sum_change: u32) -> Result<(), BoltError> {
         let txid = self.next_txid();
         // The next start would refuse the file.
         if txid > TXID_MAX {
@@ -327,12 +371,6 @@ impl Bolt {
         }
         if let Some((page, count)) = self.stored_freelist.take() {
             self.space.release_after(page, count, txid);
-        }
-        self.grow()?;
-        let mut sum_change = writes.freed_sum;
-        if !writes.pages.is_empty() {
-            sum_change ^= self.write_pages(writes.pages)?;
-            self.sync()?;
         }
         let meta = Meta {
             root,

@@ -28,6 +28,7 @@ mod pack;
 mod page;
 mod pageset;
 mod parts;
+mod prefetch;
 mod scrub;
 mod shrink;
 mod space;

@@ -77,7 +77,7 @@ impl Bolt {
         moves: Moves<'_>,
     ) -> Result<(PageId, PageWrites), BoltError> {
         self.space.choice = Choice::Lowest;
-        let merged = self.merge(buckets, Some(moves));
+        let merged = self.merge(self.meta.root, buckets, Some(moves));
         self.space.choice = Choice::Quick;
         merged
     }

@@ -19,11 +19,9 @@ use crate::error::BoltError;
 use crate::meta::{Meta, NO_FREELIST};
 use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, Page, PageId};
 use crate::parts::CheckedPart;
+use crate::prefetch::{self, Prefetcher};
 use crate::store::{FIRST_PAGE, Pin, ReadAhead, Store, find_in_leaf};
 use crate::walk::Walk;
-
-/// While [`View::read_image`] reads the file, it asks the kernel to prefetch at least this many bytes.
-const IMAGE_AHEAD_BYTES: u64 = 256 << 10;
 
 /// A callback that gets the key and the value of a row, and decides whether to continue.
 type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
@@ -144,10 +142,7 @@ impl View {
             done = from_head.len().min(wanted);
             buf[..done].copy_from_slice(&from_head[..done]);
         }
-        let end = offset + wanted as u64;
-        if offset / IMAGE_AHEAD_BYTES < end / IMAGE_AHEAD_BYTES {
-            store.file.prefetch(end, 2 * IMAGE_AHEAD_BYTES);
-        }
+        prefetch::ahead_of(store, offset..offset + wanted as u64);
         let body = &mut buf[done..wanted];
         store.io(store.file.read_exact_at(offset + done as u64, body))?;
         Ok(wanted)
@@ -220,7 +215,13 @@ impl View {
     }
 
     fn visiting<'a, 'v>(&self, from: &'a [u8], visit: &'a mut VisitItem<'v>) -> Visiting<'a, 'v> {
-        Visiting { from, visit, depth: 0, pages_left: self.parts().1.high_water }
+        Visiting {
+            from,
+            visit,
+            depth: 0,
+            pages_left: self.parts().1.high_water,
+            prefetcher: Prefetcher::default(),
+        }
     }
 
     fn visit_tree(
@@ -247,6 +248,7 @@ impl View {
             return Err(store.corrupt(store.offset(id), expected, "more"));
         };
         visiting.pages_left = pages_left;
+        visiting.prefetcher.after(store, id, page);
         if page.kind == Kind::Leaf {
             return self.visit_leaf(page, id, visiting);
         }
@@ -305,6 +307,7 @@ struct Visiting<'a, 'v> {
     visit: &'a mut VisitItem<'v>,
     depth: usize,
     pages_left: u64,
+    prefetcher: Prefetcher,
 }
 
 /// A callback that gets the flags, the key and the value of a row or bucket.

@@ -16,6 +16,7 @@ use crate::meta::Meta;
 use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, Page, PageId};
 use crate::pageset::PageSet;
 use crate::parts::CheckedPart;
+use crate::prefetch::Prefetcher;
 use crate::store::{ReadAhead, Store};
 
 /// A callback that gets the key and the value of a row.
@@ -42,6 +43,7 @@ pub(crate) struct Walk<'a> {
     pub(crate) lone_branches: u64,
     /// The checksums of the visited pages, combined by XOR.
     pub(crate) tree_sum: u32,
+    prefetcher: Prefetcher,
 }
 
 /// The range of the keys in a subtree: start (included) and end (excluded).
@@ -64,6 +66,7 @@ impl<'a> Walk<'a> {
             buckets: 0,
             lone_branches: 0,
             tree_sum: 0,
+            prefetcher: Prefetcher::default(),
         }
     }
 
@@ -130,6 +133,7 @@ impl<'a> Walk<'a> {
             return Err(self.store.too_deep(id));
         }
         self.enter(id, page.run_len())?;
+        self.prefetcher.after(self.store, id, page);
         self.tree_sum ^= checksum::stored(page.bytes());
         self.check_order(page, id, bounds)?;
         match page.kind {

@@ -245,7 +245,7 @@ fn change_members(machine: &mut Machine, entry: &Entry) -> Result<Applied, Fatal
 impl History for Changes {
     fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         match self.overlay.get(Bucket::Key, &revision.to_live()) {
-            Some(change) => Ok(change.clone()),
+            Some(change) => Ok(change),
             None => self.committed.value(revision),
         }
     }

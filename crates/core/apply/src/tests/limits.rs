@@ -119,8 +119,12 @@ struct Member {
     peer: Peer,
     /// By the index of the entry.
     replies: BTreeMap<u64, String>,
-    /// By revision.
-    events: BTreeMap<i64, Vec<Event>>,
+    events: BTreeMap<RevKey, Event>,
+}
+
+fn changes(applied: &Applied) -> impl Iterator<Item = RevKey> {
+    let rows = applied.ops.iter().filter(|op| op.bucket == types::Bucket::Key);
+    rows.map(|op| RevKey::parse(&op.key).unwrap().0)
 }
 
 impl Member {
@@ -130,30 +134,30 @@ impl Member {
     }
 
     fn apply(&mut self, entry: &Entry) {
-        while !self.peer.machine.can_apply(entry) {
-            assert!(self.step());
+        for key in self.peer.machine.blocking_keys(entry) {
+            while self.step(Some(&key)) {}
         }
         let applied = self.peer.apply(entry);
-        self.record(applied, 0);
+        self.record(applied);
     }
 
-    /// Runs one step of the unfinished delete; returns whether there was one.
-    fn step(&mut self) -> bool {
+    /// Runs one step of an unfinished delete; returns whether there was one.
+    fn step(&mut self, key: Option<&Bytes>) -> bool {
         let Peer { machine, rows, .. } = &mut self.peer;
-        let is_unfinished = machine.store().unfinished_delete().is_some();
-        let Continued { applied, position, .. } = machine.delete_step(rows).unwrap();
+        let Some(Continued { applied, position }) = machine.delete_step(key, rows).unwrap() else {
+            return false;
+        };
         rows.write(&applied.ops);
-        self.record(applied, position);
-        is_unfinished
+        let first = changes(&applied).next();
+        assert!(first.is_none_or(|first| usize::try_from(first.sub) == Ok(position)));
+        self.record(applied);
+        true
     }
 
-    fn record(&mut self, applied: Applied, position: usize) {
+    fn record(&mut self, applied: Applied) {
+        self.events.extend(changes(&applied).zip(applied.events.iter().cloned()));
         if let Some(reply) = applied.reply {
             self.replies.insert(applied.index.0, format!("{reply:?} at {}", applied.revision));
-        }
-        if !applied.events.is_empty() {
-            let events = self.events.entry(applied.revision.0).or_default();
-            events.splice(position..position, applied.events);
         }
     }
 
@@ -162,7 +166,7 @@ impl Member {
         let (durable, settings) = (self.peer.durable.clone(), self.peer.machine.settings().clone());
         self.peer = Peer::restored(durable, settings, SnapshotBase::default());
         let revision = self.peer.machine.store().current_revision();
-        self.events.retain(|at, _| *at <= revision.0);
+        self.events.retain(|at, _| at.main <= revision);
         log.iter().for_each(|entry| self.apply(entry));
     }
 
@@ -196,12 +200,12 @@ proptest! {
             match then {
                 0 => tight.crash(&log),
                 1..4 if is_complete => tight.peer.flush(),
-                1..8 => drop(tight.step()),
+                1..8 => drop(tight.step(None)),
                 _ => {}
             }
             prop_assert_eq!(tight.reads(&range), free.reads(&range));
         }
-        while tight.step() {}
+        while tight.step(None) {}
         let [free_state, tight_state] = [&mut free.peer, &mut tight.peer].map(|peer| {
             peer.flush();
             let hash = peer.machine.store().hash_kv(Revision::ZERO, &peer.rows);
@@ -209,8 +213,8 @@ proptest! {
         });
         prop_assert_eq!(tight_state, free_state);
         prop_assert_eq!(tight.replies, free.replies);
-        let events = tight.events.values_mut().flatten();
-        for (event, expected) in events.zip(free.events.values().flatten()) {
+        let events = tight.events.values_mut();
+        for (event, expected) in events.zip(free.events.values()) {
             if std::mem::take(&mut event.lacks_prev) {
                 event.prev = Some(expected.prev.clone().expect("there was a pair before"));
             }
@@ -220,7 +224,7 @@ proptest! {
 }
 
 #[test]
-fn large_deletes_run_in_steps_without_blocking_puts_to_other_keys() {
+fn large_deletes_run_in_steps_without_blocking_later_entries() {
     let delete = |prev_kv| DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv };
     let success = vec![RequestOp { request: Some(Request::RequestDeleteRange(delete(true))) }];
     let txn = Some(TxnRequest { success, ..TxnRequest::default() });
@@ -242,7 +246,13 @@ fn large_deletes_run_in_steps_without_blocking_puts_to_other_keys() {
         assert_eq!((applied.events.len(), applied.reply.is_some()), (0, is_completed_at_once));
         let can_put = |key| peer.machine.can_apply(&peer.next(v3(&put(key, ""))));
         assert!(can_put("zz") && !can_put("h"));
-        assert_eq!(std::iter::from_fn(|| member.step().then_some(())).count(), KEYS.len() / 2);
+        let compaction = Some(CompactionRequest { revision: 10, physical: false });
+        for later in [InternalRaftRequest { compaction, ..with_header(1) }, request] {
+            assert!(peer.machine.can_apply(&peer.next(v3(&later))));
+        }
+        assert!(member.step(Some(&"h".into())));
+        assert!(member.peer.machine.can_apply(&member.peer.next(v3(&put("h", "")))));
+        assert_eq!(std::iter::from_fn(|| member.step(None).then_some(())).count(), KEYS.len() / 2);
         assert_eq!(member.replies.len(), usize::from(!is_completed_at_once));
     }
 }
@@ -316,7 +326,7 @@ fn a_write_whose_reply_is_too_large_still_happens() {
         drop(peer.request(&put("a", LONG_VALUE)));
         let mut applied = peer.machine.apply(&peer.next(v3(request)), &rows).unwrap();
         if delete_at_once_keys == 0 {
-            applied = peer.machine.delete_step(&rows).unwrap().applied;
+            applied = peer.machine.delete_step(None, &rows).unwrap().unwrap().applied;
         }
         assert!(matches!(applied.reply, Some(Reply::V3(Err(EtcdError::ResponseTooLarge)))));
         assert_eq!((applied.events.len(), peer.machine.store().key_count()), (1, 0));

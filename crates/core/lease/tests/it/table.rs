@@ -43,7 +43,7 @@ fn revoking_returns_the_keys_in_order() {
     assert!(table.keys(LeaseId(7)).eq(["a", "b"]));
     table.hide([types::KeyRange::From(key("b"))].into_iter());
     assert!(table.keys(LeaseId(7)).eq(["a"]));
-    table.hide(std::iter::empty());
+    table.stop_hiding();
     assert_eq!(table.revoke(LeaseId(7)), Ok([key("a"), key("b")].into()));
     assert_eq!(table.revoke(LeaseId(7)), Err(EtcdError::LeaseNotFound));
     assert_eq!(table.revoke(LeaseId(0)), Err(EtcdError::LeaseNotFound));

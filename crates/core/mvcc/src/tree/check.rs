@@ -15,7 +15,11 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     /// If an invariant does not hold.
     pub(crate) fn check_invariants(&self) {
         let (counts, _) = check_node::<E, MAX>(&self.root, (&[], None), true);
-        assert_eq!(counts, self.counts, "counts of the tree");
+        assert_eq!(
+            (counts.all, counts.live),
+            (self.counts.all, self.counts.live),
+            "counts of the tree"
+        );
         if let Node::Inner(children) = &self.root {
             assert!(children.len() > 1, "a root with {} children", children.len());
         }
@@ -51,9 +55,10 @@ fn check_node<E: Entry, const MAX: usize>(
                 let low = if at == 0 { low } else { &child.low };
                 let high = children.get(at + 1).map(|next| &*next.low).or(high);
                 let (found, height) = check_node::<E, MAX>(&child.node, (low, high), false);
+                // An update raises the revision of its entry, but not that of the nodes above.
+                let found = Counts { stable_since: child.counts.stable_since, ..found };
                 assert_eq!(found, child.counts, "counts of child {at} from {low:?} on");
-                counts.all += found.all;
-                counts.live += found.live;
+                counts = counts.plus(found);
                 heights.push(height);
             }
             assert!(heights.windows(2).all(|pair| pair[0] == pair[1]), "heights {heights:?}");

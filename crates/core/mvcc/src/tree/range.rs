@@ -2,7 +2,32 @@
 
 use std::ops::Bound;
 
-use super::{Child, Counts, Entry, Leaf, Node, Tree, count, sum};
+use types::Revision;
+
+use super::{Child, Counts, Entry, Leaf, Node, Tree, count_live};
+
+/// Which entries an iteration must return. It skips subtrees without any, but may return others.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Wanted {
+    All,
+    /// Those that were live at this revision.
+    LiveAt(Revision),
+    /// Those that were created or deleted after this revision.
+    UnstableAfter(Revision),
+}
+
+impl Wanted {
+    /// The entries that are live now.
+    pub(crate) const LIVE: Self = Self::LiveAt(Revision::MAX);
+
+    fn may_be_in(self, counts: Counts) -> bool {
+        match self {
+            Self::All => true,
+            Self::LiveAt(revision) => counts.live > 0 || counts.stable_since > revision,
+            Self::UnstableAfter(revision) => counts.stable_since > revision,
+        }
+    }
+}
 
 /// The entries between two bounds, ascending.
 #[derive(Debug)]
@@ -11,17 +36,23 @@ pub(crate) struct Iter<'a, E> {
     path: Vec<std::slice::Iter<'a, Child<E>>>,
     leaf: std::slice::Iter<'a, E>,
     upper: Bound<&'a [u8]>,
+    wanted: Wanted,
 }
 
 impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     /// All entries, ascending.
     pub(crate) fn iter(&self) -> Iter<'_, E> {
-        self.range(Bound::Unbounded, Bound::Unbounded)
+        self.range(Bound::Unbounded, Bound::Unbounded, Wanted::All)
     }
 
     /// The entries between two bounds, ascending; empty if the lower bound is above the upper one.
-    pub(crate) fn range<'a>(&'a self, lower: Bound<&[u8]>, upper: Bound<&'a [u8]>) -> Iter<'a, E> {
-        let mut iter = Iter { path: Vec::new(), leaf: [].iter(), upper };
+    pub(crate) fn range<'a>(
+        &'a self,
+        lower: Bound<&[u8]>,
+        upper: Bound<&'a [u8]>,
+        wanted: Wanted,
+    ) -> Iter<'a, E> {
+        let mut iter = Iter { path: Vec::new(), leaf: [].iter(), upper, wanted };
         let mut node = &self.root;
         loop {
             match node {
@@ -41,41 +72,47 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         }
     }
 
-    /// Counts the entries between two bounds without visiting them.
-    pub(crate) fn count(&self, lower: Bound<&[u8]>, upper: Bound<&[u8]>) -> Counts {
-        let end = match upper {
-            Bound::Unbounded => self.counts,
-            Bound::Included(key) => self.before(Bound::Excluded(key)),
-            Bound::Excluded(key) => self.before(Bound::Included(key)),
-        };
-        let begin = self.before(lower);
-        Counts { all: end.all.saturating_sub(begin.all), live: end.live.saturating_sub(begin.live) }
+    /// Counts the live entries in `from..until` without visiting them.
+    pub(crate) fn count(&self, from: &[u8], until: Option<&[u8]>) -> usize {
+        self.rank(until).saturating_sub(self.rank(Some(from)))
     }
 
-    /// Counts the entries before a lower bound.
-    fn before(&self, lower: Bound<&[u8]>) -> Counts {
-        let (Bound::Included(key) | Bound::Excluded(key)) = lower else {
-            return Counts::default();
-        };
-        let mut node = &self.root;
-        let mut before = Counts::default();
+    /// Counts the live entries before a key, or all of them.
+    pub(crate) fn rank(&self, key: Option<&[u8]>) -> usize {
+        let Some(key) = key else { return self.counts.live };
+        let (mut node, mut rank) = (&self.root, 0);
         loop {
-            let passed = match node {
+            match node {
                 Node::Inner(children) => {
                     let at = children.child_of(key);
                     node = &children[at].node;
-                    sum(&children[..at])
+                    rank += children[..at].iter().map(|child| child.counts.live).sum::<usize>();
                 }
                 Node::Leaf(entries) => {
-                    let passed = count(&entries[..entries_before(entries, lower)]);
-                    return Counts {
-                        all: before.all + passed.all,
-                        live: before.live + passed.live,
+                    let before = entries_before(entries, Bound::Included(key));
+                    return rank + count_live(&entries[..before]);
+                }
+            }
+        }
+    }
+
+    /// The live entry that has `rank` live entries before it.
+    pub(crate) fn nth_live(&self, mut rank: usize) -> Option<&E> {
+        let mut node = &self.root;
+        loop {
+            match node {
+                Node::Inner(children) => {
+                    let mut children = children.iter();
+                    node = loop {
+                        let child = children.next()?;
+                        let Some(rest) = rank.checked_sub(child.counts.live) else {
+                            break &child.node;
+                        };
+                        rank = rest;
                     };
                 }
-            };
-            before.all += passed.all;
-            before.live += passed.live;
+                Node::Leaf(entries) => return entries.iter().filter(|it| it.is_live()).nth(rank),
+            }
         }
     }
 }
@@ -108,22 +145,12 @@ impl<'a, E: Entry> Iter<'a, E> {
 
     fn next_leaf(&mut self) -> Option<()> {
         while let Some(children) = self.path.last_mut() {
-            let Some(child) = children.next() else {
-                self.path.pop();
-                continue;
-            };
-            let mut node = &child.node;
-            loop {
-                match node {
-                    Node::Inner(children) => {
-                        let mut rest = children.iter();
-                        node = &rest.next()?.node;
-                        self.path.push(rest);
-                    }
-                    Node::Leaf(entries) => {
-                        self.enter(entries);
-                        return Some(());
-                    }
+            match children.find(|it| self.wanted.may_be_in(it.counts)).map(|it| &it.node) {
+                None => drop(self.path.pop()),
+                Some(Node::Inner(children)) => self.path.push(children.iter()),
+                Some(Node::Leaf(entries)) => {
+                    self.enter(entries);
+                    return Some(());
                 }
             }
         }

@@ -5,12 +5,15 @@ use std::ops::Bound;
 
 use proptest::prelude::*;
 
-use super::{Entry, Node, Tree};
+use types::Revision;
+
+use super::{Entry, Node, Tree, Wanted};
 
 #[derive(Clone, Debug, PartialEq)]
 struct Item {
     key: Vec<u8>,
     live: bool,
+    /// The step at which `live` was last changed.
     value: u32,
 }
 
@@ -21,6 +24,10 @@ impl Entry for Item {
 
     fn is_live(&self) -> bool {
         self.live
+    }
+
+    fn stable_since(&self) -> Revision {
+        Revision(self.value.into())
     }
 }
 
@@ -71,6 +78,7 @@ fn borrowed(bound: &Bound<Vec<u8>>) -> Bound<&[u8]> {
 }
 
 fn put<const MAX: usize>(tree: &mut Tree<Item, MAX>, model: &mut Model, item: Item) {
+    let item = model.get(&item.key).filter(|it| it.live == item.live).cloned().unwrap_or(item);
     let before = model.insert(item.key.clone(), item.clone());
     let found = tree.upsert(&item.key, |slot| match slot {
         Some(slot) => {
@@ -96,11 +104,14 @@ fn act<const MAX: usize>(
         }
         Action::Remove(key) => remove(tree, model, key),
         Action::Set(key, live) => {
-            tree.retain(key, |item| {
-                item.live = *live;
+            let set = |item: &mut Item| {
+                if item.live != *live {
+                    *item = Item { key: key.clone(), live: *live, value };
+                }
                 true
-            });
-            model.entry(key.clone()).and_modify(|item| item.live = *live);
+            };
+            tree.retain(key, set);
+            model.get_mut(key).map(set);
         }
         Action::Append(prefix, len) => {
             for number in 0..*len {
@@ -150,11 +161,23 @@ fn check<const MAX: usize>(
         above && below
     };
     let expected: Vec<&Item> = model.values().filter(|item| inside(&item.key)).collect();
-    let found: Vec<&Item> = tree.range(borrowed(lower), borrowed(upper)).collect();
-    assert_eq!(found, expected, "{lower:?} to {upper:?}");
-    let counts = tree.count(borrowed(lower), borrowed(upper));
-    let live = expected.iter().filter(|item| item.live).count();
-    assert_eq!((counts.all, counts.live), (expected.len(), live), "{lower:?} to {upper:?}");
+    let at = Revision(model.values().map(|it| i64::from(it.value)).max().unwrap_or(0) * 3 / 4);
+    for wanted in [Wanted::All, Wanted::LiveAt(at), Wanted::UnstableAfter(at)] {
+        let is_wanted = |item: &&Item| match wanted {
+            Wanted::All => true,
+            Wanted::LiveAt(_) => item.live || item.stable_since() > at,
+            Wanted::UnstableAfter(_) => item.stable_since() > at,
+        };
+        let found = tree.range(borrowed(lower), borrowed(upper), wanted).filter(is_wanted);
+        let expected = expected.iter().copied().filter(is_wanted);
+        assert!(found.eq(expected), "{wanted:?} from {lower:?} to {upper:?}");
+    }
+    if let (Bound::Included(from), Bound::Excluded(until)) = (lower, upper) {
+        assert_eq!(tree.count(from, Some(until)), expected.iter().filter(|it| it.live).count());
+    }
+    for (rank, item) in model.values().filter(|it| it.live).enumerate() {
+        assert_eq!((tree.rank(Some(&item.key)), tree.nth_live(rank)), (rank, Some(item)));
+    }
     for key in model.keys().chain([lower, upper].into_iter().filter_map(|bound| match bound {
         Bound::Included(key) | Bound::Excluded(key) => Some(key),
         Bound::Unbounded => None,
@@ -200,8 +223,7 @@ fn bulk_built_trees_of_all_sizes_are_valid() {
         small.check_invariants();
         large.check_invariants();
         assert!(small.iter().eq(large.iter()));
-        let counts = small.count(Bound::Unbounded, Bound::Unbounded);
-        assert_eq!((counts.all, counts.live), (len, len.div_ceil(2)));
+        assert_eq!((small.len(), small.rank(None)), (len, len.div_ceil(2)));
     }
 }
 

@@ -16,7 +16,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use types::{RevKey, Revision};
 
-use super::ChunkSize;
+use super::{Backlog, ChunkSize, Horizon};
 use crate::history::{History, HistoryError};
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
@@ -28,7 +28,8 @@ use crate::txn::{Event, EventKind};
 pub struct Chunk {
     pub(super) from: Revision,
     pub(super) through: Revision,
-    pub(super) compacted: Revision,
+    pub(super) horizon: Horizon,
+    pub(super) has_kept_up: bool,
     pub(super) revisions: Vec<(Revision, Vec<Event>)>,
     pub(super) has_previous: bool,
     /// The previous pairs that are still missing: the position of the revision in `revisions`, the
@@ -36,32 +37,39 @@ pub struct Chunk {
     wanted: Vec<(usize, usize, RevKey)>,
 }
 
+impl Store {
+    /// How far back the history goes.
+    #[must_use]
+    pub fn horizon(&self) -> Horizon {
+        Horizon { compacted: self.compacted_revision, complete: self.trimmed_revision }
+    }
+}
+
 impl Chunk {
     /// Reads complete revisions from `from` to at most `to`, about as many as fit into one
     /// response. The chunk ends with the revision that takes it over `bytes_max`.
     ///
-    /// `compacted` is the compacted revision at the moment when the view of the database was
-    /// opened. Revisions before it are incomplete; watchers that need them are ended.
+    /// `horizon` is from the moment when the view of the database was opened. Watchers that need
+    /// revisions before it are ended.
     ///
     /// # Errors
     /// If the rows cannot be read.
     pub fn read(
         history: &dyn History,
-        from: Revision,
-        to: Revision,
-        compacted: Revision,
+        Backlog { from, to, has_kept_up }: Backlog,
+        horizon: Horizon,
         bytes_max: usize,
     ) -> Result<Self, HistoryError> {
         let mut chunk = Self {
             from,
             through: to,
-            compacted,
+            horizon,
+            has_kept_up,
             revisions: Vec::new(),
             has_previous: false,
             wanted: Vec::new(),
         };
-        // Revisions before `compacted` are incomplete, and watchers that need them have been ended.
-        let first = from.max(compacted);
+        let first = from.max(horizon.oldest(has_kept_up));
         let mut size = ChunkSize::new(bytes_max);
         let (mut rows, mut bytes) = (0, 0);
         let mut malformed = None;
@@ -102,7 +110,7 @@ impl Chunk {
         self.has_previous = true;
         for (place, (revision, events)) in self.revisions.iter_mut().enumerate() {
             let before = *revision - 1;
-            if before < store.compacted_revision() {
+            if before < store.horizon().oldest(self.has_kept_up) {
                 continue;
             }
             for (position, event) in events.iter_mut().enumerate() {
@@ -172,8 +180,9 @@ mod tests {
 
     #[test]
     fn a_revision_bump_produces_no_event() {
+        let backlog = Backlog { from: Revision(9), to: Revision(9), has_kept_up: false };
         assert!(
-            Chunk::read(&RaisedRevision, Revision(9), Revision(9), Revision(9), 1000)
+            Chunk::read(&RaisedRevision, backlog, Store::new().horizon(), 1000)
                 .unwrap()
                 .revisions
                 .is_empty()

@@ -54,6 +54,34 @@ pub struct Start {
     pub compacted: Revision,
 }
 
+/// The revisions that the next watcher needs from history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Backlog {
+    /// The first revision.
+    pub from: Revision,
+    /// The last revision.
+    pub to: Revision,
+    /// Whether the watcher is behind only because the member had not kept its events in memory. In
+    /// etcd it would have them already, so a later compaction must not take them away.
+    pub has_kept_up: bool,
+}
+
+/// How far back the history of a store goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Horizon {
+    /// The oldest revision that clients may ask for.
+    pub compacted: Revision,
+    /// The oldest revision whose rows all exist. It is lower until a compaction begins to delete.
+    pub complete: Revision,
+}
+
+impl Horizon {
+    /// The oldest revision that a watcher can get; see [`Backlog::has_kept_up`].
+    pub(super) fn oldest(self, has_kept_up: bool) -> Revision {
+        if has_kept_up { self.complete } else { self.compacted }
+    }
+}
+
 /// Why a watcher was not created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {

@@ -203,19 +203,17 @@ fn chunks_are_bounded_and_keys_beyond_the_limit_are_not_visited() {
     let count_only = RangeRequest { count_only: true, ..all.clone() };
     assert_eq!(chunks(&fixture.store, &count_only, (10, 1000)), (vec![0], 1));
     let limited = RangeRequest { limit: 9, ..all.clone() };
-    assert_eq!(chunks(&fixture.store, &limited, (10, usize::MAX)), (vec![9], 1));
-    assert_eq!(chunks(&fixture.store, &limited, (10, 500)), (vec![5, 4], 2));
+    assert_eq!(chunks(&fixture.store, &limited, (10, usize::MAX)), (vec![9], 2));
+    assert_eq!(chunks(&fixture.store, &limited, (10, 500)), (vec![5, 4], 3));
     assert_eq!(chunks(&fixture.store, &limited, (10, 0)).0, [1; 9]);
     assert_eq!(chunks(&fixture.store, &all, (2000, usize::MAX)), (vec![2000, 500], 3));
-    // The index can count only live keys without visiting them, so a range at an older revision
-    // visits all its keys.
     let revision = fixture.store.current_revision();
     let _ = fixture.delete("1007", "");
     let _ = fixture.put("9999", "");
     let count_before = RangeRequest { revision: revision.0, ..count_only };
-    assert_eq!(chunks(&fixture.store, &count_before, (10, 1000)), (vec![0], 3));
+    assert_eq!(chunks(&fixture.store, &count_before, (10, 1000)), (vec![0], 1));
     let limited_before = RangeRequest { revision: revision.0, ..limited };
-    assert_eq!(chunks(&fixture.store, &limited_before, (10, usize::MAX)), (vec![9], 4));
+    assert_eq!(chunks(&fixture.store, &limited_before, (10, usize::MAX)), (vec![9], 2));
 }
 
 #[test]
@@ -240,6 +238,42 @@ fn counts_exclude_deleted_keys_and_ignore_filters() {
             range(key, end),
         ] {
             assert_eq!(fixture.range(&request).unwrap().count, count, "{request:?}");
+        }
+    }
+}
+
+#[test]
+fn a_page_visits_only_its_keys_and_the_neighbours_of_later_changes() {
+    let (mut store, key) = (Store::new(), |number: i64| format!("k{number:05}"));
+    let write = |store: &mut Store, key: &str| {
+        drop(store.put(&put(key, ""), &|_| true, &mvcc::NoHistory));
+    };
+    let delete = |store: &mut Store, from, until| {
+        let request = crate::rows::delete(&key(from), &key(until));
+        drop(store.delete_range(&request, &mvcc::NoHistory));
+    };
+    (0..20_000).for_each(|number| write(&mut store, &key(number)));
+    delete(&mut store, 0, 2_500);
+    store.set_limits(mvcc::Limits { delete_at_once_keys: 1_000, ..mvcc::Limits::NONE });
+    delete(&mut store, 2_500, 5_000);
+    let old = store.current_revision().0;
+    (6_000..20_000).step_by(10).for_each(|number| write(&mut store, &key(number)));
+    delete(&mut store, 9_000, 9_003);
+    write(&mut store, "k15000+");
+    for (revision, sort_order, first, count) in
+        [(old, NONE, 5_000, 15_000), (0, NONE, 5_000, 14_998), (0, DESCEND, 19_999, 14_998)]
+    {
+        while sort_order == DESCEND && store.delete_step(None, &mvcc::NoHistory).unwrap().is_some()
+        {
+        }
+        let request = RangeRequest { revision, sort_order, limit: 10, ..range("k", "l") };
+        for keys_max in [1, 7, 600] {
+            let mut cursor = store.cursor(&request).unwrap();
+            let is_done = |_| cursor.step(&store, keys_max).unwrap() == CursorStep::Done;
+            assert!((0..600 / keys_max).any(is_done), "{request:?}");
+            let reply = cursor.into_reply(&mvcc::NoHistory).unwrap().unwrap();
+            assert_eq!((reply.count, reply.more, reply.kvs.len()), (count, true, 10));
+            assert!(show_all(&reply.kvs)[0].starts_with(&key(first)));
         }
     }
 }

@@ -146,11 +146,10 @@ impl Bench {
             self.watchers.check_invariants();
             return true;
         }
-        let Some((from, to)) = self.watchers.wanted_history() else { return false };
+        let Some(backlog) = self.watchers.wanted_history() else { return false };
         let store = &self.fixture.store;
         let rows = &self.fixture.rows;
-        let mut chunk =
-            Chunk::read(rows, from, to, store.compacted_revision(), CHUNK_BYTES).unwrap();
+        let mut chunk = Chunk::read(rows, backlog, store.horizon(), CHUNK_BYTES).unwrap();
         if self.watchers.wants_previous() {
             chunk.look_up(store);
             chunk.fetch(rows).unwrap();
@@ -384,9 +383,13 @@ fn a_watcher_created_during_a_history_read_still_gets_prev_kv() {
     bench.watchers = Watchers::new(bench.watchers.published());
     let plain = bench.create(1, all(), 2);
     assert!(!bench.watchers.wants_previous());
-    let chunk =
-        Chunk::read(&bench.fixture.rows, Revision(2), Revision(3), Revision(-1), CHUNK_BYTES)
-            .unwrap();
+    let chunk = Chunk::read(
+        &bench.fixture.rows,
+        bench.watchers.wanted_history().unwrap(),
+        bench.fixture.store.horizon(),
+        CHUNK_BYTES,
+    )
+    .unwrap();
     // While the chunk was read, a watcher was created that wants previous pairs.
     let late = bench.create(2, WatchSpec { prev_kv: true, ..all() }, 3);
     bench.watchers.catch_up(chunk, &mut bench.recorder);
@@ -416,8 +419,10 @@ fn a_history_chunk_ends_at_the_revision_that_reaches_the_byte_limit() {
             if is_recent {
                 assert!(bench.watchers.catch_up_recent(Revision(-1), 10, &mut bench.recorder));
             } else {
-                let (from, to) = bench.watchers.wanted_history().unwrap();
-                let chunk = Chunk::read(&bench.fixture.rows, from, to, Revision(-1), 10).unwrap();
+                let backlog = bench.watchers.wanted_history().unwrap();
+                let chunk =
+                    Chunk::read(&bench.fixture.rows, backlog, bench.fixture.store.horizon(), 10)
+                        .unwrap();
                 bench.watchers.catch_up(chunk, &mut bench.recorder);
             }
             assert_eq!(bench.recorder.seen(watcher).last().unwrap().1, revision);
@@ -607,5 +612,52 @@ proptest! {
                 prop_assert_eq!(seen, expected, "{:?}", key);
             }
         }
+    }
+}
+
+#[test]
+fn a_compaction_takes_nothing_from_a_watcher_whose_previous_values_are_on_disk() {
+    let run = |is_on_disk: bool| {
+        let mut bench = Bench::new();
+        bench.put("k", "first");
+        let watcher = bench.create(0, WatchSpec { prev_kv: true, ..all() }, 0);
+        bench.put("k", "second");
+        bench.put("k", "third");
+        for event in bench.log.iter_mut().flat_map(|(_, events)| events).filter(|_| is_on_disk) {
+            event.lacks_prev = event.prev.take().is_some();
+        }
+        bench.fixture.compact(4).unwrap();
+        assert!(bench.watchers.hold_back(Revision(4)));
+        bench.publish();
+        assert_eq!(bench.watchers.hold_back(Revision(4)), is_on_disk);
+        bench.catch_up_all();
+        assert!(!bench.watchers.hold_back(Revision(4)));
+        let events = |message| match message {
+            Message::Events { events, .. } => events,
+            other => panic!("{other:?}"),
+        };
+        Vec::from_iter(bench.recorder.messages[&watcher].iter().cloned().flat_map(events))
+    };
+    assert_eq!(run(true), run(false));
+}
+
+#[test]
+fn watchers_that_come_after_a_revision_was_narrowed_get_all_their_events() {
+    let mut bench = Bench::new();
+    bench.put("a", "");
+    bench.put("b", "");
+    bench.publish();
+    let before = bench.create(0, one("a"), 0);
+    let watched = bench.watchers.narrow(Revision(4));
+    bench.delete("a", "z");
+    bench.log[2].1.retain(|event| watched.contains(&event.key));
+    assert_eq!(bench.log[2].1.len(), 1);
+    let during = bench.create(0, all(), 4);
+    bench.publish();
+    assert_eq!(bench.recorder.seen(before), [("a".into(), 4)]);
+    let after = bench.create(0, all(), 4);
+    bench.catch_up_all();
+    for watcher in [during, after] {
+        assert_eq!(bench.recorder.seen(watcher), [("a".into(), 4), ("b".into(), 4)]);
     }
 }

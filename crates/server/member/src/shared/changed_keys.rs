@@ -9,7 +9,6 @@ use apply::Applied;
 use mvcc::kv::Pair;
 use mvcc::{EventKind, Store};
 use parking_lot::Mutex;
-use types::Revision;
 
 /// If more changes wait, they are dropped, and the feed reads all its keys again.
 const QUEUED_MAX_BYTES: usize = 8 << 20;
@@ -30,8 +29,6 @@ pub(crate) struct ChangedKeys {
 struct Queue {
     news: News,
     bytes: usize,
-    /// The revision of the last large delete that was looked at.
-    large_delete: Option<Revision>,
 }
 
 /// The changes since the last poll.
@@ -63,9 +60,11 @@ impl ChangedKeys {
             queue.news.changes.push((event.kind, Pair::clone(&event.kv)));
         }
         // A large delete is visible immediately, but its events come later.
-        let known = std::mem::replace(&mut queue.large_delete, store.unfinished_delete());
-        let is_hit = |(start, end): &Prefix| store.is_deleting_between(start, end.as_deref());
-        let loses_keys = queue.large_delete != known && self.prefixes.iter().any(is_hit);
+        let loses_keys = entries.iter().filter(|it| it.deferred_keys > 0).any(|delete| {
+            let mut prefixes = self.prefixes.iter();
+            prefixes
+                .any(|(from, to)| store.is_deleting_between(delete.revision, from, to.as_deref()))
+        });
         if loses_keys || queue.news.is_everything || queue.bytes > QUEUED_MAX_BYTES {
             drop(queue);
             self.everything_changed();

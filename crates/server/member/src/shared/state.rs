@@ -274,7 +274,7 @@ impl Drop for WakeOnDrop<'_> {
 impl History for State {
     fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
         let key = revision.to_live();
-        let change = self.blocking_read().overlay.get(Bucket::Key, &key).cloned();
+        let change = self.blocking_read().overlay.get(Bucket::Key, &key);
         match change {
             Some(change) => Ok(change),
             None => self.view().get(Bucket::Key, &key).map_err(|error| read_error(&error)),

@@ -3,6 +3,7 @@
 //! Invariants: jobs are done in order. While one waits for another step, so do all later ones.
 
 mod commits;
+mod delete_events;
 mod install;
 mod large_delete;
 mod results;
@@ -31,7 +32,7 @@ use crate::shared::state::Published;
 use crate::steps::handles::ApplyHandles;
 use crate::v2_watch::{V2Registration, V2Watchers};
 use crate::waiters::ApplyEnd;
-use large_delete::LargeDelete;
+use large_delete::LargeDeletes;
 use snapshot_trigger::SnapshotTrigger;
 
 /// Longest time for which the replicated state is locked to apply entries.
@@ -49,7 +50,7 @@ pub struct Apply {
     is_adopted: bool,
     jobs: VecDeque<ApplyJob>,
     waiting: Option<Waiting>,
-    large_delete: Option<LargeDelete>,
+    large_deletes: Option<LargeDeletes>,
     /// The events of revisions that are not passed on yet, in order. Only a large delete keeps
     /// them for long.
     events: Vec<(Revision, Vec<Event>)>,
@@ -103,7 +104,7 @@ impl Step for Apply {
             Some(waiting) => self.waiting = Some(waiting),
         }
         let has_job = self.waiting.is_none() && !self.jobs.is_empty();
-        Ok(match &self.large_delete {
+        Ok(match &self.large_deletes {
             Some(delete) if !has_job || delete.blocks_jobs => Next::At(delete.step_at),
             _ if has_job => Next::Again,
             _ => Next::Idle,
@@ -135,7 +136,7 @@ impl Apply {
             is_adopted,
             jobs: VecDeque::new(),
             waiting: None,
-            large_delete: None,
+            large_deletes: None,
             events: Vec::new(),
             snapshots: SnapshotTrigger::new(
                 shared.options.snapshot_count,
@@ -191,7 +192,10 @@ impl Apply {
     ) -> Result<(), FatalError> {
         let Some(first) = entries.as_slice().first() else { return Ok(()) };
         let taken = match first.entry_type {
-            EntryType::Normal => self.normal_chunk(entries.as_slice(), receipt, host)?,
+            EntryType::Normal => {
+                self.delete_blocking_keys(first, host)?;
+                self.normal_chunk(entries.as_slice(), receipt, host)?
+            }
             EntryType::ConfChange | EntryType::ConfChangeV2 => {
                 self.begin_conf_change(first.clone(), receipt, host)?;
                 1
@@ -215,7 +219,7 @@ impl Apply {
         let shared = &self.shared;
         let entries = &entries[..entries.len().min(shared.tuning.apply_entries)];
         let mut done = Vec::with_capacity(entries.len());
-        let unfinished_delete = {
+        {
             let Published { machine, overlay, receipt: latest } = &mut *shared.state.write();
             *latest = receipt;
             let view = &shared.state.view();
@@ -248,10 +252,6 @@ impl Apply {
             }
             shared.summary.update(machine);
             self.feed_archive(&entries[..done.len()], &done, host);
-            machine.store().unfinished_delete()
-        };
-        if let Some(revision) = unfinished_delete {
-            self.large_delete.get_or_insert_with(|| LargeDelete::new(revision, shared.clock.now()));
         }
         let count = done.len();
         // After an election, raft accepts a configuration change only once the first entry of the

@@ -90,6 +90,12 @@ impl Compact {
         then
     }
 
+    /// Whether a read or a watcher still needs rows that the compaction at `at` deletes.
+    fn is_held_back(&self, at: Revision, now: Instant) -> bool {
+        self.shared.readers.hold_back(at, now)
+            || self.shared.watch.lock_table().watchers.hold_back(at)
+    }
+
     /// Reads and hashes the next rows of the compaction at `at`, and has them deleted.
     fn next_batch(
         &mut self,
@@ -172,7 +178,7 @@ impl Step for Compact {
         let (now, budget) = (self.shared.clock.now(), self.shared.options.compaction);
         self.stage = match self.stage {
             Stage::CommitStart => self.ask(host, CaptureFor::Compaction, Stage::AwaitReaders),
-            Stage::AwaitReaders if self.shared.readers.hold_back(at, now) => {
+            Stage::AwaitReaders if self.is_held_back(at, now) => {
                 return Ok(Next::At(now + READERS_POLL));
             }
             Stage::AwaitReaders => {

@@ -86,7 +86,7 @@ impl Flush {
             return;
         }
         self.shared.state.rows_taken.notify_waiters();
-        self.defragment.begin_if_ready(published.machine.store());
+        self.defragment.begin_if_ready(published.machine.store(), self.shared.state.sizes());
         let index = published.machine.consistent_index();
         if let Some(row) = self.shared.releases.take_change(published.machine.membership()) {
             published.overlay.extend(vec![row]);
@@ -109,9 +109,9 @@ impl Flush {
         };
         let (shared, Taken { receipt, rows, captured }) = (&self.shared, taken);
         let is_first = self.flushed.replace(receipt.index()).is_none();
-        let batch = if is_first { rows.to_first_batch() } else { rows.to_batch() };
+        let mut parts = rows.to_parts(is_first);
         let began = shared.clock.now();
-        engine.commit(&batch).map_err(FatalError::during("commit database"))?;
+        engine.commit_parts(&mut parts).map_err(FatalError::during("commit database"))?;
         shared.stats.commits.observe(shared.clock.now() - began);
         let view = engine.view();
         shared.state.set_view(Arc::clone(&view));

@@ -50,7 +50,7 @@ macro_rules! type_of {
 handles! {
     /// Never `state`: a long entry holds its lock, and heartbeats would wait for that.
     RaftHandles: local, options, tuning, clock, stats, raft, releases, summary, leasing, logins,
-        ids;
+        ids, quota;
     /// Never `state`: acknowledgements would wait for a long entry.
     LogHandles: clock, stats, raft;
     FetchHandles: options;
@@ -58,7 +58,7 @@ handles! {
         leasing, logins, ids, watch, archiving, changes, changed_keys, closing;
     FlushHandles: options, tuning, clock, stats, state, releases, quota, changes;
     SnapshotsHandles: options, tuning, clock, stats, raft;
-    CompactHandles: options, clock, stats, state, readers, compaction_hashes;
+    CompactHandles: options, clock, stats, state, readers, compaction_hashes, watch;
     DutiesHandles: local, options, clock, stats, state, summary, raft, releases, quota, leasing,
         logins, ids, waiters, changes, compaction_hashes, applicants, watch;
     PublishHandles: watch;

@@ -115,9 +115,7 @@ impl Step for Raft {
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let now = self.shared.clock.now();
         self.wake(now);
-        if let Some(index) = self.log_keeper.due(now, self.driver.log_bytes()) {
-            self.driver.step(Input::Compact(index));
-        }
+        self.truncate_log(now);
         self.tick_until(now);
         self.work(host)?;
         self.keep_leases(now, host)?;
@@ -207,6 +205,16 @@ impl Raft {
         // wait here until the entry that granted it is applied.
         self.shared.raft.set_committed(self.driver.committed());
         self.execute(effects, host)
+    }
+
+    fn truncate_log(&mut self, now: Instant) {
+        let snapshot_bytes = |index| {
+            let is_lacked = self.driver.status().progress.iter().any(|(_, it)| it.matched < index);
+            if is_lacked { self.shared.quota.used_bytes() } else { 0 }
+        };
+        if let Some(index) = self.log_keeper.due(now, self.driver.log_bytes(), snapshot_bytes) {
+            self.driver.step(Input::Compact(index));
+        }
     }
 
     fn keep_leases(&mut self, now: Instant, host: &dyn Host) -> Result<(), FatalError> {

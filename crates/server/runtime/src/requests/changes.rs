@@ -35,8 +35,8 @@ impl Handle {
     ) -> Result<ChangesResponse, EtcdError> {
         // A large delete is acknowledged before it has its tombstones.
         let unfinished = || self.with_machine(|machine| machine.store().unfinished_delete());
-        let awaited = unfinished().await.filter(|_| !request.v2);
-        while awaited.is_some() && unfinished().await == awaited {
+        let awaited = self.with_machine(|machine| machine.store().current_revision()).await;
+        while !request.v2 && unfinished().await.is_some_and(|delete| delete <= awaited) {
             tokio::time::sleep(DELETE_POLL).await;
         }
         self.blocking(move |inner, is_wanted| {

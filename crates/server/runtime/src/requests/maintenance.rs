@@ -94,7 +94,7 @@ impl Handle {
     /// # Errors
     /// `Stopped` if the database cannot be read.
     pub async fn hash(&self) -> Result<(u32, Revision), EtcdError> {
-        let (AllRows { overlay, view, revision }, ()) = self.all_rows(|_| ()).await?;
+        let (AllRows { overlay, view, revision }, ()) = self.all_rows(|_, _| ()).await?;
         self.blocking(move |inner, wanted| {
             let (shared, began) = (&inner.shared, Instant::now());
             let mut hash = 0;

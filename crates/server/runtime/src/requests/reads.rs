@@ -267,9 +267,20 @@ impl Handle {
     /// # Errors
     /// `Compacted` when the revision was compacted, `FutureRev` when it does not exist yet.
     pub async fn hash_kv(&self, revision: Revision) -> Result<(HashReply, Revision), EtcdError> {
-        let (rows, plan) = self.all_rows(move |store| store.hash_plan(revision)).await?;
-        let plan = plan?;
-        self.blocking(move |inner, _| {
+        let begin = move |shared: &Shared, store: &mvcc::Store| {
+            let plan = store.hash_plan(revision)?;
+            shared.readers.open(plan.revision()).map(|open| (plan, open))
+        };
+        let (rows, plan) = self.all_rows(begin).await?;
+        let (mut plan, open) = plan?;
+        self.blocking(move |inner, wanted| {
+            let state = &inner.shared.state;
+            let mut step =
+                || plan.step(state.blocking_read().machine.store(), limits::RANGE_CHUNK_KEYS);
+            while step()? == CursorStep::More {
+                check_wanted(wanted)?;
+            }
+            drop(open);
             let history = OverlayHistory { overlay: &rows.overlay, view: &rows.view };
             let began = Instant::now();
             let hash = settle(inner, plan.run(&history).map(Ok))?;
@@ -283,11 +294,13 @@ impl Handle {
     /// store at the same moment.
     pub(crate) async fn all_rows<R: Send + 'static>(
         &self,
-        look: impl FnOnce(&mvcc::Store) -> R + Copy + Send + 'static,
+        look: impl FnOnce(&Shared, &mvcc::Store) -> R + Copy + Send + 'static,
     ) -> Result<(AllRows, R), EtcdError> {
         loop {
             let taken = self.inner().shared.state.rows_taken.notified();
-            let found = self.blocking(move |inner, _| Ok(inner.shared.state.all_rows(look)));
+            let found = self.blocking(move |inner, _| {
+                Ok(inner.shared.state.all_rows(|store| look(&inner.shared, store)))
+            });
             if let Some(found) = found.await? {
                 return Ok(found);
             }

@@ -34,7 +34,12 @@ fn drive(disk: &Arc<dyn Disk>, model: Model, seed: u64, shape: Shape) -> Run {
         let batch = random_batch(&mut rng, &acknowledged, shape);
         let mut next = acknowledged.clone();
         apply(&mut next, &batch);
-        if bolt.commit(&batch).is_err() {
+        let mut parts = vec![batch.clone()];
+        if commit % 4 == 1 {
+            parts.push(random_batch(&mut rng, &next, shape));
+            apply(&mut next, &parts[1]);
+        }
+        if bolt.commit_parts(parts.into_iter()).is_err() {
             assert!(matches!(bolt.commit(&batch), Err(BoltError::Failed)));
             assert!(matches!(bolt.shrink_step(1), Err(BoltError::Failed)));
             return Run { acknowledged, in_flight: Some(next) };

@@ -1,6 +1,6 @@
 //! Reads the changes of v3 keys from the bucket `key`.
 
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 
 use apply::Machine;
 use backend::{Overlay, Reader};
@@ -60,11 +60,6 @@ pub(super) fn list(
 /// Copies rows starting at the key `from`, up to one more than fit in a batch. Copying all of a
 /// large delete would hold the lock for too long.
 fn first_rows(overlay: &Overlay, from: &[u8]) -> Vec<Op> {
-    let layers = overlay.flushing().map(AsRef::as_ref).into_iter().chain([overlay.active()]);
-    layers
-        .filter_map(|rows| rows.bucket(Bucket::Key))
-        .flat_map(|rows| rows.range::<[u8], _>((Bound::Included(from), Bound::Unbounded)))
-        .take(ROWS_MAX + 1)
-        .map(|(key, value)| Op { bucket: Bucket::Key, key: key.clone(), value: value.clone() })
-        .collect()
+    let rows = overlay.range(Bucket::Key, from).take(ROWS_MAX + 1);
+    rows.map(|(key, value)| Op { bucket: Bucket::Key, key, value }).collect()
 }

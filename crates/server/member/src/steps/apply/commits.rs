@@ -44,7 +44,7 @@ impl Apply {
     /// Whether the pending rows would fill `commits` database commits. Always false during a large
     /// delete, which blocks commits.
     fn fills_commits(&self, rows: &Rows, commits: usize) -> bool {
-        self.large_delete.is_none()
+        self.large_deletes.is_none()
             && (rows.ops() >= commits * self.shared.tuning.flush_rows
                 || rows.bytes() >= commits * self.shared.tuning.memory.overlay_bytes)
     }

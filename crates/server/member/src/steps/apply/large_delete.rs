@@ -1,16 +1,20 @@
-//! Runs a large delete in steps, between other jobs.
+//! Runs large deletes in steps, between other jobs.
 //!
-//! Invariants: watchers see neither the delete's revision nor any later one until all its rows
+//! Invariants: watchers see neither a delete's revision nor any later one until all its rows
 //!             exist.
 //! Source:     docs/decisions/0051-large-deletes-in-steps.md.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use apply::{Applied, Continued};
-use proto::raftpb::EntryType;
+use bytes::Bytes;
+use mvcc::Event;
+use proto::raftpb::Entry;
 use types::Revision;
 
 use super::Apply;
+use super::delete_events::DeleteEvents;
 use crate::host::Host;
 use crate::message::{ApplyJob, Message, ToFlush};
 use crate::shared::history::OverlayHistory;
@@ -23,89 +27,157 @@ const PAUSE: Duration = Duration::from_micros(200);
 /// Nothing is committed to the database during the delete. So other entries wait for it to finish
 /// once they have accumulated this many commits' worth of rows.
 const HELD_COMMITS_MAX: usize = 10;
+/// Entries also wait while this many deletes are unfinished, because each can slow down a lookup.
+const DELETES_MAX: usize = 256;
 
-/// A delete that has its revision, but not all its tombstones.
-pub(super) struct LargeDelete {
-    pub(super) revision: Revision,
+/// The deletes that have their revisions, but not all their tombstones.
+pub(super) struct LargeDeletes {
+    /// Never empty.
+    events: BTreeMap<Revision, DeleteEvents>,
     pub(super) step_at: Instant,
     /// Whether the next job waits for more steps.
     pub(super) blocks_jobs: bool,
-    /// Whether there was a watch stream at each step. If not, the events are not kept.
-    is_watched: bool,
-    /// The number and size of the delete's own rows.
-    rows: (usize, usize),
 }
 
-impl LargeDelete {
-    pub(super) fn new(revision: Revision, now: Instant) -> Self {
-        Self { revision, step_at: now + PAUSE, blocks_jobs: false, is_watched: true, rows: (0, 0) }
+impl LargeDeletes {
+    pub(super) fn oldest(&self) -> Option<Revision> {
+        self.events.keys().next().copied()
     }
 }
 
 impl Apply {
-    /// Runs the next step of the large delete, if there is one and its pause is over.
+    /// Schedules the steps of an entry that has deferred `keys` keys, and has made `events` at once.
+    #[cold]
+    pub(super) fn begin_delete(&mut self, revision: Revision, keys: usize, events: Vec<Event>) {
+        let deletes = self.large_deletes.get_or_insert_with(|| LargeDeletes {
+            events: BTreeMap::new(),
+            step_at: self.shared.clock.now() + PAUSE,
+            blocks_jobs: false,
+        });
+        let watched = self.shared.watch.narrow(revision, keys);
+        deletes.events.insert(revision, DeleteEvents::new(events, keys, watched));
+    }
+
+    /// Writes the next tombstones of the oldest delete, if there is one and its pause is over.
     pub(super) fn continue_delete(&mut self, host: &dyn Host) -> Result<(), FatalError> {
-        let shared = &self.shared;
-        let Some(delete) = self.large_delete.as_mut().filter(|it| it.step_at <= shared.clock.now())
-        else {
+        if self.large_deletes.as_ref().is_none_or(|it| it.step_at > self.shared.clock.now()) {
             return Ok(());
-        };
-        let (Continued { applied, position, events_left }, is_complete) = {
-            let Published { machine, overlay, .. } = &mut *shared.state.write();
-            let view = &shared.state.view();
-            let mut step = machine.delete_step(&OverlayHistory { overlay, view })?;
-            let before = overlay.active().bytes();
-            delete.rows.0 += step.applied.ops.len();
-            overlay.extend(std::mem::take(&mut step.applied.ops));
-            delete.rows.1 += overlay.active().bytes() - before;
-            (step, machine.store().unfinished_delete().is_none())
-        };
-        shared.stats.applied(&applied, Duration::ZERO);
-        let Applied { request_id, reply, revision, term, events, .. } = applied;
-        // Older events have already gone to the watchers, so the delete goes first.
-        if self.events.first().is_none_or(|(first, _)| *first != revision) {
-            self.events.insert(0, (revision, Vec::new()));
         }
-        delete.is_watched &= shared.watch.has_streams();
-        if delete.is_watched {
-            let all = &mut self.events[0].1;
-            all.reserve(events.len() + events_left);
-            all.splice(position..position, events);
-        }
-        delete.step_at = shared.clock.now() + PAUSE;
-        let Some(delete) = self.large_delete.take_if(|_| is_complete) else { return Ok(()) };
-        host.send(Message::Flush(ToFlush::Hurry));
-        if !delete.is_watched {
-            self.events.remove(0);
-            shared.watch.skip_to(revision);
-            host.send(Message::Publish);
-        }
-        self.publish_events(host);
-        if let Some(reply) = reply {
-            let outcome = Outcome { reply: Ok(reply), revision, term, passage: None };
-            self.waiters.settle(vec![(request_id, outcome)]);
+        // Puts cut a delete into short steps. With a pause after each, they would slow it down.
+        let mut keys = 0;
+        while keys < self.settings.store.delete_at_once_keys.max(1)
+            && let Some(deleted) = self.delete_step(None, host)?
+        {
+            keys += deleted.max(1);
         }
         Ok(())
     }
 
-    /// Whether the next job must wait for more steps of the large delete.
-    pub(super) fn must_wait_for_delete(&mut self) -> bool {
-        let Some(delete) = &mut self.large_delete else { return false };
-        let Published { machine, overlay, .. } = &*self.shared.state.read();
-        let rows = overlay.active();
-        let is_full = rows.ops() - delete.rows.0
-            >= HELD_COMMITS_MAX * self.shared.tuning.flush_rows
-            || rows.bytes() - delete.rows.1 >= 2 * self.shared.tuning.memory.overlay_bytes;
-        delete.blocks_jobs = match self.jobs.front() {
-            Some(ApplyJob::Entries(entries, _)) => {
-                entries.as_slice().first().is_some_and(|entry| {
-                    is_full || (entry.entry_type == EntryType::Normal && !machine.can_apply(entry))
-                })
+    /// Writes the tombstones that must precede the puts of an entry.
+    pub(super) fn delete_blocking_keys(
+        &mut self,
+        entry: &Entry,
+        host: &dyn Host,
+    ) -> Result<(), FatalError> {
+        if self.large_deletes.is_some() {
+            let keys = self.shared.state.read().machine.blocking_keys(entry);
+            for key in keys {
+                while self.delete_step(Some(&key), host)?.is_some() {}
             }
+        }
+        Ok(())
+    }
+
+    /// Runs [`apply::Machine::delete_step`], and returns the number of deleted keys.
+    fn delete_step(
+        &mut self,
+        key: Option<&Bytes>,
+        host: &dyn Host,
+    ) -> Result<Option<usize>, FatalError> {
+        let shared = &self.shared;
+        let Some(deletes) = &mut self.large_deletes else { return Ok(None) };
+        let (is_unfinished, Continued { applied, position }) = {
+            let Published { machine, overlay, .. } = &mut *shared.state.write();
+            let history = OverlayHistory { overlay, view: &shared.state.view() };
+            let Some(step) = machine.delete_step(key, &history)? else { return Ok(None) };
+            overlay.add_tombstones(&step.applied.ops);
+            (machine.store().is_unfinished(step.applied.revision), step)
+        };
+        shared.stats.applied(&applied, Duration::ZERO);
+        let Applied { request_id, reply, revision, term, events, .. } = applied;
+        let deleted = Some(events.len());
+        let mut all = deletes.events.remove(&revision).expect("the delete was scheduled");
+        if key.is_some() {
+            all.add_early(position, events);
+        } else {
+            all.add_next(position, events);
+            deletes.step_at = shared.clock.now() + PAUSE;
+        }
+        if is_unfinished {
+            deletes.events.insert(revision, all);
+            return Ok(deleted);
+        }
+        if deletes.events.is_empty() {
+            self.large_deletes = None;
+            host.send(Message::Flush(ToFlush::Hurry));
+        }
+        let position = self.events.partition_point(|(other, _)| *other < revision);
+        self.events.insert(position, (revision, all.finish()));
+        self.publish_events(host);
+        // Also without streams, because the watcher table remembers a narrowed revision until then.
+        host.send(Message::Publish);
+        if let Some(reply) = reply {
+            let outcome = Outcome { reply: Ok(reply), revision, term, passage: None };
+            self.waiters.settle(vec![(request_id, outcome)]);
+        }
+        Ok(deleted)
+    }
+
+    /// Whether the next job must wait for more steps of the large deletes.
+    pub(super) fn must_wait_for_delete(&mut self) -> bool {
+        let Some(deletes) = &mut self.large_deletes else { return false };
+        let (rows, bytes) = self.shared.state.read().overlay.active().without_tombstones();
+        let is_full = rows >= HELD_COMMITS_MAX * self.shared.tuning.flush_rows
+            || bytes >= 2 * self.shared.tuning.memory.overlay_bytes;
+        deletes.blocks_jobs = match self.jobs.front() {
+            Some(ApplyJob::Entries(..)) => is_full || deletes.events.len() >= DELETES_MAX,
             Some(ApplyJob::CompactRows(..)) => is_full,
             Some(ApplyJob::Install(..)) => true,
             Some(ApplyJob::CompactFinish(..) | ApplyJob::V2Watch(_)) | None => false,
         };
-        delete.blocks_jobs
+        deletes.blocks_jobs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::etcdserverpb::{DeleteRangeRequest, InternalRaftRequest as Request, PutRequest};
+
+    use super::*;
+    use crate::steps::{Next, Step as _, fixture};
+
+    #[test]
+    fn puts_into_a_large_delete_neither_wait_for_it_nor_slow_it_down() {
+        let (host, mut steps) =
+            fixture::start(Default::default(), |it| it.store.delete_at_once_keys = 100);
+        let put = |number| {
+            let put =
+                Some(PutRequest { key: format!("k{number:03}").into(), ..Default::default() });
+            Request { put, ..Default::default() }
+        };
+        let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+        let delete = Request { delete_range: Some(all), ..Default::default() };
+        let requests = (0..400).map(put).chain([delete]).chain((0..400).step_by(2).map(put));
+        for (index, request) in (1..).zip(requests) {
+            steps.apply.receive(fixture::entry(index, request));
+            while steps.apply.run(&*host).unwrap() == Next::Again {}
+        }
+        assert_eq!(steps.shared.state.read().machine.store().key_count(), 200);
+        let mut pauses = 0;
+        while steps.apply.run(&*host).unwrap() != Next::Idle {
+            *host.now.lock() += PAUSE;
+            pauses += 1;
+        }
+        assert_eq!(pauses, 2);
     }
 }

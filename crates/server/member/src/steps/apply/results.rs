@@ -7,8 +7,8 @@ use apply::{Applied, Local};
 use consensus::Input;
 use types::{LogIndex, Term, limits};
 
-use super::Apply;
 use super::commits::concerns_cluster;
+use super::{Apply, LargeDeletes};
 use crate::host::Host;
 use crate::message::{CaptureFor, Message, ToCompact, ToPeers, ToRaft};
 use crate::waiters::Outcome;
@@ -47,7 +47,9 @@ impl Apply {
                 self.shared.logins.notify();
             }
             self.v2_watchers.notify(applied.v2_events.into_iter().zip(&applied.v2_removed));
-            if !applied.events.is_empty() {
+            if applied.deferred_keys > 0 {
+                self.begin_delete(revision, applied.deferred_keys, applied.events);
+            } else if !applied.events.is_empty() {
                 self.events.push((revision, applied.events));
             }
             if request_id.0 != 0
@@ -74,8 +76,9 @@ impl Apply {
 
     /// Publishes the pending events, stopping before an unfinished large delete.
     pub(super) fn publish_events(&mut self, host: &dyn Host) {
-        let ready = self.large_delete.as_ref().map_or(self.events.len(), |delete| {
-            self.events.partition_point(|(revision, _)| *revision < delete.revision)
+        let unfinished = self.large_deletes.as_ref().and_then(LargeDeletes::oldest);
+        let ready = unfinished.map_or(self.events.len(), |unfinished| {
+            self.events.partition_point(|(revision, _)| *revision < unfinished)
         });
         if ready > 0 && self.shared.watch.add(self.events.drain(..ready)) {
             host.send(Message::Publish);

@@ -1,12 +1,16 @@
 //! Defragments the database in rounds, with a commit of new rows between two rounds.
 
-use backend::{Engine, EngineError};
+use backend::{Engine, EngineError, Sizes};
 use bolt::{Defragmenter, Progress};
 use tokio::sync::oneshot;
 use types::Revision;
 
-/// How much of the database is rewritten at once.
-const STEP_BYTES: u64 = 8 << 20;
+/// How much of the database is rewritten at once, at least and at most.
+const STEP_BYTES_MIN: u64 = 8 << 20;
+const STEP_BYTES_MAX: u64 = 64 << 20;
+/// Each step reads all branch pages, so a step of fixed size would make the total work quadratic.
+/// Within the limits above, a step is the size of the database divided by this.
+const STEPS_PER_DATABASE: u64 = 256;
 /// Minimum number of steps in a round. Each commit frees pages, and it takes a few steps until they
 /// can be cut off.
 const STEPS_MIN: usize = 8;
@@ -38,13 +42,15 @@ impl Defragment {
 
     /// Begins the requested defragmentation if the compactions before it have deleted their rows.
     /// All changes of `store` must be committed before the next round.
-    pub(super) fn begin_if_ready(&mut self, store: &mvcc::Store) {
+    pub(super) fn begin_if_ready(&mut self, store: &mvcc::Store, sizes: Sizes) {
         let is_ready = |request: &mut Request| {
             let compacted = *request.compacted.get_or_insert(store.compacted_revision());
             self.running.is_none() && store.finished_compaction() >= compacted
         };
         if let Some(request) = self.requested.take_if(is_ready) {
-            self.running = Some((Defragmenter::new(STEP_BYTES), request.clients));
+            let bytes =
+                (sizes.in_use_bytes / STEPS_PER_DATABASE).clamp(STEP_BYTES_MIN, STEP_BYTES_MAX);
+            self.running = Some((Defragmenter::new(bytes), request.clients));
         }
     }
 

@@ -15,6 +15,11 @@ use types::{LogIndex, NodeId, limits};
 /// Timeout for creating and sending a snapshot to a follower. After this time the log may be
 /// truncated, even if the leader never learns how the transfer ended.
 const TRANSFER_MAX: Duration = Duration::from_secs(900);
+/// The log is kept for a follower that is behind while a snapshot would be this many times larger.
+/// Otherwise, with a large database, a restart or an installation would outlast the log.
+const SNAPSHOT_TO_LOG: u64 = 16;
+/// A shorter log counts as this long: a snapshot of up to 256 MiB is quick, so the flags alone decide.
+const SMALL_LOG_BYTES: u64 = 16 << 20;
 
 /// How much of the log is kept.
 #[derive(Clone, Copy, Debug, Default)]
@@ -90,11 +95,21 @@ impl LogKeeper {
 
     /// Returns the index up to which the log may be truncated now, if truncation was requested. If
     /// the log has grown too large (`log_bytes`), it is truncated even if a follower needs it.
-    pub(crate) fn due(&mut self, now: Instant, log_bytes: u64) -> Option<LogIndex> {
-        self.put_off?;
-        if !self.needed.is_empty() && log_bytes <= limits::RAFT_LOG_KEPT_MAX_BYTES {
+    ///
+    /// `snapshot_bytes` returns the size of the snapshot that a follower would need after a
+    /// truncation up to an index, or 0 if none would need one.
+    pub(crate) fn due(
+        &mut self,
+        now: Instant,
+        log_bytes: u64,
+        snapshot_bytes: impl FnOnce(LogIndex) -> u64,
+    ) -> Option<LogIndex> {
+        let index = self.put_off?;
+        if log_bytes <= limits::RAFT_LOG_KEPT_MAX_BYTES {
             self.needed.retain(|_, until| *until > now);
-            if !self.needed.is_empty() {
+            if !self.needed.is_empty()
+                || snapshot_bytes(index) > SNAPSHOT_TO_LOG * log_bytes.max(SMALL_LOG_BYTES)
+            {
                 return None;
             }
         }
@@ -114,7 +129,7 @@ mod tests {
     #[test]
     fn log_truncation_waits_for_followers_catching_up_from_a_snapshot() {
         let (mut keeper, start) = (LogKeeper::new(RETENTION, LogIndex(0)), Instant::now());
-        let due = |keeper: &mut LogKeeper, at: Instant| keeper.due(at, 0);
+        let due = |keeper: &mut LogKeeper, at: Instant| keeper.due(at, 0, |_| 0);
         assert_eq!(due(&mut keeper, start), None);
         keeper.put_off(INDEX);
         assert_eq!(due(&mut keeper, start), Some(INDEX));
@@ -145,7 +160,23 @@ mod tests {
         {
             keeper.saved(LogIndex(index), bytes);
             keeper.put_off(INDEX);
-            assert_eq!(keeper.due(Instant::now(), bytes).is_some(), truncates, "{index}");
+            assert_eq!(keeper.due(Instant::now(), bytes, |_| 0).is_some(), truncates, "{index}");
+        }
+    }
+
+    #[test]
+    fn the_log_is_kept_for_a_follower_whose_snapshot_would_be_much_larger() {
+        for (log_mib, snapshot_mib, is_kept) in [
+            (1, 256, false),
+            (1, 257, true),
+            (300, 16_000, true),
+            (300, 4_000, false),
+            (1_025, 99_000, false),
+        ] {
+            let mut keeper = LogKeeper::new(RETENTION, LogIndex(0));
+            keeper.put_off(INDEX);
+            let due = keeper.due(Instant::now(), log_mib << 20, |_| snapshot_mib << 20);
+            assert_eq!(due.is_none(), is_kept, "{log_mib} and {snapshot_mib} MiB");
         }
     }
 
@@ -154,9 +185,9 @@ mod tests {
         let (mut keeper, start) = (LogKeeper::new(RETENTION, LogIndex(0)), Instant::now());
         keeper.sending(NodeId(1), start);
         keeper.put_off(INDEX);
-        assert_eq!(keeper.due(start, BYTES_MAX), None);
-        assert_eq!(keeper.due(start, BYTES_MAX + 1), Some(INDEX));
+        assert_eq!(keeper.due(start, BYTES_MAX, |_| 0), None);
+        assert_eq!(keeper.due(start, BYTES_MAX + 1, |_| 0), Some(INDEX));
         keeper.put_off(INDEX);
-        assert_eq!(keeper.due(start + TRANSFER_MAX, 0), Some(INDEX));
+        assert_eq!(keeper.due(start + TRANSFER_MAX, 0, |_| 0), Some(INDEX));
     }
 }

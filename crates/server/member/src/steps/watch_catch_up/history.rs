@@ -2,12 +2,12 @@
 //! reading the database.
 
 use std::collections::BTreeMap;
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use backend::{Rows, View};
 use bytes::Bytes;
-use mvcc::watch::Chunk;
+use mvcc::watch::{Backlog, Chunk};
 use mvcc::{History, HistoryError};
 use types::{Bucket, RevKey, Revision, limits};
 
@@ -17,21 +17,22 @@ use crate::shared::state::{Published, State};
 /// Reads the events from revision `from` on, for as many revisions as fit into one response.
 pub(super) fn read_chunk(
     state: &State,
-    (from, to): (Revision, Revision),
+    backlog: Backlog,
     bytes_max: usize,
 ) -> Result<Chunk, HistoryError> {
-    let (flushing, active, view, compacted) = {
+    let Backlog { from, to, .. } = backlog;
+    let (flushing, active, view, horizon) = {
         let Published { machine, overlay, .. } = &*state.read();
         let active = rows_between(overlay.active(), (from, to));
         // The view of the database is taken after reading the overlay (the changes not yet
         // committed to disk), so that no row is missing in both.
-        (overlay.flushing().cloned(), active, state.view(), machine.store().compacted_revision())
+        (overlay.flushing().cloned(), active, state.view(), machine.store().horizon())
     };
     // One revision can have a million rows, so these are copied without the lock.
     let older = flushing.map(|rows| rows_between(&rows, (from, to))).unwrap_or_default();
     let (rows, last) = join(older, active);
     let pinned = Pinned { rows, view, to: last.unwrap_or(to) };
-    Chunk::read(&pinned, from, pinned.to, compacted, bytes_max)
+    Chunk::read(&pinned, Backlog { to: pinned.to, ..backlog }, horizon, bytes_max)
 }
 
 /// Rows of the overlay. If some were left out, also the last revision whose rows are all included.
@@ -49,10 +50,8 @@ fn rows_between(changes: &Rows, (from, to): (Revision, Revision)) -> Copied {
     let from = RevKey::new(from, 0).to_live();
     let mut rows = BTreeMap::new();
     let (mut bytes, mut last) = (0, None);
-    let bounds = (Bound::Included(&from[..]), Bound::Unbounded);
-    let bucket = changes.bucket(Bucket::Key).into_iter();
-    for (key, row) in bucket.flat_map(|rows| rows.range::<[u8], _>(bounds)) {
-        let (Some((revision, tombstone)), Some(row)) = (RevKey::parse(key), row) else { continue };
+    for (key, row) in changes.range(Bucket::Key, &from) {
+        let (Some((revision, tombstone)), Some(row)) = (RevKey::parse(&key), row) else { continue };
         if revision.main > to {
             break;
         }
@@ -63,7 +62,7 @@ fn rows_between(changes: &Rows, (from, to): (Revision, Revision)) -> Copied {
         }
         last = Some(revision.main);
         bytes += row.len();
-        rows.insert(revision, (tombstone, row.clone()));
+        rows.insert(revision, (tombstone, row));
     }
     (rows, None)
 }

@@ -1,0 +1,60 @@
+//! The union of key ranges.
+
+use bytes::Bytes;
+
+use crate::KeyRange;
+
+/// Sorted intervals of keys that neither overlap nor touch. An end is exclusive, or `None` if the
+/// interval is open.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RangeSet(Vec<(Bytes, Option<Bytes>)>);
+
+impl RangeSet {
+    /// Returns the start and the end of each interval.
+    pub fn intervals(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+        self.0.iter().map(|(start, end)| (&**start, end.as_deref()))
+    }
+
+    /// Whether the set contains a key.
+    #[must_use]
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.covers(key, Some(key))
+    }
+
+    /// Whether the set contains `start`, and all later keys before `end`.
+    #[must_use]
+    pub fn covers(&self, start: &[u8], end: Option<&[u8]>) -> bool {
+        let after = self.0.partition_point(|(first, _)| **first <= *start);
+        match self.0[..after].last() {
+            None => false,
+            Some((_, None)) => true,
+            Some((_, Some(limit))) => *start < **limit && end.is_some_and(|end| *end <= **limit),
+        }
+    }
+
+    /// Adds the keys of another set.
+    pub fn add(&mut self, other: Self) {
+        self.0.extend(other.0);
+        self.merge();
+    }
+
+    fn merge(&mut self) {
+        self.0.retain(|(start, end)| end.as_ref().is_none_or(|end| start < end));
+        self.0.sort();
+        self.0.dedup_by(|(start, end), (_, last_end)| {
+            let touches = last_end.as_ref().is_none_or(|last_end| *start <= *last_end);
+            if touches {
+                *last_end = last_end.take().zip(end.take()).map(|(one, other)| one.max(other));
+            }
+            touches
+        });
+    }
+}
+
+impl FromIterator<KeyRange> for RangeSet {
+    fn from_iter<I: IntoIterator<Item = KeyRange>>(ranges: I) -> Self {
+        let mut set = Self(ranges.into_iter().map(|it| (it.start().clone(), it.end())).collect());
+        set.merge();
+        set
+    }
+}

@@ -1,0 +1,228 @@
+//! The keys that unfinished deletes have not reached, by revision and by key.
+//!
+//! Invariants: every part has a key. Spans do not overlap, and no key is in two lists. A listed key
+//!             can lie in a span; the list is then older, and the key belongs to it.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
+
+use bytes::Bytes;
+use types::{KeyRange, RevKey, Revision, limits};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Deletions {
+    /// By [`Part::next`], which identifies a part.
+    parts: BTreeMap<RevKey, Part>,
+    /// The parts with a span, by its start.
+    spans: BTreeMap<Bytes, RevKey>,
+    /// The parts with a list.
+    lists: BTreeSet<RevKey>,
+    /// How many more bytes each request may read for its reply; see [`crate::Metered`].
+    read_budgets: BTreeMap<Revision, Option<usize>>,
+}
+
+/// Keys whose tombstones get consecutive sub revisions.
+#[derive(Clone, Debug)]
+pub(super) struct Part {
+    pub(super) keys: Keys,
+    /// The revision of the first key's tombstone.
+    pub(super) next: RevKey,
+    /// The number of tombstones to write.
+    pub(super) count: usize,
+    pub(super) reply: Option<ReplySlot>,
+}
+
+/// Where a reply needs the deleted pairs.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReplySlot {
+    /// The position of the delete in its request.
+    pub(super) delete: usize,
+    /// The sub revision of that delete's first tombstone.
+    pub(super) first_sub: i64,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Keys {
+    Span(Span),
+    List(List),
+}
+
+/// The live keys from a start key to an optional exclusive end.
+#[derive(Clone, Debug)]
+pub(super) struct Span {
+    pub(super) start: Bytes,
+    pub(super) end: Option<Bytes>,
+}
+
+/// The keys of a lease.
+#[derive(Clone, Debug)]
+pub(super) struct List {
+    /// Ascending.
+    keys: VecDeque<Bytes>,
+    /// Those of `keys` that were taken early. They stay there, so that no position changes.
+    taken: BTreeSet<Bytes>,
+}
+
+impl Deletions {
+    /// Adds a part, unless it has no keys.
+    pub(super) fn insert(&mut self, part: Part) {
+        match &part.keys {
+            _ if part.count == 0 => return,
+            Keys::Span(span) => _ = self.spans.insert(span.start.clone(), part.next),
+            Keys::List(_) => _ = self.lists.insert(part.next),
+        }
+        assert!(self.parts.insert(part.next, part).is_none(), "two parts share a sub revision");
+    }
+
+    pub(super) fn remove(&mut self, id: RevKey) -> Option<Part> {
+        let part = self.parts.remove(&id)?;
+        match &part.keys {
+            Keys::Span(span) => _ = self.spans.remove(&span.start),
+            Keys::List(_) => _ = self.lists.remove(&id),
+        }
+        Some(part)
+    }
+
+    /// Removes the parts of a request that has failed.
+    pub(crate) fn abort(&mut self, revision: Revision) {
+        for id in self.of(revision).map(|part| part.next).collect::<Vec<_>>() {
+            self.remove(id);
+        }
+    }
+
+    /// The oldest part.
+    #[inline]
+    pub(super) fn first(&self) -> Option<RevKey> {
+        self.parts.first_key_value().map(|(id, _)| *id)
+    }
+
+    /// The parts of one request.
+    pub(super) fn of(&self, revision: Revision) -> impl Iterator<Item = &Part> {
+        let ids = RevKey::new(revision, 0)..=RevKey::new(revision, i64::MAX);
+        self.parts.range(ids).map(|(_, part)| part)
+    }
+
+    /// The oldest part that covers a key.
+    pub(super) fn covering(&self, key: &[u8]) -> Option<RevKey> {
+        let listed = self.lists().find(|(_, list)| list.contains(key)).map(|(id, _)| id);
+        listed.or_else(|| self.span_around(key).map(|(part, _)| part.next))
+    }
+
+    /// The spans that overlap `from..until`, ascending.
+    pub(super) fn overlapping(
+        &self,
+        from: &[u8],
+        until: Option<&[u8]>,
+    ) -> impl Iterator<Item = (&Part, &Span)> {
+        let later = self.spans.range::<[u8], _>((Bound::Excluded(from), Bound::Unbounded));
+        let all = self.span_around(from).into_iter().chain(later.filter_map(|it| self.span(it.1)));
+        all.take_while(move |(_, span)| is_before(&span.start, until))
+    }
+
+    /// The pieces of a range that no span covers, ascending.
+    pub(super) fn gaps(&self, range: &KeyRange) -> Vec<Span> {
+        let end = range.end();
+        let (mut next, mut gaps) = (Some(range.start().clone()), Vec::new());
+        for (_, span) in self.overlapping(range.start(), end.as_deref()) {
+            gaps.extend(next.map(|start| Span { start, end: Some(span.start.clone()) }));
+            next = span.end.clone();
+        }
+        gaps.extend(next.map(|start| Span { start, end }));
+        gaps.retain(|gap| is_before(&gap.start, gap.end.as_deref()));
+        gaps
+    }
+
+    /// Counts the keys in `from..until` in the lists up to the revision `through`.
+    pub(super) fn listed(&self, from: &[u8], until: Option<&[u8]>, through: Revision) -> usize {
+        let lists = self.lists().take_while(|(id, _)| id.main <= through);
+        lists.map(|(_, list)| list.count(from, until)).sum()
+    }
+
+    pub(super) fn take_read_budget(&mut self, revision: Revision) -> Option<usize> {
+        self.read_budgets.remove(&revision).unwrap_or(Some(limits::REPLY_READ_BYTES_MAX))
+    }
+
+    /// Stores the budget for a request's next step, if it has one.
+    pub(super) fn keep_read_budget(&mut self, revision: Revision, bytes_left: Option<usize>) {
+        if self.of(revision).next().is_some() {
+            self.read_budgets.insert(revision, bytes_left);
+        }
+    }
+
+    pub(super) fn span_around(&self, key: &[u8]) -> Option<(&Part, &Span)> {
+        let mut earlier = self.spans.range::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
+        self.span(earlier.next_back()?.1).filter(|(_, span)| is_before(key, span.end.as_deref()))
+    }
+
+    fn span(&self, id: &RevKey) -> Option<(&Part, &Span)> {
+        let part = &self.parts[id];
+        Some((part, part.span()?))
+    }
+
+    fn lists(&self) -> impl Iterator<Item = (RevKey, &List)> {
+        self.lists.iter().filter_map(|id| match &self.parts[id].keys {
+            Keys::List(list) => Some((*id, list)),
+            Keys::Span(_) => None,
+        })
+    }
+}
+
+impl Part {
+    pub(super) fn span(&self) -> Option<&Span> {
+        match &self.keys {
+            Keys::Span(span) => Some(span),
+            Keys::List(_) => None,
+        }
+    }
+}
+
+impl Span {
+    /// Returns the bounds of the keys that are also in `from..until`.
+    pub(super) fn clip<'a>(
+        &'a self,
+        from: &'a [u8],
+        until: Option<&'a [u8]>,
+    ) -> (&'a [u8], Option<&'a [u8]>) {
+        (from.max(&self.start[..]), self.end.as_deref().into_iter().chain(until).min())
+    }
+}
+
+impl List {
+    pub(super) fn new(keys: BTreeSet<Bytes>) -> Self {
+        Self { keys: keys.into_iter().collect(), taken: BTreeSet::new() }
+    }
+
+    /// Removes the first keys, up to the next one that was taken early. Also returns how many such
+    /// keys came before them.
+    pub(super) fn take_first(&mut self, keys_max: usize) -> (usize, Vec<Bytes>) {
+        let skipped = self.keys.iter().take_while(|key| self.taken.remove(*key)).count();
+        self.keys.drain(..skipped);
+        let count = self.position(self.taken.first().map(AsRef::as_ref)).min(keys_max);
+        (skipped, self.keys.drain(..count).collect())
+    }
+
+    /// Takes a key early, and returns its position.
+    pub(super) fn take_key(&mut self, key: Bytes) -> usize {
+        let position = self.position(Some(&key));
+        self.taken.insert(key);
+        position
+    }
+
+    fn contains(&self, key: &[u8]) -> bool {
+        self.keys.binary_search_by(|it| it[..].cmp(key)).is_ok() && !self.taken.contains(key)
+    }
+
+    fn count(&self, from: &[u8], until: Option<&[u8]>) -> usize {
+        let taken = self.taken.range::<[u8], _>((Bound::Included(from), Bound::Unbounded));
+        let taken = taken.take_while(|key| is_before(key, until)).count();
+        self.position(until).saturating_sub(self.position(Some(from)) + taken)
+    }
+
+    fn position(&self, end: Option<&[u8]>) -> usize {
+        self.keys.partition_point(|key| is_before(key, end))
+    }
+}
+
+fn is_before(key: &[u8], end: Option<&[u8]>) -> bool {
+    end.is_none_or(|end| key < end)
+}

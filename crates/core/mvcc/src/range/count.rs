@@ -1,0 +1,62 @@
+//! Counts the keys of a range at a revision, without visiting those that have existed ever since.
+//!
+//! Source:     docs/decisions/0024-key-index.md.
+
+use types::{KeyRange, Revision};
+
+use crate::store::Store;
+use crate::tree::Wanted;
+
+/// One step of a count.
+pub(super) struct Counted<'a> {
+    pub(super) keys: usize,
+    pub(super) visited: usize,
+    /// The key after which to continue; `None` at the end of the range.
+    pub(super) last: Option<&'a [u8]>,
+}
+
+impl Store {
+    /// Counts the next keys after the key `after` that exist at `revision`: those that exist now,
+    /// corrected by the creations and deletions since. Visits at most `keys_max` keys, which must
+    /// not be zero.
+    pub(super) fn count_step<'a>(
+        &'a self,
+        range: &'a KeyRange,
+        after: Option<&[u8]>,
+        revision: Revision,
+        keys_max: usize,
+    ) -> Counted<'a> {
+        let (mut existed, mut exist, mut visited, mut last) = (0, 0, 0, None);
+        let mut entries = self.entries(range, after, Wanted::UnstableAfter(revision));
+        // During a transaction, the index is ahead of `current_revision`, so ask the index.
+        if self.index.stable_since() > revision {
+            for entry in entries.by_ref().take(keys_max) {
+                existed += usize::from(entry.visible_at(revision).is_some());
+                exist += usize::from(entry.latest().is_some());
+                visited += 1;
+                last = Some(entry.key());
+            }
+        }
+        let last = last.filter(|_| entries.next().is_some());
+        let from = after.map_or_else(|| range.start().clone(), KeyRange::successor);
+        let until = last.map(KeyRange::successor).or_else(|| range.end());
+        let live = self.count_without_deletes(&from, until.as_deref(), revision);
+        Counted { keys: live + existed - exist, visited, last }
+    }
+
+    /// Returns a key after which a range has only its last `keep` keys at `revision`, and the number
+    /// of keys up to there. `None` if the index cannot tell without visiting keys.
+    pub(super) fn skip_to_last(
+        &self,
+        range: &KeyRange,
+        revision: Revision,
+        keep: usize,
+    ) -> Option<(&[u8], usize)> {
+        if self.index.stable_since() > revision || self.unfinished_delete().is_some() {
+            return None;
+        }
+        let rank = self.index.rank(range.end().as_deref()).checked_sub(keep)?.checked_sub(1)?;
+        let skipped = rank.checked_sub(self.index.rank(Some(range.start())))? + 1;
+        Some((self.index.nth_live(rank)?.key(), skipped))
+    }
+}

@@ -1,0 +1,100 @@
+//! Puts the events of a large delete in order, and drops those that nobody watches.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::vec;
+
+use mvcc::Event;
+use types::RangeSet;
+
+/// The events of one revision, collected from the steps of its delete.
+pub(super) struct DeleteEvents {
+    /// The keys whose events are kept; `None` for all.
+    watched: Option<Arc<RangeSet>>,
+    /// The kept events before the position `next`.
+    kept: Vec<Event>,
+    next: usize,
+    /// The number of all events in the revision.
+    total: usize,
+    /// The events of keys that were deleted early, by position.
+    early: BTreeMap<usize, Event>,
+    /// The other changes of a transaction. They fill the positions that no step has.
+    immediate: vec::IntoIter<Event>,
+}
+
+impl DeleteEvents {
+    pub(super) fn new(
+        immediate: Vec<Event>,
+        deferred: usize,
+        watched: Option<Arc<RangeSet>>,
+    ) -> Self {
+        let (total, immediate) = (immediate.len() + deferred, immediate.into_iter());
+        Self { watched, kept: Vec::new(), next: 0, total, early: BTreeMap::new(), immediate }
+    }
+
+    /// Adds the events of a step before which no position is left to later steps.
+    pub(super) fn add_next(&mut self, position: usize, events: Vec<Event>) {
+        self.fill_until(position);
+        events.into_iter().for_each(|event| self.push(event));
+    }
+
+    /// Adds the events of a step that ran out of order.
+    pub(super) fn add_early(&mut self, position: usize, events: Vec<Event>) {
+        self.early.extend((position..).zip(events));
+    }
+
+    /// Returns the kept events, after the last step.
+    pub(super) fn finish(mut self) -> Vec<Event> {
+        self.fill_until(self.total);
+        self.kept
+    }
+
+    fn fill_until(&mut self, position: usize) {
+        while self.next < position
+            && let Some(event) = self.early.remove(&self.next).or_else(|| self.immediate.next())
+        {
+            self.push(event);
+        }
+    }
+
+    fn push(&mut self, event: Event) {
+        if self.watched.as_ref().is_none_or(|keys| keys.contains(&event.key)) {
+            // Growing a long list would stall writes, and untouched capacity takes no memory.
+            self.kept.reserve_exact(self.total - self.next);
+            self.kept.push(event);
+        }
+        self.next += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mvcc::EventKind;
+    use types::KeyRange;
+
+    use super::*;
+
+    fn events(keys: &str) -> Vec<Event> {
+        let event = |key| Event {
+            kind: EventKind::Delete,
+            key: vec![key].into(),
+            kv: Default::default(),
+            prev: None,
+            lacks_prev: false,
+        };
+        keys.bytes().map(event).collect()
+    }
+
+    #[test]
+    fn watched_events_come_out_in_sub_revision_order() {
+        let from_d = Arc::new(RangeSet::from_iter([KeyRange::From("d".into())]));
+        for (watched, expected) in [(None, "abcdefgh"), (Some(from_d), "defgh")] {
+            let mut all = DeleteEvents::new(events("aeh"), 5, watched);
+            all.add_early(6, events("g"));
+            all.add_next(1, events("bc"));
+            all.add_early(3, events("d"));
+            all.add_next(5, events("f"));
+            assert_eq!(all.finish(), events(expected));
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Has the kernel read ahead of a long scan.
+//!
+//! Its own read-ahead is off, because that doubles the disk reads of single lookups.
+
+use std::ops::Range;
+
+use crate::page::{Kind, Page, PageId};
+use crate::store::Store;
+
+/// The size of one request. Linux cuts longer ones to the device's limit, which can be this low.
+const REQUEST_BYTES: u64 = 128 << 10;
+/// How far ahead of the reader the file is prefetched, at most.
+const AHEAD_BYTES: u64 = 4 << 20;
+/// A read continues a sequence if it skips less than this.
+const GAP_BYTES: u64 = 256 << 10;
+
+/// The sequence of nearly adjacent leaves that a scan is reading.
+#[derive(Default)]
+pub(crate) struct Prefetcher {
+    /// The end of the last leaf.
+    position: u64,
+    /// The size of the leaves in the sequence.
+    read_bytes: u64,
+    /// The end of the last request.
+    requested: u64,
+}
+
+impl Prefetcher {
+    /// Notes that a page was read. Stays ahead by as much as the sequence has read, so that short
+    /// and scattered scans waste little.
+    pub(crate) fn after(&mut self, store: &Store, id: PageId, page: &Page) {
+        if page.kind == Kind::Leaf {
+            request(store, self.advance(store.offset(id), page.bytes().len() as u64));
+        }
+    }
+
+    fn advance(&mut self, offset: u64, len: u64) -> Range<u64> {
+        if offset.abs_diff(self.position) >= GAP_BYTES {
+            *self = Self::default();
+        }
+        self.position = offset + len;
+        let start = self.requested.max(self.position);
+        let wanted = (self.position + self.read_bytes.min(AHEAD_BYTES)).saturating_sub(start);
+        self.read_bytes += len;
+        self.requested = start + wanted / REQUEST_BYTES * REQUEST_BYTES;
+        start..self.requested
+    }
+}
+
+/// Prefetches for a reader of the whole file, which has just read these bytes.
+pub(crate) fn ahead_of(store: &Store, read: Range<u64>) {
+    let ahead = |offset: u64| offset.next_multiple_of(REQUEST_BYTES) + AHEAD_BYTES;
+    request(store, if read.start == 0 { 0 } else { ahead(read.start) }..ahead(read.end));
+}
+
+fn request(store: &Store, mut bytes: Range<u64>) {
+    while !bytes.is_empty() {
+        store.file.prefetch(bytes.start, REQUEST_BYTES);
+        bytes.start += REQUEST_BYTES;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_long_sequential_scan_is_prefetched() {
+        for (pages, stride, expected_mib) in [(10, 1, 0), (2_560, 100, 0), (2_560, 1, 14)] {
+            let mut scan = Prefetcher::default();
+            let requests = (0..pages).map(|page| scan.advance(page * stride * 4096, 4096));
+            let bytes: u64 = requests.map(|it| it.end - it.start).sum();
+            assert_eq!(bytes.div_ceil(1 << 20), expected_mib, "{pages} pages, {stride} apart");
+        }
+    }
+}
