@@ -92,6 +92,9 @@ pub(crate) enum Metric {
     StaleIdlePercent,
     /// The same under sustained load.
     StaleLoadedPercent,
+    /// A result that only one row has. Its name ends with the unit.
+    #[serde(untagged)]
+    Named(&'static str),
 }
 
 /// A distribution of latencies, with three significant digits.

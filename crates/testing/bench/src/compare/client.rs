@@ -60,6 +60,14 @@ impl Client {
         Ok(reply.into_inner().header.map_or(0, |header| header.revision))
     }
 
+    /// Reads the first `limit` keys under `fill/` at a revision; 0 is the newest.
+    pub(super) async fn page(&self, limit: i64, revision: i64) -> Result<(), Status> {
+        let (key, range_end) = ("fill/".into(), "fill0".into());
+        let request = RangeRequest { key, range_end, limit, revision, ..RangeRequest::default() };
+        let mut kv = self.kv().max_decoding_message_size(usize::MAX);
+        within(TIMEOUT, kv.range(request)).await.map(drop)
+    }
+
     /// Whether a serializable get finds the key.
     pub(super) async fn has_locally(&self, key: String) -> Result<bool, Status> {
         let request =

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -18,6 +18,7 @@ use nix::sys::signal::Signal;
 use super::certificates::Certificates;
 use super::child::{self, Running};
 use super::client::Client;
+use super::memory_limit::MemoryLimit;
 use super::pin::Affinity;
 use super::relay::{Link, Relay};
 
@@ -27,7 +28,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(180);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time for a server's response to a health check.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
-/// The database quota of the servers. It is larger than any database in the benchmarks.
+/// The database quota of the servers. Only the group `huge` needs more.
 const QUOTA_BYTES: u64 = 8 << 30;
 /// Environment variables that change the behaviour of a server. They are removed from the servers'
 /// environment, and so are all variables whose names begin with `ETCD_`.
@@ -55,6 +56,8 @@ pub(super) struct Settings {
     pub(super) peer_round_trip: Option<Duration>,
     /// The memory size reported to the server. It is not enforced, so excess use can be measured.
     pub(super) memory_mib: Option<u64>,
+    /// The enforced memory limit of each member.
+    pub(super) memory_limit_mib: Option<u64>,
     /// The number of cores reported to the server, as `GOMAXPROCS`.
     pub(super) cores: Option<u64>,
 }
@@ -76,6 +79,7 @@ impl Settings {
 pub(super) struct Cluster {
     /// The first field, so that the members end before their directory is removed.
     running: BTreeMap<usize, Running>,
+    limits: Vec<MemoryLimit>,
     _relays: Vec<Relay>,
     layout: e2e::Cluster,
     binary: PathBuf,
@@ -101,6 +105,7 @@ impl Cluster {
         });
         let mut cluster = Self {
             running: BTreeMap::new(),
+            limits: Vec::new(),
             _relays: relays.collect::<Result<_, _>>().context("start a relay")?,
             layout,
             binary: std::path::absolute(binary)?,
@@ -113,8 +118,14 @@ impl Cluster {
 
     /// Starts a stopped member without waiting until it is healthy.
     pub(super) fn spawn(&mut self, number: usize, affinity: Affinity) -> Result<()> {
+        if let Some(mib) = self.settings.memory_limit_mib.filter(|_| number == self.limits.len()) {
+            self.limits.push(MemoryLimit::new(number, mib)?);
+        }
         let mut command = match self.settings.memory_mib {
-            None => command(&self.binary),
+            None => match self.limits.get(number) {
+                Some(limit) => limit.command(&self.binary),
+                None => command(&self.binary),
+            },
             Some(mib) => {
                 let meminfo = self.path("meminfo");
                 std::fs::write(&meminfo, format!("MemTotal: {} kB\n", mib * 1024))?;
@@ -174,10 +185,49 @@ impl Cluster {
     /// Stops the members with SIGTERM, one at a time: Go's leader would wait for seconds to hand
     /// over to a member that is stopping too.
     pub(super) fn stop(&mut self) -> Result<()> {
-        while let Some((_, mut member)) = self.running.pop_first() {
+        (0..self.layout.hosts().len()).try_for_each(|number| self.stop_member(number))
+    }
+
+    /// Stops one member with SIGTERM, if it is running.
+    pub(super) fn stop_member(&mut self, number: usize) -> Result<()> {
+        if let Some(mut member) = self.running.remove(&number) {
             member.process.signal(Signal::SIGTERM);
             e2e::until(STOP_TIMEOUT, || member.process.exit()).context("a member does not stop")?;
         }
+        Ok(())
+    }
+
+    /// Adds a learner, and starts it without waiting. Returns its number.
+    pub(super) fn add_learner(&mut self) -> Result<usize> {
+        let number = self.layout.hosts().len();
+        let (url, _) = self.layout.describe_joiner(Program::Ours);
+        self.etcdctl(&format!("member add m{number} --learner --peer-urls={url}"))?;
+        self.spawn(number, self.settings.affinity).map(|()| number)
+    }
+
+    /// Turns the archive on or off for the members that start from now on.
+    pub(super) fn set_archive(&mut self, archive: bool) {
+        self.settings.archive = archive;
+    }
+
+    /// Runs the server's own `etcdctl` against the first member; see [`Cluster::run_tool`].
+    pub(super) fn etcdctl(&self, arguments: &str) -> Result<()> {
+        let endpoint = &self.endpoints()[0];
+        self.run_tool(
+            "etcdctl",
+            &format!("--endpoints={endpoint} --command-timeout=1h {arguments}"),
+        )
+    }
+
+    /// Runs a binary beside the server's in the cluster's directory, and discards its output.
+    /// Spaces separate the arguments.
+    pub(super) fn run_tool(&self, name: &str, arguments: &str) -> Result<()> {
+        let binary = self.binary.with_file_name(name);
+        let mut tool = command(&binary);
+        tool.args(arguments.split(' ')).current_dir(self.path("")).stdout(Stdio::null());
+        let output = tool.output().with_context(|| format!("run {}", binary.display()))?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "{name} {arguments}: {errors}");
         Ok(())
     }
 

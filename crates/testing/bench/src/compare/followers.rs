@@ -50,7 +50,7 @@ pub(super) fn renewals(run: &Run, delay_ms: u64) -> Result<Samples> {
 fn measure(run: &Run, load: FollowerLoad, peer_round_trip: Option<Duration>) -> Samples {
     run.rounds(|server| {
         let cluster = run.start(server, &Settings { peer_round_trip, ..Settings::new(MEMBERS) })?;
-        run::settle();
+        run::wait_for_quiet_disk(run);
         run.generate(async || sample(run, &cluster, load).await)
     })
 }

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use super::client::Client;
 use super::cluster::Cluster;
 use super::run::{self, Run, Samples};
-use super::{balloon, stalls};
+use super::stalls;
 use crate::floor::wire::VALUE_BYTES;
 use crate::sample::{Latencies, Metric, Sample};
 
@@ -75,8 +75,7 @@ fn puts_during(
     cluster: &Cluster,
     work: impl AsyncFnOnce() -> Result<Range<Instant>> + Send,
 ) -> Result<Sample> {
-    run::settle();
-    balloon::wait_until_quiet();
+    run::wait_for_quiet_disk(run);
     run.generate(async move || {
         let (client, is_over) = (cluster.client()?, Cell::new(false));
         client.linearize().await?;

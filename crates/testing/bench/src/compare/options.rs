@@ -12,7 +12,8 @@ usage: cargo xtask bench [OPTION]...     (builds the binaries in release mode)
 Runs the same loads on etch and on each baseline in turn. Prints the median and range of each
 metric, and in brackets etch's ratio to each baseline. Exits with an error if a request failed.
 
-  --baseline PATH    a server to compare with: Go's etcd or another etch. May be repeated
+  --baseline PATH    a server to compare with: Go's etcd or another etch. May be repeated.
+                     The row scale needs its etcdctl and etcdutl beside it
   --etch PATH        our server, with etcdctl and etcdutl beside it (default: beside this binary)
   --coredns PATH     CoreDNS, which answers DNS for the baselines (default: $CLIENTS_COREDNS)
   --kube-apiserver PATH
@@ -30,6 +31,9 @@ metric, and in brackets etch's ratio to each baseline. Exits with an error if a 
   --keys N           keys or revisions of a large store (default 1000000); below 1000, also the
                      number of services and templates; below 200, of updated keys; the row
                      lost-leases has a tenth as many leases
+  --value-bytes N    size of a value in the group huge (default 1200)
+  --memory-mib N     memory of each member in the row sizing, page cache included; needs root
+                     (default: no limit)
   --kills N          leaders killed per server (default 10)
   --out DIR          directory for the results (default target/bench/<time>)";
 
@@ -44,6 +48,8 @@ const ROUNDS_MAX: u64 = 99;
 const SECONDS_MAX: f64 = 3600.0;
 const KEYS_MAX: u64 = 20_000_000;
 const CORES_MAX: u64 = 1024;
+const VALUE_BYTES_MAX: u64 = 1 << 20;
+const MEMORY_MIB_MAX: u64 = 1 << 20;
 const KILLS_MAX: u64 = 99;
 
 /// The parsed command line; [`USAGE`] describes the fields.
@@ -62,6 +68,8 @@ pub(super) struct Options {
     pub(super) warm_up: Duration,
     pub(super) idle: Duration,
     pub(super) keys: u64,
+    pub(super) value_bytes: u64,
+    pub(super) memory_mib: Option<u64>,
     pub(super) kills: u64,
     pub(super) out: PathBuf,
 }
@@ -82,6 +90,7 @@ impl Options {
             warm_up: Duration::from_secs(1),
             idle: Duration::from_secs(60),
             keys: 1_000_000,
+            value_bytes: 1200,
             kills: 10,
             out: default_out(),
             ..Self::default()
@@ -103,6 +112,8 @@ impl Options {
                 "--warm-up" => options.warm_up = seconds(name, value()?, 0.0)?,
                 "--idle" => options.idle = seconds(name, value()?, 0.0)?,
                 "--keys" => options.keys = count(name, value()?, KEYS_MAX)?,
+                "--value-bytes" => options.value_bytes = count(name, value()?, VALUE_BYTES_MAX)?,
+                "--memory-mib" => options.memory_mib = Some(count(name, value()?, MEMORY_MIB_MAX)?),
                 "--kills" => options.kills = count(name, value()?, KILLS_MAX)?,
                 "--out" => options.out = value()?.into(),
                 _ => bail!("unknown option {name}\n{USAGE}"),

@@ -11,8 +11,8 @@ use super::followers::{self, events, renewals};
 use super::options::Options;
 use super::run::{Run, Samples};
 use super::{
-    dns, failover, features, kubernetes, lost_leases, maintenance, stalls, stored, templates,
-    typical, update_rate,
+    dns, failover, features, kubernetes, lost_leases, maintenance, scale, sizing, stalls, stored,
+    templates, typical, update_rate,
 };
 use crate::load::{Kind, Load};
 
@@ -52,6 +52,7 @@ const GROUPS: &[(&str, &[Row])] = &[
     ("followers", FOLLOWERS),
     ("floods", FLOODS),
     ("large", LARGE),
+    ("huge", HUGE),
     ("maintenance", MAINTENANCE),
     ("discovery", DISCOVERY),
     ("features", FEATURES),
@@ -158,6 +159,12 @@ const LARGE: &[Row] = &[
         "highest rate of guarded 1 KB updates, p99 under 50 ms",
         update_rate::measure,
     ),
+];
+
+/// `--keys` keys of `--value-bytes`. These need free disk space of three times the database.
+const HUGE: &[Row] = &[
+    other("scale", "pages, hash, backup, a new member, and deleting all keys", scale::measure),
+    other("sizing", "etch's maintenance under 500 updates a second", sizing::measure),
 ];
 
 /// 500 puts a second during other work.

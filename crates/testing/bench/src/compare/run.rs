@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 
-use super::child;
 use super::cluster::{Cluster, Settings};
 use super::options::Options;
 use super::pin::{self, Affinity, Cores};
+use super::{balloon, child};
 use crate::load::{Job, Load};
 use crate::sample::{Latencies, Sample};
 
@@ -145,6 +145,15 @@ pub(super) fn repeat(
 /// not slow down the next one.
 pub(super) fn settle() {
     nix::unistd::sync();
+}
+
+/// Like [`settle`], and also waits for a virtual machine to return freed memory, which can stall its
+/// disk. A run without a warm-up does not wait for that.
+pub(super) fn wait_for_quiet_disk(run: &Run) {
+    settle();
+    if !run.options.warm_up.is_zero() {
+        balloon::wait_until_quiet();
+    }
 }
 
 /// Returns a name such as `etcd 3.4.23` or `etch 0.5.0`.

@@ -24,7 +24,10 @@ pub(super) fn format(labels: &[String], samples: &[Vec<Sample>]) -> String {
                 _ => cell,
             }
         });
-        table += &line(&format!("{metric:?}"), cells);
+        table += &match metric {
+            Metric::Named(name) => line(name, cells),
+            _ => line(&format!("{metric:?}"), cells),
+        };
     }
     for (label, rounds) in labels.iter().zip(samples) {
         let failed: u64 = rounds.iter().map(|sample| sample.failed).sum();

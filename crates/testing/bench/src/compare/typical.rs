@@ -95,6 +95,7 @@ pub(super) fn on_cluster(
     load: impl FnOnce(&Cluster) -> Result<Window>,
 ) -> Result<Sample> {
     let mut cluster = run.start(server, &settings())?;
+    run::wait_for_quiet_disk(run);
     let window = load(&cluster)?;
     cluster.stop()?;
     Ok(window.sample(run))

@@ -37,20 +37,18 @@ pub(super) fn measure(run: &Run) -> Result<Samples> {
 
 async fn search(run: &Run, cluster: &Cluster) -> Result<Sample> {
     let objects = Objects::create(cluster, run.options.keys).await?;
-    run::settle();
+    run::wait_for_quiet_disk(run);
     let (mut sustained, mut failed, mut rate, mut sent) = (0.0, f64::INFINITY, 2_000.0, 0);
     while failed > PRECISION * f64::max(sustained, 100.0) {
+        // The database stays the same size. The row `tail-compaction` measures this work.
+        let compaction = CompactionRequest { revision: objects.latest.get(), physical: true };
+        objects.channel.call::<()>("/etcdserverpb.KV/Compact", &compaction).await?;
         let (began, length) = (Instant::now(), run.options.window);
         let numbers = sent..sent + whole(rate * length.as_secs_f64());
         sent = numbers.end;
-        let compaction = CompactionRequest { revision: objects.latest.get(), physical: true };
-        let compaction = objects.channel.call::<()>("/etcdserverpb.KV/Compact", &compaction);
-        let updates = async {
-            let latencies = typical::pace(&objects, numbers, length).await?;
-            Rc::clone(&objects).finish(sent).await?;
-            Ok((latencies.metrics()[&Metric::P99Ms], began.elapsed()))
-        };
-        let ((), (p99, took)) = tokio::try_join!(compaction, updates)?;
+        let latencies = typical::pace(&objects, numbers, length).await?;
+        Rc::clone(&objects).finish(sent).await?;
+        let (p99, took) = (latencies.metrics()[&Metric::P99Ms], began.elapsed());
         eprintln!("  {rate:.0} updates a second: p99 {p99:.1} ms, in {took:.1?}");
         if p99 < P99_MAX_MS && took < length.mul_f64(1.05) {
             sustained = rate

@@ -83,6 +83,13 @@ fn the_author_archive_and_replay_benchmarks_report_their_costs() {
 }
 
 #[test]
+fn the_large_store_benchmarks_run_all_their_phases() {
+    let value = measure("--only huge --keys 2000 --value-bytes 100 --window 0.05");
+    assert!(value("scale", 0, "PageOlderMs") > 0.0 && value("scale", 0, "DeleteFailures") < 1.0);
+    assert!(value("sizing", 0, "AddMemberS") > 0.0 && value("sizing", 0, "ArchiveP99Ms") > 0.0);
+}
+
+#[test]
 fn a_signal_cleans_up_processes_and_files() {
     let out = TempDir::new("compare-signal");
     let mut bench = compare("--only failover --kills 99", &out).spawn().expect("run bench");
