@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cli::{Call, Command, Flag, Stop};
+use cli::{Call, Command, ElapsedTime, Flag, Stop};
 use offline::{Value, print_report, require_format};
 use types::Revision;
 
@@ -25,7 +25,8 @@ fn run(call: &Call) -> Result<(), Stop> {
     };
     require_format(call)?;
     crate::lock::wait_until_free(call, Path::new(path))?;
-    let reply = datadir::hash_kv(Path::new(path), Revision(call.flags.number("rev")));
+    let reply = ElapsedTime::show("hashing")
+        .during(datadir::hash_kv(Path::new(path), Revision(call.flags.number("rev"))));
     let reply = reply.map_err(|error| Stop::error(1, error))?;
     let value = |field, json, head, number: i64| {
         let text = number.to_string();

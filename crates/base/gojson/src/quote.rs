@@ -6,34 +6,38 @@ use std::fmt::Write as _;
 /// valid UTF-8, are escaped.
 #[must_use]
 pub fn quote(bytes: &[u8]) -> String {
-    let mut out = String::from("\"");
+    let mut out = String::with_capacity(bytes.len() + 2);
+    out.push('"');
     for chunk in bytes.utf8_chunks() {
         chunk.valid().chars().for_each(|c| push(&mut out, c));
-        for byte in chunk.invalid() {
-            let _ = write!(out, "\\x{byte:02x}");
-        }
+        chunk.invalid().iter().for_each(|byte| push_hex(&mut out, u32::from(*byte)));
     }
     out.push('"');
     out
 }
 
 fn push(out: &mut String, c: char) {
-    let _ = match c {
-        '"' => write!(out, "\\\""),
-        '\\' => write!(out, "\\\\"),
-        '\u{7}' => write!(out, "\\a"),
-        '\u{8}' => write!(out, "\\b"),
-        '\t' => write!(out, "\\t"),
-        '\n' => write!(out, "\\n"),
-        '\u{b}' => write!(out, "\\v"),
-        '\u{c}' => write!(out, "\\f"),
-        '\r' => write!(out, "\\r"),
-        '\0'..='\u{1f}' | '\u{7f}' => write!(out, "\\x{:02x}", u32::from(c)),
-        ' '..='~' => write!(out, "{c}"),
-        _ if is_printable(c) => write!(out, "{c}"),
-        '\u{80}'..='\u{ffff}' => write!(out, "\\u{:04x}", u32::from(c)),
-        _ => write!(out, "\\U{:08x}", u32::from(c)),
-    };
+    match c {
+        '"' | '\\' => out.extend(['\\', c]),
+        ' '..='~' => out.push(c),
+        '\u{7}' => out.push_str("\\a"),
+        '\u{8}' => out.push_str("\\b"),
+        '\t' => out.push_str("\\t"),
+        '\n' => out.push_str("\\n"),
+        '\u{b}' => out.push_str("\\v"),
+        '\u{c}' => out.push_str("\\f"),
+        '\r' => out.push_str("\\r"),
+        '\0'..='\u{1f}' | '\u{7f}' => push_hex(out, c.into()),
+        _ if is_printable(c) => out.push(c),
+        '\u{80}'..='\u{ffff}' => _ = write!(out, "\\u{:04x}", u32::from(c)),
+        _ => _ = write!(out, "\\U{:08x}", u32::from(c)),
+    }
+}
+
+fn push_hex(out: &mut String, byte: u32) {
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    out.push_str("\\x");
+    out.extend([byte >> 4, byte].map(|digit| char::from(DIGITS[digit as usize & 15])));
 }
 
 /// Whether a character outside ASCII is printable according to the standard library. The standard

@@ -18,6 +18,7 @@ pub mod portable;
 mod posix;
 #[cfg(test)]
 mod tests;
+mod write_back;
 
 pub use cores::{Cores, choose_cores, cores};
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
@@ -27,6 +28,7 @@ pub use portable::*;
 pub use posix::{
     cpu_time, is_any_pending, is_ignored, is_in_group, reap_child, report_id_before_exec,
 };
+pub use write_back::WriteBack;
 
 /// Whether this build uses [`portable`]. Tests of Linux-only features check it.
 pub const IS_PORTABLE: bool = cfg!(any(not(target_os = "linux"), feature = "portable"));

@@ -2,7 +2,7 @@
 //!
 //! Source:     Go's etcdctl.
 
-use cli::{Call, Command, Flag, Kind, Stop, print};
+use cli::{Call, Command, ElapsedTime, Flag, Kind, Stop, print};
 use client::v3::etcdserverpb::CompactionRequest;
 
 use super::number::parse_signed;
@@ -30,7 +30,9 @@ fn run(call: &Call) -> Result<(), Stop> {
     let physical = call.flags.is("physical");
     session::run(call, async |session: Session| {
         let request = CompactionRequest { revision, physical };
-        session.client.compact(request).await.map_err(failed)?;
+        ElapsedTime::show("compacting")
+            .during(session.client.compact(request).await)
+            .map_err(failed)?;
         print(&format!("compacted revision {revision}\n"))
     })
 }

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use cli::{Call, Command, Flag, Kind, Stop, note, print};
+use cli::{Call, Command, ElapsedTime, Flag, Kind, Stop, note, print};
 use client::v3::etcdserverpb::DefragmentRequest;
 
 use super::endpoint::CLUSTER;
@@ -27,7 +27,8 @@ fn run(call: &Call) -> Result<(), Stop> {
         let mut failures = Vec::new();
         for endpoint in session.endpoints().await? {
             let done = match session.at(&endpoint) {
-                Ok(client) => client.defragment(DefragmentRequest {}).await,
+                Ok(client) => ElapsedTime::show("defragmenting")
+                    .during(client.defragment(DefragmentRequest {}).await),
                 Err(error) => Err(error),
             };
             match done {

@@ -4,7 +4,7 @@
 
 mod health;
 
-use cli::{Call, Command, Flag, Kind, Stop, note};
+use cli::{Call, Command, ElapsedTime, Flag, Kind, Stop, note};
 use client::v3::etcdserverpb::{HashKvRequest, StatusRequest};
 
 use super::session::{self, FAILED, Session};
@@ -65,7 +65,8 @@ fn hash_kv(call: &Call) -> Result<(), Stop> {
         let (mut found, mut failures) = (Vec::new(), Vec::new());
         for endpoint in session.endpoints().await? {
             let hash = match session.at(&endpoint) {
-                Ok(client) => client.hash_kv(HashKvRequest { revision }).await,
+                Ok(client) => ElapsedTime::show("hashing")
+                    .during(client.hash_kv(HashKvRequest { revision }).await),
                 Err(error) => Err(error),
             };
             match hash {

@@ -135,6 +135,9 @@ fn escaped(mut kvs: Vec<KeyValue>) -> Vec<KeyValue> {
     kvs
 }
 
+/// The number of pairs that are formatted and printed at once.
+const PRINTED_PAIRS: usize = 64;
+
 fn show(session: &Session, response: &RangeResponse) -> Result<(), Stop> {
     let flags = &session.call.flags;
     match session.format.kind {
@@ -144,6 +147,10 @@ fn show(session: &Session, response: &RangeResponse) -> Result<(), Stop> {
             let lines = response.kvs.iter().map(|it| line(&it.value, session.format.is_hex));
             print_bytes(&lines.collect::<Vec<_>>().concat())
         }
+        // With `--hex`, the whole text would take four times the memory of the response.
+        show::Kind::Simple => response.kvs.chunks(PRINTED_PAIRS).try_for_each(|kvs| {
+            session.show(&RangeResponse { kvs: kvs.to_vec(), ..RangeResponse::default() })
+        }),
         _ => session.show(response),
     }
 }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use disk::{BlockFile, Disk, OpenMode};
+use platform::WriteBack;
 use proto::raftpb::Message;
 
 use crate::api::{SnapshotSink, SnapshotWriter};
@@ -54,7 +55,18 @@ impl SnapshotSink for DiskSink {
         let (temporary, file) = self.create()?;
         let path = self.dir.join(format!("{index:016x}.snap.db"));
         let (disk, dir) = (Arc::clone(&self.disk), self.dir.clone());
-        Ok(Box::new(DiskWriter { disk, dir, temporary, path, file, len: 0, finished: false }))
+        let synced = Arc::clone(&file);
+        let write_back = WriteBack::new(move || synced.sync_data());
+        Ok(Box::new(DiskWriter {
+            disk,
+            dir,
+            temporary,
+            path,
+            file,
+            write_back,
+            len: 0,
+            finished: false,
+        }))
     }
 }
 
@@ -64,6 +76,7 @@ struct DiskWriter {
     temporary: PathBuf,
     path: PathBuf,
     file: Arc<dyn BlockFile>,
+    write_back: WriteBack,
     len: u64,
     finished: bool,
 }
@@ -72,10 +85,11 @@ impl SnapshotWriter for DiskWriter {
     fn write(&mut self, chunk: &[u8]) -> io::Result<()> {
         self.file.write_at(self.len, chunk)?;
         self.len += chunk.len() as u64;
-        Ok(())
+        self.write_back.wrote(chunk.len())
     }
 
     fn finish(mut self: Box<Self>) -> io::Result<()> {
+        self.write_back.wait()?;
         self.file.sync_data()?;
         // If the same snapshot was received before, the new file replaces the old one.
         self.disk.rename(&self.temporary, &self.path)?;

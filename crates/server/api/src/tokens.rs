@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use parking_lot::Mutex;
 use runtime::Handle;
 use runtime::access::User;
-use sha2::{Digest as _, Sha256};
 use types::EtcdError;
 use types::limits::CREDENTIALS_REMEMBERED_MAX;
 
@@ -135,7 +135,7 @@ impl Generation {
 /// Returns a short digest of a bcrypt hash, for a token. Its holder cannot test password guesses
 /// against it, because the hash's salt stays on the server.
 fn fingerprint(hash: &[u8]) -> String {
-    Sha256::digest(hash)[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+    digest(&SHA256, hash).as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn now() -> Duration {

@@ -15,13 +15,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 
 use archive::Origin;
+use aws_lc_rs::digest::{self, SHA256};
 use bolt::Unchecked;
 use bytes::Bytes;
 use disk::{BlockFile, Disk, OpenMode, Paths};
 use membership::bootstrap::new_cluster;
 use membership::{Member, json, rows as member_rows, v2_tree};
+use platform::WriteBack;
 use proto::raftpb::{ConfState, Snapshot, SnapshotMetadata};
-use sha2::{Digest as _, Sha256};
 use types::{Bucket, ClusterId, LogIndex, NodeId, Op, Revision, Term};
 use v2store::Store;
 use wal::snap::SnapStore;
@@ -247,7 +248,7 @@ fn copy(
     let to = (disk.open(to, OpenMode::CreateNew).map_err(BackupError::io("open", to))?, to);
     let is_summed = has_hash && !skip_hash_check;
     if !is_summed {
-        copy_chunks((&*from, path), (&*to.0, to.1), len, &mut |_| {}, progress)?;
+        copy_chunks((&from, path), (&to.0, to.1), len, &mut |_| {}, progress)?;
         return Ok(false);
     }
     let mut expected = [0; 32];
@@ -256,15 +257,15 @@ fn copy(
     let found = std::thread::scope(|scope| {
         let (sender, chunks) = mpsc::sync_channel::<Bytes>(CHUNKS_MAX);
         let sum = scope.spawn(move || {
-            let mut sum = Sha256::new();
+            let mut sum = digest::Context::new(&SHA256);
             chunks.iter().for_each(|chunk| sum.update(&chunk));
-            <[u8; 32]>::from(sum.finalize())
+            crate::snapshot_file::finish_hash(sum)
         });
         let mut send = |chunk: &Bytes| {
             // Sending cannot fail: the hashing thread receives until `sender` is dropped.
             let _ = sender.send(chunk.clone());
         };
-        let copied = copy_chunks((&*from, path), (&*to.0, to.1), len, &mut send, progress);
+        let copied = copy_chunks((&from, path), (&to.0, to.1), len, &mut send, progress);
         drop(sender);
         let found = sum.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         copied.map(|()| found)
@@ -278,7 +279,7 @@ pub(crate) fn has_hash(len: u64) -> bool {
 }
 
 /// A file and its path, which is needed for error messages.
-type Named<'a> = (&'a dyn BlockFile, &'a Path);
+type Named<'a> = (&'a Arc<dyn BlockFile>, &'a Path);
 
 fn copy_chunks(
     (from, from_path): Named<'_>,
@@ -287,6 +288,8 @@ fn copy_chunks(
     also: &mut dyn FnMut(&Bytes),
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<(), BackupError> {
+    let file = Arc::clone(to);
+    let mut write_back = WriteBack::new(move || file.sync_data());
     let mut done = 0;
     while done < len {
         let size = usize::try_from(len - done).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
@@ -294,11 +297,12 @@ fn copy_chunks(
         from.read_exact_at(done, &mut chunk).map_err(BackupError::io("read", from_path))?;
         let chunk = Bytes::from(chunk);
         also(&chunk);
-        to.write_at(done, &chunk).map_err(BackupError::io("write", to_path))?;
+        let written = to.write_at(done, &chunk).and_then(|()| write_back.wrote(size));
+        written.map_err(BackupError::io("write", to_path))?;
         done += size as u64;
         progress(done, len);
     }
-    Ok(())
+    write_back.wait().map_err(BackupError::io("write", to_path))
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use aws_lc_rs::digest::{self, SHA256};
 use bolt::UnlockedReader;
 use disk::{BlockFile, Disk, OpenMode};
 use osdisk::OsDisk;
-use sha2::{Digest as _, Sha256};
 use types::{Bucket, RevKey, Revision};
 
 use crate::error::BackupError;
@@ -47,14 +47,18 @@ pub(crate) fn check_hash(disk: &dyn Disk, path: &Path) -> Result<(), BackupError
 }
 
 fn hash(file: &dyn BlockFile, length: u64) -> std::io::Result<[u8; 32]> {
-    let (mut sum, mut buffer) = (Sha256::new(), vec![0; CHUNK_BYTES]);
+    let (mut sum, mut buffer) = (digest::Context::new(&SHA256), vec![0; CHUNK_BYTES]);
     for offset in (0..length).step_by(CHUNK_BYTES) {
         let chunk =
             &mut buffer[..usize::try_from(length - offset).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
         file.read_exact_at(offset, chunk)?;
         sum.update(chunk);
     }
-    Ok(sum.finalize().into())
+    Ok(finish_hash(sum))
+}
+
+pub(crate) fn finish_hash(sum: digest::Context) -> [u8; 32] {
+    sum.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
 /// What a snapshot file holds.

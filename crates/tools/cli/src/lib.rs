@@ -43,7 +43,7 @@ pub use man::pages;
 pub use output::{hint, note, print, print_bytes};
 pub use password::{ask as ask_password, leave_signals};
 pub use program::{Program, Request, Style};
-pub use progress::ProgressBar;
+pub use progress::{ElapsedTime, ProgressBar};
 pub use size::human_size;
 pub use stop::Stop;
 pub use table::{columns, table};

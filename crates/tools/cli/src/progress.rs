@@ -1,6 +1,8 @@
 //! Shows the progress of a long command in one line.
 
 use std::io::{IsTerminal as _, Write as _};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// Minimum interval between updates; faster ones would be unreadable.
@@ -44,6 +46,45 @@ impl ProgressBar {
 impl Drop for ProgressBar {
     fn drop(&mut self) {
         self.end();
+    }
+}
+
+/// Shows for how long work of unknown size has been running, from its first second until this value
+/// is dropped. It is only shown if standard error is a terminal.
+#[derive(Debug)]
+#[must_use]
+pub struct ElapsedTime(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
+
+impl ElapsedTime {
+    /// Starts the clock. `what` names the work, for example `hashing`.
+    pub fn show(what: &'static str) -> Self {
+        let (stop, stopped) = mpsc::channel();
+        let tick = move || {
+            let (began, mut erase) = (Instant::now(), "");
+            while stopped.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
+                // The cursor returns, so that a message overwrites this line.
+                let _ = write!(std::io::stderr(), "{what}: {} s\r", began.elapsed().as_secs());
+                erase = "\x1b[K";
+            }
+            let _ = write!(std::io::stderr(), "{erase}");
+        };
+        let thread =
+            std::io::stderr().is_terminal().then(|| std::thread::Builder::new().spawn(tick));
+        Self(thread.and_then(Result::ok).map(|thread| (stop, thread)))
+    }
+
+    /// Returns `result` after removing the line.
+    pub fn during<T>(self, result: T) -> T {
+        result
+    }
+}
+
+impl Drop for ElapsedTime {
+    fn drop(&mut self) {
+        if let Some((stop, thread)) = self.0.take() {
+            drop(stop);
+            let _ = thread.join();
+        }
     }
 }
 

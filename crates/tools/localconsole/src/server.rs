@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use aws_lc_rs::constant_time::verify_slices_are_equal;
 use client::v3::Client;
 use config::console::Label;
 use frontend::console;
@@ -14,7 +15,6 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use proto::etch::MembersResponse;
-use sha2::{Digest as _, Sha256};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
@@ -114,8 +114,7 @@ impl Console {
 
     fn strip_token(&self, path: &str) -> Option<Uri> {
         let (token, rest) = path.strip_prefix('/')?.split_once('/')?;
-        // Comparing digests keeps the timing from revealing anything about the token.
-        let is_valid = Sha256::digest(token) == Sha256::digest(&self.token);
+        let is_valid = verify_slices_are_equal(token.as_ref(), self.token.as_ref()).is_ok();
         format!("/{rest}").parse().ok().filter(|_| is_valid)
     }
 }

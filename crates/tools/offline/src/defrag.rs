@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cli::{Stop, human_size, note};
+use cli::{ElapsedTime, Stop, human_size, note};
 use datadir::defrag::{self, Sizes};
 
 use crate::failed;
@@ -20,7 +20,8 @@ pub fn defragment(data_dir: &Path) -> Result<(), Stop> {
         ));
     };
     let dir = data_dir.display();
-    let Sizes { before, after } = defrag::run(data_dir, &mut waiting)
+    let Sizes { before, after } = ElapsedTime::show("defragmenting")
+        .during(defrag::run(data_dir, &mut waiting))
         .map_err(|error| failed(format_args!("Failed to defragment etcd data[{dir}] ({error})")))?;
     let (before, after) = (human_size(before), human_size(after));
     note(&format!("finished defragmenting directory {dir}: {after} of {before} are left"));

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cli::{Call, Stop, human_size};
+use cli::{Call, ElapsedTime, Stop, human_size};
 use datadir::SnapshotSummary;
 
 use crate::report::{Value, print_report, require_format};
@@ -20,7 +20,10 @@ pub fn status(call: &Call) -> Result<(), Stop> {
     let path = Path::new(path);
     SnapshotSummary::require_file(path).map_err(failed)?;
     require_format(call)?;
-    print_report(call, &values(SnapshotSummary::read(path).map_err(failed)?))
+    print_report(
+        call,
+        &values(ElapsedTime::show("reading").during(SnapshotSummary::read(path)).map_err(failed)?),
+    )
 }
 
 fn values(summary: SnapshotSummary) -> [Value; 4] {

@@ -1,6 +1,6 @@
 //! `archive base`: makes the archive's writer store a copy of the database now.
 
-use cli::{Call, Clock, Command, Stop};
+use cli::{Call, Clock, Command, ElapsedTime, Stop};
 use client::v3::history::ArchiveBaseResponse;
 use gojson::Object;
 
@@ -31,7 +31,9 @@ fn run(call: &Call) -> Result<(), Stop> {
         let globals = &session.call.globals;
         let timeout =
             globals.time("command-timeout").filter(|_| globals.is_given("command-timeout"));
-        session.show(&writer.with_time_limit(timeout).archive_base().await.map_err(failed)?)
+        let writer = writer.with_time_limit(timeout);
+        let written = ElapsedTime::show("writing").during(writer.archive_base().await);
+        session.show(&written.map_err(failed)?)
     })
 }
 

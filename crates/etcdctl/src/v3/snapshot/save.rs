@@ -7,9 +7,10 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use aws_lc_rs::digest::{self, SHA256};
 use cli::{Call, Command, ProgressBar, Stop, io_text, note, print};
 use client::v3::{Client, Snapshot};
-use sha2::{Digest as _, Sha256};
+use platform::WriteBack;
 
 use crate::v3::session::{self, BAD_ARGUMENTS, INTERRUPTED, Session};
 
@@ -104,20 +105,24 @@ async fn receive(snapshot: &mut Snapshot, mut file: &File) -> Result<(), String>
     let mut bar = ProgressBar::new("saved");
     // The last 32 bytes of a snapshot are the checksum of all bytes before them. These 32 bytes may be spread over
     // several messages.
-    let (mut digest, mut tail) = (Sha256::new(), Vec::new());
+    let (mut digest, mut tail) = (digest::Context::new(&SHA256), Vec::new());
     let mut received = 0;
+    let failed = |error| format!("could not write the snapshot: {}", io_text(&error));
+    let synced = file.try_clone().map_err(failed)?;
+    let mut write_back = WriteBack::new(move || synced.sync_data());
     while let Some(message) = snapshot.next().await.map_err(|error| error.to_string())? {
-        file.write_all(&message.blob)
-            .map_err(|error| format!("could not write the snapshot: {}", io_text(&error)))?;
+        file.write_all(&message.blob).map_err(failed)?;
+        write_back.wrote(message.blob.len()).map_err(failed)?;
         received += message.blob.len() as u64;
         bar.show(received, received + message.remaining_bytes);
         tail.extend_from_slice(&message.blob);
-        let keep = tail.len().saturating_sub(Sha256::output_size());
+        let keep = tail.len().saturating_sub(SHA256.output_len());
         digest.update(&tail[..keep]);
         tail.drain(..keep);
     }
+    write_back.wait().map_err(failed)?;
     bar.end();
-    if tail != *digest.finalize() {
+    if tail != digest.finish().as_ref() {
         return Err("the snapshot is incomplete or corrupt: its SHA-256 does not match".to_owned());
     }
     Ok(())

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use aws_lc_rs::digest::{self, SHA256};
 use bytes::Bytes;
 use futures_util::Stream;
 use membership::ClusterVersion;
 use parking_lot::Mutex;
 use peers::SnapshotBody;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
-use sha2::{Digest as _, Sha256};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use types::error::GrpcCode;
 use types::limits::{SNAPSHOT_STALL_SECONDS, SNAPSHOT_STREAMS_MAX};
@@ -105,7 +105,9 @@ fn stream(image: Box<dyn SnapshotBody>, slot: SnapshotSlot) -> SnapshotChunks {
         Arc::new(Mutex::new(Some(Error::new(GrpcCode::Internal, "the snapshot is incomplete"))));
     let outcome = Arc::clone(&failure);
     executor::spawn(async move {
-        let sent = send(Reader { image, offset: 0, digest: Sha256::new() }, &sender, slot).await;
+        let sent =
+            send(Reader { image, offset: 0, digest: digest::Context::new(&SHA256) }, &sender, slot)
+                .await;
         if let Err(error) = &sent {
             tracing::warn!(error = with_causes(error), "failed to send a snapshot to a client");
         }
@@ -153,7 +155,7 @@ async fn send(
 struct Reader {
     image: Box<dyn SnapshotBody>,
     offset: u64,
-    digest: Sha256,
+    digest: digest::Context,
 }
 
 impl Reader {
@@ -167,7 +169,7 @@ impl Reader {
         };
         for room in std::iter::from_fn(|| chunks.try_reserve().ok()).take(CHUNKS_PER_TURN) {
             if self.offset == self.image.len() {
-                room.send(chunk(Bytes::copy_from_slice(&self.digest.finalize()), 0));
+                room.send(chunk(Bytes::copy_from_slice(self.digest.finish().as_ref()), 0));
                 return Ok(None);
             }
             let mut blob = vec![0; CHUNK_BYTES];
@@ -237,9 +239,9 @@ mod tests {
         let remaining: Vec<u64> = chunks.iter().map(|chunk| chunk.remaining_bytes).collect();
         assert_eq!(remaining, [4 * chunk + 7, 3 * chunk + 7, 2 * chunk + 7, chunk + 7, 7, 0, 0]);
         let (checksum, database) = chunks.split_last().unwrap();
-        let mut digest = Sha256::new();
+        let mut digest = digest::Context::new(&SHA256);
         database.iter().for_each(|chunk| digest.update(&chunk.blob));
-        assert_eq!(*checksum.blob, *digest.finalize());
+        assert_eq!(*checksum.blob, *digest.finish().as_ref());
     }
 
     #[tokio::test(start_paused = true)]

@@ -40,7 +40,7 @@ fn with_file() -> SimDisk {
     let file = disk.open(Path::new(FILE), OpenMode::ReadWrite).unwrap();
     let mut image = vec![0; usize::try_from(len).unwrap()];
     file.read_exact_at(0, &mut image).unwrap();
-    file.write_at(len, &Sha256::digest(&image)).unwrap();
+    file.write_at(len, digest::digest(&SHA256, &image).as_ref()).unwrap();
     file.sync_data().unwrap();
     disk.sync_dir(Path::new("/")).unwrap();
     sim

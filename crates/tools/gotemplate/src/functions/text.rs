@@ -4,12 +4,12 @@
 
 use std::num::IntErrorKind;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::alphabet::Alphabet;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
 use memchr::memmem;
-use sha2::{Digest as _, Sha256};
 
 use crate::limits::{append, fits};
 use crate::value::{Outcome, Value, characters, shown};
@@ -148,7 +148,9 @@ pub(super) fn parse_float(text: &[u8]) -> Outcome {
 }
 
 pub(super) fn sha256(text: &[u8]) -> Outcome {
-    Value::text(format!("{:x}", Sha256::digest(text)))
+    Value::text(String::from_iter(
+        digest(&SHA256, text).as_ref().iter().map(|it| format!("{it:02x}")),
+    ))
 }
 
 fn engine(alphabet: &Alphabet) -> GeneralPurpose {
