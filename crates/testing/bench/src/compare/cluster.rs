@@ -205,9 +205,9 @@ impl Cluster {
         self.spawn(number, self.settings.affinity).map(|()| number)
     }
 
-    /// Turns the archive on or off for the members that start from now on.
-    pub(super) fn set_archive(&mut self, archive: bool) {
-        self.settings.archive = archive;
+    /// Turns the archive on for the members that start from now on.
+    pub(super) fn enable_archive(&mut self) {
+        self.settings.archive = true;
     }
 
     /// Runs the server's own `etcdctl` against the first member; see [`Cluster::run_tool`].

@@ -22,7 +22,12 @@ const WRITER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The names of a phase's duration and p99 latency, and its work.
 type Phase = (&'static str, &'static str, fn(&Run, &mut Cluster) -> Result<()>);
 
-const PHASES: [Phase; 5] = [
+const PHASES: [Phase; 6] = [
+    // A member with a new archive writes a base by itself, so this may wait for two.
+    ("ArchiveS", "ArchiveP99Ms", |_, cluster| {
+        let write = || cluster.etcdctl("archive base");
+        e2e::until(WRITER_TIMEOUT, || write().ok()).map_or_else(write, Ok)
+    }),
     ("SaveS", "SaveP99Ms", |_, cluster| cluster.etcdctl("snapshot save saved")),
     ("CompactS", "CompactP99Ms", |run, cluster| {
         let revision = large_store::revision(run, cluster, 0)?;
@@ -40,26 +45,19 @@ const PHASES: [Phase; 5] = [
     }),
 ];
 
-/// A member with a new archive writes a base by itself, so this may wait for two.
-const ARCHIVE: Phase = ("ArchiveS", "ArchiveP99Ms", |_, cluster| {
-    let write = || cluster.etcdctl("archive base");
-    e2e::until(WRITER_TIMEOUT, || write().ok()).map_or_else(write, Ok)
-});
-
 pub(super) fn measure(run: &Run) -> Result<Samples> {
     Ok(run::repeat(run.options.rounds, 1, |server| {
         let mut cluster = large_store::start(run, server, run.options.memory_mib)?;
         let database = large_store::database_mib(&cluster)?;
         let mut sample = Sample::new([(Metric::Named("DatabaseMib"), database)]);
+        cluster.enable_archive();
+        sample.metrics.insert(Metric::StartS, large_store::restart(&mut cluster)?);
         for phase in PHASES {
             run::wait_for_quiet_disk(run);
             run_phase(run, &mut cluster, phase, &mut sample)?;
             // Frees the space of the snapshot, outside any measurement.
             fs::write(cluster.path("saved"), "")?;
         }
-        cluster.set_archive(true);
-        sample.metrics.insert(Metric::StartS, large_store::restart(&mut cluster)?);
-        run_phase(run, &mut cluster, ARCHIVE, &mut sample)?;
         Ok(sample)
     }))
 }
