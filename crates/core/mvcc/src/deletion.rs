@@ -65,8 +65,8 @@ impl Store {
         Some(self.deletions.covering(entry.key())?.main)
     }
 
-    /// For a key that a delete up to the revision `through` has not reached: a later entry up to
-    /// which that holds for all keys without a tombstone, if one is known.
+    /// If `key` lies in a range of an unfinished delete at or before the revision `through`, returns
+    /// the last entry of that range that lacks its tombstone. A list can skip to there.
     pub(crate) fn end_of_pending(&self, key: &[u8], through: Revision) -> Option<&KeyEntry> {
         let (_, span) = self.deletions.span_around(key).filter(|it| it.0.next.main <= through)?;
         self.index.nth_live(self.index.rank(span.end.as_deref()).checked_sub(1)?)
@@ -175,7 +175,7 @@ impl Store {
         self.deletions.covering(key).is_some()
     }
 
-    /// Whether the delete at `revision` has yet to reach some key in `from..until`.
+    /// Whether the delete at `revision` still has to write a tombstone in `from..until`.
     #[must_use]
     pub fn is_deleting_between(
         &self,

@@ -52,8 +52,8 @@ pub(crate) trait Entry {
 struct Counts {
     all: usize,
     live: usize,
-    /// No entry was created or deleted after this revision, so `live` holds from there on. It may
-    /// be later than necessary.
+    /// An upper bound for the last revision that created or deleted an entry of the subtree. From
+    /// this revision on, `live` is the correct count.
     stable_since: Revision,
 }
 

@@ -330,7 +330,8 @@ fn catch_up_database(
         return Err(mismatch(options, why));
     }
     let old = database.view();
-    replace_database(options, &received, &*old, received::read_passwords(&*old).as_ref())?;
+    let passwords = received::read_passwords(&*old, &options.paths.db())?;
+    replace_database(options, &received, &*old, passwords.as_ref())?;
     open_database(options)
 }
 

@@ -34,7 +34,7 @@ use queue::Queues;
 pub(crate) use queue::{Queue, Taken};
 pub use shared_events::SharedEvents;
 
-/// Longest wait of the `Apply` step for the watcher table, once per large delete.
+/// How long `Apply` waits for the watcher table's lock when a large delete begins.
 const NARROW_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// Statistics about watch streams and watchers, for metrics.

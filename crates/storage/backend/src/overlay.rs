@@ -69,8 +69,8 @@ impl Rows {
         self.batch(Bucket::ALL.iter())
     }
 
-    /// Returns the content of [`Rows::to_batch`], or of [`Rows::to_first_batch`] if `is_first`. The
-    /// tombstones of large deletes are unpacked one part at a time.
+    /// Returns all changes as the batches of one commit, unpacking tombstones one batch at a time.
+    /// With `is_first`, the commit also creates all buckets.
     pub fn to_parts(&self, is_first: bool) -> impl Iterator<Item = SortedBatch> {
         let is_split = self.tombstones.rows > 0;
         let buckets = Bucket::ALL.iter().filter(|it| is_first || self.buckets.contains_key(it));
@@ -93,7 +93,7 @@ impl Rows {
         SortedBatch { buckets: buckets.collect() }
     }
 
-    /// Returns [`Rows::ops`] and [`Rows::bytes`] without the rows of [`Overlay::add_tombstones`].
+    /// Returns the number and the size in bytes of all changes except those of large deletes.
     #[must_use]
     pub fn without_tombstones(&self) -> (usize, usize) {
         (self.ops, self.bytes)

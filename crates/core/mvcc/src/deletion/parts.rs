@@ -142,7 +142,7 @@ impl Deletions {
         self.read_budgets.remove(&revision).unwrap_or(Some(limits::REPLY_READ_BYTES_MAX))
     }
 
-    /// Stores the budget for a request's next step, if it has one.
+    /// Remembers how many bytes a delete may still read for its reply, unless it has finished.
     pub(super) fn keep_read_budget(&mut self, revision: Revision, bytes_left: Option<usize>) {
         if self.of(revision).next().is_some() {
             self.read_budgets.insert(revision, bytes_left);

@@ -49,8 +49,8 @@ impl Chunk {
     /// Reads complete revisions from `from` to at most `to`, about as many as fit into one
     /// response. The chunk ends with the revision that takes it over `bytes_max`.
     ///
-    /// `horizon` is from the moment when the view of the database was opened. Watchers that need
-    /// revisions before it are ended.
+    /// Read `horizon` from the store under the same lock that opens `history`. Watchers that need
+    /// older revisions are ended.
     ///
     /// # Errors
     /// If the rows cannot be read.

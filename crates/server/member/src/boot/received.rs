@@ -34,11 +34,23 @@ pub(crate) fn replace_database(
     Ok(options.disk.sync_dir(&options.paths.snap).map_err(io)?)
 }
 
-/// Reads the passwords of a database that is not checked yet. Logs a warning if that fails.
-pub(super) fn read_passwords(view: &dyn View) -> Option<Passwords> {
-    Passwords::read(&ViewSource { view, threads: 1 })
-        .inspect_err(|error| tracing::warn!(%error, "cannot compare passwords with a snapshot"))
-        .ok()
+/// Reads the passwords of the unchecked database at `path`. Returns `None` if the file is corrupt.
+/// Any other failure is an error, because ignoring it would make revoked JWTs valid again.
+pub(super) fn read_passwords(
+    view: &dyn View,
+    path: &Path,
+) -> Result<Option<Passwords>, EngineError> {
+    match Passwords::read(&ViewSource { view, threads: 1 }) {
+        Ok(passwords) => Ok(Some(passwords)),
+        Err(error) if view.check().is_err_and(|it| it.is_damage()) => {
+            tracing::warn!(%error, "cannot compare passwords with a snapshot");
+            Ok(None)
+        }
+        Err(error) => {
+            let source = std::io::Error::other(error);
+            Err(BoltError::Io { path: path.to_owned(), source }.into())
+        }
+    }
 }
 
 fn store_password_revisions(
@@ -48,7 +60,8 @@ fn store_password_revisions(
     before: &Passwords,
 ) -> Result<(), EngineError> {
     let database = UncheckedEngine::open(options.disk.as_ref(), received, options.no_sync)?;
-    let missing = read_passwords(database.view().as_ref()).map(|it| it.missing_rows(before));
+    let passwords = read_passwords(&*database.view(), received)?;
+    let missing = passwords.map(|it| it.missing_rows(before));
     let mut rows = Rows::default();
     missing.into_iter().flatten().for_each(|row| rows.push(row));
     if rows.ops() == 0 {
@@ -57,4 +70,20 @@ fn store_password_revisions(
     // Without this row, the others would mark the directory as created by etch.
     rows.push(adoption_op(!matches!(Adoption::look(old), Ok(Adoption::Ours))));
     database.commit_and_close(&rows.to_batch())
+}
+
+#[cfg(test)]
+mod tests {
+    use backend::{Engine as _, MemoryEngine};
+    use types::{Bucket, Op};
+
+    use super::*;
+
+    #[test]
+    fn unreadable_passwords_in_an_intact_file_are_an_error() {
+        let (mut engine, mut rows) = (MemoryEngine::new(), Rows::default());
+        rows.push(Op::put(Bucket::AuthUsers, "ann", "not a user"));
+        engine.commit(&rows.to_batch()).unwrap();
+        assert!(read_passwords(&engine, Path::new("db")).is_err());
+    }
 }
