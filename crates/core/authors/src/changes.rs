@@ -22,15 +22,26 @@ const KEYS_MAX_BYTES: usize = 2 << 20;
 pub const VALUE_MAX_BYTES: usize = 256;
 /// Number of keys that one step looks at.
 const STEP_KEYS: usize = 2_048;
+/// Each pass over the keys covers this many times more revisions than the one before.
+const PASS_GROWTH: i64 = 8;
+/// After this many steps, the next pass covers all remaining revisions. Otherwise a request with
+/// few matches could read all keys of a busy range many times.
+const SHORT_STEPS_MAX: usize = 64;
 
 /// Finds the newest v3 changes that match a request. It works in steps, and the store may change
 /// between them.
+///
+/// The index can skip keys that have not changed recently. So the selection makes several passes,
+/// each for older revisions, until it has enough changes.
 pub struct Selection {
     range: KeyRange,
     /// The last key that was looked at.
     reached: Option<Vec<u8>>,
     after: Revision,
+    /// The current pass covers `pass_revisions` revisions before this one.
     before: RevKey,
+    pass_revisions: i64,
+    steps: usize,
     limit: usize,
     /// Each change with its key, and whether it is a delete. The oldest is on top.
     newest: BinaryHeap<Reverse<(RevKey, Bytes, bool)>>,
@@ -59,8 +70,10 @@ impl Selection {
         Self {
             range,
             reached: None,
-            after: Revision(request.after),
+            after: Revision(request.after.max(0)),
             before: before.map_or(end, |before| before.min(end)),
+            pass_revisions: PASS_GROWTH,
+            steps: 0,
             limit: limit.map_or(CHANGES_MAX, |limit| limit.min(CHANGES_MAX)),
             newest: BinaryHeap::new(),
             key_bytes: 0,
@@ -73,13 +86,25 @@ impl Selection {
     pub fn step(&mut self, store: &Store, may_read: &dyn Fn(&[u8]) -> bool) -> bool {
         self.compacted = store.compacted_revision().max(Revision::ZERO);
         let (range, reached, before) = (self.range.clone(), self.reached.take(), self.before);
+        let since = Revision(before.main.0.saturating_sub(self.pass_revisions)).max(self.after);
         let mut add = |key: &[u8], at: RevKey, is_delete| {
-            let is_wanted = at.main > self.after && Some(at) > self.dropped && may_read(key);
-            is_wanted && self.add(at, key, is_delete)
+            Some(at) > self.dropped && may_read(key) && self.add(at, key, is_delete)
         };
         self.reached =
-            store.visit_changes(&range, (reached.as_deref(), STEP_KEYS), before, &mut add);
-        self.reached.is_some()
+            store.visit_changes(&range, (reached.as_deref(), STEP_KEYS), (since, before), &mut add);
+        self.steps += 1;
+        self.reached.is_some() || self.begin_pass(since)
+    }
+
+    /// Continues with the revisions up to `through`, unless none of them is needed.
+    fn begin_pass(&mut self, through: Revision) -> bool {
+        if self.dropped.is_some() || through == self.after {
+            return false;
+        }
+        let growth = if self.steps < SHORT_STEPS_MAX { PASS_GROWTH } else { i64::MAX };
+        self.pass_revisions = self.pass_revisions.saturating_mul(growth);
+        self.before = RevKey::new(through + 1, 0);
+        true
     }
 
     /// Returns whether there was room for the change.
@@ -146,5 +171,60 @@ pub fn change(
         user,
         certificate,
         address,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mvcc::NoHistory;
+    use proto::etcdserverpb::PutRequest;
+
+    use super::*;
+
+    const KEYS: i64 = 20_000;
+
+    /// The key that is put at a revision. Each is created, and then a few are updated.
+    fn key_at(revision: i64) -> Bytes {
+        format!("{:05}", revision * 7_919 % KEYS).into()
+    }
+
+    fn store() -> Store {
+        let mut store = Store::new();
+        for key in (2..KEYS + 100).map(key_at) {
+            let put = PutRequest { key, ..Default::default() };
+            let _outcome = store.put(&put, &|_| true, &NoHistory).unwrap().unwrap();
+        }
+        store
+    }
+
+    fn select(store: &Store, request: ChangesRequest) -> Selection {
+        let request = ChangesRequest { is_prefix: true, ..request };
+        let mut selection = Selection::new(&request, store.current_revision());
+        while selection.step(store, &|_| true) {}
+        selection
+    }
+
+    #[test]
+    fn the_newest_changes_are_found_without_reading_all_keys() {
+        assert_eq!(select(&store(), ChangesRequest { limit: 5, ..Default::default() }).steps, 1);
+    }
+
+    #[test]
+    fn passes_neither_miss_nor_repeat_a_change() {
+        let (store, bounds) = (store(), [i64::MIN, 0, 9, 5_000, KEYS + 91, i64::MAX]);
+        let spans = bounds.into_iter().flat_map(|after| bounds.map(|before| (after, before)));
+        for (after, before) in spans {
+            for (prefix, limit) in [("", 7), ("", 8), ("", 1_000), ("001", 100), ("x", 1)] {
+                let mut expected = ((2..KEYS + 100).rev())
+                    .filter(|at| after < *at && *at < before)
+                    .filter(|at| key_at(*at).starts_with(prefix.as_bytes()));
+                let (key, before) = (prefix.into(), Some(Place { revision: before, sub: 0 }));
+                let request = ChangesRequest { key, after, before, limit, ..Default::default() };
+                let Selection { newest, dropped, limit, .. } = select(&store, request.clone());
+                let found = newest.into_sorted_vec().into_iter().map(|Reverse((at, ..))| at.main.0);
+                assert!(found.eq(expected.by_ref().take(limit)), "{request:?}");
+                assert_eq!(dropped.is_some(), expected.next().is_some(), "{request:?}");
+            }
+        }
     }
 }

@@ -77,7 +77,7 @@ impl tree::Entry for KeyEntry {
         self.latest().is_some()
     }
 
-    fn stable_since(&self) -> Revision {
+    fn changed_at(&self) -> Revision {
         self.last().main
     }
 }

@@ -35,24 +35,26 @@ impl Store {
     }
 
     /// Visits the next `keys_max` keys of a range, starting after the key `after`. For each change
-    /// that [`Store::changes_of`] would return with `before`, `visit` gets the key, the revision
-    /// and whether it is a delete, and returns whether it wants that key's older changes. Returns
-    /// the last key if more may follow. Tombstones that a large delete has not written yet are
-    /// omitted.
+    /// after `since` that [`Store::changes_of`] would return with `before`, `visit` gets the key,
+    /// the revision and whether it is a delete, and returns whether it wants that key's older
+    /// changes. Returns the last key if more may follow. Most keys without a change after `since`
+    /// are skipped. Tombstones that a large delete has not written yet are omitted.
     pub fn visit_changes(
         &self,
         range: &KeyRange,
         (after, keys_max): (Option<&[u8]>, usize),
-        before: RevKey,
+        (since, before): (Revision, RevKey),
         visit: &mut dyn FnMut(&[u8], RevKey, bool) -> bool,
     ) -> Option<Vec<u8>> {
         let mut last = None;
-        for (count, entry) in (1..=keys_max).zip(self.entries(range, after, Wanted::All)) {
+        let entries = self.entries(range, after, Wanted::ChangedAfter(since));
+        for (count, entry) in (1..=keys_max).zip(entries) {
             last = (count == keys_max).then(|| entry.key().to_vec());
             let Some(newest) = entry.newest_at(before.main) else { continue };
             let oldest = self.oldest_kept(entry);
             let changes = (oldest..=newest).rev().map(|position| entry.change(position));
             changes
+                .take_while(|change| change.main > since)
                 .filter(|change| change.revision() < before)
                 .filter(|change| !change.is_tombstone() || change.main >= self.compacted_revision)
                 .all(|change| visit(entry.key(), change.revision(), change.is_tombstone()));

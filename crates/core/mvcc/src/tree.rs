@@ -43,8 +43,8 @@ pub(crate) trait Entry {
     /// Whether the entry counts as live. In the key index, these are the keys that are not deleted.
     fn is_live(&self) -> bool;
 
-    /// A revision after which [`Entry::is_live`] has not changed.
-    fn stable_since(&self) -> Revision;
+    /// The revision of the entry's last change.
+    fn changed_at(&self) -> Revision;
 }
 
 /// The number of entries in a subtree.
@@ -55,6 +55,8 @@ struct Counts {
     /// An upper bound for the last revision that created or deleted an entry of the subtree. From
     /// this revision on, `live` is the correct count.
     stable_since: Revision,
+    /// An upper bound for the last revision that changed an entry of the subtree in any way.
+    changed_at: Revision,
 }
 
 /// An ordered map of entries, which contain their keys.
@@ -83,14 +85,16 @@ struct Shift {
     all: isize,
     live: isize,
     stable_since: Revision,
+    changed_at: Revision,
 }
 
 impl Shift {
     /// Describes the change of an existing entry.
     fn of(was_live: bool, entry: &impl Entry) -> Self {
+        let changed_at = entry.changed_at();
         match isize::from(entry.is_live()) - isize::from(was_live) {
-            0 => Self::default(),
-            live => Self { all: 0, live, stable_since: entry.stable_since() },
+            0 => Self { changed_at, ..Self::default() },
+            live => Self { all: 0, live, stable_since: changed_at, changed_at },
         }
     }
 }
@@ -174,8 +178,8 @@ fn upsert<E: Entry, R, const MAX: usize>(
                 let (entry, result) = change(None);
                 let Some(entry) = entry else { return (Shift::default(), None, result) };
                 debug_assert_eq!(entry.key(), key);
-                let live = isize::from(entry.is_live());
-                let shift = Shift { all: 1, live, stable_since: entry.stable_since() };
+                let (live, changed_at) = (isize::from(entry.is_live()), entry.changed_at());
+                let shift = Shift { all: 1, live, stable_since: changed_at, changed_at };
                 (shift, insert_entry::<E, MAX>(entries, at, entry), result)
             }
         },
@@ -337,8 +341,8 @@ pub(crate) fn common_len(left: &[u8], right: &[u8]) -> usize {
 }
 
 fn count<E: Entry>(entries: &[E]) -> Counts {
-    let stable_since = entries.iter().map(Entry::stable_since).max().unwrap_or_default();
-    Counts { all: entries.len(), live: count_live(entries), stable_since }
+    let changed_at = entries.iter().map(Entry::changed_at).max().unwrap_or_default();
+    Counts { all: entries.len(), live: count_live(entries), stable_since: changed_at, changed_at }
 }
 
 fn count_live<E: Entry>(entries: &[E]) -> usize {
@@ -363,11 +367,13 @@ impl Counts {
         self.all = self.all.saturating_add_signed(shift.all);
         self.live = self.live.saturating_add_signed(shift.live);
         self.stable_since = self.stable_since.max(shift.stable_since);
+        self.changed_at = self.changed_at.max(shift.changed_at);
     }
 
     fn plus(self, other: Self) -> Self {
         let stable_since = self.stable_since.max(other.stable_since);
-        Self { all: self.all + other.all, live: self.live + other.live, stable_since }
+        let changed_at = self.changed_at.max(other.changed_at);
+        Self { all: self.all + other.all, live: self.live + other.live, stable_since, changed_at }
     }
 
     fn take(&mut self, other: Self) {

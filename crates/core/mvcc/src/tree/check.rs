@@ -55,8 +55,13 @@ fn check_node<E: Entry, const MAX: usize>(
                 let low = if at == 0 { low } else { &child.low };
                 let high = children.get(at + 1).map(|next| &*next.low).or(high);
                 let (found, height) = check_node::<E, MAX>(&child.node, (low, high), false);
-                // An update raises the revision of its entry, but not that of the nodes above.
-                let found = Counts { stable_since: child.counts.stable_since, ..found };
+                let Counts { stable_since, changed_at, .. } = child.counts;
+                assert!(
+                    found.changed_at <= changed_at,
+                    "last change of child {at} from {low:?} on"
+                );
+                // The revisions are bounds, and need not be equal.
+                let found = Counts { stable_since, changed_at, ..found };
                 assert_eq!(found, child.counts, "counts of child {at} from {low:?} on");
                 counts = counts.plus(found);
                 heights.push(height);

@@ -14,6 +14,8 @@ pub(crate) enum Wanted {
     LiveAt(Revision),
     /// Those that were created or deleted after this revision.
     UnstableAfter(Revision),
+    /// Those that were changed in any way after this revision.
+    ChangedAfter(Revision),
 }
 
 impl Wanted {
@@ -25,6 +27,7 @@ impl Wanted {
             Self::All => true,
             Self::LiveAt(revision) => counts.live > 0 || counts.stable_since > revision,
             Self::UnstableAfter(revision) => counts.stable_since > revision,
+            Self::ChangedAfter(revision) => counts.changed_at > revision,
         }
     }
 }

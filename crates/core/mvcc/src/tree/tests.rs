@@ -26,7 +26,7 @@ impl Entry for Item {
         self.live
     }
 
-    fn stable_since(&self) -> Revision {
+    fn changed_at(&self) -> Revision {
         Revision(self.value.into())
     }
 }
@@ -162,11 +162,13 @@ fn check<const MAX: usize>(
     };
     let expected: Vec<&Item> = model.values().filter(|item| inside(&item.key)).collect();
     let at = Revision(model.values().map(|it| i64::from(it.value)).max().unwrap_or(0) * 3 / 4);
-    for wanted in [Wanted::All, Wanted::LiveAt(at), Wanted::UnstableAfter(at)] {
+    for wanted in
+        [Wanted::All, Wanted::LiveAt(at), Wanted::UnstableAfter(at), Wanted::ChangedAfter(at)]
+    {
         let is_wanted = |item: &&Item| match wanted {
             Wanted::All => true,
-            Wanted::LiveAt(_) => item.live || item.stable_since() > at,
-            Wanted::UnstableAfter(_) => item.stable_since() > at,
+            Wanted::LiveAt(_) => item.live || item.changed_at() > at,
+            Wanted::UnstableAfter(_) | Wanted::ChangedAfter(_) => item.changed_at() > at,
         };
         let found = tree.range(borrowed(lower), borrowed(upper), wanted).filter(is_wanted);
         let expected = expected.iter().copied().filter(is_wanted);
