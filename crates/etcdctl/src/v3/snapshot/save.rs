@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use aws_lc_rs::digest::{self, SHA256};
 use cli::{Call, Command, ProgressBar, Stop, io_text, note, print};
 use client::v3::{Client, Snapshot};
-use platform::WriteBack;
+use platform::{Advice, WriteBack};
 
 use crate::v3::session::{self, BAD_ARGUMENTS, INTERRUPTED, Session};
 
@@ -109,7 +109,10 @@ async fn receive(snapshot: &mut Snapshot, mut file: &File) -> Result<(), String>
     let mut received = 0;
     let failed = |error| format!("could not write the snapshot: {}", io_text(&error));
     let synced = file.try_clone().map_err(failed)?;
-    let mut write_back = WriteBack::new(move || synced.sync_data());
+    let mut write_back = WriteBack::new(move || {
+        // On a member's machine, the snapshot would push the database out of the page cache.
+        synced.sync_data().map(|()| platform::advise(&synced, 0, 0, Advice::DontNeed))
+    });
     while let Some(message) = snapshot.next().await.map_err(|error| error.to_string())? {
         file.write_all(&message.blob).map_err(failed)?;
         write_back.wrote(message.blob.len()).map_err(failed)?;
