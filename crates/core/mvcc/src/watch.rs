@@ -160,6 +160,12 @@ impl Watchers {
         self.waiting.len() + self.blocked
     }
 
+    /// Whether a watcher of this stream waits for past events, and the stream has room for them.
+    #[must_use]
+    pub fn is_catching_up(&self, stream: u64) -> bool {
+        self.waiting.iter().any(|(_, key)| key.stream == stream)
+    }
+
     /// Whether a watcher that is behind needs one of these revisions next.
     #[must_use]
     pub fn any_behind_in(&self, revisions: std::ops::Range<Revision>) -> bool {

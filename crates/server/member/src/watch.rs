@@ -26,7 +26,7 @@ use std::vec::Drain;
 use mvcc::Event;
 use mvcc::watch::{WatcherKey, Watchers};
 use parking_lot::{Mutex, MutexGuard};
-use types::{RangeSet, Revision, limits};
+use types::{RangeSet, Revision};
 
 use crate::options::tuning::Tuning;
 pub use item::WatchItem;
@@ -172,9 +172,9 @@ impl WatchHub {
         Queues::new(self, queues, free)
     }
 
-    /// Returns the size up to which a queue may grow now. The longest ones reach it first.
+    /// Returns the size up to which free memory lets a queue grow. The longest ones reach it first.
     fn queue_bytes(&self, free: &dyn Fn() -> usize) -> usize {
-        (free() / 2).clamp(self.tuning.watch_min_bytes, limits::WATCH_STREAM_BYTES)
+        (free() / 2).max(self.tuning.watch_min_bytes)
     }
 
     /// Returns the maximum size of a response to a watcher that is behind.

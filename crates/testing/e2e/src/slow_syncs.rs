@@ -13,10 +13,19 @@ pub struct SlowSyncs {
 impl SlowSyncs {
     /// Starts strace, and waits until it has attached to all threads of the process.
     pub fn begin(process: u32, delay_ms: u32) -> Self {
+        Self::delay("fsync,fdatasync", process, delay_ms)
+    }
+
+    /// Like [`Self::begin`], and also delays each read of the database.
+    pub fn with_slow_reads(process: u32, delay_ms: u32) -> Self {
+        Self::delay("fsync,fdatasync,pread64", process, delay_ms)
+    }
+
+    fn delay(calls: &str, process: u32, delay_ms: u32) -> Self {
         let directory = TempDir::new("slow-syncs");
         let mut command = Command::new("strace");
-        command.args(["-f", "-p", &process.to_string(), "-e", "trace=fsync,fdatasync", "-e"]);
-        command.arg(format!("inject=fsync,fdatasync:delay_enter={delay_ms}ms"));
+        command.args(["-f", "-p", &process.to_string(), "-e", &format!("trace={calls}"), "-e"]);
+        command.arg(format!("inject={calls}:delay_enter={delay_ms}ms"));
         let strace = Process::spawn("strace", command, &directory.join("strace.log"));
         let attached = format!("Process {process} attached");
         eventually("strace to attach", TIMEOUT, || strace.log().contains(&attached).then_some(()));

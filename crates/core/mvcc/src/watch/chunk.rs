@@ -32,6 +32,8 @@ pub struct Chunk {
     pub(super) has_kept_up: bool,
     pub(super) revisions: Vec<(Revision, Vec<Event>)>,
     pub(super) has_previous: bool,
+    /// The positions of the next revision and event for [`Chunk::look_up`].
+    next_lookup: (usize, usize),
     /// The previous pairs that are still missing: the position of the revision in `revisions`, the
     /// position of the event in it, and the row that holds the previous pair.
     wanted: Vec<(usize, usize, RevKey)>,
@@ -67,6 +69,7 @@ impl Chunk {
             has_kept_up,
             revisions: Vec::new(),
             has_previous: false,
+            next_lookup: (0, 0),
             wanted: Vec::new(),
         };
         let first = from.max(horizon.oldest(has_kept_up));
@@ -104,16 +107,21 @@ impl Chunk {
         malformed.map_or(Ok(chunk), Err)
     }
 
-    /// Finds the revisions of the previous pairs. Pairs that were compacted after [`Chunk::read`]
-    /// are omitted.
-    pub fn look_up(&mut self, store: &Store) {
-        self.has_previous = true;
-        for (place, (revision, events)) in self.revisions.iter_mut().enumerate() {
-            let before = *revision - 1;
+    /// Finds the revisions of the previous pairs for the next `events_max` events, and returns
+    /// whether more follow. Pairs that were compacted after [`Chunk::read`] are omitted.
+    pub fn look_up(&mut self, store: &Store, events_max: usize) -> bool {
+        let (first, mut skipped) = self.next_lookup;
+        let mut budget = 0..events_max;
+        for (place, (revision, events)) in self.revisions.iter_mut().enumerate().skip(first) {
+            let (before, skipped) = (*revision - 1, std::mem::take(&mut skipped));
             if before < store.horizon().oldest(self.has_kept_up) {
                 continue;
             }
-            for (position, event) in events.iter_mut().enumerate() {
+            for (position, event) in events.iter_mut().enumerate().skip(skipped) {
+                if budget.next().is_none() {
+                    self.next_lookup = (place, position);
+                    return true;
+                }
                 let Some(entry) = store.index.get(&event.key) else { continue };
                 let Some(at) = entry.visible_at(before) else { continue };
                 match entry.latest_at(at).and_then(Latest::whole) {
@@ -122,6 +130,8 @@ impl Chunk {
                 }
             }
         }
+        self.has_previous = true;
+        false
     }
 
     /// Reads the previous pairs. `history` must be the view of the database that [`Chunk::read`]

@@ -151,7 +151,7 @@ impl Bench {
         let rows = &self.fixture.rows;
         let mut chunk = Chunk::read(rows, backlog, store.horizon(), CHUNK_BYTES).unwrap();
         if self.watchers.wants_previous() {
-            chunk.look_up(store);
+            while chunk.look_up(store, 2) {}
             chunk.fetch(rows).unwrap();
         }
         self.watchers.catch_up(chunk, &mut self.recorder);

@@ -27,7 +27,7 @@ use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use runtime::access::{Delivery, WatchChecks};
 use runtime::{WatchItem, WatchStream};
 use shares::{Client, Grant, Outcome, Resource};
-use tokio::time::{sleep_until, timeout_at};
+use tokio::time::{sleep_until, timeout};
 use types::error::GrpcCode;
 use types::{EtcdError, KeyRange, Revision, limits};
 
@@ -128,6 +128,9 @@ impl Session {
                     Ok(None) => is_open = false,
                     Err(error) => return error,
                 },
+                Some(()) = async { OptionFuture::from(expiry.map(sleep_until)).await } => {
+                    self.expire_reservation();
+                }
                 next = self.stream.next_within_budget(expiry.is_some()) => {
                     in_a_row = 0;
                     let done = match next {
@@ -137,9 +140,6 @@ impl Session {
                     if let Err(error) = done {
                         return error;
                     }
-                }
-                Some(()) = async { OptionFuture::from(expiry.map(sleep_until)).await } => {
-                    self.reserved = None;
                 }
                 () = tokio::task::yield_now(), if in_a_row > 0 => in_a_row = 0,
             }
@@ -203,6 +203,14 @@ impl Session {
         Ok(())
     }
 
+    /// Returns the reserved memory, unless the response is still being read from the database.
+    /// It would be refused, and read again without end.
+    fn expire_reservation(&mut self) {
+        let needed = self.reserved.take().filter(|_| self.stream.is_catching_up());
+        let expiry = tokio::time::Instant::now() + RESERVATION_TIMEOUT;
+        self.reserved = needed.map(|(grant, _)| (grant, expiry));
+    }
+
     /// Passes the responses for these items to the connection all at once, so that one frame can
     /// carry them.
     async fn reply(&mut self, items: Vec<WatchItem>, bytes: usize) -> Result<(), Error> {
@@ -230,8 +238,8 @@ impl Session {
         // Further events stay in the queue, where they are shared and can be taken back.
         if let Some(sent) = sent {
             sent.await;
-        } else if let Some((_, expiry)) = self.reserved {
-            if Box::pin(timeout_at(expiry, self.replies.drained())).await.is_err() {
+        } else if self.reserved.is_some() {
+            if Box::pin(timeout(RESERVATION_TIMEOUT, self.replies.drained())).await.is_err() {
                 self.reserved = None;
             }
         } else if is_long {

@@ -124,6 +124,12 @@ impl WatchStream {
         }
     }
 
+    /// Returns whether a watcher waits for the member to read its past events.
+    #[must_use]
+    pub fn is_catching_up(&self) -> bool {
+        self.hub().lock_table().watchers.is_catching_up(self.id)
+    }
+
     /// Sets the function that is called when watchers fall behind for lack of memory.
     pub fn on_held_back(&self, report: impl Fn() + Send + Sync + 'static) {
         drop(self.queue.on_held_back.set(Box::new(report)));

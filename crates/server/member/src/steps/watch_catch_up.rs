@@ -15,6 +15,8 @@ use crate::watch::Table;
 /// Maximum number of watchers of closed streams removed per acquisition of the watcher table's
 /// lock. Removing this many takes about a millisecond.
 const REMOVED_AT_ONCE: usize = 1000;
+/// Maximum number of previous pairs looked up while writes wait. One delete can have millions.
+const LOOKUPS_AT_ONCE: usize = 2000;
 
 /// Sends past events to v3 watchers chunk by chunk, and removes the watchers of closed streams.
 pub struct CatchUp {
@@ -69,8 +71,8 @@ impl CatchUp {
         let (state, hub) = (&*self.shared.state, &self.shared.watch);
         let next = match stage {
             Stage::FindPrevious => {
-                chunk.look_up(state.read().machine.store());
-                Stage::ReadPrevious
+                let has_more = chunk.look_up(state.read().machine.store(), LOOKUPS_AT_ONCE);
+                if has_more { Stage::FindPrevious } else { Stage::ReadPrevious }
             }
             Stage::ReadPrevious => {
                 // Previous values that a compaction has deleted in the meantime are left out.

@@ -25,6 +25,9 @@ struct Items {
     events: usize,
     /// Size of `items` in bytes. Events that consecutive responses share count once.
     bytes: usize,
+    /// Size of the largest response since the queue was last empty. The fixed limit excludes it, so
+    /// that one large delete does not make a watcher fall behind.
+    largest_bytes: usize,
     /// Set if the queue has refused events: the size in bytes at which it has room again.
     resume_bytes: Option<usize>,
     /// The size of a response that was refused because it alone exceeds the limit.
@@ -109,9 +112,10 @@ impl Queue {
             return Offered::Refused;
         }
         let more = item.bytes_beside(items.items.back());
+        items.largest_bytes = if items.bytes == 0 { more } else { more.max(items.largest_bytes) };
         let is_reserved = items.is_reserved && items.bytes <= self.min_bytes;
         if more > 0 && !is_reserved && items.bytes + more > self.min_bytes {
-            let bytes_max = bytes_max();
+            let bytes_max = bytes_max().min(limits::WATCH_STREAM_BYTES + items.largest_bytes);
             if items.bytes + more > bytes_max {
                 self.hold_back(&mut items, more, bytes_max);
                 return Offered::Refused;

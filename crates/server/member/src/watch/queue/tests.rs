@@ -91,6 +91,14 @@ fn a_full_queue_refuses_events_until_it_is_half_drained() {
 }
 
 #[test]
+fn the_largest_response_does_not_count_towards_the_fixed_limit() {
+    let (queue, limit) = (queue(), limits::WATCH_STREAM_BYTES);
+    assert_eq!([1, limit, 1, limit].map(|bytes| offer(&queue, bytes)), [true, true, true, false]);
+    drain(&queue);
+    assert_eq!([limit / 2; 3].map(|bytes| offer(&queue, bytes)), [true, true, false]);
+}
+
+#[test]
 fn queued_events_are_dequeued_in_size_limited_chunks() {
     let queue = queue();
     let sizes = [1, 1, TAKEN_BYTES, TAKEN_BYTES / 2, 1, TAKEN_BYTES / 2];

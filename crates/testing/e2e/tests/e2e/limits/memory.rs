@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use e2e::mount::{run, with_own_mounts};
+use e2e::slow_syncs::SlowSyncs;
 use e2e::v3::json::parse;
 use e2e::v3::typed;
 use e2e::{Client, Cluster, Etcd, Program, TempDir, eventually, http, metrics};
@@ -56,6 +57,36 @@ fn members_stay_within_256_mib_while_a_follower_catches_up() {
         });
         let peaks: Vec<u64> = cluster.members().iter().map(peak_kib).collect();
         assert!(peaks.iter().all(|peak| *peak < MEMORY_KIB), "{peaks:?} KiB");
+    });
+}
+
+/// The response exceeds the free memory, and reading it takes longer than a reservation lasts.
+#[test]
+fn a_watcher_gets_the_previous_values_of_a_large_delete_from_a_slow_disk() {
+    const KEYS: usize = 260;
+    with_little_memory(|| {
+        let mut cluster = Cluster::start("slow-events", Program::Ours, 1);
+        let client = cluster.connect(0);
+        for number in 0..KEYS {
+            client.put(format!("k{number}"), vec![1; VALUE_BYTES]);
+        }
+        client.ok("kv/deleterange", r#"{"key":`k`,"range_end":`l`}"#);
+        let create = WatchCreateRequest {
+            key: "k".into(),
+            range_end: "l".into(),
+            start_revision: client.revision(),
+            prev_kv: true,
+            ..Default::default()
+        };
+        cluster.member_mut(0).kill9();
+        cluster.member_mut(0).restart();
+        let client = cluster.connect(0);
+        let _disk = SlowSyncs::with_slow_reads(cluster.member(0).id(), 8);
+        let mut watch = client.stream("/etcdserverpb.Watch/Watch", &[]);
+        watch.send(&WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
+        assert!(watch.next::<WatchResponse>().created);
+        let events = watch.next_within::<WatchResponse>(TIMEOUT).events;
+        assert_eq!(events.iter().filter(|event| event.prev_kv.is_some()).count(), KEYS);
     });
 }
 
