@@ -107,9 +107,9 @@ pub const WATCH_STREAM_COST_BYTES: usize = 2048;
 /// new events fall behind. They get these events from the stored history after half of the queue
 /// has been sent.
 pub const WATCH_STREAM_RESPONSES: usize = 1024;
-/// Maximum size of the responses queued on one watch stream, in bytes; a single response may be
-/// larger. Half of the free memory is a limit too. Above them, watchers fall behind as described for
-/// [`WATCH_STREAM_RESPONSES`]. Go queues 128 responses, which a compaction then cannot cancel.
+/// Maximum size of a watch stream's queue of 128 or more responses, in bytes, apart from the largest
+/// response. Half of the free memory limits every queue. Above these limits, watchers fall behind as
+/// described for [`WATCH_STREAM_RESPONSES`].
 pub const WATCH_STREAM_BYTES: usize = 128 * 1024 * 1024;
 /// Bytes that a watch stream may queue even if no memory is free.
 pub const WATCH_STREAM_MIN_BYTES: usize = 64 * 1024;

@@ -17,6 +17,8 @@ use crate::options::tuning::Tuning;
 /// transport buffers about as much without counting it. With a larger value, the server would
 /// notice too late that a client does not read.
 const TAKEN_BYTES: usize = limits::RESPONSE_SMALL_BYTES;
+/// Go queues this many responses of any size, which a compaction then cannot cancel.
+const GO_RESPONSES: usize = 128;
 
 #[derive(Default)]
 struct Items {
@@ -39,6 +41,14 @@ struct Items {
 }
 
 impl Items {
+    /// The size in bytes that the queue may reach, however much memory is free.
+    fn fixed_limit(&self) -> usize {
+        if self.items.len() < GO_RESPONSES {
+            return usize::MAX;
+        }
+        limits::WATCH_STREAM_BYTES + self.largest_bytes
+    }
+
     fn push(&mut self, item: WatchItem) {
         self.bytes += item.bytes_beside(self.items.back());
         self.events += item.event_count();
@@ -115,7 +125,7 @@ impl Queue {
         items.largest_bytes = if items.bytes == 0 { more } else { more.max(items.largest_bytes) };
         let is_reserved = items.is_reserved && items.bytes <= self.min_bytes;
         if more > 0 && !is_reserved && items.bytes + more > self.min_bytes {
-            let bytes_max = bytes_max().min(limits::WATCH_STREAM_BYTES + items.largest_bytes);
+            let bytes_max = bytes_max().min(items.fixed_limit());
             if items.bytes + more > bytes_max {
                 self.hold_back(&mut items, more, bytes_max);
                 return Offered::Refused;

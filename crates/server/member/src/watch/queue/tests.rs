@@ -91,11 +91,17 @@ fn a_full_queue_refuses_events_until_it_is_half_drained() {
 }
 
 #[test]
-fn the_largest_response_does_not_count_towards_the_fixed_limit() {
+fn the_fixed_limit_exempts_short_queues_and_the_largest_response() {
     let (queue, limit) = (queue(), limits::WATCH_STREAM_BYTES);
-    assert_eq!([1, limit, 1, limit].map(|bytes| offer(&queue, bytes)), [true, true, true, false]);
-    drain(&queue);
-    assert_eq!([limit / 2; 3].map(|bytes| offer(&queue, bytes)), [true, true, false]);
+    for (small, sizes, accepted) in [
+        (0, [limit / 2; 3], [true; 3]),
+        (GO_RESPONSES, [limit, 1, limit], [true, true, false]),
+        (GO_RESPONSES, [limit / 2; 3], [true, true, false]),
+    ] {
+        assert!((0..small).all(|_| offer(&queue, 1)));
+        assert_eq!(sizes.map(|bytes| offer(&queue, bytes)), accepted, "{small}, then {sizes:?}");
+        drain(&queue);
+    }
 }
 
 #[test]
