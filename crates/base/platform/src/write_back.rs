@@ -11,8 +11,9 @@ use std::time::{Duration, Instant};
 /// A sync starts after this many bytes.
 const SYNC_BYTES: usize = 4 << 20;
 /// The writer waits for a sync at most this long per [`SYNC_BYTES`]. So where every sync is slow, as
-/// on a distant disk, it can still write 400 MB a second.
-const WAIT_MAX: Duration = Duration::from_millis(10);
+/// on a distant disk, it can still write 100 MB a second. A shorter wait would let the writer
+/// outrun ordinary disks, and their syncs would grow longer and longer.
+const WAIT_MAX: Duration = Duration::from_millis(40);
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
 /// Runs one sync at a time on a thread, beside the writer.

@@ -9,8 +9,8 @@ use crate::store::Store;
 
 /// The size of one request. Linux cuts longer ones to the device's limit, which can be this low.
 const REQUEST_BYTES: u64 = 128 << 10;
-/// How far ahead of the reader the file is prefetched, at most.
-const AHEAD_BYTES: u64 = 4 << 20;
+/// How far ahead of the reader the file is prefetched, at most. WAL syncs queue behind these reads.
+const AHEAD_BYTES: u64 = 2 << 20;
 /// A read continues a sequence if it skips less than this.
 const GAP_BYTES: u64 = 256 << 10;
 
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn only_a_long_sequential_scan_is_prefetched() {
-        for (pages, stride, expected_mib) in [(10, 1, 0), (2_560, 100, 0), (2_560, 1, 14)] {
+        for (pages, stride, expected_mib) in [(10, 1, 0), (2_560, 100, 0), (2_560, 1, 12)] {
             let mut scan = Prefetcher::default();
             let requests = (0..pages).map(|page| scan.advance(page * stride * 4096, 4096));
             let bytes: u64 = requests.map(|it| it.end - it.start).sum();
