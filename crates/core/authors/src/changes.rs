@@ -183,7 +183,7 @@ mod tests {
 
     const KEYS: i64 = 20_000;
 
-    /// The key that is put at a revision. Each is created, and then a few are updated.
+    /// Returns the key that the test puts at this revision. Keys repeat every [`KEYS`] revisions.
     fn key_at(revision: i64) -> Bytes {
         format!("{:05}", revision * 7_919 % KEYS).into()
     }

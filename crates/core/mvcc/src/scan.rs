@@ -34,11 +34,14 @@ impl Store {
         entries.next().map(|entry| entry.key().to_vec())
     }
 
-    /// Visits the next `keys_max` keys of a range, starting after the key `after`. For each change
-    /// after `since` that [`Store::changes_of`] would return with `before`, `visit` gets the key,
-    /// the revision and whether it is a delete, and returns whether it wants that key's older
-    /// changes. Returns the last key if more may follow. Most keys without a change after `since`
-    /// are skipped. Tombstones that a large delete has not written yet are omitted.
+    /// Visits the changes between `since` and `before`, both exclusive, of up to `keys_max` keys
+    /// that follow the key `after` in a range. Returns the last key examined if more may follow.
+    ///
+    /// `visit` gets the key, the revision, and whether the change is a delete. It returns `false`
+    /// to skip that key's older changes.
+    ///
+    /// Compacted changes are omitted as in [`Store::changes_of`], and so are the tombstones that a
+    /// large delete has not written yet.
     pub fn visit_changes(
         &self,
         range: &KeyRange,

@@ -172,7 +172,7 @@ impl WatchHub {
         Queues::new(self, queues, free)
     }
 
-    /// Returns the size up to which free memory lets a queue grow. The longest ones reach it first.
+    /// Returns a size limit for each queue: half the free memory, but at least its guaranteed size.
     fn queue_bytes(&self, free: &dyn Fn() -> usize) -> usize {
         (free() / 2).max(self.tuning.watch_min_bytes)
     }

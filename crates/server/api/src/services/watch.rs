@@ -203,8 +203,8 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the reserved memory, unless the response is still being read from the database.
-    /// It would be refused, and read again without end.
+    /// Releases the reserved memory, or renews the reservation while events are still being read
+    /// from the database. Without it, the queue would refuse those events each time they are read.
     fn expire_reservation(&mut self) {
         let needed = self.reserved.take().filter(|_| self.stream.is_catching_up());
         let expiry = tokio::time::Instant::now() + RESERVATION_TIMEOUT;

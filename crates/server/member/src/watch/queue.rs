@@ -27,8 +27,8 @@ struct Items {
     events: usize,
     /// Size of `items` in bytes. Events that consecutive responses share count once.
     bytes: usize,
-    /// Size of the largest response since the queue was last empty. The fixed limit excludes it, so
-    /// that one large delete does not make a watcher fall behind.
+    /// Size of the largest response offered since the queue was last empty. It is added to the
+    /// queue's size limit, so that one large delete does not make a watcher fall behind.
     largest_bytes: usize,
     /// Set if the queue has refused events: the size in bytes at which it has room again.
     resume_bytes: Option<usize>,
