@@ -11,8 +11,8 @@ use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use cli::{Call, Request, Stop, note, print};
-use client::v3::Client;
-use client::v3::etcdserverpb::RangeRequest;
+use etch_client::Client;
+use etch_client::etcdserverpb::RangeRequest;
 
 use crate::{other_api, v2, v3};
 
@@ -176,7 +176,7 @@ async fn holder(client: &Client, key: Option<Vec<u8>>) -> Api {
     }
     let Ok(old) = client.v2() else { return Api::V3 };
     let keys = old.keys();
-    let how = client::Get::default();
+    let how = etch_client::v2::Get::default();
     if let Some(key) = key
         && keys.get(&key, how).await.is_ok()
     {

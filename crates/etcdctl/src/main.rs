@@ -1,7 +1,7 @@
 //! `etcdctl`: the command line client for the v2 and v3 APIs.
 //!
 //! Owns:       the command line, the output, and the exit codes.
-//! Uses:       `cli` for parsing and help, `client` for requests, `offline` for files.
+//! Uses:       `cli` for parsing and help, `etch-client` for requests, `offline` for files.
 //! Never:      decides how a request changes a store; uses code of the server.
 //! Invariants: standard output and exit codes are those of Go's etcdctl: of version 3.4 for v2, and of 3.5 for v3.
 //! Source:     Go's etcdctl; etcdctl 3.4; decision 0042.

@@ -1,7 +1,7 @@
 //! The commands of the v2 API, one file for each.
 //!
 //! Owns:       the table of the v2 commands.
-//! Uses:       `client` for requests, `offline` for files, `cli` for parsing and help.
+//! Uses:       `etch-client` for requests, `offline` for files, `cli` for parsing and help.
 //! Invariants: output and exit codes are those of etcdctl 3.4, so that scripts continue to work. The exceptions, where
 //!             etcdctl 3.4 is clearly wrong, are in decision 0034.
 //! Source:     etcdctl 3.4.

@@ -1,7 +1,7 @@
 //! The commands of the v3 API, one file for each.
 //!
 //! Owns:       the table of the v3 commands.
-//! Uses:       `client::v3` for requests, `cli` for parsing and help.
+//! Uses:       `etch_client` for requests, `cli` for parsing and help.
 //! Invariants: output and exit codes are those of etcdctl 3.5.
 //! Source:     Go's etcdctl.
 //!

@@ -7,7 +7,7 @@ mod v2store;
 use std::path::{Path, PathBuf};
 
 use cli::{Call, Command, Flag, Kind, Stop, TlsFlags, connection_hint, escape, print};
-use client::v3::{Client, Config, User};
+use etch_client::{Client, Config, User};
 use membership::{ClusterVersion, Release};
 use tls::ClientSettings;
 

@@ -2,7 +2,7 @@
 //!
 //! Owns:       the command line, the output, and the exit codes.
 //! Uses:       `offline` for the commands that `etcdctl` has too, `datadir` for files, `runtime` to write into a stopped
-//!             member, `client` for running clusters.
+//!             member, `etch-client` for running clusters.
 //! Never:      decides how v2 or v3 requests change a store.
 //! Invariants: results go to standard output, everything else to standard error.
 //! Source:     Go's etcdctl; docs/guides/v2-and-v3.md.

@@ -3,7 +3,7 @@
 //! Source:     etcdctl 3.4.
 
 use cli::{Command, Stop, print};
-use client::Client;
+use etch_client::v2::Client;
 
 use super::session::{self, Call};
 

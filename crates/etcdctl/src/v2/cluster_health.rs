@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use cli::{Command, Flag, Kind, Stop, print};
-use client::{Client, Member};
+use etch_client::v2::{Client, Member};
 
 use super::session::{self, Call};
 use super::stop::{NOT_HEALTHY, SERVER, failed};

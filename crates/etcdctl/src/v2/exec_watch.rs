@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Flag, Kind, Stop, note, start_text};
-use client::Response;
+use etch_client::v2::Response;
 use supervisor::{Process, Scope};
 use tokio::sync::Semaphore;
 
@@ -106,7 +106,7 @@ fn variables(event: &Response) -> Vec<(&'static str, String)> {
 
 #[cfg(test)]
 mod tests {
-    use client::Node;
+    use etch_client::v2::Node;
 
     use super::*;
 

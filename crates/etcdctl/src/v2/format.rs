@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use client::{Node, Response};
+use etch_client::v2::{Node, Response};
 
 use super::json;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use cli::{Command, Flag, Kind, Stop, note, print};
-use client::{Keys, Put};
+use etch_client::v2::{Keys, Put};
 use parking_lot::Mutex;
 use snapshot::Entry;
 use tokio::task::JoinSet;

@@ -3,7 +3,7 @@
 //!
 //! Source:     etcdctl 3.4.
 
-use client::{Node, Response};
+use etch_client::v2::{Node, Response};
 use gojson::Object;
 
 /// Formats a response in one line.

@@ -6,7 +6,7 @@ use std::io::Read as _;
 use std::os::unix::ffi::OsStrExt as _;
 
 use cli::{Command, Flag, Kind, Stop, note, print};
-use client::{Delete, Error, Get, PrevExist, Put, Response};
+use etch_client::v2::{Delete, Error, Get, PrevExist, Put, Response};
 
 use super::format;
 use super::session::{self, Call};

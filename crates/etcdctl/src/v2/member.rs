@@ -3,8 +3,8 @@
 //! Source:     etcdctl 3.4.
 
 use cli::{Command, Stop, escape, note, print};
-use client::{Client, Error, Failure, Member};
 use config::EndpointUrl;
+use etch_client::v2::{Client, Error, Failure, Member};
 
 use super::session::{self, Call};
 use crate::lone_member;

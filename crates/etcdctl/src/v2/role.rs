@@ -3,7 +3,7 @@
 //! Source:     etcdctl 3.4.
 
 use cli::{Command, Flag, Kind, Stop, escape, print};
-use client::{Access, Client, canonical_path};
+use etch_client::v2::{Access, Client, canonical_path};
 
 use super::session::{self, Call};
 

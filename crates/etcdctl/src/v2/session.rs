@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use cli::{Stop, ask_password, note};
-use client::{Client, Config, Credentials, Endpoint, Error, HttpProxy};
+use etch_client::v2::{Client, Config, Credentials, Endpoint, Error, HttpProxy};
 use tls::ClientSettings;
 
 use super::stop::{NO_CONNECTION, SERVER, argument, failed};
@@ -96,7 +96,7 @@ impl Call {
         &self,
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        client::within(self.total_timeout(), work).await
+        etch_client::v2::within(self.total_timeout(), work).await
     }
 
     /// Creates a client for all members, using the client URLs that the members have published.
@@ -197,7 +197,7 @@ impl Call {
         let mut urls = match &domain {
             Some(domain) => {
                 let name = std::env::var("ETCDCTL_DISCOVERY_SRV_NAME").unwrap_or_default();
-                client::discover(domain, &name).await.map_err(Stop::plain)?
+                etch_client::discover(domain, &name).await.map_err(Stop::plain)?
             }
             None => Vec::new(),
         };

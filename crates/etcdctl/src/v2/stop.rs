@@ -3,7 +3,7 @@
 //! Source:     etcdctl 3.4.
 
 use cli::{Stop, escape};
-use client::Error;
+use etch_client::v2::Error;
 
 /// Exit code for wrong arguments, for a client that cannot be created, and for all errors of
 /// `member`, `user`, `role` and `auth`.

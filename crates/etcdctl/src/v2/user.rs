@@ -3,7 +3,7 @@
 //! Source:     etcdctl 3.4.
 
 use cli::{Command, Flag, Kind, Stop, ask_password, escape, print};
-use client::{Client, Credentials};
+use etch_client::v2::{Client, Credentials};
 
 use super::session::{self, Call, credentials};
 

@@ -3,7 +3,7 @@
 //! Source:     etcdctl 3.4.
 
 use cli::{Command, Flag, Kind, Stop, print};
-use client::{Watch, Watcher};
+use etch_client::v2::{Watch, Watcher};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 

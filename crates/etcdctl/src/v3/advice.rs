@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use cli::{TlsFlags, connection_hint, hint};
-use client::v3::{Client, Condition, Error};
+use etch_client::{Client, Condition, Error};
 
 const NO_LEADER: &str = "a cluster has a leader only while a majority of its members is running \
                          and connected: start the others, or fix the network between their peer \

@@ -1,8 +1,8 @@
 //! `alarm`: lists and disarms the alarms of members.
 
 use cli::{Call, Command, Stop};
-use client::v3::etcdserverpb::alarm_request::AlarmAction;
-use client::v3::etcdserverpb::{AlarmRequest, AlarmResponse};
+use etch_client::etcdserverpb::alarm_request::AlarmAction;
+use etch_client::etcdserverpb::{AlarmRequest, AlarmResponse};
 
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 

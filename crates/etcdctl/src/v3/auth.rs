@@ -3,7 +3,7 @@
 //! Source:     Go's etcdctl.
 
 use cli::{Call, Command, Stop, print};
-use client::v3::etcdserverpb::{
+use etch_client::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest,
     AuthUserGrantRoleRequest,
 };

@@ -3,7 +3,7 @@
 //! Source:     Go's etcdctl.
 
 use cli::{Call, Command, ElapsedTime, Flag, Kind, Stop, print};
-use client::v3::etcdserverpb::CompactionRequest;
+use etch_client::etcdserverpb::CompactionRequest;
 
 use super::number::parse_signed;
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};

@@ -8,8 +8,8 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cli::{Call, Command, Flag, Kind, Stop, note, print};
-use client::v3::User;
 use config::console::{COLORS, Label};
+use etch_client::User;
 use localconsole::{Console, Options};
 use tokio::net::TcpListener;
 

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use cli::{Call, Command, ElapsedTime, Flag, Kind, Stop, note, print};
-use client::v3::etcdserverpb::DefragmentRequest;
+use etch_client::etcdserverpb::DefragmentRequest;
 
 use super::endpoint::CLUSTER;
 use super::session::{self, FAILED, Session};

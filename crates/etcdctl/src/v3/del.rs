@@ -3,7 +3,7 @@
 //! Source:     Go's etcdctl.
 
 use cli::{Call, Command, Flag, Kind, Stop, note};
-use client::v3::etcdserverpb::DeleteRangeRequest;
+use etch_client::etcdserverpb::DeleteRangeRequest;
 
 use super::range::{self, Range};
 use super::session::{self, BAD_ARGUMENTS, Session, failed};

@@ -3,8 +3,8 @@
 //! Source:     Go's etcdctl.
 
 use cli::{Call, Command, Stop};
-use client::v3::etcdserverpb::DowngradeRequest;
-use client::v3::etcdserverpb::downgrade_request::DowngradeAction;
+use etch_client::etcdserverpb::DowngradeRequest;
+use etch_client::etcdserverpb::downgrade_request::DowngradeAction;
 
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 use super::show::Done;

@@ -6,8 +6,8 @@ use std::cmp::Reverse;
 use std::fmt::Write as _;
 
 use cli::{Call, Command, Flag, Kind, Stop, escape, human_size};
-use client::v3::etcdserverpb::RangeRequest;
-use client::v3::prefix_end;
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::prefix_end;
 use gojson::{Object, push_list, replace_broken};
 
 use super::session::{self, BAD_ARGUMENTS, Session, failed};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cli::Stop;
-use client::v3::etcdserverpb::{MemberListRequest, StatusRequest};
-use client::v3::{Client, Error};
+use etch_client::etcdserverpb::{MemberListRequest, StatusRequest};
+use etch_client::{Client, Error};
 use futures_util::future::join_all;
 
 use super::session::{Session, failed};

@@ -6,8 +6,8 @@ use std::ffi::OsString;
 use std::time::Instant;
 
 use cli::{Call, Command, Flag, Kind, Stop};
-use client::v3::etcdserverpb::RangeRequest;
-use client::v3::{Election, Error, RangeResponse, Session as Lease};
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::{Election, Error, RangeResponse, Session as Lease};
 
 use super::lock::Tenure;
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};

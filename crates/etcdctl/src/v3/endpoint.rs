@@ -5,7 +5,7 @@
 mod health;
 
 use cli::{Call, Command, ElapsedTime, Flag, Kind, Stop, note};
-use client::v3::etcdserverpb::{HashKvRequest, StatusRequest};
+use etch_client::etcdserverpb::{HashKvRequest, StatusRequest};
 
 use super::session::{self, FAILED, Session};
 use super::show::{Hashes, Statuses};

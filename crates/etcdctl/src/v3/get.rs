@@ -7,10 +7,10 @@ use std::io::IsTerminal as _;
 
 use archive::Target;
 use cli::{Call, Clock, Command, Flag, Kind, Stop, escape, escape_lines, print, print_bytes};
-use client::v3::RangeResponse;
-use client::v3::etcdserverpb::RangeRequest;
-use client::v3::etcdserverpb::range_request::{SortOrder, SortTarget};
-use client::v3::mvccpb::KeyValue;
+use etch_client::RangeResponse;
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::etcdserverpb::range_request::{SortOrder, SortTarget};
+use etch_client::mvccpb::KeyValue;
 use offline::archive::{HISTORY, IDENTITY};
 
 use super::past::{self, Source};

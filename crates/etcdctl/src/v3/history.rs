@@ -7,7 +7,7 @@ mod archived;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use cli::{Call, Clock, Command, Flag, Kind, Stop, note};
-use client::v3::history::{Change, ChangesRequest, Place};
+use etch_client::history::{Change, ChangesRequest, Place};
 use gojson::{Object, push_list, replace_broken};
 use offline::archive::{HISTORY, IDENTITY};
 

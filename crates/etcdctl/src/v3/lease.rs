@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use cli::{Call, Command, Flag, Kind, Stop, print};
-use client::v3::KeepAlive;
-use client::v3::etcdserverpb::{
+use etch_client::KeepAlive;
+use etch_client::etcdserverpb::{
     LeaseGrantRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
 };
 use tokio::time::{sleep, timeout};

@@ -7,8 +7,8 @@ mod command;
 use std::time::Duration;
 
 use cli::{Call, Command, Flag, Stop};
-use client::v3::etcdserverpb::RangeRequest;
-use client::v3::{Error, Lock, Session as Lease};
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::{Error, Lock, Session as Lease};
 use futures_util::FutureExt as _;
 
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};

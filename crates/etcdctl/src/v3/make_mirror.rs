@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cli::{Call, Command, Flag, Kind, Stop, TlsFlags, escape, hint, print};
-use client::HttpProxy;
-use client::v3::etcdserverpb::request_op::Request;
-use client::v3::etcdserverpb::{
+use etch_client::HttpProxy;
+use etch_client::etcdserverpb::request_op::Request;
+use etch_client::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
 };
-use client::v3::mvccpb::event::EventType;
-use client::v3::{Client, Config, Error, Event, prefix_end};
+use etch_client::mvccpb::event::EventType;
+use etch_client::{Client, Config, Error, Event, prefix_end};
 use prost::Message as _;
 use tls::ClientSettings;
 

@@ -7,11 +7,11 @@ mod retire;
 mod selection;
 
 use cli::{Call, Command, Flag, Kind, Stop, note, print};
-use client::v3::etcdserverpb::{
+use config::url::EndpointUrl;
+use etch_client::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
     MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
 };
-use config::url::EndpointUrl;
 
 use super::number::parse_unsigned;
 use super::session::{self, BAD_ARGUMENTS, BAD_FEATURE, FAILED, Session, failed};

@@ -3,8 +3,8 @@
 //! Source:     Go's etcdctl.
 
 use cli::{Call, Command, Stop};
-use client::v3::Client;
-use client::v3::etcdserverpb::{MoveLeaderRequest, StatusRequest};
+use etch_client::Client;
+use etch_client::etcdserverpb::{MoveLeaderRequest, StatusRequest};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use archive::{Plan, Target};
 use cli::{Call, Clock, Flag, Kind, Stop, note};
-use client::v3::etcdserverpb::{RangeRequest, ResponseHeader};
-use client::v3::history::{ChangesRequest, ChangesResponse, MomentRequest, MomentResponse};
-use client::v3::mvccpb::KeyValue;
-use client::v3::{Client, Error, RangeResponse};
 use datadir::Saved;
 use datadir::from_archive::Compacted;
+use etch_client::etcdserverpb::{RangeRequest, ResponseHeader};
+use etch_client::history::{ChangesRequest, ChangesResponse, MomentRequest, MomentResponse};
+use etch_client::mvccpb::KeyValue;
+use etch_client::{Client, Error, RangeResponse};
 use offline::Scratch;
 use offline::archive::Archive;
 use prost::Message as _;

@@ -5,7 +5,7 @@
 use std::io::Read as _;
 
 use cli::{Call, Command, Flag, Kind, Stop};
-use client::v3::etcdserverpb::PutRequest;
+use etch_client::etcdserverpb::PutRequest;
 
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 

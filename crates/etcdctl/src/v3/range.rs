@@ -3,7 +3,7 @@
 //! Source:     Go's etcdctl.
 
 use cli::{Call, Flag, Kind, Stop};
-use client::v3::prefix_end;
+use etch_client::prefix_end;
 
 use super::session::BAD_ARGUMENTS;
 

@@ -10,7 +10,7 @@ mod write;
 
 use archive::Target;
 use cli::{Call, Clock, Command, Flag, Kind, Stop, hint, note, quote};
-use client::v3::etcdserverpb::RangeRequest;
+use etch_client::etcdserverpb::RangeRequest;
 use offline::archive::{HISTORY, IDENTITY};
 
 use super::past::{self, FROM, Source};

@@ -3,13 +3,13 @@
 //! Source:     Go's etcdctl.
 
 use cli::{Call, Command, Flag, Kind, Stop};
-use client::v3::authpb::Permission;
-use client::v3::authpb::permission::Type;
-use client::v3::etcdserverpb::{
+use etch_client::authpb::Permission;
+use etch_client::authpb::permission::Type;
+use etch_client::etcdserverpb::{
     AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGetRequest, AuthRoleGrantPermissionRequest,
     AuthRoleListRequest, AuthRoleRevokePermissionRequest,
 };
-use client::v3::prefix_end;
+use etch_client::prefix_end;
 
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 use super::show::{Done, RoleOf};

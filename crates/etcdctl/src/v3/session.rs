@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Call, Stop, TlsFlags, connection_hint, note};
-use client::v3::{Client, Config, Error, User};
-use client::{HttpProxy, PasswordSource};
+use etch_client::{Client, Config, Error, User};
+use etch_client::{HttpProxy, PasswordSource};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use tls::ClientSettings;
 
@@ -167,7 +167,7 @@ impl Session {
         if !self.call.flags.is("cluster") {
             return Ok(self.client.endpoints());
         }
-        let request = client::v3::etcdserverpb::MemberListRequest { linearizable: true };
+        let request = etch_client::etcdserverpb::MemberListRequest { linearizable: true };
         let found = self.client.member_list(request).await.map_err(|error| {
             let text = "failed to fetch endpoints from etcd cluster member list";
             Stop::error(FAILED, format!("{text}: {error}"))
@@ -270,8 +270,9 @@ async fn endpoints(call: &Call) -> Result<(Vec<String>, Option<String>), Stop> {
     let is_insecure = flags.is("insecure-discovery");
     if let Some(domain) = &domain {
         let name = flags.string("discovery-srv-name");
-        found =
-            client::discover(domain, &name).await.map_err(|error| Stop::error(FAILED, error))?;
+        found = etch_client::discover(domain, &name)
+            .await
+            .map_err(|error| Stop::error(FAILED, error))?;
         found.retain(|url| {
             let is_taken = is_insecure || !url.starts_with("http://");
             if !is_taken {

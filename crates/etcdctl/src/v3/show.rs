@@ -14,7 +14,7 @@ pub(crate) use keys::{kind, line};
 pub(crate) use lease::Remaining;
 
 use cli::{Call, Stop, escape, print, print_bytes};
-use client::v3::etcdserverpb::ResponseHeader;
+use etch_client::etcdserverpb::ResponseHeader;
 use prost::Message as _;
 
 use super::session::BAD_FEATURE;

@@ -6,8 +6,8 @@
 use std::ffi::OsString;
 
 use cli::{Call, Command, Stop, print};
-use client::HttpProxy;
-use client::v3::Config;
+use etch_client::Config;
+use etch_client::HttpProxy;
 use templates::{Caller, Settings};
 
 use super::session::{self, BAD_ARGUMENTS};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cli::{Call, Command, Flag, Kind, Stop, escape, human_size, print};
-use client::v3::history::{HeldBackClient, TopRequest, TopResponse, Usage};
+use etch_client::history::{HeldBackClient, TopRequest, TopResponse, Usage};
 use gojson::{Object, push_list, replace_broken};
 
 use super::each_member::{EachMember, Responses};

@@ -7,8 +7,8 @@ mod compare;
 use std::io::BufRead;
 
 use cli::{Call, Command, Flag, Kind, Stop, print};
-use client::v3::etcdserverpb::request_op::Request;
-use client::v3::etcdserverpb::{RequestOp, TxnRequest};
+use etch_client::etcdserverpb::request_op::Request;
+use etch_client::etcdserverpb::{RequestOp, TxnRequest};
 
 use super::session::{self, BAD_ARGUMENTS, BAD_INPUT, Session, failed};
 use super::{del, get, put, words};

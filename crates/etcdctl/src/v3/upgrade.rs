@@ -1,8 +1,8 @@
 //! `upgrade`: raises the cluster version.
 
 use cli::{Call, Command, Flag, Kind, Stop, note};
-use client::proto::etch::RaiseVersionRequest;
-use client::v3::Code;
+use etch_client::Code;
+use etch_client::proto::etch::RaiseVersionRequest;
 
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
 use super::show::Done;

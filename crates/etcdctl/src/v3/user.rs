@@ -5,8 +5,8 @@
 use std::io::BufRead as _;
 
 use cli::{Call, Command, Flag, Kind, Stop, ask_password, escape, print};
-use client::v3::authpb::UserAddOptions;
-use client::v3::etcdserverpb::{
+use etch_client::authpb::UserAddOptions;
+use etch_client::etcdserverpb::{
     AuthRoleGetRequest, AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserDeleteRequest,
     AuthUserGetRequest, AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
 };

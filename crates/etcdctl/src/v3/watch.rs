@@ -9,8 +9,8 @@ use std::ffi::OsString;
 use std::process;
 
 use cli::{Call, Command, Flag, Kind, Stop, hint, note, print, start_text, status_text};
-use client::v3::etcdserverpb::WatchCreateRequest;
-use client::v3::{Event, WatchResponse, Watcher};
+use etch_client::etcdserverpb::WatchCreateRequest;
+use etch_client::{Event, WatchResponse, Watcher};
 use gojson::quote;
 use supervisor::{Process, Scope};
 

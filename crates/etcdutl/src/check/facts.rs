@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
-use client::v3::Client;
-use client::v3::etcdserverpb::{self as pb, AlarmMember};
-use client::{Error, Get, Versions, within};
+use etch_client::Client;
+use etch_client::etcdserverpb::{self as pb, AlarmMember};
+use etch_client::v2::{Error, Get, Versions, within};
 use membership::{ClusterVersion, Member};
 use proto::raftpb::Entry;
 use types::NodeId;

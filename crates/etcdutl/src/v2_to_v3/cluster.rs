@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
-use client::v3::etcdserverpb::{
+use etch_client::etcdserverpb::{
     LeaseGrantRequest, RangeRequest, RequestOp, TxnRequest, request_op,
 };
-use client::v3::{Client, Config, Error, User, response_op};
+use etch_client::{Client, Config, Error, User, response_op};
 use tls::ClientSettings;
 
 use super::transfer::{Present, Target, TargetError};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use client::{Client, Config, Credentials, Endpoint, Get};
 use datadir::{Past, V2State};
+use etch_client::v2::{Client, Config, Credentials, Endpoint, Get};
 use osdisk::OsDisk;
 
 use super::arguments::Arguments;
@@ -84,7 +84,7 @@ async fn read_cluster(arguments: &Arguments) -> Result<Source> {
                 response => response.with_context(|| format!("read v2 directory {above}"))?,
             };
             if source.nodes.iter().all(|known| known.path != response.node.key) {
-                add(&mut source.nodes, client::Node { nodes: None, ..response.node })?;
+                add(&mut source.nodes, etch_client::v2::Node { nodes: None, ..response.node })?;
             }
         }
     }
@@ -100,7 +100,7 @@ fn directories_above(path: &str) -> impl Iterator<Item = &str> {
 
 /// Adds a node and everything under it. The recursion is limited, because a tree has at most 256
 /// levels.
-fn add(nodes: &mut Vec<Node>, node: client::Node) -> Result<()> {
+fn add(nodes: &mut Vec<Node>, node: etch_client::v2::Node) -> Result<()> {
     if !matches!(node.key.as_str(), "" | "/") {
         let value = (!node.dir).then_some(node.value);
         let listed = Node::listed(node.key.clone(), value, node.expiration.as_deref());

@@ -1,7 +1,7 @@
 //! The server: listeners, bootstrap, the running member, its client APIs and the shutdown.
 //!
 //! Owns:       sockets, runtimes, signals; the order of start and stop.
-//! Uses:       `runtime`, `frontend`, `dns`, `peers`, `config`; `v2proxy` and `client` for the v2
+//! Uses:       `runtime`, `frontend`, `dns`, `peers`, `config`; `v2proxy` and `etch-client` for the v2
 //!             proxy and discovery.
 //! Never:      takes part in the decisions of a protocol.
 //! Invariants: every listener is bound before any file is opened; clients are served only after the

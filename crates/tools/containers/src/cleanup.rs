@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use client::v3::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use client::v3::etcdserverpb::request_op::Request;
-use client::v3::etcdserverpb::{Compare, DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};
-use client::v3::{Client, prefix_end};
-use client::{Delete, Error, Get};
 use discovery::Store;
+use etch_client::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use etch_client::etcdserverpb::request_op::Request;
+use etch_client::etcdserverpb::{Compare, DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};
+use etch_client::v2::{Delete, Error, Get};
+use etch_client::{Client, prefix_end};
 
 use crate::backend::Backend;
 
@@ -65,7 +65,7 @@ pub(crate) async fn find(
     if backend.store != Store::V3 {
         let all = Get { recursive: true, quorum: true, ..Get::default() };
         let read = async { client.v2_as_user()?.keys().get(&prefix, all).await };
-        match client::within(V2_TIME, read).await {
+        match etch_client::v2::within(V2_TIME, read).await {
             Ok(response) => nodes.push(response.node),
             Err(error @ (Error::Unavailable(_) | Error::Failed(_) | Error::DeadlineExceeded)) => {
                 return Err(error.to_string());
@@ -92,7 +92,7 @@ pub(crate) async fn remove(
         Version::V2 { index } => {
             let how = Delete { prev_index: index, ..Delete::default() };
             let delete = async { client.v2_as_user()?.keys().delete(key, how).await };
-            match client::within(V2_TIME, delete).await {
+            match etch_client::v2::within(V2_TIME, delete).await {
                 Ok(_) => Ok(true),
                 Err(Error::Key(error)) if matches!(error.code, 100 | 101) => Ok(false),
                 Err(error) => Err(error.to_string()),

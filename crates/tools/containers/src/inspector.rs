@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::v3::Client;
 use discovery::Candidate;
+use etch_client::Client;
 use gonet::Address;
 use gotemplate::{Dialect, Template};
 use tokio::time::timeout;

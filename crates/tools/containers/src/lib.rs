@@ -1,7 +1,7 @@
 //! Registers the containers of a Docker or Podman engine as services, by registrator's rules.
 //!
 //! Owns:       the connections to the engine, and what is known about its containers.
-//! Uses:       `discovery` to keep the entries, `gotemplate` for `-tags`, `client` for `-cleanup`.
+//! Uses:       `discovery` to keep the entries, `gotemplate` for `-tags`, `etch-client` for `-cleanup`.
 //! Never:      changes a container; runs a container's text as a template; reads the command line.
 //! Invariants: every key is under the root of the backend, whatever a container calls itself.
 //! Source:     discovery.md; decision 0061.

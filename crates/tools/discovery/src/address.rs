@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
-use client::v3::Client;
-use client::v3::etcdserverpb::MemberListRequest;
+use etch_client::Client;
+use etch_client::etcdserverpb::MemberListRequest;
 use gonet::Address;
 
 use crate::outage::cause;

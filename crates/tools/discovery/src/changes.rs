@@ -1,7 +1,7 @@
 //! Tells a reader of keys when to read them again.
 
-use client::v3::etcdserverpb::WatchCreateRequest;
-use client::v3::{Client, Error, Watcher};
+use etch_client::etcdserverpb::WatchCreateRequest;
+use etch_client::{Client, Error, Watcher};
 
 use crate::outage::{PAUSE, is_outage};
 

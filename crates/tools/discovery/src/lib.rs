@@ -2,7 +2,7 @@
 //! changes.
 //!
 //! Owns:       the lease of a registration, and the keys under it; the processes of checks.
-//! Uses:       `client` for requests, `registry` for the layout of keys; `gonet`, `tls` and
+//! Uses:       `etch-client` for requests, `registry` for the layout of keys; `gonet`, `tls` and
 //!             `supervisor` for checks.
 //! Never:      reads the command line; prints; needs anything of a server that Go's etcd lacks.
 //! Invariants: every key that is written has a lease or a TTL, except the marker of a service.

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use client::v3::etcdserverpb::RangeRequest;
-use client::v3::mvccpb::KeyValue;
-use client::v3::{Client, Error};
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::mvccpb::KeyValue;
+use etch_client::{Client, Error};
 use registry::{Instance, Layout, State, Status, Zone};
 use tokio::time::Instant;
 use tonic::Code;

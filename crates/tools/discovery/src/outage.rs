@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::v3::Error;
+use etch_client::Error;
 use tonic::Code;
 
 /// Delay before a request is repeated after an outage.

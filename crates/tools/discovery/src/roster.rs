@@ -6,7 +6,7 @@ mod maintenance;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use client::v3::Client;
+use etch_client::Client;
 use parking_lot::{Mutex, MutexGuard};
 use registry::{Instance, STATUS_PREFIX, Status, Zone};
 use tokio::task::JoinSet;

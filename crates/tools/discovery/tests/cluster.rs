@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::v3::etcdserverpb::{
+use discovery::{Change, Changes, Entry, Follower, Listing, Registrar, Store, Timing};
+use e2e::{Cluster, Program};
+use etch_client::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, LeaseLeasesRequest, LeaseRevokeRequest, PutRequest,
     RangeRequest,
 };
-use client::v3::mvccpb::KeyValue;
-use client::v3::{Client, Config};
-use discovery::{Change, Changes, Entry, Follower, Listing, Registrar, Store, Timing};
-use e2e::{Cluster, Program};
+use etch_client::mvccpb::KeyValue;
+use etch_client::{Client, Config};
 use parking_lot::Mutex;
 use registry::{Layout, Zone};
 
@@ -52,11 +52,11 @@ impl Site {
         self.client.range(request).await.expect("read a key").kvs.pop()
     }
 
-    async fn v2(&self, key: &str) -> Option<client::Node> {
-        Some(self.keys().get(key, client::Get::default()).await.ok()?.node)
+    async fn v2(&self, key: &str) -> Option<etch_client::v2::Node> {
+        Some(self.keys().get(key, etch_client::v2::Get::default()).await.ok()?.node)
     }
 
-    fn keys(&self) -> client::Keys {
+    fn keys(&self) -> etch_client::v2::Keys {
         self.client.v2().expect("valid endpoints").keys()
     }
 
@@ -102,7 +102,7 @@ async fn renewals_cause_no_watch_events_and_lost_entries_are_registered_again() 
     registrar.resync();
     site.renewals_pass("/k").await;
     assert_eq!(site.v3("/k").await.as_ref(), Some(&first));
-    let how = client::Watch { after_index: after_index.created_index, recursive: false };
+    let how = etch_client::v2::Watch { after_index: after_index.created_index, recursive: false };
     let mut watcher = site.keys().watch("/k", how);
     site.keys().set("/k", "by hand").await.unwrap();
     assert_eq!(watcher.next().await.unwrap().node.value, "by hand");
@@ -112,7 +112,7 @@ async fn renewals_cause_no_watch_events_and_lost_entries_are_registered_again() 
     site.both_have("/k", Some("v"));
     let delete = DeleteRangeRequest { key: "/k".into(), ..DeleteRangeRequest::default() };
     site.client.delete_range(delete).await.unwrap();
-    site.keys().delete("/k", client::Delete::default()).await.unwrap();
+    site.keys().delete("/k", etch_client::v2::Delete::default()).await.unwrap();
     site.both_have("/k", Some("v"));
     site.client.put(PutRequest { ignore_lease: true, ..put }).await.unwrap();
     registrar.resync();

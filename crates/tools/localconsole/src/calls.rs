@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::v3::{Client, Code, Error, Status};
+use etch_client::{Client, Code, Error, Status};
 use frontend::console::{API, GatewayMethod};
 use futures_util::stream;
 use http::request::Parts;

@@ -13,8 +13,8 @@ mod scan;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use client::v3::etcdserverpb::{MemberListRequest, MoveLeaderRequest, RangeRequest};
-use client::v3::{Client, Status};
+use etch_client::etcdserverpb::{MemberListRequest, MoveLeaderRequest, RangeRequest};
+use etch_client::{Client, Status};
 use proto::etch as pb;
 use proto::raw::{decode, encode};
 

@@ -1,7 +1,7 @@
 //! `etcdctl console`: serves the console's page, and forwards its requests to a cluster over gRPC.
 //!
 //! Owns:       the access token; the choice of a member; the watches of open pages.
-//! Uses:       `frontend::console` for the page and its JSON; `client` for all requests.
+//! Uses:       `frontend::console` for the page and its JSON; `etch-client` for all requests.
 //! Never:      gives credentials to the browser, or takes any from it; reads a range without a limit.
 //! Invariants: a request without the token is rejected before its body is read.
 //! Source:     docs/decisions/0075-console-access.md.
@@ -15,4 +15,4 @@ mod emulation;
 
 pub use server::{Console, Options};
 
-type Result<T> = std::result::Result<T, client::v3::Error>;
+type Result<T> = std::result::Result<T, etch_client::Error>;

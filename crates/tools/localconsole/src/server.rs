@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
-use client::v3::Client;
 use config::console::Label;
+use etch_client::Client;
 use frontend::console;
 use futures_util::future::BoxFuture;
 use http::{Request, StatusCode, Uri};

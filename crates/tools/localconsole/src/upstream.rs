@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::v3::etcdserverpb::MemberListRequest;
-use client::v3::{Client, Code, Error, Status};
+use etch_client::etcdserverpb::MemberListRequest;
+use etch_client::{Client, Code, Error, Status};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;

@@ -14,7 +14,7 @@ mod writes;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use client::v3::etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest};
+use etch_client::etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest};
 use futures_util::StreamExt as _;
 use futures_util::future::join;
 use parking_lot::Mutex;
@@ -72,7 +72,7 @@ impl Grace {
 
 /// Drops the kept keys of instances that are failing or disabled: they will not return soon.
 /// If their status cannot be read, they stay until the grace period ends.
-pub(crate) async fn drop_out_of_service(file: &mut Expiring, client: &client::v3::Client) {
+pub(crate) async fn drop_out_of_service(file: &mut Expiring, client: &etch_client::Client) {
     if file.held_for().is_none() {
         return;
     }
@@ -91,7 +91,7 @@ pub(crate) async fn drop_out_of_service(file: &mut Expiring, client: &client::v3
     }
 }
 
-async fn probe(grace: Weak<Grace>, v3: client::v3::Client, v2: client::Keys) {
+async fn probe(grace: Weak<Grace>, v3: etch_client::Client, v2: etch_client::v2::Keys) {
     while let Some(grace) = grace.upgrade() {
         sleep(PROBE_INTERVAL).await;
         let Some((expiry, key)) = grace.machine.lock().next_probe() else { continue };
@@ -101,8 +101,14 @@ async fn probe(grace: Weak<Grace>, v3: client::v3::Client, v2: client::Keys) {
                 .await
                 .is_ok(),
             Expiry::Ttl(_) => {
-                let read = v2.get(&key, client::Get { quorum: true, ..client::Get::default() });
-                matches!(timeout(PROBE_TIMEOUT, read).await, Ok(Ok(_) | Err(client::Error::Key(_))))
+                let read = v2.get(
+                    &key,
+                    etch_client::v2::Get { quorum: true, ..etch_client::v2::Get::default() },
+                );
+                matches!(
+                    timeout(PROBE_TIMEOUT, read).await,
+                    Ok(Ok(_) | Err(etch_client::v2::Error::Key(_)))
+                )
             }
         };
         if has_responded {
@@ -111,7 +117,7 @@ async fn probe(grace: Weak<Grace>, v3: client::v3::Client, v2: client::Keys) {
     }
 }
 
-async fn request_ttls(grace: Weak<Grace>, client: client::v3::Client) {
+async fn request_ttls(grace: Weak<Grace>, client: etch_client::Client) {
     while let Some(grace) = grace.upgrade() {
         sleep(TTL_INTERVAL).await;
         let due = grace.machine.lock().due_leases(grace.began.elapsed());

@@ -1,7 +1,7 @@
 //! Renders files from keys and keeps them up to date, like confd and consul-template.
 //!
 //! Owns:       the destinations, their staged files and marks; the commands and the child that it starts.
-//! Uses:       `gotemplate` for the language, `client` for keys, `registry` for services, `cli` for
+//! Uses:       `gotemplate` for the language, `etch-client` for keys, `registry` for services, `cli` for
 //!             flags, `supervisor` for processes.
 //! Never:      writes a key; puts a value into a command.
 //! Invariants: a destination changes only to a text that was rendered completely and has passed its

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cli::{Flags, Stop, io_text};
-use client::v3::{Config, User};
+use etch_client::{Config, User};
 use registry::Zone;
 
 use crate::child::Exec;

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cli::TlsFlags;
-use client::v3::etcdserverpb::RangeRequest;
-use client::v3::{Client, Config, Error};
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::{Client, Config, Error};
 use parking_lot::Mutex;
 
 use crate::log::Log;
@@ -155,7 +155,7 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn new(
         config: Config,
-        password: Option<client::PasswordSource>,
+        password: Option<etch_client::PasswordSource>,
         backend: Backend,
         limit: Option<Duration>,
         log: &Log,

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::v3::etcdserverpb::WatchCreateRequest;
-use client::v3::mvccpb::event::EventType;
-use client::{Error, Watch};
+use etch_client::etcdserverpb::WatchCreateRequest;
+use etch_client::mvccpb::event::EventType;
+use etch_client::v2::{Error, Watch};
 use tokio::sync::mpsc::Sender;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use cli::Flags;
-use client::v3::{SrvRecord, discover_records};
+use etch_client::{SrvRecord, discover_records};
 use futures_util::future::join_all;
 use gonet::{Address, Dialer};
 use tokio::net::TcpListener;

@@ -19,8 +19,8 @@ pub enum StartError {
     Tls(#[from] tls::TlsError),
     /// The domain has no SRV records.
     #[error(transparent)]
-    Discovery(#[from] client::SrvError),
+    Discovery(#[from] etch_client::SrvError),
     /// The endpoints, or the certificates for them, cannot be used.
     #[error(transparent)]
-    Client(#[from] client::v3::Error),
+    Client(#[from] etch_client::Error),
 }

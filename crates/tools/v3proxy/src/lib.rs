@@ -1,7 +1,7 @@
 //! `etcd gateway`, which forwards TCP connections, and `etcd grpc-proxy`, which forwards v3 calls.
 //!
 //! Owns:       the listeners of both, a cache of ranges, and the watches that clients share.
-//! Uses:       `client` for connections to members; `httpserver` for those of clients; `cli` for
+//! Uses:       `etch-client` for connections to members; `httpserver` for those of clients; `cli` for
 //!             flags; `tls`.
 //! Never:      stores keys on disk; decides who may do what.
 //! Invariants: a response is shared only among clients with the same auth token. A write that a

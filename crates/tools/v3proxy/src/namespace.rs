@@ -1,8 +1,8 @@
 //! Adds a prefix to the keys in requests, and strips it from the keys in responses.
 
 use bytes::{Buf as _, Bytes};
-use client::v3::response_op::Response;
-use client::v3::{
+use etch_client::response_op::Response;
+use etch_client::{
     DeleteRangeResponse, PutResponse, RangeResponse, SearchRequest, SearchResponse, TxnResponse,
     prefix_end,
 };

@@ -42,7 +42,7 @@ pub(crate) async fn respond(proxy: &Proxy, method: &Method, path: &str) -> Respo
     }
 }
 
-async fn member_metrics(proxy: &Proxy) -> Result<String, client::Error> {
+async fn member_metrics(proxy: &Proxy) -> Result<String, etch_client::v2::Error> {
     let client = proxy.upstream.client().v2()?;
     client.metrics().await
 }

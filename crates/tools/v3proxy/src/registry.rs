@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::v3::{Error, RangeResponse, Session, prefix_end};
+use etch_client::{Error, RangeResponse, Session, prefix_end};
 use proto::etcdserverpb::{Member, MemberListResponse, PutRequest, RangeRequest};
 use proto::raw::{decode, encode};
 use serde_json::{Value, json};

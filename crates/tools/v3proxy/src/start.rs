@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cli::Flags;
-use client::v3::{Client, Config};
+use etch_client::{Client, Config};
 
 use crate::calls::Proxy;
 use crate::flags::{TIME_MAX, limit, period};

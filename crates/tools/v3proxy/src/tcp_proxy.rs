@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::Flags;
-use client::v3::SrvRecord;
+use etch_client::SrvRecord;
 use gonet::{Address, Dialer};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::net::TcpStream;

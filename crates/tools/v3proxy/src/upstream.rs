@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use client::v3::{Client, Error, Member};
+use etch_client::{Client, Error, Member};
 use futures_util::stream::{self, StreamExt as _};
 use http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;

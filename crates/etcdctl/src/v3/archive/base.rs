@@ -1,7 +1,7 @@
 //! `archive base`: makes the archive's writer store a copy of the database now.
 
 use cli::{Call, Clock, Command, ElapsedTime, Stop};
-use client::v3::history::ArchiveBaseResponse;
+use etch_client::history::ArchiveBaseResponse;
 use gojson::Object;
 
 use crate::v3::each_member::EachMember;

@@ -3,7 +3,7 @@
 //! Source:     docs/guides/backup.md.
 
 use cli::{Call, Clock, Command, Stop};
-use client::v3::history::ArchiveStatusResponse;
+use etch_client::history::ArchiveStatusResponse;
 use gojson::Object;
 
 use crate::v3::each_member::{EachMember, Responses};

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cli::{Stop, print};
-use client::v3::etcdserverpb::{
+use etch_client::etcdserverpb::{
     CompactionRequest, DefragmentRequest, DeleteRangeRequest, PutRequest, RangeRequest,
 };
-use client::v3::{Client, prefix_end};
+use etch_client::{Client, prefix_end};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::task::JoinSet;

@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use client::v3::Client;
-use client::v3::history::{HeldBackClient, TopRequest};
+use etch_client::Client;
+use etch_client::history::{HeldBackClient, TopRequest};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 

@@ -2,11 +2,11 @@
 
 use std::time::SystemTime;
 
-use client::Document;
-use client::proto::etch::{Certificate, MemberState, MembersResponse};
-use client::v3::etcdserverpb::{StatusRequest, StatusResponse};
-use client::v3::{Client, Code, Error};
 use diagnosis::{Follower, Observation, Report, Syncs};
+use etch_client::etcdserverpb::{StatusRequest, StatusResponse};
+use etch_client::proto::etch::{Certificate, MemberState, MembersResponse};
+use etch_client::v2::Document;
+use etch_client::{Client, Code, Error};
 use serde_json::Value;
 
 use super::metrics::Metrics;
@@ -212,7 +212,7 @@ fn followers(vars: &str) -> Option<Vec<Follower>> {
 
 pub(super) async fn read(client: &Client, path: &str) -> Result<Document, String> {
     let document = async { client.v2()?.document(path).await };
-    let outcome = client::within(client.dial_timeout(), document).await;
+    let outcome = etch_client::v2::within(client.dial_timeout(), document).await;
     outcome.map_err(|error| error.to_string().trim_end().to_owned())
 }
 

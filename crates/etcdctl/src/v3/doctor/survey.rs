@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
-use client::proto::etch::{MemberState, MembersResponse};
-use client::v3::etcdserverpb::{LeaseRevokeRequest, MemberListRequest, RangeRequest};
-use client::v3::{Client, Code, Error};
 use diagnosis::Examination;
+use etch_client::etcdserverpb::{LeaseRevokeRequest, MemberListRequest, RangeRequest};
+use etch_client::proto::etch::{MemberState, MembersResponse};
+use etch_client::{Client, Code, Error};
 use futures_util::future::{join_all, select_ok};
 
 use super::metrics::Metrics;

@@ -1,7 +1,7 @@
 //! Prints the result of `doctor`.
 
-use client::proto::etch::{Finding, MemberState, MembersResponse, Quorum};
 use diagnosis::{Severity, name_of};
+use etch_client::proto::etch::{Finding, MemberState, MembersResponse, Quorum};
 use serde_json::{Value, json};
 
 use super::held_back::HeldBack;

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use cli::{Call, Command, Stop};
-use client::v3::etcdserverpb::alarm_request::AlarmAction;
-use client::v3::etcdserverpb::{AlarmRequest, RangeRequest};
-use client::v3::{Client, Error};
+use etch_client::etcdserverpb::alarm_request::AlarmAction;
+use etch_client::etcdserverpb::{AlarmRequest, RangeRequest};
+use etch_client::{Client, Error};
 use tokio::task::JoinSet;
 
 use super::CLUSTER;

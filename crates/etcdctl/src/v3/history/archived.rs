@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use archive::{Plan, RestorableRange, Target};
 use cli::Stop;
-use client::v3::history::ChangesRequest;
 use datadir::from_archive::Compacted;
 use datadir::restore::RAISE_DEFAULT;
+use etch_client::history::ChangesRequest;
 use offline::archive::Archive;
 
 use super::{History, LeftOut};

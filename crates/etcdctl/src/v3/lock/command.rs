@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use cli::{Flag, Kind, Stop, start_text, status_text};
-use client::v3::Session as Lease;
-use client::v3::etcdserverpb::LeaseTimeToLiveRequest;
+use etch_client::Session as Lease;
+use etch_client::etcdserverpb::LeaseTimeToLiveRequest;
 use nix::sys::signal::Signal;
 use signal_hook::consts::SIGTERM;
 use supervisor::{Deadline, Job};

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cli::{Call, Command, Stop, note, print};
-use client::v3::etcdserverpb::{Member, MemberAddRequest, MemberListRequest, MemberRemoveRequest};
+use etch_client::etcdserverpb::{Member, MemberAddRequest, MemberListRequest, MemberRemoveRequest};
 
 use super::selection::select;
 use super::{PEER_URLS, peer_urls, settings};

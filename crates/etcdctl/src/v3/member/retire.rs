@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use cli::{Call, Command, Stop, print};
-use client::v3::etcdserverpb::{
+use etch_client::etcdserverpb::{
     Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, StatusRequest,
 };
-use client::v3::{Client, Error};
+use etch_client::{Client, Error};
 use futures_util::future::join_all;
 
 use super::selection::select;

@@ -1,7 +1,7 @@
 //! Finds the member that an argument names.
 
 use cli::Stop;
-use client::v3::etcdserverpb::Member;
+use etch_client::etcdserverpb::Member;
 
 use crate::v3::session::{BAD_ARGUMENTS, FAILED};
 

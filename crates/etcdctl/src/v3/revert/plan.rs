@@ -9,9 +9,9 @@ use std::io::{self, BufReader, BufWriter, Read as _, Seek as _, Write as _};
 
 use bytes::Bytes;
 use cli::Stop;
-use client::v3::Client;
-use client::v3::etcdserverpb::LeaseTimeToLiveRequest;
-use client::v3::mvccpb::KeyValue;
+use etch_client::Client;
+use etch_client::etcdserverpb::LeaseTimeToLiveRequest;
+use etch_client::mvccpb::KeyValue;
 use offline::Scratch;
 use prost::Message as _;
 

@@ -6,13 +6,13 @@
 use std::collections::VecDeque;
 
 use cli::{ProgressBar, Stop, escape, note};
-use client::v3::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use client::v3::etcdserverpb::request_op::Request;
-use client::v3::etcdserverpb::{
+use etch_client::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use etch_client::etcdserverpb::request_op::Request;
+use etch_client::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
-use client::v3::response_op::Response;
-use client::v3::{Client, Error};
+use etch_client::response_op::Response;
+use etch_client::{Client, Error};
 
 use super::plan::{Leases, Plan, Step};
 use crate::v3::session::{FAILED, failed};

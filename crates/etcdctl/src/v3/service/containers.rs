@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Call, Command, Stop, TlsFlags};
-use client::v3::Client;
-use client::v3::etcdserverpb::RangeRequest;
 use containers::{Backend, Engine, EngineError, Settings};
 use discovery::{Registrar, Store};
+use etch_client::Client;
+use etch_client::etcdserverpb::RangeRequest;
 
 use crate::v3::advice;
 use crate::v3::session::{self, FAILED};
@@ -124,10 +124,12 @@ async fn check_cluster(client: &Client, backend: &Backend) -> Result<(), Stop> {
     let key = format!("{}/", backend.root);
     if backend.store == Store::V2 {
         let read = async { client.v2_as_user()?.keys().get(&key, Default::default()).await };
-        return match client::within(PROBE_TIME, read).await {
-            Ok(_) | Err(client::Error::Key(_)) => Ok(()),
+        return match etch_client::v2::within(PROBE_TIME, read).await {
+            Ok(_) | Err(etch_client::v2::Error::Key(_)) => Ok(()),
             Err(
-                client::Error::InvalidJson | client::Error::EmptyBody | client::Error::Status(_),
+                etch_client::v2::Error::InvalidJson
+                | etch_client::v2::Error::EmptyBody
+                | etch_client::v2::Error::Status(_),
             ) => Err(Stop::error(FAILED, "the cluster does not serve the v2 API")
                 .with_hint("start its members with --enable-v2, or use etcd://")),
             Err(error) => Err(Stop::error(FAILED, error)),

@@ -1,7 +1,7 @@
 //! Opens the session for a command that must survive cluster outages.
 
 use cli::{Call, Stop, TlsFlags};
-use client::v3::Error;
+use etch_client::Error;
 
 use crate::v3::advice;
 use crate::v3::session::{self, BAD_ARGUMENTS, BAD_CONNECTION, Session};

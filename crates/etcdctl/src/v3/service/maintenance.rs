@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use cli::{Call, Clock, Command, Flag, Kind, Stop, print};
-use client::v3::{Client, Error};
 use discovery::{Entry, Overview};
+use etch_client::{Client, Error};
 use registry::{DISABLED_PREFIX, Instance, State, Status, Zone};
 use tokio::time::{Instant, sleep};
 

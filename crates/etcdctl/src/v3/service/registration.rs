@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{TlsFlags, connection_hint};
-use client::v3::{Client, Error, Txn, compare, op};
 use discovery::{Entry, Notice, Overview, OwnAddress, Registrar, Roster, own_address};
+use etch_client::{Client, Error, Txn, compare, op};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 
 use cli::escape;
-use client::v3::authpb::{Permission, permission::Type};
-use client::v3::etcdserverpb::{
+use etch_client::authpb::{Permission, permission::Type};
+use etch_client::etcdserverpb::{
     AuthRoleGetResponse, AuthRoleListResponse, AuthStatusResponse, AuthUserGetResponse,
     AuthUserListResponse,
 };
-use client::v3::prefix_end;
+use etch_client::prefix_end;
 use gojson::quote;
 use prost::Message as _;
 

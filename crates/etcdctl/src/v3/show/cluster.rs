@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use cli::{escape, human_size, note, table};
-use client::v3::etcdserverpb::{
+use etch_client::etcdserverpb::{
     AlarmResponse, AlarmType, HashKvResponse, Member, MemberAddResponse, MemberListResponse,
     StatusResponse,
 };

@@ -3,8 +3,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use client::v3::etcdserverpb::ResponseHeader;
-use client::v3::mvccpb::KeyValue;
+use etch_client::etcdserverpb::ResponseHeader;
+use etch_client::mvccpb::KeyValue;
 use gojson::Object;
 
 /// Returns a JSON object. `fill` adds its fields.

@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-use client::v3::mvccpb::KeyValue;
-use client::v3::mvccpb::event::EventType;
-use client::v3::response_op::Response;
-use client::v3::{
+use etch_client::mvccpb::KeyValue;
+use etch_client::mvccpb::event::EventType;
+use etch_client::response_op::Response;
+use etch_client::{
     DeleteRangeResponse, Event, PutResponse, RangeResponse, ResponseOp, TxnResponse, WatchResponse,
 };
 use gojson::{Object, quote};

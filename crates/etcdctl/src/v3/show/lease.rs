@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use cli::escape;
-use client::v3::etcdserverpb::{
+use etch_client::etcdserverpb::{
     LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse,
     ResponseHeader,
 };

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use aws_lc_rs::digest::{self, SHA256};
 use cli::{Call, Command, ProgressBar, Stop, io_text, note, print};
-use client::v3::{Client, Snapshot};
+use etch_client::{Client, Snapshot};
 use platform::{Advice, WriteBack};
 
 use crate::v3::session::{self, BAD_ARGUMENTS, INTERRUPTED, Session};

@@ -1,7 +1,7 @@
 //! Reads a range of any size, in pages.
 
-use client::v3::etcdserverpb::RangeRequest;
-use client::v3::{Client, Error, RangeResponse};
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::{Client, Error, RangeResponse};
 
 /// Intended size of a page. It is small enough to keep several pages in memory, and large enough that the round trips
 /// do not matter.

@@ -1,9 +1,9 @@
 //! `get --search`: lets the server search, if it is etch. Otherwise, etcdctl reads all keys and searches them itself.
 
 use cli::{Flag, Kind, Stop, note};
-use client::v3::etcdserverpb::RangeRequest;
-use client::v3::mvccpb::KeyValue;
-use client::v3::{Client, RangeResponse, SearchRequest, prefix_end};
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::mvccpb::KeyValue;
+use etch_client::{Client, RangeResponse, SearchRequest, prefix_end};
 
 use super::Pages;
 use crate::v3::session::{BAD_ARGUMENTS, failed};

@@ -2,8 +2,8 @@
 //! characters.
 
 use cli::escape;
-use client::v3::RangeResponse;
-use client::v3::mvccpb::KeyValue;
+use etch_client::RangeResponse;
+use etch_client::mvccpb::KeyValue;
 use kubernetes::{Stored, Value};
 
 /// Number of characters of a value that are shown.

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use cli::escape;
-use client::v3::RangeResponse;
-use client::v3::mvccpb::KeyValue;
+use etch_client::RangeResponse;
+use etch_client::mvccpb::KeyValue;
 use kubernetes::{Stored, Value};
 
 /// Makes one document for each key-value pair. If only the keys were requested, makes a list of keys; if only their

@@ -1,8 +1,8 @@
 //! Parses a comparison, such as `mod("key") > "0"`.
 
 use cli::Stop;
-use client::v3::etcdserverpb::Compare;
-use client::v3::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use etch_client::etcdserverpb::Compare;
+use etch_client::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use gojson::{quote, unquote};
 
 use crate::v3::number::parse_signed;

@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 
 use cli::{Call, Stop};
-use client::v3::etcdserverpb::WatchCreateRequest;
-use client::v3::prefix_end;
+use etch_client::etcdserverpb::WatchCreateRequest;
+use etch_client::prefix_end;
 
 use super::request;
 use crate::v3::session::BAD_ARGUMENTS;

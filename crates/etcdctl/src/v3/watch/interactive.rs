@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use cli::{Stop, note};
-use client::v3::Watcher;
+use etch_client::Watcher;
 use tokio::sync::{mpsc, watch};
 
 use super::arguments::{Positionals, Variables, watch_request};

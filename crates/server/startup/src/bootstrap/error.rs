@@ -1,7 +1,7 @@
 //! Errors of discovery with etcd's messages, and advice for the operator.
 
-use client::Error;
 use config::{Config, V2Bootstrap};
+use etch_client::v2::Error;
 
 /// Why no cluster was found. Every error except [`ServiceError::Full`] ends the process.
 #[derive(Debug, thiserror::Error)]
@@ -33,7 +33,7 @@ pub enum ServiceError {
     NoSize(String),
     /// The v3 cluster has refused a request, or its settings are unusable.
     #[error(transparent)]
-    V3(Box<client::v3::Error>),
+    V3(Box<etch_client::Error>),
     /// DNS does not list the members.
     #[error("{0}")]
     Records(String),

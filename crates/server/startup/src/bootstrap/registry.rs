@@ -1,13 +1,15 @@
 //! The directory of one cluster in the discovery service.
 //!
-//! Uses:       `client`, with the path exactly as in the URL: `discovery.etcd.io` has no
+//! Uses:       `etch-client`, with the path exactly as in the URL: `discovery.etcd.io` has no
 //!             `/v2/keys`.
 //! Invariants: every request except a watch has the timeout [`REQUEST_TIMEOUT`].
 
 use std::time::Duration;
 
-use client::{Client, Endpoint, Get, HttpProxy, Keys, Node, Watch, Watcher, unescape, within};
 use config::V2Bootstrap;
+use etch_client::v2::{
+    Client, Endpoint, Get, HttpProxy, Keys, Node, Watch, Watcher, unescape, within,
+};
 use types::NodeId;
 
 use super::error::ServiceError;
@@ -37,7 +39,7 @@ impl Registry {
     pub(super) fn new(service: &V2Bootstrap) -> Result<Self, ServiceError> {
         let (endpoint, path) = split(&service.url).ok_or(ServiceError::InvalidUrl)?;
         let parsed = Endpoint::parse(endpoint).map_err(|_| ServiceError::InvalidUrl)?;
-        let mut settings = client::Config::new(vec![parsed]);
+        let mut settings = etch_client::v2::Config::new(vec![parsed]);
         if let Some(url) = &service.proxy {
             settings.http_proxy = HttpProxy::always(url).map_err(ServiceError::BadProxy)?;
             tracing::info!("using proxy {:?}", config::without_password(url));
@@ -89,7 +91,7 @@ impl Registry {
         self.keys.watch("", Watch { after_index, recursive: true })
     }
 
-    async fn get(&self, key: &str) -> Result<client::Response, ServiceError> {
+    async fn get(&self, key: &str) -> Result<etch_client::v2::Response, ServiceError> {
         Ok(within(REQUEST_TIMEOUT, self.keys.get(key, Get::default())).await?)
     }
 }

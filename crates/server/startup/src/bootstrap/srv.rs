@@ -38,7 +38,7 @@ async fn look_up(
     SrvBootstrap { domain, name }: &SrvBootstrap,
     local: Option<&Config>,
 ) -> Result<String, String> {
-    let found = client::discover_service("_etcd-server", domain, name).await;
+    let found = etch_client::discover_service("_etcd-server", domain, name).await;
     let found = found.map_err(|error| error.to_string())?;
     // The IDs are derived from the URLs, which etcd writes without the trailing dot.
     let urls = found.iter().map(|text| EndpointUrl::parse(&text.replace(".:", ":")));

@@ -2,7 +2,7 @@
 //! cluster.
 //!
 //! Owns:       the order of the steps, and the backoff while the service is unreachable.
-//! Uses:       `client` for the directory.
+//! Uses:       `etch-client` for the directory.
 //! Never:      writes files, so a member that finds the cluster full has changed nothing.
 //! Invariants: each member registers once; if too many register, the earliest ones form the
 //!             cluster.
@@ -13,9 +13,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use client::Node;
 use config::bootstrap::{cluster_text, parse_initial_cluster};
 use config::{Config, Fallback, V2Bootstrap};
+use etch_client::v2::Node;
 use types::NodeId;
 
 use crate::bootstrap::Attempt;
@@ -207,7 +207,7 @@ fn classify(listing: Listing, local: Option<NodeId>) -> Seen {
 }
 
 /// Updates `nodes` after `event`, which reports that a member has registered or was removed.
-fn take(nodes: &mut Vec<Node>, event: client::Response) {
+fn take(nodes: &mut Vec<Node>, event: etch_client::v2::Response) {
     let node = event.node;
     nodes.retain(|known| known.key != node.key);
     if !matches!(event.action.as_str(), "delete" | "expire" | "compareAndDelete") {

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use client::v3::etcdserverpb::{PutRequest, RangeRequest};
-use client::v3::{Client, Error, User, prefix_end};
 use config::bootstrap::{cluster_text, parse_initial_cluster};
 use config::{Config, V3Bootstrap};
+use etch_client::etcdserverpb::{PutRequest, RangeRequest};
+use etch_client::{Client, Error, User, prefix_end};
 use types::error::GrpcCode;
 
 use super::ServiceError;
@@ -72,14 +72,14 @@ async fn wait(client: &Client, directory: &str, own: &PutRequest) -> Result<Stri
 }
 
 pub(super) fn connect(service: &V3Bootstrap) -> Result<Client, ServiceError> {
-    let client = Client::new(client::v3::Config {
+    let client = Client::new(etch_client::Config {
         is_tls_default: service.is_tls_default,
         user: service.user.clone().map(|(name, password)| User::Password { name, password }),
         dial_timeout: service.dial_timeout,
         keep_alive_time: service.keep_alive.0,
         keep_alive_timeout: service.keep_alive.1,
         tls: service.tls.clone(),
-        ..client::v3::Config::new(service.endpoints.clone())
+        ..etch_client::Config::new(service.endpoints.clone())
     })?;
     Ok(client.with_time_limit(Some(service.request_timeout)))
 }

@@ -1,4 +1,4 @@
-//! The crate `client` and its examples, against real members.
+//! The crate `etch-client` and its examples, against real members.
 
 #[path = "../../../../etch-client/examples/use_cases/cases/mod.rs"]
 mod use_cases;
@@ -10,10 +10,10 @@ mod unread_streams;
 
 use std::time::Duration;
 
-use client::futures_util::{StreamExt as _, TryStreamExt as _};
-use client::v3::etcdserverpb::{CompactionRequest, RangeRequest};
-use client::v3::{Client, Error, Txn, op};
 use e2e::{Cluster, Program};
+use etch_client::etcdserverpb::{CompactionRequest, RangeRequest};
+use etch_client::futures_util::{StreamExt as _, TryStreamExt as _};
+use etch_client::{Client, Error, Txn, op};
 
 /// The runtime has one thread, so the client's tasks stand still while the test blocks.
 fn with_client(test: impl AsyncFnOnce(&mut Cluster, Client) -> Result<(), Error>) {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{Delete, Error, Get, Keys, Node, PrevExist, Put};
+use etch_client::v2::{Delete, Error, Get, Keys, Node, PrevExist, Put};
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
@@ -42,7 +42,7 @@ enum Outcome {
 }
 
 /// Runs until it is aborted.
-pub(super) async fn keep(mut keeper: Keeper, client: client::v3::Client) {
+pub(super) async fn keep(mut keeper: Keeper, client: etch_client::Client) {
     let (mut written, mut v2) = (BTreeMap::new(), None);
     let mut refresh_at = Instant::now();
     loop {
@@ -72,7 +72,7 @@ pub(super) async fn keep(mut keeper: Keeper, client: client::v3::Client) {
 
 async fn carry_out(
     keeper: &mut Keeper,
-    client: &client::Client,
+    client: &etch_client::v2::Client,
     written: &mut BTreeMap<String, Written>,
     batch: &[String],
 ) -> Result<(), Failure> {
@@ -80,7 +80,7 @@ async fn carry_out(
     let visits = batch.iter().map(|key| {
         let (plan, timing) = (&keeper.plan, keeper.timing);
         let visit = Visit { keys, plan, timing, key, written: written.get(key) };
-        client::within(keeper.response_timeout(), visit.run())
+        etch_client::v2::within(keeper.response_timeout(), visit.run())
     });
     let outcomes = join_all(visits).await;
     if outcomes.iter().any(|outcome| matches!(outcome, Err(Error::DeadlineExceeded))) {
@@ -179,7 +179,7 @@ impl Visit<'_> {
     /// `prev_index` is 0 if the key does not exist.
     async fn act(&self, holder: Holder, value: &str, prev_index: u64) -> Result<Outcome, Error> {
         let (Self { keys, key, .. }, ttl) = (self, self.timing.ttl_seconds.into());
-        let ours = |response: client::Response| Outcome::Ours(response.node);
+        let ours = |response: etch_client::v2::Response| Outcome::Ours(response.node);
         let outcome = match self.plan.action(key, holder, value.as_bytes()) {
             Action::Nothing if holder == Holder::Us => {
                 keys.refresh(key, ttl, prev_index).await.map(ours)

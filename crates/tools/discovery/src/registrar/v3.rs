@@ -9,15 +9,15 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use client::v3::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use client::v3::etcdserverpb::request_op::Request;
-use client::v3::etcdserverpb::{
+use etch_client::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use etch_client::etcdserverpb::request_op::Request;
+use etch_client::etcdserverpb::{
     Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest,
     LeaseTimeToLiveRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
-use client::v3::mvccpb::KeyValue;
-use client::v3::response_op::Response;
-use client::v3::{Client, Error};
+use etch_client::mvccpb::KeyValue;
+use etch_client::response_op::Response;
+use etch_client::{Client, Error};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tonic::Code;

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Weak;
 use std::time::Duration;
 
-use client::v3::{Client, Error};
+use etch_client::{Client, Error};
 use registry::{DISABLED_PREFIX, STATUS_PREFIX, Status};
 use tokio::time::sleep;
 use tonic::Code;

@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use browse::Span;
 use bytes::Bytes;
-use client::v3::etcdserverpb::{RangeRequest, WatchCreateRequest};
-use client::v3::mvccpb::event::EventType;
-use client::v3::{Client, Error, Event, Status, Watcher};
+use etch_client::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use etch_client::mvccpb::event::EventType;
+use etch_client::{Client, Error, Event, Status, Watcher};
 use parking_lot::Mutex;
 use proto::etch as pb;
 use tokio::task::JoinSet;

@@ -5,10 +5,10 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use client::v3::etcdserverpb::request_op::Request;
-use client::v3::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
-use client::v3::response_op::Response;
-use client::v3::{Client, Status};
+use etch_client::etcdserverpb::request_op::Request;
+use etch_client::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
+use etch_client::response_op::Response;
+use etch_client::{Client, Status};
 use kubernetes::Stored;
 use proto::etch as pb;
 

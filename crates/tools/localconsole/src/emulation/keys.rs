@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use browse::{Pattern, PatternOptions, Span};
 use bytes::Bytes;
-use client::v3::Status;
-use client::v3::mvccpb::KeyValue;
+use etch_client::Status;
+use etch_client::mvccpb::KeyValue;
 use futures_util::future::try_join_all;
 use proto::etch as pb;
 

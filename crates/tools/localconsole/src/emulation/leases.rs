@@ -1,7 +1,7 @@
 //! The method `Leases`. etcd cannot page the lease IDs, nor the keys of one lease.
 
 use bytes::Bytes;
-use client::v3::etcdserverpb::LeaseTimeToLiveRequest;
+use etch_client::etcdserverpb::LeaseTimeToLiveRequest;
 use futures_util::future::try_join_all;
 use proto::etch as pb;
 

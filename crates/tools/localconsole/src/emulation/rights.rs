@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use auth::{KeySet, ROOT};
 use browse::Span;
 use bytes::Bytes;
-use client::v3::authpb::Permission;
-use client::v3::authpb::permission::Type;
-use client::v3::etcdserverpb::{AuthRoleGetRequest, AuthUserGetRequest, RangeRequest};
-use client::v3::{Client, Code, Error, Status};
+use etch_client::authpb::Permission;
+use etch_client::authpb::permission::Type;
+use etch_client::etcdserverpb::{AuthRoleGetRequest, AuthUserGetRequest, RangeRequest};
+use etch_client::{Client, Code, Error, Status};
 use proto::etch as pb;
 use tokio::sync::Mutex;
 

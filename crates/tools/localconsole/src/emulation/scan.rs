@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use browse::Span;
 use bytes::Bytes;
-use client::v3::etcdserverpb::RangeRequest;
-use client::v3::mvccpb::KeyValue;
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::mvccpb::KeyValue;
 use prost::Message as _;
 
 use super::{Store, number};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Stop, io_text};
-use client::v3::Config;
+use etch_client::Config;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
@@ -39,7 +39,7 @@ const SCAN_INTERVAL_EACH: Duration = Duration::from_millis(4);
 pub async fn run(
     settings: Settings,
     mut config: Config,
-    password: Option<client::PasswordSource>,
+    password: Option<etch_client::PasswordSource>,
 ) -> Result<(), Stop> {
     let (settings, (sender, mut inbox)) = (Arc::new(settings), mpsc::channel(INBOX_MAX));
     let log = &settings.log;

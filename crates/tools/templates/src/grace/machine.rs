@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::v3::mvccpb::KeyValue;
+use etch_client::mvccpb::KeyValue;
 
 use super::leases::Leases;
 use super::writes::{Identity, Write, Writes};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::v3::mvccpb::KeyValue;
+use etch_client::mvccpb::KeyValue;
 use proptest::prelude::*;
 
 use super::machine::{Expiring, Input, Machine};

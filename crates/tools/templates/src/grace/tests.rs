@@ -1,7 +1,7 @@
 //! Which watched write decides about a missing key.
 
 use bytes::Bytes;
-use client::v3::mvccpb::KeyValue;
+use etch_client::mvccpb::KeyValue;
 
 use super::*;
 use Step::{Absent, Present, Put, Restore};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use client::v3::{self, User};
-use client::{Client, Config, Credentials, Error, Get, Keys, Node};
+use etch_client::User;
+use etch_client::v2::{Client, Config, Credentials, Error, Get, Keys, Node};
 use parking_lot::Mutex;
 
 use super::{Backend, CLOSED_MEMORY, Expiry, Found, ReadError, outage};
@@ -40,9 +40,9 @@ struct KeyResponse {
 
 impl V2 {
     pub(super) fn new(
-        v3: &v3::Client,
-        of_v3: v3::Config,
-        password: Option<client::PasswordSource>,
+        v3: &etch_client::Client,
+        of_v3: etch_client::Config,
+        password: Option<etch_client::PasswordSource>,
         limit: Option<Duration>,
     ) -> Result<Self, Error> {
         let mut config = Config::new(v3.v2()?.endpoints());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use client::v3::WatchResponse;
+use etch_client::WatchResponse;
 use parking_lot::Mutex;
 use prost::Message as _;
 use proto::etcdserverpb::WatchCreateRequest;

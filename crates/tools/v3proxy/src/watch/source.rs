@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use client::v3::{Event, WatchResponse};
+use etch_client::{Event, WatchResponse};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest};
 use proto::raw::{decode, encode};

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::v3::WatchResponse;
+use etch_client::WatchResponse;
 use prost::Message as _;
 use proto::etcdserverpb::WatchCreateRequest;
 use proto::raw::encode;

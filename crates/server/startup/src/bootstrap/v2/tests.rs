@@ -1,4 +1,4 @@
-use client::{Node, Response};
+use etch_client::v2::{Node, Response};
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! Tests that the Rust client and etcdctl stay logged in while roles and passwords change.
 
-use client::v3::etcdserverpb::AuthRoleAddRequest;
-use client::v3::{Client, Config, Session, User, op};
 use e2e::{Cluster, Etcdctl, Process, Program, TIMEOUT, eventually};
+use etch_client::etcdserverpb::AuthRoleAddRequest;
+use etch_client::{Client, Config, Session, User, op};
 use serde_json::json;
 
 const JWT: &str =

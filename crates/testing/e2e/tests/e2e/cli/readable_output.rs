@@ -3,9 +3,9 @@
 
 use std::net::SocketAddr;
 
-use client::v3::SearchRequest;
 use e2e::v3::TIMEOUT;
 use e2e::{Cluster, Exit, Program, eventually, http};
+use etch_client::SearchRequest;
 
 /// A pod as Kubernetes encodes it, and the same pod as YAML. A program written by an AI model made
 /// both, with Kubernetes' own serializers.
@@ -14,17 +14,17 @@ const POD_YAML: &str = include_str!("../../../../../base/kubernetes/tests/sample
 const POD_KEY: &str = "/registry/pods/shop/web-0";
 
 /// Runs `work` with a v3 client of the cluster's only member.
-fn with_client<T>(cluster: &Cluster, work: impl AsyncFnOnce(client::v3::Client) -> T) -> T {
+fn with_client<T>(cluster: &Cluster, work: impl AsyncFnOnce(etch_client::Client) -> T) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {
-        let config = client::v3::Config::new(vec![cluster.member(0).client_url()]);
-        work(client::v3::Client::new(config).expect("a client")).await
+        let config = etch_client::Config::new(vec![cluster.member(0).client_url()]);
+        work(etch_client::Client::new(config).expect("a client")).await
     })
 }
 
-async fn put(client: &client::v3::Client, key: &str, value: &[u8]) -> i64 {
+async fn put(client: &etch_client::Client, key: &str, value: &[u8]) -> i64 {
     let (key, value) = (key.to_owned().into(), value.to_vec().into());
-    let request = client::v3::etcdserverpb::PutRequest { key, value, ..Default::default() };
+    let request = etch_client::etcdserverpb::PutRequest { key, value, ..Default::default() };
     client.put(request).await.expect("a put").header.expect("a header").revision
 }
 

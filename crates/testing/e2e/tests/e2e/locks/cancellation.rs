@@ -3,10 +3,10 @@
 use std::panic::AssertUnwindSafe;
 use std::time::{Duration, Instant};
 
-use client::futures_util::future::{LocalBoxFuture, join_all};
-use client::futures_util::{FutureExt as _, TryStreamExt as _};
-use client::v3::etcdserverpb::{LeaseGrantRequest, RangeRequest};
-use client::v3::{Client, Election, Error, Lock, SearchRequest, Session, Txn, op};
+use etch_client::etcdserverpb::{LeaseGrantRequest, RangeRequest};
+use etch_client::futures_util::future::{LocalBoxFuture, join_all};
+use etch_client::futures_util::{FutureExt as _, TryStreamExt as _};
+use etch_client::{Client, Election, Error, Lock, SearchRequest, Session, Txn, op};
 use tokio::time::timeout;
 
 use super::link::{Link, NEVER, Site, TIMEOUT, with_site};
@@ -65,7 +65,7 @@ const ROWS: &[Row] = &rows![
 /// What these types keep across a cancellation must not cost them an auto trait.
 const _: () = {
     const fn is_shareable<T: Send + Sync + Unpin>() {}
-    is_shareable::<(client::Watcher, client::v3::KeepAlive, client::v3::LockGuard)>();
+    is_shareable::<(etch_client::v2::Watcher, etch_client::KeepAlive, etch_client::LockGuard)>();
     is_shareable::<(Session, Lock, Election)>();
 };
 
@@ -188,7 +188,7 @@ async fn snapshot_next(case: &Case<'_>) -> Done {
 async fn v2_watcher_next(case: &Case<'_>) -> Done {
     let keys = case.far.v2().expect("a client").keys();
     let after_index = keys.set("/k", "").await.expect("set").node.modified_index;
-    let mut watcher = keys.watch("/k", client::Watch { after_index, recursive: false });
+    let mut watcher = keys.watch("/k", etch_client::v2::Watch { after_index, recursive: false });
     for value in ["a", "b"] {
         keys.set("/k", value).await.expect("set");
         assert_eq!(restarted!(watcher.next()).expect("a change").node.value, value);

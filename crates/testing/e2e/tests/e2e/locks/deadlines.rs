@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use client::futures_util::FutureExt as _;
-use client::futures_util::future::try_join_all;
-use client::v3::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
-use client::v3::{Client, Config, Election, Error, Lock, Session, User};
+use etch_client::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
+use etch_client::futures_util::FutureExt as _;
+use etch_client::futures_util::future::try_join_all;
+use etch_client::{Client, Config, Election, Error, Lock, Session, User};
 use tokio::time::timeout;
 
 use super::link::{NEVER, with_site};
@@ -166,7 +166,7 @@ fn an_old_response_does_not_confirm_a_new_renewal() {
     with_site(async |site| {
         let link = site.link().await;
         let id = site.etcd.lease_grant(LeaseGrantRequest { ttl: TTL_SECONDS, id: 0 }).await?.id;
-        site.etcd.put(client::v3::op::put_leased("l/k", "", id)).await?;
+        site.etcd.put(etch_client::op::put_leased("l/k", "", id)).await?;
         let mut keep_alive = link.client().keep_alive(id);
         keep_alive.renew().await?;
         link.delay_responses(NEVER);

@@ -1,9 +1,9 @@
 //! Fencing tokens rise from holder to holder, whichever client each one uses.
 
-use client::futures_util::future::try_join_all;
-use client::v3::{Election, Error, Lock, Session, Txn};
 use e2e::v3::json::number;
 use e2e::{Api, Client, Etcdctl, Program};
+use etch_client::futures_util::future::try_join_all;
+use etch_client::{Election, Error, Lock, Session, Txn};
 use serde_json::json;
 use tokio::task::spawn_blocking;
 

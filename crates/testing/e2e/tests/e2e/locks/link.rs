@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use client::v3::{Client, Config, Error, op};
 use e2e::{Cluster, Program};
+use etch_client::{Client, Config, Error, op};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use client::v3::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use e2e::{Exit, Process, Program, Shell, eventually, until};
+use etch_client::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 

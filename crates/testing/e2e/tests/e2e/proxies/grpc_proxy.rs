@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use client::v3::WatchResponse;
 use e2e::v3::TIMEOUT;
 use e2e::{Client, Cluster, Etcdctl, Program, Proxy, eventually};
+use etch_client::WatchResponse;
 use prost::Message as _;
 use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, RangeRequest};
 use proto::v3electionpb::{CampaignRequest, CampaignResponse};

@@ -1,8 +1,8 @@
 //! Shared watches, with members that die and clients that do not read.
 
-use client::v3::WatchResponse;
 use e2e::v3::{Stream, TIMEOUT};
 use e2e::{Client, Cluster, Program, Proxy, eventually, metrics};
+use etch_client::WatchResponse;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchCancelRequest, WatchCreateRequest,

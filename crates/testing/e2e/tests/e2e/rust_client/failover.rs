@@ -7,9 +7,9 @@
 
 use std::future::Future;
 
-use client::v3::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
-use client::v3::{Client, Config, Election, Lock, Session, Watcher, prefix_end};
 use e2e::{Cluster, Program, TIMEOUT};
+use etch_client::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use etch_client::{Client, Config, Election, Lock, Session, Watcher, prefix_end};
 
 /// The value of the last write to a watched key.
 const LAST: &[u8] = b"last";

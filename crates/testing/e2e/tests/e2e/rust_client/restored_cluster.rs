@@ -1,10 +1,10 @@
-//! Watchers and mirrors of the crate `client`, when a cluster comes back with another history.
+//! Watchers and mirrors of the crate `etch-client`, when a cluster comes back with another history.
 
 use std::time::{Duration, Instant};
 
-use client::futures_util::StreamExt as _;
-use client::v3::{Client, Config, Mirror, User, Watcher, op};
 use e2e::{Cluster, Etcdctl, Process, Program, TIMEOUT};
+use etch_client::futures_util::StreamExt as _;
+use etch_client::{Client, Config, Mirror, User, Watcher, op};
 use nix::sys::signal::Signal;
 
 /// The test's runtime has one thread, so the client stands still while these methods block.

@@ -1,10 +1,10 @@
-//! Streams of the crate `client` that are not read, against real members.
+//! Streams of the crate `etch-client` that are not read, against real members.
 
 use std::time::Duration;
 
-use client::futures_util::StreamExt as _;
-use client::v3::{Client, Error, op};
 use e2e::{Cluster, Program};
+use etch_client::futures_util::StreamExt as _;
+use etch_client::{Client, Error, op};
 
 async fn calls_go_on_and_no_event_is_lost(program: Program) -> Result<(), Error> {
     let cluster = Cluster::start("busy-consumers", program, 1);

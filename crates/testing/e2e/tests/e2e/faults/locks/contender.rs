@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use client::v3::{Client, Error};
 use e2e::etcd::client_url;
 use e2e::{Process, Program, TempDir};
+use etch_client::{Client, Error};
 use nix::sys::signal::Signal;
 
 use super::history::{self, STOP_TIME_MAX, Tenure};

@@ -212,10 +212,13 @@ fn client_srv_discovery_returns_endpoints_in_priority_order() {
     };
     with_network("", "search test", zone, |_| {
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        let found = runtime.block_on(client::discover("etcd", "blue")).expect("records");
+        let found = runtime.block_on(etch_client::discover("etcd", "blue")).expect("records");
         assert_eq!(found, ["https://a.:2380", "https://b.:2380", "http://c.:2380"]);
         assert_eq!(
-            runtime.block_on(client::discover("etcd", "")).expect_err("no records").to_string(),
+            runtime
+                .block_on(etch_client::discover("etcd", ""))
+                .expect_err("no records")
+                .to_string(),
             "dns lookup errors: lookup _etcd-client-ssl._tcp.etcd: no such host and lookup \
              _etcd-client._tcp.etcd: no such host"
         );
