@@ -150,9 +150,9 @@ fn serve(sink: &Sink, args: &[OsString], config: Config, notes: &[Note], format:
 /// Returns the value of a flag as a JSON number or boolean if it is one, as etcd logs it.
 fn typed(name: &str, text: &str) -> Value {
     let value = flags::find(name).and_then(|flag| match flag.kind {
-        Kind::Bool => flags::parse_bool(text).map(Value::from),
-        Kind::Unsigned | Kind::Unsigned32 => flags::parse_unsigned(text).map(Value::from),
-        Kind::Signed => flags::parse_signed(text).map(Value::from),
+        Kind::Bool => goflag::parse_bool(text).map(Value::from),
+        Kind::Unsigned | Kind::Unsigned32 => goflag::parse_unsigned(text).map(Value::from),
+        Kind::Signed => goflag::parse_signed(text).map(Value::from),
         _ => None,
     });
     value.unwrap_or_else(|| Value::from(text))

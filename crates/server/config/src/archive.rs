@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use archive::{Location, Recipient};
+use goflag::duration::parse_with_days;
 
-use crate::duration::parse_with_days;
 use crate::flags::{FLAG, Flags};
 use crate::load::{ConfigError, Note, Settings};
 

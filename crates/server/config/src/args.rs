@@ -1,7 +1,8 @@
 //! Parses the server's command line.
 
-use crate::flags::{Flag, Kind, find, parse_bool};
-use crate::go_flag::FlagArgument;
+use goflag::{FlagArgument, parse_bool};
+
+use crate::flags::{Flag, Kind, find};
 
 /// The parsed command line; the values are not interpreted yet.
 #[derive(Debug)]

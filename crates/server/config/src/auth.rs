@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::duration::{parse_nanos, positive};
+use goflag::duration::{parse_nanos, positive};
+
 use crate::load::Note;
 
 const BCRYPT_COST_DEFAULT: u32 = 10;

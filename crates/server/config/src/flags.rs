@@ -6,6 +6,8 @@
 //! Source:     Go's etcd. Defaults are those of 3.7, or of the last
 //!             release that had the flag.
 
+use goflag::{duration, parse_bool, parse_signed, parse_unsigned};
+
 mod declare;
 mod hidden;
 mod table;
@@ -15,7 +17,6 @@ pub(crate) use self::table::FLAG;
 pub use self::table::Flags;
 pub(crate) use self::value::Value;
 pub use self::value::{DurationOrDefault, Hosts, Origins, PeerTimeout};
-use crate::duration;
 use crate::settings::{LogFormat, LogLevel};
 use crate::url::EndpointUrl;
 
@@ -220,51 +221,6 @@ fn check_unsigned32(value: &str) -> Result<(), String> {
         Some(_) => Err(format!("strconv.ParseUint: parsing {value:?}: value out of range")),
         None => Err(format!("strconv.ParseUint: parsing {value:?}: invalid syntax")),
     }
-}
-
-/// Parses a boolean like Go's `strconv.ParseBool`.
-#[must_use]
-pub fn parse_bool(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "TRUE" | "true" | "True" => Some(true),
-        "0" | "f" | "F" | "FALSE" | "false" | "False" => Some(false),
-        _ => None,
-    }
-}
-
-/// Parses a number like Go's `strconv.ParseUint` with base 0: with the prefixes `0x`, `0o`, `0b`
-/// and `0`, and underscores between digits.
-#[must_use]
-pub fn parse_unsigned(text: &str) -> Option<u64> {
-    let lower = text.to_ascii_lowercase();
-    let (radix, digits) = match lower.as_bytes() {
-        [b'0', b'x', ..] => (16, &lower[2..]),
-        [b'0', b'o', ..] => (8, &lower[2..]),
-        [b'0', b'b', ..] => (2, &lower[2..]),
-        [b'0', _, ..] => (8, &lower[1..]),
-        _ => (10, lower.as_str()),
-    };
-    // After a prefix, the digits may start with one underscore.
-    let has_prefix = radix != 10;
-    let digits = if has_prefix { digits.strip_prefix('_').unwrap_or(digits) } else { digits };
-    let is_well_formed = !digits.is_empty()
-        && !digits.starts_with(['_', '+', '-'])
-        && !digits.ends_with('_')
-        && !digits.contains("__");
-    if !is_well_formed {
-        return None;
-    }
-    u64::from_str_radix(&digits.replace('_', ""), radix).ok()
-}
-
-/// Parses a signed number; see [`parse_unsigned`].
-#[must_use]
-pub fn parse_signed(text: &str) -> Option<i64> {
-    if let Some(rest) = text.strip_prefix('-') {
-        let magnitude = i128::from(parse_unsigned(rest)?);
-        return i64::try_from(-magnitude).ok();
-    }
-    i64::try_from(parse_unsigned(text.strip_prefix('+').unwrap_or(text))?).ok()
 }
 
 #[cfg(test)]

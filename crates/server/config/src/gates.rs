@@ -4,7 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::flags::{FLAG, parse_bool};
+use goflag::parse_bool;
+
+use crate::flags::FLAG;
 use crate::load::{Given, Note, Settings, Source, without_effect};
 
 /// The names that set all gates of a stage that are not set yet.

@@ -13,7 +13,6 @@
 
 pub mod auth;
 pub mod automatic;
-pub mod duration;
 pub mod file;
 pub mod gates;
 pub mod observability;
@@ -29,7 +28,6 @@ pub mod console;
 pub mod datadir;
 pub mod dns;
 pub mod flags;
-pub mod go_flag;
 pub mod load;
 
 mod args;

@@ -209,7 +209,7 @@ pub fn parse(
         .iter()
         .rev()
         .find(|(flag, _)| flag.name == "version")
-        .is_some_and(|(_, value)| crate::flags::parse_bool(value) == Some(true));
+        .is_some_and(|(_, value)| goflag::parse_bool(value) == Some(true));
     if asks_version {
         return Ok(Outcome::Print { stdout: version::text(), stderr: String::new() });
     }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use duties::Retention;
+use goflag::duration::parse_nanos;
 
-use crate::duration::parse_nanos;
 use crate::load::Note;
 
 /// Returns how much history is kept, or `None` for all of it.

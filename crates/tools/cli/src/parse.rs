@@ -9,8 +9,8 @@ pub(crate) mod posix;
 use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
-use config::duration::parse_nanos;
-use config::flags::parse_bool;
+use goflag::duration::parse_nanos;
+use goflag::parse_bool;
 
 use crate::call::Flags;
 use crate::grammar::{Flag, Kind};

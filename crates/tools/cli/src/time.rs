@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use config::duration::parse_with_days;
+use goflag::duration::parse_with_days;
 use tz::{DateTime, TimeZone, UtcDateTime};
 
 /// The forms that [`Clock::parse`] accepts, for help and hints.

@@ -26,7 +26,7 @@ pub(crate) fn read(
     let [interval, timeout] =
         [("interval", INTERVAL_DEFAULT), ("timeout", TIMEOUT_DEFAULT)].map(|(name, default)| {
             let Some(text) = variables.remove(name) else { return default };
-            let nanos = config::duration::parse_nanos(&text).and_then(|it| u64::try_from(it).ok());
+            let nanos = goflag::duration::parse_nanos(&text).and_then(|it| u64::try_from(it).ok());
             nanos
                 .map(Duration::from_nanos)
                 .filter(|it| (TIME_MIN..=TIME_MAX).contains(it))

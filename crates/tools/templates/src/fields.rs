@@ -125,11 +125,11 @@ fn located(text: &str, offset: usize, reason: &str) -> String {
 }
 
 pub(crate) fn switch(text: &str) -> Result<bool, String> {
-    config::flags::parse_bool(text).ok_or_else(|| format!("{text:?} is neither true nor false"))
+    goflag::parse_bool(text).ok_or_else(|| format!("{text:?} is neither true nor false"))
 }
 
 pub(crate) fn duration(text: &str) -> Result<std::time::Duration, String> {
-    let nanos = config::duration::parse_nanos(text.trim()).and_then(|it| u64::try_from(it).ok());
+    let nanos = goflag::duration::parse_nanos(text.trim()).and_then(|it| u64::try_from(it).ok());
     let nanos = nanos.ok_or_else(|| format!("{text:?} is not a duration such as 500ms or 2s"))?;
     Ok(std::time::Duration::from_nanos(nanos))
 }

@@ -5,9 +5,11 @@ use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::{Kind, parse_bool, parse_signed, parse_unsigned};
+use goflag::duration::{parse_nanos, positive};
+use goflag::{parse_bool, parse_signed, parse_unsigned};
+
+use super::Kind;
 use crate::automatic::ArchiveRestore;
-use crate::duration::{parse_nanos, positive};
 use crate::{ClusterState, EndpointUrl, Fallback, LogFormat, LogLevel, ProxyMode, QuotaAlarm};
 use crate::{console, origins};
 

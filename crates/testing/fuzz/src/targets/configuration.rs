@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use config::flags::{self, Flag, Kind};
-use config::{EndpointUrl, Outcome, bootstrap, duration};
+use config::{EndpointUrl, Outcome, bootstrap};
+use goflag::duration;
 
 use super::texts;
 
@@ -65,8 +66,8 @@ pub(super) fn read_value(input: &[u8]) -> Option<()> {
         return Some(());
     }
     let is_valid = duration::parse_nanos(&text).is_some()
-        || flags::parse_signed(&text).is_some()
-        || flags::parse_unsigned(&text).is_some()
+        || goflag::parse_signed(&text).is_some()
+        || goflag::parse_unsigned(&text).is_some()
         || bootstrap::parse_initial_cluster(&text).is_ok();
     is_valid.then_some(())
 }

@@ -7,8 +7,8 @@
 
 use std::ffi::OsString;
 
-use config::go_flag::FlagArgument;
-pub(crate) use config::go_flag::UNDEFINED;
+use goflag::FlagArgument;
+pub(crate) use goflag::UNDEFINED;
 
 use super::{Parsed, ValueError, read};
 use crate::call::Flags;

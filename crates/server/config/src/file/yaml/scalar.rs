@@ -2,9 +2,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use goflag::{parse_signed, parse_unsigned};
 use saphyr_parser::Tag;
 
-use crate::flags::{Kind, parse_signed, parse_unsigned};
+use crate::flags::Kind;
 
 pub(super) struct Scalar {
     /// Empty for `null`.

@@ -80,7 +80,7 @@ fn file(settings: &[(&str, &str)]) -> String {
         let path = config::file::nested_key(name).unwrap_or(name).split('.');
         *path.fold(&mut root, |node, key| &mut node[key]) =
             match flags::find(name).expect("a flag").kind {
-                Kind::Duration => json!(config::duration::parse_nanos(value)),
+                Kind::Duration => json!(goflag::duration::parse_nanos(value)),
                 Kind::Bool | Kind::Signed | Kind::Unsigned | Kind::Unsigned32 => {
                     value.parse().unwrap_or(Value::Null)
                 }

@@ -67,7 +67,8 @@ fn parse_term(text: &str) -> Option<(i128, &str)> {
 
 /// Converts nanoseconds; `None` when they are not positive, which stands for a default or disables
 /// a feature.
-pub(crate) fn positive(nanos: i64) -> Option<Duration> {
+#[must_use]
+pub fn positive(nanos: i64) -> Option<Duration> {
     u64::try_from(nanos).ok().filter(|nanos| *nanos > 0).map(Duration::from_nanos)
 }
 
