@@ -1,6 +1,6 @@
 //! Basic types shared by all crates: identifiers, limits and the error tables.
 //!
-//! Owns:       nothing; all values here are immutable data.
+//! Owns:       nothing; its types are plain values.
 //! Uses:       `std`, `bytes`, `thiserror`.
 //! Never:      contains I/O, clocks, wire types or serialisation.
 //! Invariants: identifiers of different kinds have different types.
@@ -20,6 +20,7 @@ mod key_range;
 mod range_set;
 mod revision;
 mod term_jumps;
+mod time_search;
 
 pub use bucket::{Bucket, Op};
 pub use causes::with_causes;
@@ -29,4 +30,5 @@ pub use key_range::KeyRange;
 pub use range_set::RangeSet;
 pub use revision::{RevKey, Revision};
 pub use term_jumps::TermJumps;
+pub use time_search::{CLOCK_SKEW_MS, TimeSearch};
 pub use v2_error::{V2Code, V2Error};

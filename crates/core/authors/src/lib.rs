@@ -22,6 +22,6 @@ pub use authorship::Authorship;
 pub use block::Series;
 pub use changes::{CHANGES_MAX, Selection, VALUE_MAX_BYTES, change};
 pub use log::Log;
-pub use moment::{CLOCK_SKEW_MS, TimeSearch, find_moment};
+pub use moment::find_moment;
 pub use prune::Pruner;
 pub use reader::{Reader, Rows, Visit};

@@ -7,9 +7,8 @@
 
 use std::time::Duration;
 
-use authors::CLOCK_SKEW_MS;
 use bytes::Bytes;
-use types::LogIndex;
+use types::{CLOCK_SKEW_MS, LogIndex};
 
 use crate::catalog::History;
 use crate::label::Label;

@@ -8,8 +8,7 @@
 
 use std::ops::{ControlFlow, Range};
 
-use authors::{CLOCK_SKEW_MS, TimeSearch};
-use types::LogIndex;
+use types::{CLOCK_SKEW_MS, LogIndex, TimeSearch};
 
 use crate::catalog::{History, RestorableRange};
 use crate::content::{ArchivedEntry, Seen, Segment};

@@ -3,9 +3,8 @@
 use std::borrow::Cow;
 use std::ops::ControlFlow;
 
-use authors::CLOCK_SKEW_MS;
 use proto::raftpb::Entry;
-use types::LogIndex;
+use types::{CLOCK_SKEW_MS, LogIndex};
 
 use crate::catalog::{Base, History, RestorableRange};
 use crate::content::{Head, Part};
