@@ -5,7 +5,7 @@ import { defineConfig } from "vite";
 export default defineConfig({
   base: "./",
   build: {
-    outDir: "../crates/server/frontend/generated",
+    outDir: "../crates/server/consolepage/generated",
     emptyOutDir: true,
     target: "es2023",
     cssCodeSplit: false,

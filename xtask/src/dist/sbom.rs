@@ -12,7 +12,7 @@ use walkdir::WalkDir;
 use super::{BINARIES, VERSION, cargo, cargo_on_binaries, output};
 
 /// Written by the console's build, with a heading `## NAME - VERSION (LICENCE)` for each package.
-pub(super) const CONSOLE_LICENCES: &str = "crates/server/frontend/generated/licenses.txt";
+pub(super) const CONSOLE_LICENCES: &str = "crates/server/consolepage/generated/licenses.txt";
 /// Name prefixes of licence files, and of directories with such files.
 const LICENCE_FILES: [&str; 5] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE"];
 

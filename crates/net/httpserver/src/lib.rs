@@ -22,7 +22,9 @@ mod http2;
 mod authority;
 mod drained_body;
 mod frames;
+mod origin;
 mod refusals;
+pub mod reply;
 mod request_hook;
 mod slots;
 mod target;
@@ -31,6 +33,7 @@ pub use authority::host_name;
 pub use client_stream::ClientStream;
 pub use drained_body::DrainedBody;
 pub use input::Input;
+pub use origin::{authority_of, is_from_other_origin};
 pub use refusals::refused_requests;
 pub use request_hook::RequestHook;
 pub use server::{

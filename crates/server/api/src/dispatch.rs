@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use methods::Shape;
 use runtime::{Handle, Trail};
 use tokio::time::{Instant, timeout_at};
 use types::{EtcdError, limits};
@@ -16,7 +17,7 @@ use crate::call::{Call, Caller};
 use crate::error::{Error, Result};
 use crate::interruption::interrupted;
 use crate::messages::{Output, Requests, Responses};
-use crate::method::{Access, Handler, Method, OnLearner, Shape};
+use crate::method::{Access, Handler, Method, OnLearner};
 use crate::passwords::{self, Passwords};
 use crate::services::browse::Browsing;
 use crate::services::load::{Load, count_call, count_messages, load_counter};

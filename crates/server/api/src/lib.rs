@@ -1,7 +1,7 @@
 //! The services of the v3 API. Every call, over gRPC or as JSON, enters through [`Api::begin`].
 //!
-//! Owns:       the table [`METHODS`]; the caches of verified passwords and JWTs; the slots for
-//!             snapshots; the threads and samples of `etch.Browse`.
+//! Owns:       the handlers of [`METHODS`]; the caches of verified passwords and JWTs; the slots
+//!             for snapshots; the threads and samples of `etch.Browse`.
 //! Uses:       `runtime::Handle` for all replicated state; `auth::Authorizer` for all permissions.
 //! Never:      HTTP or framing; runs bcrypt on a thread that serves clients.
 //! Invariants: a handler runs only after the checks in its row of the table; a write carries the
@@ -34,8 +34,9 @@ pub use call::{Caller, V2Access};
 pub use dispatch::{Api, Options, PendingCall};
 pub use error::Error;
 pub use large::{LargeResponse, Part};
-pub use messages::{Batch, Output, PREFIX_BYTES, Requests, Responses, descriptors};
-pub use method::{Method, Shape};
+pub use messages::{Batch, Output, PREFIX_BYTES, Requests, Responses};
+pub use method::Method;
+pub use methods::Shape;
 pub use services::browse::{InstanceCounts, SAMPLE_INTERVAL, instance_counts};
 pub use services::load::{Load, Traffic};
 pub use subjects::{KeySubject, Subjects};

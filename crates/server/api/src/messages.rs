@@ -1,14 +1,13 @@
 //! Requests and responses of any method.
 
 use std::iter;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::{Buf as _, Bytes};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt as _, StreamExt as _};
-use prost_reflect::DescriptorPool;
 use shares::Grant;
 use types::error::GrpcCode;
 use types::limits;
@@ -23,15 +22,6 @@ const BATCH_BYTES: usize = 32 * 1024;
 
 /// The requests or the responses of a streaming call.
 pub(crate) type Stream<T> = BoxStream<'static, Result<T>>;
-
-/// Returns the descriptors of all messages and services.
-#[must_use]
-pub fn descriptors() -> &'static DescriptorPool {
-    static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
-        DescriptorPool::decode(proto::DESCRIPTORS).expect("the descriptors are generated")
-    });
-    &POOL
-}
 
 /// Decodes a request; `malformed` is the error message.
 pub(crate) fn decode<T: prost::Message + Default>(

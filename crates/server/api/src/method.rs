@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use methods::Shape;
 
 use crate::call::Call;
 use crate::error::Result;
@@ -21,17 +22,6 @@ pub struct Method {
     pub(crate) on_learner: OnLearner,
     pub(crate) subjects: &'static [Subject],
     pub(crate) handler: Handler,
-}
-
-/// Which sides of a call are streams.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
-    /// One request, one response.
-    Unary,
-    /// One request, any number of responses.
-    ServerStream,
-    /// Any number of requests and responses.
-    BidiStream,
 }
 
 /// Who may call a method while auth is on.
@@ -86,17 +76,5 @@ impl Method {
     #[must_use]
     pub fn is_open_ended(&self) -> bool {
         !matches!(self.handler, Handler::Unary(_))
-    }
-}
-
-impl Shape {
-    /// The name of this kind of call in the labels of metrics.
-    #[must_use]
-    pub fn label(self) -> &'static str {
-        match self {
-            Self::Unary => "unary",
-            Self::ServerStream => "server_stream",
-            Self::BidiStream => "bidi_stream",
-        }
     }
 }

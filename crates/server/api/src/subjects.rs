@@ -152,7 +152,7 @@ mod tests {
     use prost_reflect::MessageDescriptor;
 
     use super::Subject::{self, *};
-    use crate::{METHODS, descriptors};
+    use crate::METHODS;
 
     /// Checks each field of a message against the column. A `LeaderKey`'s name is part of its key.
     fn check(message: &MessageDescriptor, column: &[Subject]) {
@@ -190,7 +190,9 @@ mod tests {
     #[test]
     fn the_method_table_lists_the_audited_fields_of_each_request() {
         for row in METHODS {
-            let Some(service) = descriptors().get_service_by_name(row.service) else { continue };
+            let Some(service) = methods::descriptors().get_service_by_name(row.service) else {
+                continue;
+            };
             check(
                 &service.methods().find(|it| it.name() == row.name).unwrap().input(),
                 row.subjects,

@@ -1,54 +1,29 @@
 //! The console under `/console`: serves its page and guards the page's API requests.
 //!
-//! Owns:       the paths below `/console`, and the headers that confine the page.
-//! Uses:       `bundle` for the files; the gateway and the v2 API, through the router.
+//! Owns:       the paths below `/console`.
+//! Uses:       `consolepage` for the files; the gateway and the v2 API, through the router.
 //! Never:      sets a cookie or a CORS header; decides what a user may do.
 //! Invariants: a request that a browser sends for another site's page is refused before its body is
 //!             read.
 //! Source:     docs/reference/console-api.md; docs/decisions/0049-console.md.
 
-mod bundle;
 mod durations;
-mod files;
 mod guard;
-mod methods;
 mod sampler;
 
 use ::http::request::Parts;
-use ::http::{HeaderMap, HeaderName, Method, StatusCode, Uri, header};
+use ::http::{HeaderMap, Method, StatusCode, Uri, header};
+use consolepage::{API, confine, is_read, screen};
+use httpserver::reply::{self, Reply};
 
 use crate::http::path;
-use crate::http::reply::{self, CORS, Reply};
 
 pub(crate) use guard::Visitor;
 pub use guard::{ConsoleDns, ConsoleOptions};
-pub use methods::GatewayMethod;
 pub(crate) use sampler::sample;
 
-/// The prefix of the paths that the page calls.
-pub const API: &str = "/console/api";
 /// The page sends its credentials here, because a reverse proxy may use `Authorization` itself.
 const PAGE_AUTHORIZATION: &str = "etch-authorization";
-/// The gateway methods outside `etch/` that a read-only console allows.
-const V3_READS: &[&str] = &[
-    "auth/authenticate",
-    "auth/role/get",
-    "auth/role/list",
-    "auth/user/get",
-    "auth/user/list",
-    "cluster/member/list",
-    "kv/range",
-    "lease/timetolive",
-    "maintenance/snapshot",
-    "watch",
-];
-/// The methods under `etch/` that write. All others there are read-only.
-const OWN_WRITES: &[&str] =
-    &["etch/archive/base", "etch/change-password", "etch/make-leader", "etch/raise-version"];
-/// The page loads only its own files, talks only to its own origin, and cannot turn text into HTML.
-const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
-    img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; \
-    frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
 /// What happens to a request for the console.
 pub(crate) enum Route {
@@ -77,17 +52,6 @@ pub(crate) fn welcome(parts: &Parts) -> Option<Reply> {
         confine(reply.headers_mut());
         reply
     })
-}
-
-/// Handles a request for a file, and rejects an API request from another site. Returns `None` for
-/// any other request under [`API`].
-#[must_use]
-pub fn screen(parts: &Parts) -> Option<Reply> {
-    if !parts.uri.path().strip_prefix(API).is_some_and(|inner| inner.starts_with('/')) {
-        return Some(reply::finish(&parts.method, files::respond(parts)));
-    }
-    let text = "etch: the console takes no requests from other sites";
-    crate::http::is_from_other_origin(parts).then(|| reply::message(StatusCode::FORBIDDEN, text))
 }
 
 /// Replaces `Authorization` with the page's credentials. Returns whether the page sent the request.
@@ -133,10 +97,6 @@ pub(crate) fn route(options: &ConsoleOptions, visitor: &Visitor, parts: &mut Par
     route
 }
 
-fn is_read(method: &str) -> bool {
-    (method.starts_with("etch/") && !OWN_WRITES.contains(&method)) || V3_READS.contains(&method)
-}
-
 /// Tells the page what its visitor may do, and the reason for any restriction.
 fn access(options: &ConsoleOptions, visitor: &Visitor) -> Reply {
     let mut json = serde_json::json!({
@@ -153,16 +113,4 @@ fn access(options: &ConsoleOptions, visitor: &Visitor) -> Reply {
             serde_json::json!({ "addresses": addresses, "prefix": prefix, "zones": zones });
     }
     reply::json(StatusCode::OK, json.to_string())
-}
-
-/// Gives a response the headers that keep other sites away from it.
-pub fn confine(headers: &mut HeaderMap) {
-    CORS.iter().for_each(|(name, _)| drop(headers.remove(name)));
-    reply::set(headers, header::CONTENT_SECURITY_POLICY, PAGE_POLICY);
-    reply::set(headers, header::X_CONTENT_TYPE_OPTIONS, "nosniff");
-    reply::set(headers, header::REFERRER_POLICY, "same-origin");
-    reply::set(headers, HeaderName::from_static("cross-origin-resource-policy"), "same-origin");
-    if !headers.contains_key(header::CACHE_CONTROL) {
-        reply::set(headers, header::CACHE_CONTROL, "no-store");
-    }
 }

@@ -1,14 +1,13 @@
 //! The JSON gateway under `/v3`: a second way into the API, for clients without gRPC.
 //!
 //! Owns:       paths, headers and HTTP statuses of the gateway.
-//! Uses:       `api::Api`, which handles the calls; the generated descriptors for all JSON.
+//! Uses:       `api::Api`, which handles the calls; `methods::json` for the messages.
 //! Never:      knows any specific message type.
 //! Invariants: each response of a stream is one line in an HTTP chunk of its own; a call that waits
 //!             ends when its client disconnects.
 //! Source:     etcd's v3 API; internals/clients.md.
 
 mod exchange;
-mod fields;
 pub(crate) mod json;
 mod parts;
 pub(crate) mod splitter;
@@ -22,6 +21,7 @@ use api::{Caller, Error, METHODS, Shape};
 use bytes::Bytes;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use http_body_util::BodyExt as _;
+use httpserver::reply::{self, Reply};
 use httpserver::{ClientProbe, DrainedBody, RequestBody};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -29,7 +29,6 @@ use types::error::GrpcCode;
 use types::{EtcdError, grpc_text};
 
 use crate::grpc::{Grpc, metadata, preamble};
-use crate::http::reply::{self, Reply};
 use crate::http::{Access, Preflight, preflight};
 use crate::router::ReplyBody;
 use exchange::Exchange;

@@ -7,7 +7,6 @@
 //! Invariants: what a client sends can neither panic the server nor hold memory beyond the limits.
 //! Source:     etcd 3.4's v2 API, etcd's v3 API; Go's etcd.
 
-pub mod console;
 pub mod decoders;
 pub mod grpc;
 pub mod http;
@@ -15,6 +14,7 @@ pub mod traces;
 pub mod v2http;
 
 mod client_names;
+mod console;
 mod json_gateway;
 mod router;
 mod slow_request;
@@ -23,4 +23,4 @@ mod upload;
 pub use self::console::{ConsoleDns, ConsoleOptions};
 pub use client_names::ClientNames;
 pub use httpserver::{Limits, RequestBody};
-pub use router::{ROUTES, Router, Scope, Security, serve_connection};
+pub use router::{Router, Scope, Security, serve_connection};

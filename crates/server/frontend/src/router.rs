@@ -20,6 +20,7 @@ use httpserver::{
     Call, DrainedBody, Handler, PendingRequest, RequestBody, ResponseBody, ResponseFuture,
 };
 use httpserver::{ConnectionSlot, Limits};
+use methods::{ROUTES, TARGETS_PATH};
 use runtime::Handle;
 use shares::Resource;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -31,21 +32,6 @@ use crate::grpc::{Accepted, Grpc, Outgoing};
 use crate::http::{self, HttpContext, Preflight};
 use crate::json_gateway;
 use crate::v2http;
-
-/// The beginnings of all HTTP paths that a client port serves. Any other path is not found, so tests
-/// of credentials can rely on this list.
-pub const ROUTES: &[&str] = &[
-    "/v2",
-    "/v3",
-    "/console",
-    http::targets::PATH,
-    "/metrics",
-    "/debug/vars",
-    "/health",
-    "/livez",
-    "/readyz",
-    "/version",
-];
 
 /// The body of a response.
 pub enum ReplyBody {
@@ -284,7 +270,7 @@ impl Router {
     fn http_caller(&self, parts: &Parts) -> Caller {
         let caller = self.caller();
         let is_relayed = caller.certificate_names.is_some()
-            && (http::is_proxied(parts) || http::is_from_other_origin(parts));
+            && (http::is_proxied(parts) || httpserver::is_from_other_origin(parts));
         Caller { is_relayed, ..caller }
     }
 
@@ -302,7 +288,7 @@ impl Router {
             return refusal.map(ReplyBody::from);
         }
         if !self.scope.has_path(parts.uri.path()) {
-            return http::reply::finish(&parts.method, http::reply::not_found())
+            return httpserver::reply::finish(&parts.method, httpserver::reply::not_found())
                 .map(ReplyBody::from);
         }
         // DNS rebinding works only without TLS, because the attacker has no certificate for the
@@ -321,7 +307,7 @@ impl Router {
             && (console::has_path(parts.uri.path()) || self.scope.is_console())
         {
             let mut reply = Box::pin(self.serve_console(options, parts, body)).await;
-            console::confine(reply.headers_mut());
+            consolepage::confine(reply.headers_mut());
             return reply;
         }
         if let Some(refusal) = self.context.access.foreign_write_refusal(&parts) {
@@ -391,7 +377,7 @@ impl Router {
         if let Preflight::Route(path) = http::preflight(&parts)
             && !ROUTES.iter().any(|route| path.starts_with(route))
         {
-            return http::reply::finish(&parts.method, http::reply::not_found())
+            return httpserver::reply::finish(&parts.method, httpserver::reply::not_found())
                 .map(ReplyBody::from);
         }
         if self.context.gateway_enabled && json_gateway::method_path(path).is_some() {
@@ -401,11 +387,11 @@ impl Router {
             return Box::pin(reply).await;
         }
         drop(body);
-        if path == http::targets::PATH {
+        if path == TARGETS_PATH {
             let reply =
                 Box::pin(http::targets::respond(&self.grpc.api, self.http_caller(&parts), &parts))
                     .await;
-            return http::reply::finish(&parts.method, reply).map(ReplyBody::from);
+            return httpserver::reply::finish(&parts.method, reply).map(ReplyBody::from);
         }
         let reply = Box::pin(http::respond(&self.handle, &self.context, parts)).await;
         reply.map(ReplyBody::from)

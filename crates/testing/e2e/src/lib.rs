@@ -21,18 +21,15 @@ pub mod http_connection;
 pub mod http_stream;
 pub mod logs;
 pub mod mask;
-#[cfg(feature = "json")]
 pub mod membership;
 pub mod metrics;
 pub mod mount;
 pub mod namespace;
-#[cfg(feature = "json")]
 pub mod operator;
 pub mod process;
 pub mod program;
 pub mod proxy;
 pub mod sandbox;
-#[cfg(feature = "json")]
 pub mod scripts;
 pub mod shared;
 pub mod shell;
@@ -51,7 +48,6 @@ pub use etcd::{Etcd, Spec, StartStyle};
 pub use etcdctl::{Api, Etcdctl, Finished};
 pub use http_connection::HttpConnection;
 pub use http_stream::HttpStream;
-#[cfg(feature = "json")]
 pub use operator::Operator;
 pub use process::{Exit, Process};
 pub use program::Program;

@@ -8,7 +8,6 @@
 //!             them are buffered, so if a test stops reading, the server soon cannot send more.
 //! Source:     etcd's v3 API.
 
-#[cfg(feature = "json")]
 pub mod json;
 pub mod leases;
 pub mod typed;

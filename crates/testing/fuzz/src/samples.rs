@@ -18,7 +18,7 @@ pub(crate) fn messages(descriptor: &MessageDescriptor) -> Vec<Vec<u8>> {
 
 /// Returns the descriptor of a message in the package `etcdserverpb`.
 pub(crate) fn descriptor(name: &str) -> MessageDescriptor {
-    let found = api::descriptors().get_message_by_name(&format!("etcdserverpb.{name}"));
+    let found = methods::descriptors().get_message_by_name(&format!("etcdserverpb.{name}"));
     found.expect("the message is in a .proto file")
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use consolepage::API;
 use etch_client::{Client, Code, Error, Status};
-use frontend::console::{API, GatewayMethod};
 use futures_util::stream;
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode, header};
@@ -14,6 +14,7 @@ use hyper::body::{Frame, Incoming};
 use proto::raw;
 use serde_json::{Value, json};
 
+use crate::gateway_method::GatewayMethod;
 use crate::upstream::Upstream;
 use crate::{Options, Result};
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use config::console::Label;
 use etch_client::Client;
-use frontend::console;
 use futures_util::future::BoxFuture;
 use http::{Request, StatusCode, Uri};
 use hyper::body::Incoming;
@@ -89,7 +88,7 @@ impl Console {
         let _ = stream.set_nodelay(true);
         let service = service_fn(|request| async move {
             let mut reply = self.respond(request).await;
-            console::confine(reply.headers_mut());
+            consolepage::confine(reply.headers_mut());
             Ok::<_, Infallible>(reply)
         });
         let mut builder = http1::Builder::new();
@@ -106,7 +105,7 @@ impl Console {
             );
         };
         parts.uri = uri;
-        match console::screen(&parts) {
+        match consolepage::screen(&parts) {
             Some(reply) => reply.map(calls::whole),
             None => calls::respond(&self.upstream, &self.options, &parts, body).await,
         }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use methods::descriptors;
 use prost_reflect::FileDescriptor;
 use proto::reflection as pb;
 use proto::reflection::server_reflection_request::MessageRequest as Query;
@@ -9,7 +10,7 @@ use proto::reflection::server_reflection_response::MessageResponse as Found;
 use types::error::GrpcCode;
 
 use crate::call::Call;
-use crate::messages::{Stream, descriptors};
+use crate::messages::Stream;
 
 pub(crate) fn open(
     _: Call,

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use ::http::request::Parts;
 use ::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
-
-use super::reply::{self, CORS, Reply};
+use httpserver::reply::{self, CORS, Reply};
+use httpserver::{authority_of, is_from_other_origin};
 
 /// Headers that only a proxy adds.
 const PROXY_HEADERS: [&str; 7] = [
@@ -71,18 +71,6 @@ impl Access {
     }
 }
 
-/// Whether this is a cross-origin browser request. Other clients send neither of the headers
-/// checked here.
-pub(crate) fn is_from_other_origin(parts: &Parts) -> bool {
-    if let Some(site) = parts.headers.get("sec-fetch-site") {
-        return site != "same-origin" && site != "none";
-    }
-    parts.headers.get(header::ORIGIN).is_some_and(|origin| {
-        let host = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-        host.is_none_or(|(_, host)| !host.eq_ignore_ascii_case(authority_of(parts)))
-    })
-}
-
 /// Whether a request shows any sign of a reverse proxy. A bare `proxy_pass` adds no header, but
 /// speaks HTTP/1.0 and replaces the host, which then differs from that of the browser's page.
 pub(crate) fn is_proxied(parts: &Parts) -> bool {
@@ -100,13 +88,6 @@ pub(crate) fn is_proxied(parts: &Parts) -> bool {
 /// Returns the host that a request names, without the port.
 fn host_of(parts: &Parts) -> &str {
     without_port(authority_of(parts))
-}
-
-/// Returns the host and port that a request names.
-fn authority_of(parts: &Parts) -> &str {
-    let named = parts.headers.get(header::HOST).and_then(|value| value.to_str().ok());
-    // As in Go, the URI's authority takes precedence over the `Host` header.
-    parts.uri.authority().map(|authority| authority.as_str()).or(named).unwrap_or_default()
 }
 
 /// Removes the port from a host as Go's `net.SplitHostPort` does; a host without a port stays

@@ -2,13 +2,13 @@
 
 use ::http::StatusCode;
 use ::http::request::Parts;
+use httpserver::reply::{self, Reply};
 use proto::etcdserverpb::{AlarmMember, AlarmType};
 use types::EtcdError;
 
 use super::form;
 use super::member::Member;
 use super::metrics::Metrics;
-use super::reply::{self, Reply};
 
 /// Handles `/health`: checks for alarms, then for a leader, then reads one key. The first of these
 /// checks that fails is the reason in the response.

@@ -17,7 +17,6 @@ pub(crate) mod form;
 pub(crate) mod media_type;
 pub(crate) mod member;
 pub(crate) mod path;
-pub(crate) mod reply;
 pub(crate) mod targets;
 
 use std::sync::Arc;
@@ -25,6 +24,7 @@ use std::sync::Arc;
 use ::http::request::Parts;
 use ::http::{Method, Response, StatusCode, Version, header};
 use bytes::Bytes;
+use httpserver::reply::{self, Reply};
 use membership::ClusterVersion;
 use runtime::Handle;
 
@@ -33,10 +33,9 @@ use crate::grpc::CallStats;
 use crate::v2http::Auth;
 
 use self::member::Member;
-use self::reply::Reply;
 
 pub use self::access::Access;
-pub(crate) use self::access::{is_from_other_origin, is_proxied};
+pub(crate) use self::access::is_proxied;
 pub use self::metrics::{Families, Metrics};
 
 /// The configuration and the shared state of the HTTP endpoints.

@@ -9,15 +9,13 @@ use ::http::request::Parts;
 use ::http::{Method, StatusCode, header};
 use api::{Api, Caller};
 use bytes::Bytes;
+use httpserver::reply::{self, Reply};
 use registry::{Instance, Layout, Zone};
 use serde_json::{Map, Value, json};
 use types::EtcdError;
 use types::error::GrpcCode;
 
 use super::form;
-use super::reply::{self, Reply};
-
-pub(crate) const PATH: &str = "/etch/services/prometheus";
 
 struct Query {
     layout: Layout,
@@ -77,7 +75,7 @@ pub(crate) async fn respond(api: &Arc<Api>, caller: Caller, parts: &Parts) -> Re
     };
     match api
         .with_instances(
-            &format!("GET {PATH}"),
+            &format!("GET {}", methods::TARGETS_PATH),
             Caller { authorization, ..caller },
             layout,
             service,

@@ -1,10 +1,9 @@
 //! Serves `/debug/vars`: the command line, the memory in use, and the state of raft.
 
 use ::http::{Method, StatusCode};
+use httpserver::reply::{self, Reply};
 use runtime::Handle;
 use serde_json::{Map, Value, json};
-
-use super::reply::{self, Reply};
 
 /// Suffixes of the flags whose values are hidden, because this endpoint asks for no credentials.
 const SECRET_FLAGS: [&str; 4] = ["-password", "-token", "-user", "-discovery"];

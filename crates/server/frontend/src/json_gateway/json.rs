@@ -1,45 +1,31 @@
-//! Converts between protobuf and JSON by the generated descriptors, and writes errors as JSON.
+//! Converts a call's requests from JSON, and its responses and errors to JSON.
 
 use std::sync::LazyLock;
 
 use ::http::StatusCode;
 use api::{Error, METHODS, Shape};
 use bytes::Bytes;
-use prost::Message as _;
-use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions};
+use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use serde_json::Value;
 use types::error::GrpcCode;
 use types::grpc_text;
 
-use super::{fields, invalid};
-
-const OUTPUT: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
+use super::invalid;
 
 /// Returns the descriptor of the method with this index in [`METHODS`].
 pub(super) fn descriptor(index: usize) -> &'static MethodDescriptor {
-    static ALL: LazyLock<Vec<Option<MethodDescriptor>>> = LazyLock::new(|| {
-        let find = |method: &api::Method| {
-            let service = api::descriptors().get_service_by_name(method.service)?;
-            service.methods().find(|declared| declared.name() == method.name)
-        };
-        METHODS.iter().map(find).collect()
-    });
+    static ALL: LazyLock<Vec<Option<MethodDescriptor>>> =
+        LazyLock::new(|| methods::METHODS.iter().map(methods::Method::descriptor).collect());
     ALL[index].as_ref().expect("each method with a gateway path is in a .proto file")
 }
 
 /// Converts a request for a method to protobuf of at most `limit` bytes.
 pub(crate) fn request(index: usize, text: &[u8], limit: usize) -> Result<Bytes, Error> {
-    let encoded = encode(descriptor(index).input(), text)?;
+    let encoded = methods::json::encode(descriptor(index).input(), text).map_err(invalid)?;
     if encoded.len() > limit {
         return Err(too_large(encoded.len(), limit));
     }
     Ok(encoded.into())
-}
-
-/// Converts a JSON object to an encoded message.
-pub(crate) fn encode(message: MessageDescriptor, text: &[u8]) -> Result<Vec<u8>, Error> {
-    let json = gojson::read::parse(text).map_err(invalid)?;
-    Ok(fields::message(message, &json).map_err(invalid)?.encode_to_vec())
 }
 
 pub(super) fn too_large(length: usize, limit: usize) -> Error {
@@ -61,16 +47,13 @@ pub(super) fn response(index: usize, encoded: Bytes) -> Result<Bytes, Error> {
 }
 
 /// Appends an encoded message as a JSON object.
-pub(crate) fn push_message(
+pub(super) fn push_message(
     text: &mut Vec<u8>,
     message: MessageDescriptor,
     encoded: Bytes,
 ) -> Result<(), Error> {
-    let internal = |cause: String| Error::new(GrpcCode::Internal, cause);
-    DynamicMessage::decode(message, encoded)
-        .map_err(|error| internal(error.to_string()))?
-        .serialize_with_options(&mut serde_json::Serializer::new(text), &OUTPUT)
-        .map_err(|error| internal(error.to_string()))
+    methods::json::push_message(text, message, encoded)
+        .map_err(|cause| Error::new(GrpcCode::Internal, cause))
 }
 
 /// Writes an error with the fields of both etcd 3.5 and 3.7.

@@ -7,6 +7,7 @@ use ::http::{HeaderValue, Method, StatusCode, header};
 use api::{METHODS, Shape};
 use bytes::Bytes;
 use futures_util::{FutureExt as _, SinkExt as _, StreamExt as _, stream};
+use httpserver::reply::{self, Reply};
 use httpserver::{ClientProbe, Duplex};
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
@@ -18,7 +19,6 @@ use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Message, Role, WebSoc
 use super::exchange::{Chunk, Exchange};
 use super::json;
 use crate::http::Access;
-use crate::http::reply::{self, Reply};
 
 /// Size of the read buffer, which each connection keeps while it is idle.
 const READ_BUFFER_BYTES: usize = 4096;

@@ -24,6 +24,7 @@ use ::http::{Method, StatusCode};
 use api::passwords::Passwords;
 use bytes::Bytes;
 use http_body::Body;
+use httpserver::reply::{self, Reply};
 use types::limits::V2_JSON_MAX_BYTES;
 use v2auth::AuthError;
 
@@ -32,7 +33,6 @@ use super::form;
 use super::set_cluster_id;
 use crate::http::member::Member;
 use crate::http::path;
-use crate::http::reply::{self, Reply};
 
 pub(crate) use self::access::check_root;
 pub(super) use self::access::{check_key, is_any_auth_on};

@@ -7,6 +7,7 @@ use ::http::request::Parts;
 use ::http::{HeaderValue, Method, Request, Response, header};
 use api::{Caller, V2Action, V2Admission};
 use bytes::Bytes;
+use httpserver::reply;
 use httpserver::{DrainedBody, RequestBody};
 use runtime::Handle;
 use types::error::GrpcCode;
@@ -19,7 +20,7 @@ use super::watch::Watched;
 use super::{Resource, V2Response, keys, route};
 use crate::ClientNames;
 use crate::grpc::Grpc;
-use crate::http::{HttpContext, Preflight, path, preflight, reply};
+use crate::http::{HttpContext, Preflight, path, preflight};
 use crate::router::ReplyBody;
 use crate::slow_request::V2Write;
 

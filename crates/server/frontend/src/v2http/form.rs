@@ -8,11 +8,11 @@ use ::http::{Method, StatusCode, header};
 use bytes::{Bytes, BytesMut};
 use http_body::Body;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
+use httpserver::reply::{self, Reply};
 use types::limits::{
     REQUEST_SMALL_BYTES, V2_BODY_IDLE_SECONDS, V2_BODY_SECONDS, V2_FORM_MAX_BYTES,
 };
 
-use crate::http::reply::{self, Reply};
 use crate::http::{form, media_type};
 use crate::upload::Upload;
 

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use http_body::Body;
 use httpserver::ClientProbe;
+use httpserver::reply::{self, Reply};
 use proto::stamp::Author;
 use proto::v2_request::V2Request;
 use runtime::V2Watch;
@@ -23,7 +24,6 @@ use super::request::{self, KeysRequest};
 use super::watch::{WatchBody, Watched};
 use super::{ETCD_INDEX, RAFT_INDEX, RAFT_TERM, V2Response, set_cluster_id};
 use crate::http::member::Member;
-use crate::http::reply::{self, Reply};
 use crate::http::{HttpContext, Metrics};
 use crate::router::ReplyBody;
 

@@ -7,6 +7,7 @@ use ::http::{Method, StatusCode};
 use api::Subjects;
 use bytes::Bytes;
 use http_body::Body;
+use httpserver::reply::{self, Reply};
 use membership::{Member as ClusterMember, MembershipError, rows};
 use types::{EtcdError, NodeId, V2Code, V2Error};
 
@@ -15,7 +16,6 @@ use super::counted::with_subjects;
 use super::form::{self, BodyError};
 use super::{keys, peer_urls, set_cluster_id};
 use crate::http::member::Member;
-use crate::http::reply::{self, Reply};
 
 const MEMBERS_METHODS: &str = "GET,POST,DELETE,PUT";
 

@@ -24,11 +24,11 @@ use ::http::request::Parts;
 use ::http::{HeaderMap, HeaderName, HeaderValue, Response};
 use bytes::Bytes;
 use http_body::Body;
+use httpserver::reply::{self, Reply};
 use proto::stamp::Author;
 use types::ClusterId;
 
 use crate::http::member::Member;
-use crate::http::reply::{self, Reply};
 use crate::http::{HttpContext, Preflight, preflight};
 use crate::router::ReplyBody;
 

@@ -10,10 +10,10 @@ use config::EndpointUrl;
 use config::url::UrlError;
 use gojson::read::{self, Value};
 use http_body::Body;
+use httpserver::reply::{self, Reply};
 use types::limits::V2_JSON_MAX_BYTES;
 
 use super::form::{BodyError, read_whole};
-use crate::http::reply::{self, Reply};
 
 const NAME: &str = "peerURLs";
 /// The name of the expected type in the errors of Go's JSON decoder.

@@ -6,12 +6,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ::http::{Method, StatusCode};
 use gojson::Object;
+use httpserver::reply::{self, Reply};
 use peers::appends::{Flow, Latency, Rate};
 use types::NodeId;
 use v2store::{json, time};
 
 use crate::http::member::Member;
-use crate::http::reply::{self, Reply};
 
 /// The kinds of statistics that `/v2/stats` offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

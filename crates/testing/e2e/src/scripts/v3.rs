@@ -127,9 +127,10 @@ impl Calls {
 
     fn open_stream(&mut self, name: &str, arguments: &str) {
         let (path, metadata) = first_word(arguments);
-        let method = api::METHODS.iter().find(|it| it.gateway_paths.contains(&path));
+        let method = methods::METHODS.iter().find(|it| it.gateway_paths.contains(&path));
         let method = method.expect("a method");
-        let service = api::descriptors().get_service_by_name(method.service).expect("a service");
+        let service =
+            methods::descriptors().get_service_by_name(method.service).expect("a service");
         let declared = service.methods().find(|it| it.name() == method.name).expect("a method");
         let path = format!("/{}/{}", method.service, method.name);
         let stream = self.client.stream(&path, metadata.split_once(' ').as_slice());

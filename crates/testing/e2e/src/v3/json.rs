@@ -7,9 +7,9 @@
 use std::io::Write as _;
 use std::net::TcpStream;
 
-use api::{METHODS, Method, Shape};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use methods::{METHODS, Method, Shape};
 use prost_reflect::{DynamicMessage, MethodDescriptor, SerializeOptions};
 use serde_json::{Value, json};
 
@@ -91,10 +91,9 @@ impl Client {
             );
             let mut socket = http::connect(self.server).expect("connect");
             socket.write_all(request.as_bytes()).expect("send the request");
-            return Responses::Sent(socket, method.shape());
+            return Responses::Sent(socket, method.shape);
         }
-        let service = api::descriptors().get_service_by_name(method.service).expect("a service");
-        let declared = service.methods().find(|it| it.name() == method.name).expect("a method");
+        let declared = method.descriptor().expect("a declared method");
         let mut stream = self.stream(&format!("/{}/{}", method.service, method.name), &[]);
         for request in serde_json::Deserializer::from_str(&body).into_iter::<Value>() {
             let request = DynamicMessage::deserialize(declared.input(), request.expect("JSON"));

@@ -14,7 +14,7 @@ mod v2_bypass;
 e2e::scripts!(V3: jwt, permissions, users);
 e2e::scripts!(V3, ours only: revocation);
 
-use api::Method;
+use methods::Method;
 use serde_json::Value;
 
 /// Returns the name of a method and a well-formed request for it that concerns the key `k`.

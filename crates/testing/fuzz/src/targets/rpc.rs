@@ -77,7 +77,7 @@ pub(super) fn json_bodies() -> Vec<Vec<u8>> {
         if method.gateway_paths.is_empty() {
             continue;
         }
-        let service = api::descriptors().get_service_by_name(method.service);
+        let service = methods::descriptors().get_service_by_name(method.service);
         let declared = service.and_then(|it| it.methods().find(|it| it.name() == method.name));
         let descriptor = declared.expect("the method is in a .proto file").input();
         for message in samples::messages(&descriptor) {

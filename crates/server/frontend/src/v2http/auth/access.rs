@@ -4,6 +4,7 @@ use ::http::header;
 use ::http::request::Parts;
 use api::passwords::Busy;
 use api::{V2Admission, credentials, v2_users};
+use httpserver::reply::Reply;
 use types::{EtcdError, V2Code, V2Error};
 use v2auth::{AuthError, GUEST, KeyAccess, User};
 
@@ -12,7 +13,6 @@ use super::{Auth, ClientAddress};
 use crate::ClientNames;
 use crate::http::member::Member;
 use crate::http::path;
-use crate::http::reply::Reply;
 
 /// Who sends a request.
 enum Caller {

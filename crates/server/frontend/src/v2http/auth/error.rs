@@ -3,10 +3,10 @@
 use ::http::StatusCode;
 use api::passwords::Busy;
 use api::v2_users::LookupError;
+use httpserver::reply::{self, Reply};
 use types::{EtcdError, V2Error};
 use v2auth::{AuthError, MalformedError};
 
-use crate::http::reply::{self, Reply};
 use crate::v2http::keys;
 
 /// Why a request for `/v2/auth` failed.

@@ -5,13 +5,13 @@ use ::http::request::Parts;
 use api::v2_users;
 use bytes::Bytes;
 use http_body::Body;
+use httpserver::reply::Reply;
 use v2auth::paths::{ROLES, entry};
 use v2auth::{AuthError, ROOT, Role};
 
 use super::error::AuthRequestError;
 use super::{Auth, check_query, done, json_line, read_text, writes};
 use crate::http::member::Member;
-use crate::http::reply::Reply;
 
 /// Lists all roles, including `root`.
 pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, AuthRequestError> {

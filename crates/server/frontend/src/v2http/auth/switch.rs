@@ -2,12 +2,12 @@
 
 use ::http::StatusCode;
 use api::v2_users;
+use httpserver::reply::Reply;
 use v2auth::{AuthError, GUEST, ROOT, Role};
 
 use super::error::AuthRequestError;
 use super::{Auth, done, json_line, roles, writes};
 use crate::http::member::Member;
-use crate::http::reply::Reply;
 
 /// Tells the client whether auth is enabled. No permission is needed.
 pub(super) fn get(member: &impl Member) -> Reply {

@@ -5,13 +5,13 @@ use ::http::request::Parts;
 use api::v2_users;
 use bytes::Bytes;
 use http_body::Body;
+use httpserver::reply::Reply;
 use v2auth::paths::{USERS, entry};
 use v2auth::{AuthError, ROOT, Role, User, UserRequest};
 
 use super::error::AuthRequestError;
 use super::{Auth, ClientAddress, check_query, done, json_line, read_text, writes};
 use crate::http::member::Member;
-use crate::http::reply::Reply;
 use crate::v2http::counted::with_subjects;
 
 /// Lists all users. Roles that a user has but that do not exist are left out.

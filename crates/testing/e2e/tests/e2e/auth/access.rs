@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use api::{METHODS, Method};
 use e2e::v3::json::{credentials, expand};
 use e2e::{Cluster, Program, SetAtEnd, TIMEOUT, eventually};
+use methods::{METHODS, Method};
 use serde_json::json;
 
 use super::{refusal, sample};

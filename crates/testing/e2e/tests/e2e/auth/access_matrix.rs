@@ -13,9 +13,9 @@ mod v2;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use api::{METHODS, Method};
 use e2e::v3::json::credentials;
 use e2e::{TIMEOUT, poll_every};
+use methods::{METHODS, Method};
 use serde_json::json;
 
 use rules::{Event, Outcome};

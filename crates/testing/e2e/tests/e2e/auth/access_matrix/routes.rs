@@ -56,7 +56,7 @@ fn request(address: SocketAddr, path: &str, headers: &[(&str, &str)]) -> Outcome
 
 #[test]
 fn every_http_route_has_an_access_rule() {
-    for route in frontend::ROUTES {
+    for route in methods::ROUTES {
         assert!(ROWS.iter().any(|(path, _)| path.starts_with(route)), "{route} has no row");
     }
 }

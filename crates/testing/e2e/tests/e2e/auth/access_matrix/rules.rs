@@ -1,6 +1,6 @@
 //! What each method needs, what each event does to a credential, and the outcomes that follow.
 
-use api::Method;
+use methods::Method;
 
 use super::site::Credential;
 

@@ -4,11 +4,11 @@ use std::io::{self, ErrorKind, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use api::{Method, Shape};
 use e2e::http_stream::Next;
 use e2e::v3::json::{expand, parse};
 use e2e::v3::{Received, Stream};
 use e2e::{Etcdctl, HttpStream, Identity, Process, TIMEOUT, eventually, http};
+use methods::{Method, Shape};
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tls::Alpn;
 use tokio_tungstenite::tungstenite::{self, ClientRequestBuilder, Message, WebSocket};
@@ -50,7 +50,7 @@ impl Transport {
     }
 
     pub(super) fn offers(self, method: &Method) -> bool {
-        let is_stream = method.shape() != Shape::Unary && method.name != "Snapshot";
+        let is_stream = method.shape != Shape::Unary && method.name != "Snapshot";
         let is_left_out = self == Self::EtcdctlConsole && is_stream;
         self.is_grpc() || !(method.gateway_paths.is_empty() || is_left_out)
     }
@@ -109,7 +109,7 @@ impl Client {
         let mut call = self.connect(method)?;
         call.send(request);
         // `etcd --proxy` forwards only complete requests.
-        if method.shape() != Shape::BidiStream || self.transport == Transport::HttpProxy {
+        if method.shape != Shape::BidiStream || self.transport == Transport::HttpProxy {
             match &mut call {
                 Call::Grpc(stream, _) => stream.half_close(),
                 Call::Http(..) => call.send(""),
@@ -122,7 +122,7 @@ impl Client {
     fn connect(&self, method: &Method) -> Result<Call, Outcome> {
         let Self { address, prefix, caller, .. } = self;
         if self.transport.is_grpc() {
-            let service = api::descriptors().get_service_by_name(method.service);
+            let service = methods::descriptors().get_service_by_name(method.service);
             let declared = service.and_then(|it| it.methods().find(|it| it.name() == method.name));
             let stream = caller.stream(&format!("/{}/{}", method.service, method.name), &[]);
             return Ok(Call::Grpc(stream, declared.map(|it| it.input())));
@@ -146,8 +146,7 @@ impl Client {
             token.unwrap_or_default()
         );
         socket.write_all(head.as_bytes()).map_err(failure)?;
-        let is_unary =
-            method.shape() == Shape::Unary || self.transport == Transport::EtcdctlConsole;
+        let is_unary = method.shape == Shape::Unary || self.transport == Transport::EtcdctlConsole;
         Ok(Call::Http(socket, if is_unary { Body::Whole } else { Body::Lines(None) }))
     }
 }

@@ -26,13 +26,13 @@ fn snake_case(name: &str) -> String {
 /// Finds a method by its path, such as `/etcdserverpb.KV/Put`.
 pub(super) fn method(path: &str) -> Option<MethodDescriptor> {
     let (service, name) = path.strip_prefix('/')?.split_once('/')?;
-    api::descriptors().get_service_by_name(service)?.methods().find(|it| it.name() == name)
+    methods::descriptors().get_service_by_name(service)?.methods().find(|it| it.name() == name)
 }
 
 /// Converts an encoded message of `etcdserverpb` to named fields. Malformed bytes become a single
 /// field.
 pub(super) fn to_fields(message: &str, bytes: &[u8]) -> Reply {
-    let message = api::descriptors().get_message_by_name(&format!("etcdserverpb.{message}"));
+    let message = methods::descriptors().get_message_by_name(&format!("etcdserverpb.{message}"));
     let mut reply = Reply::default();
     if message.and_then(|message| walk(&message, bytes, "", &mut reply)).is_none() {
         reply.set("(not decoded)", readable(bytes));

@@ -81,7 +81,7 @@ fn gates() -> Section {
 fn methods() -> Section {
     let short = |service: &str| service.rsplit('.').next().unwrap_or_default().to_owned();
     let names =
-        api::METHODS.iter().map(|method| format!("{}.{}", short(method.service), method.name));
+        methods::METHODS.iter().map(|method| format!("{}.{}", short(method.service), method.name));
     let (mut service, mut listed) = (String::new(), BTreeSet::new());
     for line in section("api-v3", "1.1").lines() {
         match cells(line)[..] {
@@ -97,7 +97,7 @@ fn methods() -> Section {
 }
 
 fn gateway() -> Section {
-    let paths = api::METHODS.iter().flat_map(|method| method.gateway_paths);
+    let paths = methods::METHODS.iter().flat_map(|method| method.gateway_paths);
     let text = section("api-v3", "1.1");
     let listed = text.lines().flat_map(quoted).filter(|it| it.starts_with("/v3/"));
     Section {

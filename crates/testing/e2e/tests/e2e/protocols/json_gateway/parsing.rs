@@ -265,7 +265,7 @@ fn generated_json_is_parsed_as_in_go() {
     let (mut generator, mut accepted) = (Generator(StdRng::seed_from_u64(seed)), 0);
     for number in 0..count {
         let (path, name) = generator.pick(&METHODS);
-        let kind = api::descriptors().get_message_by_name(&format!("etcdserverpb.{name}"));
+        let kind = methods::descriptors().get_message_by_name(&format!("etcdserverpb.{name}"));
         let [text, for_3_5, for_3_7] = generator.request(&kind.expect("a message"));
         let reply = post(go, path, if is_3_5 { &for_3_5 } else { &for_3_7 });
         let position = format!("seed {seed}, request {number}: {path} {text}");

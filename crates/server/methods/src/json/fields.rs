@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn every_request_field_can_be_decoded_from_json() {
-        let services = api::descriptors().services();
+        let services = crate::descriptors().services();
         let requests =
             services.flat_map(|it| it.methods().map(|it| it.input()).collect::<Vec<_>>());
         let (mut open, mut seen) = (requests.collect::<Vec<_>>(), BTreeSet::new());

@@ -1,12 +1,12 @@
 //! Serves the files of the page.
 
-use ::http::request::Parts;
-use ::http::{Method, StatusCode, header};
+use http::request::Parts;
+use http::{Method, StatusCode, header};
+use httpserver::reply::{self, Reply};
 
-use super::bundle::File;
-use crate::http::reply::{self, Reply};
+use crate::bundle::File;
 
-pub(super) fn respond(parts: &Parts) -> Reply {
+pub(crate) fn respond(parts: &Parts) -> Reply {
     if parts.method != Method::GET && parts.method != Method::HEAD {
         return reply::method_not_allowed(Some("GET, HEAD"));
     }

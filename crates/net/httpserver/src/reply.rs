@@ -1,17 +1,17 @@
 //! Builds HTTP replies with the exact texts and headers of Go's `net/http` and etcd.
 
-use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use hyper::ext::ReasonPhrase;
 
 /// A complete HTTP reply.
-pub(crate) type Reply = Response<Bytes>;
+pub type Reply = Response<Bytes>;
 
 /// The content type that Go sets for plain text.
 const TEXT: &str = "text/plain; charset=utf-8";
 /// etcd's CORS headers for the default setting of `--cors`, which allows every origin.
-/// [`super::access`] changes the headers for other settings.
-pub(crate) const CORS: [(HeaderName, HeaderValue); 3] = [
+/// The server changes the headers for other settings.
+pub const CORS: [(HeaderName, HeaderValue); 3] = [
     (
         header::ACCESS_CONTROL_ALLOW_METHODS,
         HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE"),
@@ -27,7 +27,7 @@ pub(crate) const CORS: [(HeaderName, HeaderValue); 3] = [
 const HEADERS: usize = 12;
 
 /// A reply without body.
-pub(crate) fn empty(status: StatusCode) -> Reply {
+pub fn empty(status: StatusCode) -> Reply {
     let mut reply = Reply::default();
     reply.headers_mut().reserve(HEADERS);
     *reply.status_mut() = status;
@@ -35,11 +35,7 @@ pub(crate) fn empty(status: StatusCode) -> Reply {
 }
 
 /// A reply with a body and its content type.
-pub(crate) fn with_type(
-    status: StatusCode,
-    content_type: &'static str,
-    body: impl Into<Bytes>,
-) -> Reply {
+pub fn with_type(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Reply {
     let mut reply = empty(status);
     set(reply.headers_mut(), header::CONTENT_TYPE, content_type);
     *reply.body_mut() = body.into();
@@ -47,25 +43,25 @@ pub(crate) fn with_type(
 }
 
 /// A JSON reply.
-pub(crate) fn json(status: StatusCode, body: impl Into<Bytes>) -> Reply {
+pub fn json(status: StatusCode, body: impl Into<Bytes>) -> Reply {
     with_type(status, "application/json", body)
 }
 
 /// A plain text reply, with the content type that Go's server sets for text.
-pub(crate) fn text(status: StatusCode, body: impl Into<Bytes>) -> Reply {
+pub fn text(status: StatusCode, body: impl Into<Bytes>) -> Reply {
     with_type(status, TEXT, body)
 }
 
 /// An error reply like that of Go's `http.Error`: the text and a newline, with the header value
 /// `nosniff`.
-pub(crate) fn error(status: StatusCode, body: &str) -> Reply {
+pub fn error(status: StatusCode, body: &str) -> Reply {
     let mut reply = text(status, format!("{body}\n"));
     set(reply.headers_mut(), header::X_CONTENT_TYPE_OPTIONS, "nosniff");
     reply
 }
 
 /// An error reply as etcd sends it outside the keys API: `{"message":"..."}` without a newline.
-pub(crate) fn message(status: StatusCode, message: &str) -> Reply {
+pub fn message(status: StatusCode, message: &str) -> Reply {
     let mut body = String::new();
     let mut object = gojson::Object::open(&mut body);
     object.string("message", message);
@@ -74,12 +70,12 @@ pub(crate) fn message(status: StatusCode, message: &str) -> Reply {
 }
 
 /// Go's reply for an unknown path.
-pub(crate) fn not_found() -> Reply {
+pub fn not_found() -> Reply {
     error(StatusCode::NOT_FOUND, "404 page not found")
 }
 
 /// The reply to a method that the path does not support.
-pub(crate) fn method_not_allowed(allow: Option<&'static str>) -> Reply {
+pub fn method_not_allowed(allow: Option<&'static str>) -> Reply {
     let mut reply = error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
     if let Some(allow) = allow {
         set(reply.headers_mut(), header::ALLOW, allow);
@@ -89,13 +85,13 @@ pub(crate) fn method_not_allowed(allow: Option<&'static str>) -> Reply {
 
 /// The reply of Go's server to a request line that it cannot parse. It has no CORS headers, because
 /// Go sends it before any handler of etcd runs.
-pub(crate) fn bad_request() -> Reply {
+pub fn bad_request() -> Reply {
     text(StatusCode::BAD_REQUEST, "400 Bad Request")
 }
 
 /// The reply of Go's server to an HTTP/1.1 request without a host. Go also writes the error message
 /// into the status line.
-pub(crate) fn missing_host() -> Reply {
+pub fn missing_host() -> Reply {
     let mut reply = text(StatusCode::BAD_REQUEST, "400 Bad Request: missing required Host header");
     let reason = ReasonPhrase::from_static(b"Bad Request: missing required Host header");
     reply.extensions_mut().insert(reason);
@@ -103,13 +99,13 @@ pub(crate) fn missing_host() -> Reply {
 }
 
 /// Adds the header that announces that the connection closes after this reply.
-pub(crate) fn closing(mut reply: Reply) -> Reply {
+pub fn closing(mut reply: Reply) -> Reply {
     set(reply.headers_mut(), header::CONNECTION, "close");
     reply
 }
 
 /// A redirect to the clean form of a path. Only the reply to a GET request has a body.
-pub(crate) fn moved(method: &Method, location: &str) -> Reply {
+pub fn moved(method: &Method, location: &str) -> Reply {
     let mut reply = empty(StatusCode::MOVED_PERMANENTLY);
     if *method == Method::GET {
         let target = escape_html(location);
@@ -127,7 +123,7 @@ pub(crate) fn moved(method: &Method, location: &str) -> Reply {
 }
 
 /// Adds the CORS headers, which every reply of etcd's handlers has.
-pub(crate) fn add_cors(headers: &mut HeaderMap) {
+pub fn add_cors(headers: &mut HeaderMap) {
     for (name, value) in CORS {
         headers.insert(name, value);
     }
@@ -135,7 +131,7 @@ pub(crate) fn add_cors(headers: &mut HeaderMap) {
 
 /// Adds the headers that all replies have. In a reply to HEAD, the body is removed and its length
 /// is still announced.
-pub(crate) fn finish(method: &Method, mut reply: Reply) -> Reply {
+pub fn finish(method: &Method, mut reply: Reply) -> Reply {
     add_cors(reply.headers_mut());
     if *method == Method::HEAD {
         let body = std::mem::take(reply.body_mut());
@@ -147,7 +143,7 @@ pub(crate) fn finish(method: &Method, mut reply: Reply) -> Reply {
 }
 
 /// Sets a header to a constant, valid value.
-pub(crate) fn set(headers: &mut HeaderMap, name: HeaderName, value: &'static str) {
+pub fn set(headers: &mut HeaderMap, name: HeaderName, value: &'static str) {
     headers.insert(name, HeaderValue::from_static(value));
 }
 

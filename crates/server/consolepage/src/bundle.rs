@@ -21,27 +21,27 @@ static FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
 /// One file of the page.
 #[derive(Debug)]
-pub(super) struct File {
+pub(crate) struct File {
     name: &'static str,
     /// The content.
-    pub(super) bytes: &'static [u8],
+    pub(crate) bytes: &'static [u8],
     /// The content in gzip.
-    pub(super) gzip: &'static [u8],
+    pub(crate) gzip: &'static [u8],
     /// The value of the `ETag` header. It is weak, because it covers both encodings.
-    pub(super) entity_tag: &'static str,
+    pub(crate) entity_tag: &'static str,
 }
 
 impl File {
     /// Returns the file with this name; the empty name stands for the page itself.
     #[must_use]
-    pub(super) fn named(name: &str) -> Option<&'static Self> {
+    pub(crate) fn named(name: &str) -> Option<&'static Self> {
         let name = if name.is_empty() { "index.html" } else { name };
         FILES.iter().find(|file| file.name == name)
     }
 
     /// The value of the `Content-Type` header.
     #[must_use]
-    pub(super) fn media_type(&self) -> &'static str {
+    pub(crate) fn media_type(&self) -> &'static str {
         match self.name.rsplit('.').next() {
             Some("html") => "text/html; charset=utf-8",
             Some("js") => "text/javascript; charset=utf-8",
