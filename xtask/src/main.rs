@@ -26,7 +26,7 @@ const USAGE: &str = "usage: cargo xtask <command>
   bench [--baseline <etcd>]... [--only ...] [--help] ...
                      compare etch with Go servers (release build)
   ci [--full]        run everything that CI runs (.ci/run), or also the slow checks
-  codegen [--check]  write (or compare) crates/base/proto/src/generated from crates/base/proto/proto
+  codegen [--check]  write (or compare) the code that is generated from crates/base/proto/proto
   dist [--target TARGET]... [--programs DIRECTORY]... [--only tar|deb|rpm|image] [--out DIRECTORY]
                      build the release artifacts: tarballs, debs, rpms and a container image
   fuzz <target> [-option=value]... [FILE]...

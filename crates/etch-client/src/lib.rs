@@ -38,4 +38,4 @@ pub use v3::*;
 // The crates whose types appear in public signatures, so that users need no matching versions.
 #[cfg(feature = "tls")]
 pub use tls::{self, ClientSettings, Pem};
-pub use {bytes, futures_util, http, prost, proto, tonic};
+pub use {bytes, futures_util, http, prost, rpc as proto, tonic};

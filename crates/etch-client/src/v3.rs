@@ -62,7 +62,7 @@ pub use messages::{
 };
 pub use mirror::{Mirror, MirrorState};
 pub use outage::Condition;
-pub use proto::{authpb, etcdserverpb, mvccpb};
+pub use rpc::{authpb, etcdserverpb, mvccpb};
 pub use search::{Search, SearchRequest, SearchResponse};
 pub use session::Session;
 pub use tonic::{Code, Status};

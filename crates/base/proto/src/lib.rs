@@ -1,16 +1,14 @@
 //! The protobuf types: the client API (generated) and raft's messages (written by hand).
 //!
 //! Owns:       the encodings of all messages that the process sends, receives or stores.
-//! Uses:       `prost`, `tonic` for the generated part, `bytes`.
+//! Uses:       `prost`, `bytes`. The gRPC clients are in `rpc`.
 //! Never:      has behaviour. Other crates convert these types to and from their own types.
 //! Invariants: generated files equal the output of `cargo xtask codegen`. `raftpb` writes zero
 //!             values like Go's etcd 3.6 and older, and accepts every encoding that Go has used.
 //! Source:     etcd's v3 API; internals/peer-protocol.md; internals/raft-library.md 1.
 
-pub mod codec;
 pub mod entry;
 pub mod raftpb;
-pub mod raw;
 mod redacted;
 pub mod stamp;
 mod stored;
@@ -21,6 +19,10 @@ pub use stored::StoredKeyValue;
 /// All messages and services as an encoded `FileDescriptorSet`, for JSON and gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.pb");
 
+/// Error text if a message on a stream cannot be decoded; gRPC code `INTERNAL`.
+pub const BAD_STREAM_MESSAGE: &str =
+    "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data";
+
 /// Messages for users, roles and permissions.
 #[expect(missing_docs, reason = "generated code")]
 pub mod authpb {
@@ -28,74 +30,37 @@ pub mod authpb {
 }
 
 /// The client API, and the log entries of the v3 API.
-#[expect(
-    missing_docs,
-    unused_qualifications,
-    clippy::all,
-    clippy::allow_attributes_without_reason,
-    clippy::missing_errors_doc,
-    reason = "generated code"
-)]
+#[expect(missing_docs, clippy::all, reason = "generated code")]
 pub mod etcdserverpb {
     include!("generated/etcdserverpb.rs");
 }
 
 /// gRPC services that etch has and etcd lacks.
-#[expect(
-    missing_docs,
-    unused_qualifications,
-    clippy::allow_attributes_without_reason,
-    clippy::missing_errors_doc,
-    reason = "generated code"
-)]
+#[expect(missing_docs, reason = "generated code")]
 pub mod etch {
     include!("generated/etch.rs");
 }
 
 /// The Lock service.
-#[expect(
-    missing_docs,
-    unused_qualifications,
-    clippy::allow_attributes_without_reason,
-    clippy::missing_errors_doc,
-    reason = "generated code"
-)]
+#[expect(missing_docs, reason = "generated code")]
 pub mod v3lockpb {
     include!("generated/v3lockpb.rs");
 }
 
 /// The Election service.
-#[expect(
-    missing_docs,
-    unused_qualifications,
-    clippy::allow_attributes_without_reason,
-    clippy::missing_errors_doc,
-    reason = "generated code"
-)]
+#[expect(missing_docs, reason = "generated code")]
 pub mod v3electionpb {
     include!("generated/v3electionpb.rs");
 }
 
 /// gRPC health checking.
-#[expect(
-    missing_docs,
-    unused_qualifications,
-    clippy::allow_attributes_without_reason,
-    clippy::missing_errors_doc,
-    reason = "generated code"
-)]
+#[expect(missing_docs, reason = "generated code")]
 pub mod health {
     include!("generated/grpc.health.v1.rs");
 }
 
 /// gRPC server reflection.
-#[expect(
-    missing_docs,
-    unused_qualifications,
-    clippy::allow_attributes_without_reason,
-    clippy::missing_errors_doc,
-    reason = "generated code"
-)]
+#[expect(missing_docs, reason = "generated code")]
 pub mod reflection {
     include!("generated/grpc.reflection.v1.rs");
 }

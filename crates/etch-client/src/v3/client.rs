@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::uri::PathAndQuery;
-use proto::raw::{self, Raw};
+use rpc::raw::{self, Raw};
 use tokio::time::Instant;
 use tonic::client::Grpc;
 use tonic::transport::Channel;

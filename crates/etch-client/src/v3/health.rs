@@ -12,7 +12,7 @@ use futures_util::future::{BoxFuture, Shared};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use http::uri::PathAndQuery;
-use proto::raw::Raw;
+use rpc::raw::Raw;
 use tokio::time::{Instant, sleep};
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;

@@ -2,7 +2,7 @@
 //!
 //! Source:     etcd's v3 API.
 
-use proto::raw;
+use rpc::raw;
 
 use super::client::{Client, Method, Repeat};
 use super::error::Error;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::raw;
+use rpc::raw;
 use tokio::time::Instant;
 use tonic::Request;
 use tonic::metadata::MetadataValue;

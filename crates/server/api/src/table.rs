@@ -1,7 +1,7 @@
 //! Joins the rows of [`methods::table`] with their checks and handlers.
 
 use futures_util::StreamExt as _;
-use proto::codec::BAD_STREAM_MESSAGE;
+use proto::BAD_STREAM_MESSAGE;
 use types::grpc_text::BAD_MESSAGE;
 
 use crate::messages::{IntoBatch as _, Output, decode};

@@ -11,7 +11,7 @@ use http::{HeaderValue, Method, Response, StatusCode, header};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
-use proto::raw;
+use rpc::raw;
 use serde_json::{Value, json};
 
 use crate::gateway_method::GatewayMethod;

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use etch_client::etcdserverpb::{MemberListRequest, MoveLeaderRequest, RangeRequest};
 use etch_client::{Client, Status};
 use proto::etch as pb;
-use proto::raw::{decode, encode};
+use rpc::raw::{decode, encode};
 
 use crate::Result;
 use crate::upstream::Member;

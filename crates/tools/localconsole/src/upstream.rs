@@ -13,7 +13,8 @@ use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use proto::{etch as pb, raw};
+use proto::etch as pb;
+use rpc::raw;
 
 use crate::Result;
 use crate::emulation::{self, Emulation};

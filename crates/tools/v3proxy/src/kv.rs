@@ -9,7 +9,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, ResponseHeader, TxnRequest,
 };
-use proto::raw::{decode, edit, encode};
+use rpc::raw::{decode, edit, encode};
 use tonic::Status;
 
 use crate::cache::{Cache, CachedRange};

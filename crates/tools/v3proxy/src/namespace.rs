@@ -11,11 +11,11 @@ use proto::etcdserverpb::{
     DeleteRangeRequest, LeaseTimeToLiveResponse, PutRequest, RangeRequest, TxnRequest,
 };
 use proto::mvccpb::KeyValue;
-use proto::raw::edit;
 use proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest,
 };
 use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest};
+use rpc::raw::edit;
 use tonic::Status;
 
 use crate::kv::{DELETE, PUT, RANGE, TXN, each_operation};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, Response, StatusCode};
 use http_body_util::Full;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
-use proto::raw::encode;
+use rpc::raw::encode;
 use serde_json::json;
 use tokio::time::timeout;
 use tonic::Code;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use etch_client::{Error, RangeResponse, Session, prefix_end};
 use proto::etcdserverpb::{Member, MemberListResponse, PutRequest, RangeRequest};
-use proto::raw::{decode, encode};
+use rpc::raw::{decode, encode};
 use serde_json::{Value, json};
 use tonic::Status;
 

@@ -11,7 +11,7 @@ use futures_util::stream::{self, StreamExt as _};
 use http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 use proto::etcdserverpb::MemberListRequest;
-use proto::raw::Raw;
+use rpc::raw::Raw;
 use tokio::sync::mpsc;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Status, Streaming};

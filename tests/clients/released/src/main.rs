@@ -1,4 +1,4 @@
-//! Uses the crate `client` as programs did with etch 0.2 and 0.3.
+//! Uses the crate `client` as programs did with etch 0.2 to 0.5.
 //!
 //! Owns:       nothing.
 //! Uses:       `client`, and `tls` at both of its released paths.
@@ -12,6 +12,7 @@ use client::v3::{Client, Config, Election, Error, Lock, Session, User};
 
 fn main() {
     drop((with_0_2(), with_0_3(), v2()));
+    drop(with_generated_clients());
 }
 
 async fn with_0_2() -> Result<(), Error> {
@@ -41,4 +42,18 @@ async fn v2() -> Result<(), client::Error> {
     let mut config = client::Config::new(vec!["https://localhost:2379".parse()?]);
     config.tls = tls_0_2::ClientSettings::default();
     client::Client::new(config)?.keys().get("/", client::Get::default()).await.map(drop)
+}
+
+/// Programs can also reach the generated gRPC clients and their codecs.
+async fn with_generated_clients() -> Result<(), client::tonic::Status> {
+    use client::proto::{codec, etch, raw, v3lockpb};
+
+    let channel = client::tonic::transport::Endpoint::from_static("http://a:2379").connect_lazy();
+    let request: PutRequest = raw::decode(&raw::encode(&PutRequest::default()))?;
+    client::v3::etcdserverpb::kv_client::KvClient::new(channel.clone()).put(request).await?;
+    etch::load_client::LoadClient::new(channel.clone()).top(TopRequest::default()).await?;
+    let _ = v3lockpb::lock_client::LockClient::new(channel);
+    let _ = (codec::GoCodec::<(), ()>::default(), codec::BAD_STREAM_MESSAGE);
+    let _: Option<client::proto::StoredKeyValue> = None;
+    Ok(())
 }

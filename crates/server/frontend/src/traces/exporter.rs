@@ -7,7 +7,7 @@ use std::time::Duration;
 use ::http::HeaderMap;
 use ::http::uri::PathAndQuery;
 use config::observability::Tracing;
-use proto::codec::GoCodec;
+use rpc::codec::GoCodec;
 use runtime::stats::Count;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;

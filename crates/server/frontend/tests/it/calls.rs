@@ -5,8 +5,8 @@ use std::io::Write;
 
 use bytes::Bytes;
 use prost::Message;
-use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, TxnRequest};
+use rpc::etcdserverpb::kv_client::KvClient;
 use tonic::Code;
 
 use crate::member::Setup;

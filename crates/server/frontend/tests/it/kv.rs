@@ -1,12 +1,12 @@
 //! Tests of long reads, read-only transactions and streamed ranges.
 
 use bytes::Bytes;
-use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::request_op::Request as Op;
 use proto::etcdserverpb::response_op::Response as OpReply;
 use proto::etcdserverpb::{
     CompactionRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
+use rpc::etcdserverpb::kv_client::KvClient;
 use tonic::Code;
 use tonic::transport::Channel;
 

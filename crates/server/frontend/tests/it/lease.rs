@@ -1,10 +1,10 @@
 //! Tests of the Lease service. Where etcd 3.5.1 returns the same, the results were compared with
 //! it.
 
-use proto::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest,
 };
+use rpc::etcdserverpb::lease_client::LeaseClient;
 use tonic::Code;
 use tonic::codegen::tokio_stream;
 

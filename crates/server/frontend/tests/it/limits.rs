@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use proto::etcdserverpb::alarm_request::AlarmAction;
-use proto::etcdserverpb::kv_client::KvClient;
-use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::request_op::Request as Op;
-use proto::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::{
     AlarmRequest, AlarmType, CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest,
     RequestOp, StatusRequest, TxnRequest,
 };
+use rpc::etcdserverpb::kv_client::KvClient;
+use rpc::etcdserverpb::maintenance_client::MaintenanceClient;
+use rpc::etcdserverpb::watch_client::WatchClient;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use proto::etcdserverpb::kv_client::KvClient;
-use proto::etcdserverpb::lease_client::LeaseClient;
-use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{
     AlarmRequest, AlarmType, CompactionRequest, DeleteRangeRequest, HashKvRequest,
     LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, TxnRequest,
 };
+use rpc::etcdserverpb::kv_client::KvClient;
+use rpc::etcdserverpb::lease_client::LeaseClient;
+use rpc::etcdserverpb::maintenance_client::MaintenanceClient;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::member::{Member, Setup};

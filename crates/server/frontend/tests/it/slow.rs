@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message;
-use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
+use rpc::etcdserverpb::kv_client::KvClient;
 use tracing_subscriber::fmt::MakeWriter;
 
 use crate::member::{CLIENT, Setup};

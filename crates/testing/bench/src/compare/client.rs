@@ -12,11 +12,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use http_body_util::{BodyExt as _, Full};
 use prost::Message as _;
-use proto::etcdserverpb::kv_client::KvClient;
-use proto::etcdserverpb::lease_client::LeaseClient;
-use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     CompactionRequest, DefragmentRequest, DeleteRangeRequest, LeaseGrantRequest,
@@ -24,6 +20,10 @@ use proto::etcdserverpb::{
     PutRequest, RangeRequest, RequestOp, SnapshotRequest, StatusRequest, StatusResponse,
     TxnRequest, WatchCreateRequest, WatchRequest, WatchResponse,
 };
+use rpc::etcdserverpb::kv_client::KvClient;
+use rpc::etcdserverpb::lease_client::LeaseClient;
+use rpc::etcdserverpb::maintenance_client::MaintenanceClient;
+use rpc::etcdserverpb::watch_client::WatchClient;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};

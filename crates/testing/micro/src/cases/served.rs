@@ -18,7 +18,7 @@ use frontend::{Limits, Router, serve_connection};
 use httpserver::ConnectionSlot;
 use hyper_util::rt::TokioIo;
 use proto::etcdserverpb::PutRequest;
-use proto::etcdserverpb::kv_client::KvClient;
+use rpc::etcdserverpb::kv_client::KvClient;
 use runtime::boot::{self, BootstrapData};
 use runtime::{CompactionBudget, Handle, Node, Options, Paths, Start, Timing};
 use simdisk::SimDisk;

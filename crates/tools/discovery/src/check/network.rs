@@ -9,7 +9,7 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use proto::health::health_check_response::ServingStatus;
 use proto::health::{HealthCheckRequest, HealthCheckResponse};
-use proto::raw;
+use rpc::raw;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::{Code, Status};
 

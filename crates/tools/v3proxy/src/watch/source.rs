@@ -5,7 +5,7 @@ use std::sync::Arc;
 use etch_client::{Event, WatchResponse};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest};
-use proto::raw::{decode, encode};
+use rpc::raw::{decode, encode};
 use tokio::sync::Notify;
 use tonic::{Code, Status};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use etch_client::WatchResponse;
 use prost::Message as _;
 use proto::etcdserverpb::WatchCreateRequest;
-use proto::raw::encode;
+use rpc::raw::encode;
 use tokio::sync::Notify;
 use tonic::Status;
 

@@ -7,9 +7,7 @@ use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstCodec, ProstEncoder};
 
-/// Error text if a message on a stream cannot be decoded; gRPC code `INTERNAL`.
-pub const BAD_STREAM_MESSAGE: &str =
-    "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data";
+pub use proto::BAD_STREAM_MESSAGE;
 
 /// A gRPC codec that encodes messages of type `T` and decodes messages of type `U`.
 #[derive(Clone, Debug)]
