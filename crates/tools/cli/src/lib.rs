@@ -2,7 +2,7 @@
 //! man pages all use it.
 //!
 //! Owns:       the settings of the terminal while a password is typed.
-//! Uses:       `goflag` to parse durations, switches and versions; the terminal and signals of the operating system.
+//! Uses:       `goflag` to parse durations and switches; the terminal and signals of the operating system.
 //! Never:      sends requests, works on files, or knows what a command does.
 //! Invariants: help, completion and man pages show exactly the flags that the parser accepts.
 //! Source:     Go's etcdctl; etcdctl 3.4.
