@@ -14,6 +14,7 @@ const onPath = ["chromium-headless-shell", "chromium"].flatMap((name) =>
 const timeoutMs = Number(process.env.ETCH_TIMEOUT_MS ?? 30_000);
 
 export default defineConfig<object, Options>({
+  globalSetup: "./tests/harness/build.ts",
   workers: 2,
   forbidOnly: true,
   reporter: "list",

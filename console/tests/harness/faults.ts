@@ -3,10 +3,7 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
-import { dirname, join } from "node:path";
-import { base64, ETCD, freePorts, type Member } from "./cluster";
-
-const ETCDCTL = process.env.ETCH_ETCDCTL_BIN ?? join(dirname(ETCD), "etcdctl");
+import { base64, ETCDCTL, freePorts, type Member } from "./cluster";
 
 export interface Verdict {
   code: number;

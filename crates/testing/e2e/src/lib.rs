@@ -29,6 +29,7 @@ pub mod operator;
 pub mod process;
 pub mod program;
 pub mod proxy;
+mod rebuild;
 pub mod sandbox;
 pub mod scripts;
 pub mod shared;

@@ -1,18 +1,15 @@
 //! The paths of the tested binaries.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// A binary that tests can start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
-    /// Our server `etcd`. Its path is in `ETCH_ETCD_BIN`; by default, it is one directory above the
-    /// test binary.
+    /// Our server `etcd`. Its path is in `ETCH_ETCD_BIN`; by default, it is built.
     Ours,
-    /// Our client `etcdctl`. Its path is in `ETCH_ETCDCTL_BIN`; by default, it is one directory
-    /// above the test binary.
+    /// Our client `etcdctl`. Its path is in `ETCH_ETCDCTL_BIN`; by default, it is built.
     OurEtcdctl,
-    /// Our offline tool `etcdutl`. Its path is in `ETCH_ETCDUTL_BIN`; by default, it is one
-    /// directory above the test binary.
+    /// Our offline tool `etcdutl`. Its path is in `ETCH_ETCDUTL_BIN`; by default, it is built.
     OurEtcdutl,
     /// An earlier release of our server. Its path is in `ETCH_PREVIOUS_ETCD_BIN`.
     PreviousEtch,
@@ -45,10 +42,11 @@ pub enum Program {
 }
 
 impl Program {
-    /// The path of the binary.
+    /// The path of the binary. The first call for one of our own binaries waits while Cargo
+    /// rebuilds them, unless its variable is set.
     ///
     /// # Panics
-    /// If the binary does not exist; a missing tool fails the test.
+    /// If the binary does not compile or does not exist; a missing tool fails the test.
     #[must_use]
     pub fn path(self) -> PathBuf {
         let path = match self {
@@ -71,7 +69,7 @@ impl Program {
         };
         assert!(
             path.is_file(),
-            "{self:?} is missing: no {} (`.ci/run` installs Go's, `cargo build` makes ours)",
+            "{self:?} is missing: no {} (`.ci/run` installs Go's)",
             path.display()
         );
         path
@@ -102,13 +100,7 @@ fn in_351(name: &str) -> PathBuf {
     directory.join(name)
 }
 
-/// The path of a binary of this workspace: the value of `variable`, or by default one directory
-/// above the test binary, because Cargo puts test binaries into `target/<profile>/deps`.
+/// The path of a binary of this workspace: the value of `variable`, or else that of a fresh build.
 fn ours(variable: &str, name: &str) -> PathBuf {
-    if let Some(path) = from_env(variable) {
-        return path;
-    }
-    let test = std::env::current_exe().expect("path of the test program");
-    let profile = test.parent().and_then(Path::parent).expect("target directory");
-    profile.join(format!("{name}{}", std::env::consts::EXE_SUFFIX))
+    from_env(variable).unwrap_or_else(|| crate::rebuild::binary_directory().join(name))
 }
