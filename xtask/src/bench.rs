@@ -1,13 +1,10 @@
 //! Builds the binaries and `bench` as README does, and compares servers.
 
-use std::process::Command;
-
 use anyhow::{Context, Result, bail};
 
 /// Runs `bench compare` with these arguments; a failed request fails the command.
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let build = Command::new(&cargo)
+    let build = crate::cargo()
         .args(["build", "--quiet", "--release"])
         .args(["--bin", "etcd", "--bin", "etcdctl", "--bin", "etcdutl", "--bin", "bench"])
         .current_dir(crate::workspace())
@@ -18,7 +15,7 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     }
     // The command runs in the current directory of the user, because relative paths among the
     // arguments refer to it.
-    let status = Command::new(cargo)
+    let status = crate::cargo()
         .args(["run", "--quiet", "--release", "--package", "bench", "--bin", "bench", "--"])
         .arg("compare")
         .args(arguments)

@@ -112,7 +112,7 @@ fn cargo_on_binaries(subcommand: &str) -> Command {
 }
 
 fn cargo(subcommand: &str) -> Command {
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let mut command = crate::cargo();
     command.args(subcommand.split(' ')).arg("--locked").current_dir(crate::workspace());
     command
 }

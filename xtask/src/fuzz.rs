@@ -24,8 +24,7 @@ pub(crate) fn run(target: &str, arguments: &[&str]) -> Result<()> {
     let host = Command::new("rustc").arg("--print=host-tuple").output().context("run rustc")?;
     let corpus = format!("target/fuzz/{target}");
     let has_inputs = arguments.iter().any(|argument| !argument.starts_with('-'));
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let status = Command::new(cargo)
+    let status = crate::cargo()
         .args(["run", "--package=fuzz", "--features=libfuzzer"])
         // The dev profile checks for overflow, but instrumented code is very slow unless optimised.
         .env(OPT_LEVEL, std::env::var_os(OPT_LEVEL).unwrap_or_else(|| "2".into()))

@@ -106,8 +106,7 @@ fn check_ratios(counts: &[Count]) -> usize {
 /// Builds the binary. It uses the same settings and packages as the release build of `.ci/run`, so
 /// that nothing is built twice.
 fn build() -> Result<PathBuf> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let output = Command::new(cargo)
+    let output = crate::cargo()
         .args([
             "build",
             "--release",

@@ -7,17 +7,20 @@
 //! Source:     CONTRIBUTING.md.
 
 mod bench;
+mod check;
 mod ci;
 mod codegen;
 mod dist;
 mod fuzz;
 mod git;
 mod instructions;
+mod metadata;
 mod sim;
 mod stored_types;
 mod tidy;
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Result, bail};
 
@@ -25,7 +28,12 @@ const USAGE: &str = "usage: cargo xtask <command>
 
   bench [--baseline <etcd>]... [--only ...] [--help] ...
                      compare etch with Go servers (release build)
-  ci [--full]        run everything that CI runs (.ci/run), or also the slow checks
+  check [--since REVISION]
+                     format, tidy, lints, and the tests of the crates that differ from HEAD or
+                     from REVISION; installs nothing
+  ci [--full [STEP]... | --list]
+                     run what CI runs (.ci/run); --full adds the slow steps, or runs only the
+                     named ones; --list names them
   codegen [--check]  write (or compare) the code that is generated from crates/base/proto/proto
   dist [--target TARGET]... [--programs DIRECTORY]... [--only tar|deb|rpm|image] [--out DIRECTORY]
                      build the release artifacts: tarballs, debs, rpms and a container image
@@ -47,6 +55,8 @@ fn main() -> Result<()> {
     let args: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match args.as_slice() {
         ["bench", arguments @ ..] => bench::run(arguments),
+        ["check"] => check::run("HEAD"),
+        ["check", "--since", revision] => check::run(revision),
         ["ci", arguments @ ..] => ci::run(arguments),
         ["codegen"] => codegen::write(),
         ["codegen", "--check"] => codegen::check(),
@@ -65,4 +75,9 @@ fn main() -> Result<()> {
 /// Returns the root directory of the workspace.
 fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().map(Path::to_path_buf).unwrap_or_default()
+}
+
+/// Returns a command for the Cargo that has started this program.
+fn cargo() -> Command {
+    Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }

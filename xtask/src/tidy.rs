@@ -11,7 +11,6 @@ mod citations;
 mod dependencies;
 mod documents;
 mod headers;
-mod metadata;
 mod module_cycles;
 mod reasons;
 mod stats;
@@ -23,7 +22,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-use metadata::Metadata;
+use crate::metadata::Metadata;
 
 /// A violation of a rule.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! Checks the dependencies between crates: they point to the same or a lower layer, and core crates
 //! use nothing that is not deterministic.
 
-use super::metadata::{Metadata, Package};
 use super::{Finding, SourceFile};
+use crate::metadata::{Metadata, Package};
 
 /// The layers from the lowest to the highest (ARCHITECTURE.md). A crate's directory decides its
 /// layer.
@@ -123,8 +123,8 @@ fn lints(manifest: &str, files: &[SourceFile]) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::metadata::Dependency;
     use super::*;
+    use crate::metadata::Dependency;
 
     fn package(directory: &str) -> Package {
         let name = directory.rsplit('/').next().unwrap().to_owned();

@@ -1,39 +1,37 @@
 //! The part of the output of `cargo metadata` that the checks need.
 
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 /// The packages of the workspace.
 #[derive(Debug, Default)]
-pub(super) struct Metadata {
-    pub(super) packages: Vec<Package>,
+pub(crate) struct Metadata {
+    pub(crate) packages: Vec<Package>,
 }
 
 /// One package.
 #[derive(Debug, Default)]
-pub(super) struct Package {
-    pub(super) name: String,
+pub(crate) struct Package {
+    pub(crate) name: String,
     /// The directory of its manifest, relative to the root.
-    pub(super) directory: String,
-    pub(super) dependencies: Vec<Dependency>,
+    pub(crate) directory: String,
+    pub(crate) dependencies: Vec<Dependency>,
 }
 
 /// A dependency of a package.
 #[derive(Debug)]
-pub(super) struct Dependency {
-    pub(super) name: String,
-    pub(super) is_ours: bool,
-    pub(super) is_dev: bool,
+pub(crate) struct Dependency {
+    pub(crate) name: String,
+    pub(crate) is_ours: bool,
+    pub(crate) is_dev: bool,
 }
 
 impl Metadata {
     /// Runs `cargo metadata`.
-    pub(super) fn load(root: &Path) -> Result<Self> {
-        let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-        let output = Command::new(cargo)
+    pub(crate) fn load(root: &Path) -> Result<Self> {
+        let output = crate::cargo()
             .args(["metadata", "--format-version", "1", "--locked", "--no-deps"])
             .current_dir(root)
             .output()

@@ -1,0 +1,64 @@
+//! The quick check after an edit: format, tidy, lints, and the tests of the changed crates.
+
+mod selection;
+
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::metadata::Metadata;
+use selection::Selection;
+
+/// Checks the working tree, and tests the crates that differ from the git revision `since`. Stops
+/// at the first step that fails.
+pub(crate) fn run(since: &str) -> Result<()> {
+    let began = Instant::now();
+    let root = crate::workspace();
+    let changed = crate::git::changed_files(&root, since)?;
+
+    run_cargo(&["fmt", "--all", "--check"])?;
+    // All crates, because an edit can break the code that uses it.
+    run_cargo(&[
+        "clippy",
+        "--workspace",
+        "--all-targets",
+        "--features=e2e/real",
+        "--",
+        "-Dwarnings",
+    ])?;
+    // After Clippy, which updates Cargo.lock if a manifest has changed.
+    crate::tidy::run()?;
+
+    let selection = Selection::of(&changed, &Metadata::load(&root)?.packages);
+    for arguments in selection.test_commands() {
+        run_cargo(&arguments)?;
+    }
+
+    // A success must not suggest that more was tested than really was.
+    for file in &selection.outside {
+        println!("check: not tested, because it belongs to no crate: {file}");
+    }
+    if changed.is_empty() {
+        println!("check: no tests ran, because nothing differs from {since}; see --since");
+    } else if selection.includes_e2e() {
+        println!("check: not run: end-to-end tests that need --features e2e/slow or e2e/real");
+    } else {
+        println!("check: not run: end-to-end tests; use `cargo test --test e2e SUBJECT::`");
+    }
+    println!("check: passed in {} s", began.elapsed().as_secs());
+    Ok(())
+}
+
+fn run_cargo(arguments: &[impl AsRef<str>]) -> Result<()> {
+    let arguments: Vec<&str> = arguments.iter().map(AsRef::as_ref).collect();
+    let line = format!("cargo {}", arguments.join(" "));
+    println!("check: {line}");
+
+    let status = crate::cargo()
+        .args(arguments)
+        .current_dir(crate::workspace())
+        .status()
+        .context("run cargo")?;
+    ensure!(status.success(), "`{line}` ended with {status}");
+    Ok(())
+}
