@@ -129,8 +129,8 @@ impl Automatic {
     fn serve_peers(
         &self,
         ports: &[PeerPort],
-        presence: impl Fn() -> Presence + Clone + Send + 'static,
-        reply: impl Fn(&Hello) -> Reply + Clone + Send + 'static,
+        presence: impl Fn() -> Presence + Send + Sync + 'static,
+        reply: impl Fn(&Hello) -> Reply + Send + Sync + 'static,
     ) -> Result<JoinSet<()>, StartError> {
         let key = self.key.clone();
         interim::serve_peers(ports, presence, move |body| Some(key.receive(body, &reply)))

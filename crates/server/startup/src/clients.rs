@@ -73,7 +73,11 @@ impl Clients {
                             Socket::Unix(stream) => stream.as_raw_fd(),
                         };
                         let connection = Connection {
-                            front: Edges { router: router.clone(), limits, socket: descriptor },
+                            front: Box::new(Edges {
+                                router: router.clone(),
+                                limits,
+                                socket: descriptor,
+                            }),
                             handshake: limits.start_timeout,
                             slot: slots.take(),
                             stopped: stopped.clone(),
@@ -116,7 +120,7 @@ struct Edges {
 
 impl Frontend for Edges {
     fn serve(
-        self,
+        self: Box<Self>,
         stream: Box<dyn Stream>,
         client: Client,
         stopped: watch::Receiver<bool>,

@@ -17,7 +17,6 @@ use joining::{Presence, StartCheck};
 use parking_lot::Mutex;
 use peers::PeerReply;
 use runtime::hello;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -32,6 +31,10 @@ const CONNECTIONS_MAX: usize = 64;
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often an unchanged reason is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Returns the response to a request's path and body. It is a trait object, so that hyper's two
+/// servers are compiled once instead of once per caller.
+type Responder = Arc<dyn Fn(&str, &[u8]) -> PeerReply + Send + Sync>;
 
 /// Why the member is not ready, and when that was last logged.
 #[derive(Clone)]
@@ -79,7 +82,7 @@ pub(crate) fn serve_clients(
             loop {
                 let accepted = listener.accept().await;
                 let connection = Connection {
-                    front: probes.clone(),
+                    front: Box::new(probes.clone()),
                     handshake: CONNECTION_TIMEOUT,
                     slot: slots.take(),
                     stopped: stop.subscribe(),
@@ -102,17 +105,23 @@ struct Probes {
 }
 
 impl Frontend for Probes {
-    fn serve(self, stream: Box<dyn Stream>, client: Client, _: watch::Receiver<bool>) -> Serving {
+    fn serve(
+        self: Box<Self>,
+        stream: Box<dyn Stream>,
+        client: Client,
+        _: watch::Receiver<bool>,
+    ) -> Serving {
         // gRPC clients must fail to connect, so that they choose another member.
         let is_http2 = client.speaks_http2 && !self.has_grpc;
-        Box::pin(serve(stream, is_http2, move |path, _| {
+        let respond: Responder = Arc::new(move |path, _| {
             let reason = &self.reason.0.lock().0;
             if path.starts_with("/livez") {
                 text(StatusCode::OK, "ok\n".to_owned())
             } else {
                 text(StatusCode::SERVICE_UNAVAILABLE, format!("[-]membership failed: {reason}\n"))
             }
-        }))
+        });
+        Box::pin(serve(stream, is_http2, respond))
     }
 }
 
@@ -120,10 +129,9 @@ impl Frontend for Probes {
 /// accepts any.
 pub(crate) fn serve_peers(
     ports: &[PeerPort],
-    presence: impl Fn() -> Presence + Clone + Send + 'static,
-    reply: impl Fn(&[u8]) -> Option<PeerReply> + Clone + Send + 'static,
+    presence: impl Fn() -> Presence + Send + Sync + 'static,
+    reply: impl Fn(&[u8]) -> Option<PeerReply> + Send + Sync + 'static,
 ) -> Result<JoinSet<()>, StartError> {
-    let failed = |source| StartError::System { operation: "serve peers", source };
     let respond = move |path: &str, body: &[u8]| {
         let response = match path {
             hello::HELLO_PATH => reply(body),
@@ -134,6 +142,11 @@ pub(crate) fn serve_peers(
             text(StatusCode::SERVICE_UNAVAILABLE, "the member has not started\n".to_owned())
         })
     };
+    accept_peers(ports, Arc::new(respond))
+}
+
+fn accept_peers(ports: &[PeerPort], respond: Responder) -> Result<JoinSet<()>, StartError> {
+    let failed = |source| StartError::System { operation: "serve peers", source };
     let mut tasks = JoinSet::new();
     for port in ports {
         let listener =
@@ -146,7 +159,7 @@ pub(crate) fn serve_peers(
                     (listener.accept_with(handshake.clone()).await, respond.clone());
                 let connection = accepted.map(|secured| async move {
                     if let Some(stream) = secured.await {
-                        serve(stream, false, respond).await;
+                        serve(Box::new(stream), false, respond).await;
                     }
                 });
                 spawn(&mut connections, connection).await;
@@ -168,11 +181,7 @@ async fn spawn(
     }
 }
 
-async fn serve(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    is_http2: bool,
-    respond: impl Fn(&str, &[u8]) -> PeerReply + Clone + Send + 'static,
-) {
+async fn serve(stream: Box<dyn Stream>, is_http2: bool, respond: Responder) {
     let service = service_fn(move |request: Request<Incoming>| {
         let ((head, body), respond) = (request.into_parts(), respond.clone());
         async move {

@@ -145,7 +145,7 @@ async fn accept(
         tokio::select! {
             (permit, accepted) = next => match accepted {
                 Ok(socket) => {
-                    let front = ProxyFrontend(proxy.clone());
+                    let front = Box::new(ProxyFrontend(proxy.clone()));
                     let (slot, stopped) = (room.slots.take(), stopped.clone());
                     let serving = Connection { front, handshake, slot, stopped };
                     let protocol = protocol.clone();
@@ -171,7 +171,7 @@ struct ProxyFrontend(Proxy);
 
 impl Frontend for ProxyFrontend {
     fn serve(
-        self,
+        self: Box<Self>,
         stream: Box<dyn Stream>,
         client: Client,
         stopped: watch::Receiver<bool>,

@@ -43,15 +43,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 pub(crate) trait Frontend: Send + 'static {
     /// Serves a connection until it ends or `stopped` turns true.
     fn serve(
-        self,
+        self: Box<Self>,
         stream: Box<dyn Stream>,
         client: Client,
         stopped: watch::Receiver<bool>,
     ) -> Serving;
 }
 
-/// The future that serves one connection. It is boxed, because the compiler cannot infer for every
-/// `Frontend` that the future is `Send`.
+/// The future that serves one connection.
 pub(crate) type Serving = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// What is known about a client before its first request.
@@ -72,15 +71,16 @@ impl Client {
 }
 
 /// An accepted client connection, with everything needed to serve it.
-pub(crate) struct Connection<F> {
-    pub(crate) front: F,
+pub(crate) struct Connection {
+    /// Boxed, so that the TLS handshake is compiled once for all kinds of listeners.
+    pub(crate) front: Box<dyn Frontend>,
     /// Timeout for a TLS handshake, counted from the first byte that the client sends.
     pub(crate) handshake: Duration,
     pub(crate) slot: ConnectionSlot,
     pub(crate) stopped: watch::Receiver<bool>,
 }
 
-impl<F: Frontend> Connection<F> {
+impl Connection {
     pub(crate) async fn over(self, socket: Socket, protocol: ListenerProtocol) {
         match socket {
             Socket::Tcp(stream) => {
