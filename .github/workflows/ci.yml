@@ -5,18 +5,22 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  # Runs `--full` on main every Sunday.
+  schedule:
+    - cron: "17 2 * * 0"
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  # With the event in the name, a push does not cancel the scheduled run.
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 360
     # The tests compare with Debian 12's packages, and create namespaces and containers.
     container:
       image: rust:1-bookworm
@@ -35,7 +39,20 @@ jobs:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
-      - run: .ci/run ${{ github.ref_type == 'tag' && '--full' || '' }}
+      - uses: Swatinem/rust-cache@v2
+      - name: Cache the downloads and Go's build results
+        uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/go-build
+            ~/.m2/repository
+            ~/.npm
+            ~/go/pkg/mod
+          key: clients-${{ hashFiles('.ci/clients', 'tests/clients/**/*.sum', 'tests/clients/java/pom.xml', 'console/package-lock.json') }}
+          restore-keys: clients-
+      - run: .ci/run ${{ (github.ref_type == 'tag' || github.event_name == 'schedule') && '--full' || '' }}
+      # The Rust cache would keep only parts of these installations.
+      - run: rm -rf target/ci
 
   macos:
     runs-on: macos-15
@@ -45,6 +62,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup update stable
+      - uses: Swatinem/rust-cache@v2
       - run: .ci/macos
 
   artifacts:
