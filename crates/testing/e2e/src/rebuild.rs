@@ -15,7 +15,10 @@ use std::sync::LazyLock;
 /// # Panics
 /// If the build has failed. Cargo has then printed the errors.
 pub(crate) fn binary_directory() -> &'static Path {
-    static BUILT: LazyLock<Result<PathBuf, String>> = LazyLock::new(build);
+    static BUILT: LazyLock<Result<PathBuf, String>> = LazyLock::new(|| {
+        let test = env::current_exe().map_err(|error| format!("find the test binary: {error}"))?;
+        build(Path::new(env!("CARGO_MANIFEST_DIR")), &test)
+    });
     BUILT.as_deref().unwrap_or_else(|cause| {
         panic!(
             "cannot build the tested binaries: {cause}. To test existing ones, set ETCH_ETCD_BIN, \
@@ -24,14 +27,15 @@ pub(crate) fn binary_directory() -> &'static Path {
     })
 }
 
-fn build() -> Result<PathBuf, String> {
-    let test = env::current_exe().map_err(|error| format!("find the test binary: {error}"))?;
-    let layout = Layout::of(&test)
+/// Builds the binaries of the workspace that contains `source_directory`, with the settings of the
+/// binary `test`, and returns their directory.
+fn build(source_directory: &Path, test: &Path) -> Result<PathBuf, String> {
+    let layout = Layout::of(test)
         .ok_or_else(|| format!("{} is not in a target directory", test.display()))?;
 
     // With the settings of the running test, Cargo reuses everything that it has just compiled.
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.current_dir(env!("CARGO_MANIFEST_DIR")).stdin(Stdio::null());
+    cargo.current_dir(source_directory).stdin(Stdio::null());
     cargo.args(["build", "--workspace", "--bin=etcd", "--bin=etcdctl", "--bin=etcdutl"]);
     cargo.args(["--profile", layout.profile, "--target-dir"]).arg(layout.target_directory);
     if let Some(triple) = layout.triple {
@@ -75,7 +79,45 @@ impl<'a> Layout<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
+    use crate::TempDir;
+
+    /// A workspace with the package and the feature that the build may name.
+    const MANIFEST: &str = r#"
+        package = { name = "platform", edition = "2024" }
+        features = { portable = [] }
+        workspace = {}
+    "#;
+
+    #[test]
+    fn an_edit_is_either_compiled_or_reported() {
+        let workspace = TempDir::new("rebuild");
+        fs::create_dir_all(workspace.join("src/bin")).unwrap();
+        fs::write(workspace.join("Cargo.toml"), MANIFEST).unwrap();
+        let edit_and_build = |name: &str, body: &str| {
+            let source = workspace.join(format!("src/bin/{name}.rs"));
+            fs::write(source, format!("fn main() {{ {body} }}")).unwrap();
+            build(workspace.path(), &workspace.join("target/debug/deps/e2e-1"))
+        };
+
+        let names = ["etcd", "etcdctl", "etcdutl"];
+        for name in names {
+            fs::write(workspace.join(format!("src/bin/{name}.rs")), "fn main() {}").unwrap();
+        }
+        edit_and_build("etcd", "").unwrap();
+
+        for name in names {
+            let directory = edit_and_build(name, r#"print!("edited")"#).unwrap();
+            let output = Command::new(directory.join(name)).output().unwrap();
+            assert_eq!(output.stdout, b"edited", "{name}");
+        }
+
+        // The previous binary still exists, and must not be used.
+        let failed = edit_and_build("etcd", r#"compile_error!("this test expects an error")"#);
+        assert!(failed.unwrap_err().starts_with("cargo build ended with"));
+    }
 
     #[test]
     fn the_build_settings_follow_from_the_path_of_the_test() {
