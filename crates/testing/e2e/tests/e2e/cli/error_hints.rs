@@ -70,7 +70,6 @@ const REFUSED: &[Case] = &[
 const COMMANDS: &[&str] = &[
     "put k v",
     "get k --prefix",
-    "get k --search v",
     "du",
     "lease grant 5",
     "lease timetolive 1f",
@@ -83,8 +82,9 @@ const COMMANDS: &[&str] = &[
     "snapshot save s$$.db",
     "move-leader 1f",
     "elect -l e",
-    "auth status --user root:r",
 ];
+/// Like [`COMMANDS`], but these keep trying to connect until the dial timeout.
+const RETRYING_COMMANDS: &[&str] = &["get k --search v", "auth status --user root:r"];
 /// Commands that wait indefinitely.
 const LONG_RUNNING_COMMANDS: &[&str] =
     &["watch k --prefix", "lease keep-alive 1f", "make-mirror $DEAD"];
@@ -183,7 +183,7 @@ fn wrong_endpoints_and_certificates_get_a_hint() {
     let ca = format!("--cacert={}", authority.ca.display());
     let foreign =
         format!("{ca} --cert={} --key={}", stranger.cert.display(), stranger.key.display());
-    for (endpoint, flags, hint) in [
+    let cases = [
         (dead, "", "nothing is listening at that address"),
         (peer_url(host), "", "2380)"),
         (plain.replace("http:", "https:"), &ca, "http://"),
@@ -192,18 +192,29 @@ fn wrong_endpoints_and_certificates_get_a_hint() {
         (misnamed, &ca, "is for other names"),
         (secure.clone(), &ca, "--cert"),
         (secure, &foreign, "from a CA in its --trusted-ca-file"),
-    ] {
-        let start = format!("ETCDCTL_ENDPOINTS={endpoint} etcdctl");
-        let new = COMMANDS.iter().map(|command| format!("{start} {command} {flags} {QUICKLY}"));
-        let flags = flags
-            .replace("--cacert", "--ca-file")
-            .replace("t=", "t-file=")
-            .replace("y=", "y-file=");
-        let old = ["ls", "cluster-health", "user list"].map(|command| {
-            format!("ETCDCTL_API=2 {start} {flags} --timeout=30s --total-timeout=30s {command}")
-        });
-        check_hint(&shell, new.chain(old), hint);
-    }
+    ];
+
+    std::thread::scope(|scope| {
+        for (endpoint, flags, hint) in cases {
+            let shell = &shell;
+            let start = format!("ETCDCTL_ENDPOINTS={endpoint} etcdctl");
+            let v3_line = |command: &&str| format!("{start} {command} {flags} {QUICKLY}");
+
+            // These run in the background, so that the dial timeouts of all cases overlap.
+            let retrying: Vec<_> = RETRYING_COMMANDS.iter().map(v3_line).collect();
+            scope.spawn(move || check_hint(shell, retrying.into_iter(), hint));
+
+            let v2_flags = flags
+                .replace("--cacert", "--ca-file")
+                .replace("t=", "t-file=")
+                .replace("y=", "y-file=");
+            let v2_lines = ["ls", "cluster-health", "user list"].map(|command| {
+                let timeouts = "--timeout=30s --total-timeout=30s";
+                format!("ETCDCTL_API=2 {start} {v2_flags} {timeouts} {command}")
+            });
+            check_hint(shell, COMMANDS.iter().map(v3_line).chain(v2_lines), hint);
+        }
+    });
 }
 
 #[test]
