@@ -33,19 +33,18 @@ export default defineConfig<object, Options>({
   },
   projects: [
     { name: "unit", testDir: "tests/unit" },
-    // Some tests exist once for each store, on the same screens. Those for v3 run in English, and
-    // those for v2 in Chinese.
     {
       name: "en",
       testDir: "tests/browser",
-      grepInvert: /v2: |@full/,
+      grepInvert: /@full/,
       use: { language: "en", locale: "en-US" },
     },
     {
       name: "zh",
       testDir: "tests/browser",
       testIgnore: "other-sites.spec.ts",
-      // Also skips the slow tests of large data and of timing, in which the language plays no part.
+      // Some tests exist once for each store, on the same screens, so one store is enough here. The
+      // language plays no part in the slow tests of large data and of timing.
       grepInvert: /v3: |0,000 |seven tabs|hidden tab|a transaction holds|next paint/,
       use: { language: "zh", locale: "zh-CN", colorScheme: "dark" },
     },
