@@ -9,6 +9,8 @@ const KILLS: u32 = 16;
 
 #[test]
 fn a_member_killed_during_bootstrap_can_restart() {
+    // The first use of the binary may compile it, which is not part of the start.
+    let _ = Program::Ours.path();
     let began = Instant::now();
     let mut cluster = Cluster::start("founding", Program::Ours, 1);
     let whole_start = began.elapsed();
