@@ -1,4 +1,5 @@
-//! The quick check after an edit: format, tidy, lints, and the tests of the changed crates.
+//! The quick check after an edit: format, lints, tidy, generated code, and the tests of the changed
+//! crates.
 
 mod selection;
 
@@ -9,6 +10,9 @@ use anyhow::{Context, Result, ensure};
 use crate::metadata::Metadata;
 use selection::Selection;
 
+/// The bugs that the simulation must find. An edit near one of them can break the patch.
+const PLANTED_BUGS: &str = "crates/testing/planted/bugs.patch";
+
 /// Checks the working tree, and tests the crates that differ from the git revision `since`. Stops
 /// at the first step that fails.
 pub(crate) fn run(since: &str) -> Result<()> {
@@ -18,16 +22,14 @@ pub(crate) fn run(since: &str) -> Result<()> {
 
     run_cargo(&["fmt", "--all", "--check"])?;
     // All crates, because an edit can break the code that uses it.
-    run_cargo(&[
-        "clippy",
-        "--workspace",
-        "--all-targets",
-        "--features=e2e/real",
-        "--",
-        "-Dwarnings",
-    ])?;
+    run_cargo(&["clippy", "--workspace", "--all-targets", "--", "-Dwarnings"])?;
+    // `--all-targets` leaves out the tests that need a feature, or that run only by name.
+    run_cargo(&["clippy", "--workspace", "--features=e2e/real", "--test=*", "--", "-Dwarnings"])?;
     // After Clippy, which updates Cargo.lock if a manifest has changed.
     crate::tidy::run()?;
+    crate::codegen::check()?;
+    crate::git::check_patch(&root, PLANTED_BUGS)
+        .context("the planted bugs no longer apply; see docs/internals/simulation.md")?;
 
     let selection = Selection::of(&changed, &Metadata::load(&root)?.packages);
     for arguments in selection.test_commands() {
@@ -45,6 +47,7 @@ pub(crate) fn run(since: &str) -> Result<()> {
     } else {
         println!("check: not run: end-to-end tests; use `cargo test --test e2e SUBJECT::`");
     }
+    println!("check: not run: simulated clusters; use `cargo test --test seeds`");
     println!("check: passed in {} s", began.elapsed().as_secs());
     Ok(())
 }

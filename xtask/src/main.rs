@@ -29,8 +29,8 @@ const USAGE: &str = "usage: cargo xtask <command>
   bench [--baseline <etcd>]... [--only ...] [--help] ...
                      compare etch with Go servers (release build)
   check [--since REVISION]
-                     format, tidy, lints, and the tests of the crates that differ from HEAD or
-                     from REVISION; installs nothing
+                     format, lints, tidy, generated code, and the tests of the crates that differ
+                     from HEAD or from REVISION; installs nothing
   ci [--full [STEP]... | --list]
                      run what CI runs (.ci/run); --full adds the slow steps, or runs only the
                      named ones; --list names them
