@@ -39,6 +39,9 @@ jobs:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
+      # A cache's version depends on whether zstd is present, and .ci/run installs it. Without this
+      # step, the caches would be saved under another version than the next run looks for.
+      - run: apt-get update && apt-get install -y zstd
       - uses: Swatinem/rust-cache@v2
       - name: Cache the downloads and Go's build results
         uses: actions/cache@v4
