@@ -138,6 +138,11 @@ fn add_and_remove_a_learner(cluster: &Cluster, member: &Client) {
     let peer = e2e::etcd::peer_url(cluster.addresses().claim());
     let added = member.ok("cluster/member/add", json!({"peerURLs": [peer], "isLearner": true}));
     assert_eq!(added["member"]["isLearner"], true);
+
+    // A follower can respond before a Go leader has marked the addition as applied. Until then, that
+    // leader drops further membership changes. It replicates the next write only afterwards.
+    member.put("after-member-add", "v");
+
     let left = member.ok("cluster/member/remove", json!({"ID": added["member"]["ID"]}));
     assert_eq!(left["members"].as_array().map(Vec::len), Some(3));
 }
