@@ -25,9 +25,10 @@ export default defineConfig<object, Options>({
     actionTimeout: timeoutMs,
     launchOptions: {
       executablePath: process.env.CHROMIUM ?? onPath.find(existsSync),
-      // Names below `.test` stand for other sites; no other name is looked up.
+      // Names below `.test` stand for other sites; no other name is looked up. The members of a
+      // set-up have addresses in 192.168.0.0/16.
       args: [
-        "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE localhost",
+        "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE 192.168.*, EXCLUDE localhost",
       ],
     },
   },
@@ -50,6 +51,8 @@ export default defineConfig<object, Options>({
     },
     // Slow tests, and those against further releases of Go's etcd. `.ci/full` runs them.
     { name: "full", testDir: "tests/browser", grep: /@full/, use: { locale: "en-US" } },
+    // The end-to-end tests `setups::console` start a cluster, and then run these.
+    { name: "setups", testDir: "tests/setups", use: { locale: "en-US" } },
     { name: "screenshots", testDir: "tests/tools", testMatch: "screenshots.ts", timeout: 900_000 },
     { name: "measure", testDir: "tests/tools", testMatch: "*measure.ts", timeout: 900_000 },
   ],

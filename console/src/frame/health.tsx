@@ -4,6 +4,7 @@ import { useId, useRef, useState } from "preact/hooks";
 import { t } from "../messages";
 import { type Cluster, knownCluster } from "../server/cluster";
 import { rightsIn, session, sessionError } from "../server/session";
+import { isWaiting } from "../server/waiting";
 import { Icon } from "../ui/icon";
 import { TONE_ICONS, type Tone } from "../ui/layout";
 import { linkTo, view } from "../ui/route";
@@ -81,6 +82,7 @@ function summaryOfFindings(): [Tone, string] {
 
 /** What anybody may know, without a login. */
 function summaryOfSession(): [Tone, string] {
+  if (isWaiting(sessionError.value)) return ["bad", t("waitingShort")];
   if (sessionError.value) return ["bad", t("goneShort")];
   return session.value?.hasLeader ? ["info", t("hasLeaderNow")] : ["bad", t("noLeaderShort")];
 }

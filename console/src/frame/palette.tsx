@@ -6,11 +6,12 @@ import { t } from "../messages";
 import { fromText, NO_BYTES, parse, showShort } from "../model/bytes";
 import { children, find } from "../server/browse";
 import { rightsIn } from "../server/session";
+import { v2 } from "../server/v2";
 import { Dialog } from "../ui/dialog";
 import { useRead } from "../ui/hooks";
 import { Icon } from "../ui/icon";
 import type { MenuItem } from "../ui/menu";
-import { go, linkTo, type Parameters, store, VIEWS } from "../ui/route";
+import { go, keyStore, linkTo, linkToView, type Parameters, VIEWS } from "../ui/route";
 import { preferenceItems } from "./preference-items";
 import { isAvailable, VIEW_MARKS } from "./views";
 
@@ -87,7 +88,7 @@ export function Palette({ onClose }: { onClose: () => void }) {
 const toKeys = (label: string, icon: Choice["icon"], parameters: Parameters): Choice => ({
   label,
   icon,
-  onSelect: () => go(linkTo("keys", parameters)),
+  onSelect: () => go(linkTo("keys", { store: keyStore.value === v2 ? "v2" : "", ...parameters })),
 });
 
 function commands(): Choice[] {
@@ -95,9 +96,9 @@ function commands(): Choice[] {
     label: t(it),
     icon: VIEW_MARKS[it].icon,
     shortcut: `g ${VIEW_MARKS[it].letter}`,
-    onSelect: () => go(linkTo(it)),
+    onSelect: () => go(linkToView(it)),
   }));
-  const { writes, writable } = rightsIn(store.value.name);
+  const { writes, writable } = rightsIn(keyStore.value.name);
   const create = writes && writable.length > 0 ? [toKeys(t("newKey"), Plus, { new: "1" })] : [];
   return [...views, ...create, ...preferenceItems()];
 }
@@ -106,7 +107,7 @@ function commands(): Choice[] {
 async function keysLike(text: string, signal: AbortSignal): Promise<Choice[]> {
   await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   if (!text || signal.aborted) return [];
-  const { name, root } = store.value;
+  const { name, root } = keyStore.value;
   const query = { pattern: text, ignores_case: true, limit: KEYS_MAX, budget_ms: SEARCH_BUDGET_MS };
   let { entries } = await children(name, parse(text), NO_BYTES);
   if (entries.length === 0) ({ entries } = await find(name, root, NO_BYTES, query));

@@ -2,7 +2,7 @@
 
 import { signal } from "@preact/signals";
 import { hasShortcuts } from "../ui/preferences";
-import { go, linkTo, VIEWS } from "../ui/route";
+import { go, linkToView, VIEWS } from "../ui/route";
 import { VIEW_MARKS } from "./views";
 
 /** The time within which a letter must follow `g`. */
@@ -29,7 +29,7 @@ export function onShortcut(event: KeyboardEvent): void {
   chordEndsAt = 0;
   if (!hasShortcuts.value || typesText || ctrlKey || metaKey || altKey) return;
   const target = isChord && VIEWS.find((it) => VIEW_MARKS[it].letter === key);
-  if (target) go(linkTo(target));
+  if (target) go(linkToView(target));
   else if (key === "g") chordEndsAt = event.timeStamp + CHORD_MS;
   else if (key === "/") document.querySelector<HTMLElement>("main search input")?.focus();
   else if (key === "?") overlay.value = "help";

@@ -3,7 +3,7 @@
 import { t } from "../messages";
 import { session } from "../server/session";
 import { Icon } from "../ui/icon";
-import { linkTo, view } from "../ui/route";
+import { linkToView, view } from "../ui/route";
 import { isAvailable, VIEW_GROUPS, VIEW_MARKS } from "./views";
 
 /** The ID by which the header's button opens the drawer. */
@@ -27,7 +27,7 @@ export function Sidebar({ onSkip }: { onSkip: () => void }) {
           {views.filter(isAvailable).map((it) => (
             <a
               key={it}
-              href={linkTo(it)}
+              href={linkToView(it)}
               aria-current={it === view.value && "page"}
               onClick={closeDrawer}
             >

@@ -35,6 +35,31 @@ export const cluster = {
   lag: ["Entries behind", "落后条目数"],
   inUse: ["In use", "已使用"],
   fileSize: ["File", "文件大小"],
+  waitingShort: ["Waiting", "等待中"],
+  waitingTitle: ["The member at {url} serves no clients", "{url} 上的成员未向客户端提供服务"],
+  waitingHereTitle: ["This member serves no clients yet", "本成员尚未向客户端提供服务"],
+  waitingAdvice: [
+    "Start any missing members, and read its log.",
+    "请启动缺少的成员，并查看其日志。",
+  ],
+  mismatchTitle: [
+    "{name} and the waiting member belong to different clusters",
+    "{name} 与正在等待的成员属于不同的集群",
+  ],
+  mismatchAdvice: [
+    "A data directory is from another cluster, or the members were first started with different lists or tokens. Decide which data to keep, and replace the other members.",
+    "某个数据目录来自其他集群，或各成员首次启动时使用了不同的成员列表或令牌。请决定保留哪份数据，并替换其他成员。",
+  ],
+  handshakeTitle: ["The TLS handshake with {name} fails", "与 {name} 的 TLS 握手失败"],
+  openV2Short: ["v2 is open", "v2 未受保护"],
+  openV2Title: [
+    "v3 auth is on, but anybody can write v2 keys through {names}",
+    "v3 认证已启用，但任何人都能通过 {names} 写入 v2 键",
+  ],
+  openV2Advice: [
+    "On etch, restart them without --enable-v2=true (ETCD_ENABLE_V2): v2 keys then need a login. Or enable v2 auth, and revoke the guest role's write access.",
+    "对于 etch，请去掉 --enable-v2=true（ETCD_ENABLE_V2）后重启这些成员，之后访问 v2 键需要登录。也可以启用 v2 认证，并撤销 guest 角色的写权限。",
+  ],
   ofQuota: ["{used} of {quota}", "{used} / {quota}"],
   clusterVersion: ["Cluster version (the oldest that may join)", "集群版本（可加入的最低版本）"],
   compactedRevision: ["History from", "历史起点"],

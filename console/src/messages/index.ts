@@ -9,6 +9,7 @@ import { overview } from "./overview";
 import { past } from "./past";
 import { problems } from "./problems";
 import { services } from "./services";
+import { stores } from "./stores";
 import { users } from "./users";
 
 export const MESSAGES = {
@@ -21,6 +22,7 @@ export const MESSAGES = {
   ...services,
   ...overview,
   ...past,
+  ...stores,
 };
 
 export type MessageName = keyof typeof MESSAGES;

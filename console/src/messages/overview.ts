@@ -113,6 +113,12 @@ export const overview = {
     "Not all members are known to be reliable, so this change may cost the quorum.",
     "无法确认所有成员都可靠，此变更可能导致失去法定人数。",
   ],
+  panickedShort: ["Internal error", "内部错误"],
+  panickedTitle: ["{name} has had an internal error", "{name} 发生过内部错误"],
+  panickedAdvice: [
+    "Its archive, DNS, console or tracing may have stopped. Report the panic in its log as a bug, then restart it.",
+    "它的归档、DNS、控制台或追踪可能已停止。请把日志中的 panic 作为缺陷报告，然后重启该成员。",
+  ],
   damagedShort: ["Corrupt file", "文件损坏"],
   damagedTitle: ["{name} has a corrupt or unreadable file", "{name} 有损坏或无法读取的文件"],
   damagedAdvice: [

@@ -5,6 +5,14 @@ export const problems = {
     "The member does not answer. What you have typed is kept. A pending change may have been applied; trying again is safe.",
     "成员没有响应。已输入的内容会保留。正在提交的修改可能已经生效；可以放心重试。",
   ],
+  memberWaits: [
+    "This member has started, and is waiting for {names}. Start those members. If they run, etcdctl doctor says why they are not connected. This page continues by itself.",
+    "本成员已启动，正在等待 {names}。请启动这些成员。如果它们已在运行，etcdctl doctor 会说明无法连接的原因。本页面随后会自动继续。",
+  ],
+  memberStarts: [
+    "This member serves no clients yet ({reason}). This page continues by itself.",
+    "本成员尚未向客户端提供服务（{reason}）。本页面随后会自动继续。",
+  ],
   wrongToken: [
     "This URL is no longer valid. Open the one that etcdctl console printed last.",
     "此 URL 已失效。请打开 etcdctl console 最近输出的 URL。",

@@ -2,27 +2,36 @@
 
 import { type Bytes, fromText } from "./bytes";
 import { Refusal } from "./refusal";
-import { emptyService, readObject, readRecord, type Service } from "./services";
+import { type Entry, emptyService, readObject, readRecord, type Service } from "./services";
 
 export interface Registry {
   title: string;
   /** Where its keys are by default. */
   prefix: string;
+  /** Whether its keys can be in v2 too. */
+  isAlsoInV2?: boolean;
   /** Returns the fields of a SkyDNS record for each instance in a value. */
   read(value: Bytes): object[];
 }
 
 const URLS_MAX = 16;
 
+export const REGISTRATOR: Registry = {
+  title: "registrator",
+  prefix: "/services/",
+  isAlsoInV2: true,
+  read: (value) => ofEndpoint(value),
+};
+
+/** A key from which instances are read. */
+export type Pair = Pick<Entry, "key" | "lease" | "v2"> & { value: Bytes };
+
 /** By their names in `--layout`. */
 export const REGISTRIES = new Map<string, Registry>([
   ["go-zero", { title: "go-zero", prefix: "", read: (value) => ofEndpoint(value) }],
   ["kratos", { title: "Kratos", prefix: "/microservices/", read: ofKratos }],
   ["grpc", { title: "gRPC", prefix: "", read: ofGrpc }],
-  [
-    "registrator",
-    { title: "registrator", prefix: "/services/", read: (value) => ofEndpoint(value) },
-  ],
+  ["registrator", REGISTRATOR],
 ]);
 
 function ofEndpoint(endpoint: unknown, more = {}): object[] {
@@ -49,13 +58,9 @@ function ofKratos(value: Bytes): object[] {
 }
 
 /** Groups keys into services. Values of another format are left out: the prefix may be shared. */
-export function servicesIn(
-  registry: Registry,
-  prefix: Bytes,
-  pairs: { key: Bytes; value: Bytes; lease: string }[],
-): Service[] {
+export function servicesIn(registry: Registry, prefix: Bytes, pairs: Pair[]): Service[] {
   const services = new Map<Bytes, Service>();
-  for (const { key, value, lease } of pairs) {
+  for (const { key, value, lease, v2 } of pairs) {
     const slash = key.lastIndexOf("/");
     if (slash <= prefix.length) continue;
     const name = key.slice(prefix.length, slash) as Bytes;
@@ -65,7 +70,7 @@ export function servicesIn(
       const service = services.get(name) ?? emptyService(name, name, false);
       services.set(name, service);
       const id = (key.slice(slash + 1) + (position ? `:${position}` : "")) as Bytes;
-      service.instances = service.entries.push({ key, service: name, id, lease, record });
+      service.instances = service.entries.push({ key, service: name, id, lease, record, v2 });
     }
   }
   return [...services.values()];

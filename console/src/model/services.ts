@@ -40,6 +40,8 @@ export interface Entry {
   lease: string;
   record: SkyRecord | Refusal;
   status?: Status;
+  /** Only for a key in v2. It expires at `endsAt`, on the clock of `performance.now()`. */
+  v2?: { endsAt?: number };
 }
 
 export interface Service {

@@ -155,3 +155,10 @@ async function page(method: string, request: object): Promise<Page> {
     searched: Number(found.searched ?? 0),
   };
 }
+
+/** Whether v2 has a key at or under the name of a folder, including keys that the user may not read. */
+export async function isUsedInV2(folder: Bytes): Promise<boolean> {
+  const request = { ...place("v2", folder, NO_BYTES), checks_name: true };
+  const { keys } = await call<Texts<"keys">>("etch/summary", request);
+  return Number(keys ?? 0) > 0;
+}

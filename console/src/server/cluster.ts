@@ -61,6 +61,7 @@ export interface Member {
   has_figures?: boolean;
   lag?: string;
   database_bytes?: string;
+  /** What counts towards the quota of an etch member. */
   used_bytes?: string;
   quota_bytes?: string;
   alarms?: Alarm[];
@@ -206,9 +207,26 @@ export async function countKeys(store: StoreName): Promise<KeyCount> {
   return { keys, isPartial: readable.length > COUNTED_SPANS_MAX };
 }
 
-/** Returns the address of a member's console, if a browser can open it. */
+/** Whether a URL leads to the machine of whoever uses it. */
+const isLoopback = (url: string): boolean =>
+  /^unixs?:|^https?:\/\/(localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1?\])(:\d+)?\/?$/i.test(url);
+
+/** Returns the client URLs that may work on the browser's machine, loopback ones last. */
+export function usableUrlsOf({ client_urls = [] }: Member): string[] {
+  const local = isLoopback(location.origin) ? client_urls.filter(isLoopback) : [];
+  return [...client_urls.filter((url) => !isLoopback(url)), ...local];
+}
+
+/** Leaves out the URLs that other members advertise too, such as 127.0.0.1 or a load balancer. */
+export function ownUrlsOf(member: Member): string[] {
+  const others = knownCluster.value?.members.filter(({ id }) => id !== member.id) ?? [];
+  const isShared = (url: string) => others.some((other) => other.client_urls?.includes(url));
+  return usableUrlsOf(member).filter((url) => !isShared(url));
+}
+
+/** Returns the address of a member's console, if this browser can reach that very member. */
 export function consoleOf(member: Member): string | undefined {
-  const url = member.client_urls?.find((it) => /^https?:\/\//.test(it));
+  const url = ownUrlsOf(member).find((it) => /^https?:\/\//.test(it));
   return url && `${url}/console/`;
 }
 

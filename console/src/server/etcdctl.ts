@@ -1,7 +1,7 @@
 /** The start of the commands that the page offers, so that they reach the cluster that it shows. */
 
 import { quoted } from "../model/shell";
-import { knownCluster } from "./cluster";
+import { knownCluster, ownUrlsOf, usableUrlsOf } from "./cluster";
 import { credentials } from "./http";
 import { rightsIn, type StoreName, session } from "./session";
 
@@ -10,7 +10,13 @@ const DEFAULT_URL = /^http:\/\/(127\.0\.0\.1|localhost):2379$/;
 /** Returns the member's client URL. The page's own address may serve nothing but the page. */
 export function clientUrl(): string {
   const { members = [], local } = knownCluster.value ?? {};
-  return members.find((member) => member.id === local)?.client_urls?.[0] ?? location.origin;
+  const member = members.find(({ id }) => id === local);
+  if (!member) return location.origin;
+
+  const own = ownUrlsOf(member);
+  if (own.includes(location.origin)) return location.origin;
+  // Without a URL of its own, a shared one still leads to this cluster.
+  return own[0] ?? usableUrlsOf(member)[0] ?? location.origin;
 }
 
 /** Returns the program with the flags for this member and user. etcdctl prompts for the password. */

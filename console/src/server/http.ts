@@ -2,6 +2,7 @@
 
 import { fromText, toBase64 } from "../model/bytes";
 import { Refusal } from "../model/refusal";
+import { refusalOf, type Waiting } from "./waiting";
 
 export interface Login {
   name: string;
@@ -24,6 +25,7 @@ interface ErrorBody {
   code?: number;
   errorCode?: number;
   error?: string | ErrorBody;
+  waiting?: Waiting;
 }
 
 /** `Authorization` is left to a reverse proxy, for which the browser may fill it in. */
@@ -152,7 +154,8 @@ async function send(path: string, init: RequestInit): Promise<Response> {
   if (text.startsWith('{"message":"etch: wrong token')) throw new Refusal("wrongToken");
   if (text.startsWith('{"message":"etch: the console takes no requests from other sites'))
     throw new Refusal("proxyReplacesHost");
-  throw errorOf(text.startsWith("{") ? JSON.parse(text) : { message: text });
+  const body: ErrorBody = text.startsWith("{") ? JSON.parse(text) : { message: text };
+  throw body.waiting ? refusalOf(body.waiting) : errorOf(body);
 }
 
 async function json<T>(response: Response): Promise<T> {

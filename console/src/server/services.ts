@@ -2,10 +2,12 @@
 
 import { type Bytes, NO_BYTES } from "../model/bytes";
 import { Refusal } from "../model/refusal";
-import { type Registry, servicesIn } from "../model/registries";
+import { type Pair, type Registry, servicesIn } from "../model/registries";
 import { type Entry, type Service, STATUS_FOLDER, type Zones } from "../model/services";
 import { find, summary } from "./browse";
 import { follow, type News } from "./live";
+import type { StoreName } from "./session";
+import { mayReadV2 } from "./v2-keys";
 
 const RECORDS_MAX = 100_000;
 const RECORDS_MAX_BYTES = 64 * 2 ** 20;
@@ -32,7 +34,7 @@ export async function followEntries(
     ? [zones.folder]
     : [zones.folder, STATUS_FOLDER];
   for (const folder of folders) {
-    for (const { key, value, lease } of await readAll(folder, NO_BYTES, signal))
+    for (const { key, value, lease } of await readAll("v3", folder, NO_BYTES, signal))
       put(key, value, lease);
   }
   signal.throwIfAborted();
@@ -68,16 +70,27 @@ export async function readRegistry(
   prefix: Bytes,
   signal: AbortSignal,
 ): Promise<Service[]> {
-  return servicesIn(registry, prefix, await readAll(prefix, prefix || ("0" as Bytes), signal));
+  const inV3 = await readAll("v3", prefix, prefix || ("0" as Bytes), signal);
+  if (!registry.isAlsoInV2 || !prefix.startsWith("/") || !mayReadV2(prefix))
+    return servicesIn(registry, prefix, inV3);
+
+  // As in templates, v2 wins. If the values are equal, the v3 key is kept, to show its lease.
+  const pairs = new Map<Bytes, Pair>(inV3.map((pair) => [pair.key, pair]));
+  for (const { key, value, ttl, endsAt } of await readAll("v2", prefix, NO_BYTES, signal)) {
+    if (pairs.get(key)?.value === value) continue;
+    pairs.set(key, { key, value, lease: "", v2: { endsAt: ttl > 0 ? endsAt : undefined } });
+  }
+  const sorted = [...pairs.values()].sort((one, other) => (one.key < other.key ? -1 : 1));
+  return servicesIn(registry, prefix, sorted);
 }
 
-async function readAll(prefix: Bytes, first: Bytes, signal: AbortSignal) {
+async function readAll(store: StoreName, prefix: Bytes, first: Bytes, signal: AbortSignal) {
   const pairs = [];
   let bytes = 0;
   let from = first;
   do {
     signal.throwIfAborted();
-    const page = await find("v3", prefix, from, { with_values: true, limit: 1000 });
+    const page = await find(store, prefix, from, { with_values: true, limit: 1000 });
     for (const { key, value } of page.entries) bytes += key.length + value.length;
     if (pairs.push(...page.entries) > RECORDS_MAX || bytes > RECORDS_MAX_BYTES)
       throw new Refusal("tooManyRecords", { count: RECORDS_MAX });

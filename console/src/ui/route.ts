@@ -5,6 +5,7 @@ import { type Bytes, fromUrl, NO_BYTES, toUrl } from "../model/bytes";
 import { rightsIn } from "../server/session";
 import type { Store } from "../server/store";
 import { v2 } from "../server/v2";
+import { hasOnlyV2Keys } from "../server/v2-keys";
 import { v3 } from "../server/v3";
 
 export const VIEWS = [
@@ -39,10 +40,11 @@ export const view = computed<View>(
 
 export const parameter = (name: string): Bytes => (parameters.value[name] ?? NO_BYTES) as Bytes;
 
+/** The views that show the keys of one store. */
+const KEY_VIEWS: View[] = ["keys", "changes", "watch"];
+
 /** Whether the view exists for both stores. */
-export const hasTwoStores = computed(() =>
-  ["keys", "changes", "watch", "users"].includes(view.value),
-);
+export const hasTwoStores = computed(() => [...KEY_VIEWS, "users"].includes(view.value));
 
 /** A user whom only v2 knows gets an overview of that store. */
 const isV2Overview = computed(
@@ -53,11 +55,28 @@ export const store = computed<Store>(() =>
   isV2Overview.value || (hasTwoStores.value && parameter("store") === "v2") ? v2 : v3,
 );
 
+/** The store in which keys are opened. Unless the user has chosen one, it is the one with keys. */
+export const keyStore = computed<Store>(() =>
+  hasOnlyV2Keys.value && !hasTwoStores.value ? v2 : store.value,
+);
+
 /** Returns a link to a view of the same store. */
 export function linkTo(target: View, given: Parameters = {}): string {
   const all = Object.entries({ store: store.value === v2 ? "v2" : "", ...given });
   const query = all.flatMap(([name, value]) => (value ? [`${name}=${toUrl(value as Bytes)}`] : []));
   return `#/${target}${query.length > 0 ? "?" : ""}${query.join("&")}`;
+}
+
+/** Returns the link that opens a view, in `keyStore` if it shows keys. */
+export function linkToView(target: View): string {
+  const opensV2 = keyStore.value === v2 && KEY_VIEWS.includes(target);
+  return linkTo(target, opensV2 ? { store: "v2" } : {});
+}
+
+/** Moves a view that was opened without any parameter to v2, if only v2 has keys. */
+export function openStoreWithKeys(): void {
+  if (!hasOnlyV2Keys.value || !KEY_VIEWS.includes(view.value) || hash.value.includes("?")) return;
+  location.replace(linkTo(view.value, { store: "v2" }));
 }
 
 /** Returns a link to what is shown now, with some parameters changed. */

@@ -15,6 +15,7 @@ import { linkWith, parameter, store } from "../ui/route";
 import { Await } from "../ui/status";
 import { BulkDialog, openBulk } from "./bulk/requests";
 import { ChangeList, type ListedChange } from "./change-list";
+import { UnreadV2 } from "./unread-v2";
 
 const PAGE_CHANGES = 250;
 
@@ -53,6 +54,7 @@ export function Changes() {
       <Await loaded={loaded} busy="loadingHistory">
         {({ changes, next, compactedRevision }) => (
           <>
+            {changes.length === 0 && <UnreadV2 prefix={prefix} reason="v2UnreadChanges" />}
             {changes.length > 0 ? (
               <ChangeList items={changes} onRevert={mayRevert ? revertToBefore : undefined} />
             ) : (

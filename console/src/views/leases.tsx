@@ -2,7 +2,7 @@
 
 import { Timer, Trash2 } from "lucide";
 import { durationText, t } from "../messages";
-import { type Bytes, showShort } from "../model/bytes";
+import { type Bytes, NO_BYTES, showShort } from "../model/bytes";
 import { only } from "../model/spans";
 import { etcdctl } from "../server/etcdctl";
 import { lease, leaseHex, leases } from "../server/leases";
@@ -15,6 +15,7 @@ import { Command, Empty, Meter } from "../ui/layout";
 import { linkTo, parameter } from "../ui/route";
 import { Await } from "../ui/status";
 import { VirtualList } from "../ui/virtual-list";
+import { UnreadV2 } from "./unread-v2";
 
 const REFRESH_MS = 2000;
 
@@ -44,6 +45,7 @@ function LeasePage({ after }: { after: string }) {
       <Await loaded={loaded} busy="loadingLeases" needsLeader>
         {({ leases, next }) => (
           <>
+            {leases.length === 0 && <UnreadV2 prefix={NO_BYTES} reason="v2UnreadLeases" />}
             {leases.length === 0 ? (
               <Empty icon={Timer} title={t("noLeases")}>
                 <p>{t("leasesAre")}</p>

@@ -12,6 +12,7 @@ import { parameter } from "../ui/route";
 import { Masked } from "../ui/secret";
 import { Await } from "../ui/status";
 import { LeaseLink } from "./leases";
+import { UnreadV2 } from "./unread-v2";
 
 export function Locks() {
   const prefix = parameter("prefix");
@@ -22,6 +23,7 @@ export function Locks() {
       <div class="row">
         <ParameterField label={t("prefix")} name="prefix" />
       </div>
+      <UnreadV2 prefix={prefix} reason="v2UnreadLocks" />
       <Await loaded={loaded} busy="loadingLocks">
         {({ locks, isCut }) => (
           <>

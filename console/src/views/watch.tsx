@@ -13,6 +13,7 @@ import { Empty } from "../ui/layout";
 import { parameter, store } from "../ui/route";
 import { Busy, Problem } from "../ui/status";
 import { ChangeList, type ListedChange } from "./change-list";
+import { UnreadV2 } from "./unread-v2";
 
 const EVENTS_MAX = 1000;
 /** Of each value, only the beginning is kept. */
@@ -29,7 +30,8 @@ interface Log {
 }
 
 export function Watch() {
-  const [log, setLog] = useWatch(parameter("prefix") || store.value.root, parameter("filter"));
+  const prefix = parameter("prefix") || store.value.root;
+  const [log, setLog] = useWatch(prefix, parameter("filter"));
   const [frozen, setFrozen] = useState<Log | null>(null);
   const clear = () => {
     setLog({ ...log, events: [], hasGap: false });
@@ -57,6 +59,7 @@ export function Watch() {
       ) : (
         <Busy text={t("connecting")} />
       )}
+      {events.length === 0 && <UnreadV2 prefix={prefix} reason="v2UnreadChanges" />}
       {events.length > 0 ? (
         <ChangeList items={events} />
       ) : (

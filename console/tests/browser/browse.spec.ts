@@ -229,7 +229,7 @@ test("a change moves no row, reads no other list, and a failure is said", async 
 test("an empty store says how to begin, and where the keys are", async ({ ui, startCluster }) => {
   const cluster = await startCluster(1);
   await cluster.put({ "/old": "1" }, "v2");
-  await ui.open(cluster, "keys", "");
+  await ui.open(cluster, "keys?store=v3", "");
   await ui.sees("storeIsEmpty", { store: "v3" });
   await expect(ui.details).toContainText(`etcdctl --endpoints=${cluster.url} put /greeting hello`);
   await ui.audit();

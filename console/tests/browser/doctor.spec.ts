@@ -1,7 +1,9 @@
 /** Broken clusters: `etcdctl doctor` and the page name the cause, and "may fail" is put to the test. */
 
 import { execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { connect } from "node:tls";
 import { expect } from "@playwright/test";
 import type { MessageName } from "../../src/messages";
 import { type Cluster, freePorts, type Member, ownAddress } from "../harness/cluster";
@@ -294,4 +296,55 @@ test("doctor and the page report nothing on a healthy cluster under load", async
     await Promise.all(writers);
   }
   await survivesAnyStop(await sceneOf(cluster));
+});
+
+test("after a power cut, the page says whom the first member waits for, and then continues", async ({
+  ui,
+  startCluster,
+}) => {
+  const { members } = await startCluster(3, ["--election-timeout=1000"]);
+  const [first, ...others] = members;
+  await Promise.all(members.map((member) => member.kill()));
+  const isReady = first.start();
+  const signal = () => AbortSignal.timeout(1000);
+  const status = () => fetch(`${first.url}/console/`, { signal: signal() }).then((it) => it.status);
+  await expect.poll(() => status().catch(() => 0)).toBe(503);
+
+  await ui.page.goto(`${first.url}/console/`);
+  const names = others.map((it) => `${it.name} (${flagOf(it, "listen-peer-urls")})`).join(", ");
+  await ui.sees("memberWaits", { names });
+
+  await Promise.all([isReady, ...others.map((member) => member.start())]);
+  await ui.sees("mayFail", { count: 1 });
+});
+
+test.describe("with TLS", () => {
+  test.use({ ignoreHTTPSErrors: true });
+
+  test("a waiting member completes the handshake of a browser, and not that of a load balancer", async ({
+    ui,
+    startCluster,
+  }) => {
+    const { members } = await startCluster(2, ["--election-timeout=1000"]);
+    const [first, ...others] = members;
+    const host = new URL(first.url).hostname;
+    const [port] = await freePorts(host, 1);
+    const origin = `https://${host}:${port}`;
+    await Promise.all(members.map((member) => member.kill()));
+    first.flags.push("--auto-tls", `--listen-client-urls=${first.url},${origin}`);
+    const isReady = first.start();
+    const status = () => fetch(`${first.url}/etch/waiting`).then((it) => it.status);
+    await expect.poll(() => status().catch(() => 0)).toBe(503);
+
+    const ALPNProtocols = ["h2", "http/1.1"];
+    const balancer = connect({ host, port, ALPNProtocols, rejectUnauthorized: false });
+    const handshake = once(balancer, "secureConnect");
+    await ui.page.goto(`${origin}/console/`);
+    const names = others.map((it) => `${it.name} (${flagOf(it, "listen-peer-urls")})`).join(", ");
+    await ui.sees("memberWaits", { names });
+    expect(balancer.alpnProtocol).toBeNull();
+
+    await Promise.all([isReady, handshake, ...others.map((member) => member.start())]);
+    balancer.destroy();
+  });
 });

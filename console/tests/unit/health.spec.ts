@@ -3,8 +3,14 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "@playwright/test";
 import { type MessageName, t } from "../../src/messages";
-import type { Cluster, Failure, Member } from "../../src/server/cluster";
-import { etcdctl } from "../../src/server/etcdctl";
+import {
+  type Cluster,
+  consoleOf,
+  type Failure,
+  knownCluster,
+  type Member,
+} from "../../src/server/cluster";
+import { clientUrl, etcdctl } from "../../src/server/etcdctl";
 import { credentials } from "../../src/server/http";
 import { type Rights, type Session, session } from "../../src/server/session";
 import { findingsOf } from "../../src/views/cluster/findings";
@@ -70,4 +76,30 @@ test("a command names the user only if it has signed in with a password", () => 
     "ETCDCTL_API=2 etcdctl --username=ann",
   ]);
   [session.value, credentials.v2] = [null, null];
+});
+
+test("links and commands use a URL that leads to that member from the browser's machine", () => {
+  const [local, balancer] = ["http://127.0.0.1:2379", "https://etcd.example"];
+  const [first, second] = ["http://10.0.0.1:2379", "http://10.0.0.2:2379"];
+  const neighbour = "http://127.0.0.1:22379";
+  // The page's address, the URLs of this member and of another, the link, and the command's URL.
+  const cases: [string, string[], string[], string | undefined, string][] = [
+    [first, [local, first], [local, second], second, first],
+    [local, [local, first], [local, second], second, first],
+    [balancer, [balancer, first], [balancer, second], second, first],
+    [balancer, [balancer], [balancer], undefined, balancer],
+    [first, [local], [local], undefined, first],
+    [first, [local], [neighbour], undefined, first],
+    [local, [local], [neighbour], neighbour, local],
+  ];
+  for (const [origin, own, others, link, command] of cases) {
+    Object.assign(globalThis, { location: { origin } });
+    const other = { id: "2", client_urls: others };
+    knownCluster.value = {
+      ...clusterWith("down"),
+      members: [{ id: "1", client_urls: own }, other],
+    };
+    expect([consoleOf(other), clientUrl()]).toEqual([link && `${link}/console/`, command]);
+  }
+  knownCluster.value = null;
 });

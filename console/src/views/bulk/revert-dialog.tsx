@@ -15,6 +15,7 @@ import { Dialog } from "../../ui/dialog";
 import { Command, Notice } from "../../ui/layout";
 import { store } from "../../ui/route";
 import { clockText } from "../../ui/time";
+import { UnreadV2 } from "../unread-v2";
 import { type Ends, PlanDialog } from "./plan-dialog";
 import { subjectText } from "./subject";
 
@@ -62,6 +63,7 @@ export function RevertDialog({ target, ...ends }: Ends & { target: Target }) {
       }
       {...ends}
     >
+      <UnreadV2 prefix={target.key} reason="v2UnreadRevert" />
       <Field
         label={t("revertTo")}
         hint={t("revertToHint")}

@@ -41,12 +41,16 @@ const TEXTS: Record<string, [short: MessageName, title: MessageName, advice: Mes
   partition: ["partitionShort", "partitionTitle", "partitionAdvice"],
   lag: ["lagShort", "lagTitle", "lagAdvice"],
   unready: ["unreadyTitle", "unreadyTitle", "unreadyAdvice"],
+  waiting: ["waitingShort", "waitingTitle", "waitingAdvice"],
+  "cluster-mismatch": ["twoClustersShort", "mismatchTitle", "mismatchAdvice"],
+  "open-v2": ["openV2Short", "openV2Title", "openV2Advice"],
   unchecked: ["uncheckedShort", "uncheckedTitle", "uncheckedAdvice"],
   "two-voters": ["twoVotersShort", "twoVotersTitle", "addThirdAdvice"],
   corrupt: ["corruptShort", "CORRUPT", "corruptAdvice"],
   "no-space": ["noSpaceShort", "NOSPACE", "noSpaceAdvice"],
   quota: ["nearlyFullShort", "nearlyFullTitle", "nearlyFullAdvice"],
   damaged: ["damagedShort", "damagedTitle", "damagedAdvice"],
+  panicked: ["panickedShort", "panickedTitle", "panickedAdvice"],
   "slow-disk": ["slowDiskShort", "slowDiskTitle", "slowDiskAdvice"],
   elections: ["electionsShort", "electionsTitle", "electionsAdvice"],
   "clock-skew": ["clockSkewShort", "clockSkewTitle", "clockSkewAdvice"],
@@ -93,6 +97,8 @@ export function findingsOf(cluster: Cluster): Finding[] {
       TEXTS[kind]?.map((name) => t(name, values)) ?? [];
     const id = JSON.stringify([kind, member_ids, url, certificate]);
     const extras = extrasOf(kind, members[0], values, cluster);
+    // The translated title lacks the reason for waiting, so show the server's text too.
+    if (kind === "waiting") extras.detail = cause;
     return { id, tone: TONES[reported.severity], short, title, advice, detail, ...extras };
   });
 }
@@ -141,12 +147,14 @@ function extrasOf(
       const command = "etcdutl recover DATA_DIR";
       return { lastResort: { when: t("ifMajorityLost"), how: t("recoverAdvice"), command } };
     }
-    case "down":
+    case "down": {
+      const silent = member?.silent_since_ms ? "downSince" : "downTitle";
       return {
-        title: t(member?.silent_since_ms ? "downSince" : "downTitle", values),
+        title: t(member?.failure === "tls" ? "handshakeTitle" : silent, values),
         advice: t(FAILURES[member?.failure ?? "other"], values),
         lastResort: replacement,
       };
+    }
     case "foreign":
       return { lastResort: replacement };
     case "not-started":

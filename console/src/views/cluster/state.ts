@@ -5,6 +5,7 @@ import { t } from "../../messages";
 import { Refusal } from "../../model/refusal";
 import { type Archive, archive, cluster, knownCluster } from "../../server/cluster";
 import { rightsIn } from "../../server/session";
+import { isWaiting } from "../../server/waiting";
 import { clockText } from "../../ui/time";
 import { type Finding, findingsOf } from "./findings";
 
@@ -17,8 +18,14 @@ export const answeredAt = signal(0);
 /** Whether what is known of the cluster may have changed unseen. */
 export const isOld = computed(() => Boolean(clusterError.value) || !rightsIn("v3").isAdmitted);
 
-export const isGone = computed(
-  () => clusterError.value instanceof Refusal && clusterError.value.text === "offline",
+/** Whether the member does not respond, or has restarted and waits for others. */
+export const isGone = computed(() => {
+  const error = clusterError.value;
+  return isWaiting(error) || (error instanceof Refusal && error.text === "offline");
+});
+
+export const goneTitle = computed(() =>
+  t(isWaiting(clusterError.value) ? "waitingHereTitle" : "goneTitle"),
 );
 
 /** All that needs attention, the worst first. */
@@ -26,7 +33,8 @@ export const findings = computed<Finding[]>(() => {
   if (!knownCluster.value) return [];
   if (!isGone.value) return findingsOf(knownCluster.value);
   const advice = t("oldState", { time: clockText(answeredAt.value) });
-  return [{ id: "gone", tone: "bad", short: t("goneShort"), title: t("goneTitle"), advice }];
+  const short = t(isWaiting(clusterError.value) ? "waitingShort" : "goneShort");
+  return [{ id: "gone", tone: "bad", short, title: goneTitle.value, advice }];
 });
 
 /** Asks for the members and the archive. A failure is also kept in `clusterError`. */

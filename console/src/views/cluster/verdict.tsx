@@ -13,7 +13,7 @@ import { AlarmButtons } from "./alarms";
 import type { Finding } from "./findings";
 import { MemberDialog, openMemberDialog } from "./member-dialogs";
 import { mayChangeMembers } from "./member-table";
-import { answeredAt, clusterError, findings, isGone, isOld } from "./state";
+import { answeredAt, clusterError, findings, goneTitle, isGone, isOld } from "./state";
 import "./cluster.css";
 
 /** A page that begins with the verdict. `children` gets the last known state, which may be old. */
@@ -61,7 +61,7 @@ function Verdict() {
         <Icon of={TONE_ICONS[tone]} />
       </span>
       <div>
-        <h2>{t(isGone.value ? "goneTitle" : isOld.value ? "stateUnknown" : VERDICTS[tone])}</h2>
+        <h2>{isGone.value ? goneTitle.value : t(isOld.value ? "stateUnknown" : VERDICTS[tone])}</h2>
         {isOld.value ? (
           <p>{t("oldState", { time: clockText(answeredAt.value) })}</p>
         ) : (

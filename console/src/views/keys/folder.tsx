@@ -26,6 +26,7 @@ import { Menu, type MenuItem } from "../../ui/menu";
 import { go, linkTo, linkWith, parameter, store } from "../../ui/route";
 import { Problem } from "../../ui/status";
 import { bulkItems, openBulk } from "../bulk/requests";
+import { UnreadV2 } from "../unread-v2";
 import { fitsCommand, getCommand, putCommand } from "./commands";
 import { useFollowed } from "./following";
 import { Head, KubernetesSwitch } from "./head";
@@ -195,6 +196,7 @@ function NoKeys({ folder }: { folder: Bytes }) {
           <a href={otherLink}>{t("showOtherStore", { store: other })}</a>
         </p>
       )}
+      <UnreadV2 prefix={folder} />
       {mayCreate() && (
         <>
           <p>{t("howToAddKeys")}</p>

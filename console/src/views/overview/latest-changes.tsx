@@ -1,10 +1,12 @@
-/** The newest changes of v3 keys, as they happen. */
+/** The newest changes of one store, as they happen. */
 
 import { History } from "lucide";
 import { useState } from "preact/hooks";
 import { t } from "../../messages";
 import { type Bytes, NO_BYTES, showShort } from "../../model/bytes";
+import { summary } from "../../server/browse";
 import { type Author, changes } from "../../server/changes";
+import type { StoreName } from "../../server/session";
 import { AuthorName } from "../../ui/author";
 import { Table } from "../../ui/controls";
 import { useLive, useRead } from "../../ui/hooks";
@@ -22,14 +24,20 @@ const ROWS = 7;
 /** Finding earlier changes visits every key, so a larger store shows only new ones. */
 const SEARCHED_KEYS_MAX = 50_000;
 
+/** The cluster's revision is that of v3, so the index of v2 is read first. */
+export function LatestV2Changes({ keys }: { keys: number }) {
+  const index = useRead(async () => (await summary("v2", "/" as Bytes)).revision, []).value;
+  return index === undefined ? null : <LatestChanges store="v2" revision={index} keys={keys} />;
+}
+
 /** `revision` and `keys` count only as they are when the view opens. */
-export function LatestChanges(props: { revision: number; keys: number }) {
-  const [{ revision, keys }] = useState(props);
+export function LatestChanges(props: { store: StoreName; revision: number; keys: number }) {
+  const [{ store, revision, keys }] = useState(props);
   const [live, setLive] = useState<Line[]>([]);
-  const earlier = useRead(async () => (keys <= SEARCHED_KEYS_MAX ? upTo(revision) : []), []);
+  const earlier = useRead(async () => (keys <= SEARCHED_KEYS_MAX ? upTo(store, revision) : []), []);
   useLive(
-    "v3",
-    NO_BYTES,
+    store,
+    rootOf(store),
     ({ events }) => {
       const added = events.slice(-ROWS).map((it) => ({ ...it, isDelete: it.value === null }));
       if (added.length > 0) setLive((old) => [...added.reverse(), ...old].slice(0, ROWS));
@@ -37,11 +45,12 @@ export function LatestChanges(props: { revision: number; keys: number }) {
     { after: revision },
   );
   const lines = [...live, ...(earlier.value ?? [])].slice(0, ROWS);
+  const inStore = { store: store === "v2" ? store : "" };
   return (
     <Card
       title={t("latestChanges")}
       icon={History}
-      actions={<a href={linkTo("changes")}>{t("allChanges")}</a>}
+      actions={<a href={linkTo("changes", inStore)}>{t("allChanges")}</a>}
     >
       {lines.length === 0 ? (
         <p class="muted">{t("noLatestChanges")}</p>
@@ -53,7 +62,11 @@ export function LatestChanges(props: { revision: number; keys: number }) {
                 {line.isDelete && <Tag tone="bad">{t("wasDeleted")}</Tag>}{" "}
                 <a
                   class="name"
-                  href={linkTo("keys", { key: line.key, tab: line.isDelete ? "history" : "" })}
+                  href={linkTo("keys", {
+                    ...inStore,
+                    key: line.key,
+                    tab: line.isDelete ? "history" : "",
+                  })}
                 >
                   {showShort(line.key)}
                 </a>
@@ -72,8 +85,10 @@ export function LatestChanges(props: { revision: number; keys: number }) {
   );
 }
 
-async function upTo(revision: number): Promise<Line[]> {
+const rootOf = (store: StoreName): Bytes => (store === "v2" ? ("/" as Bytes) : NO_BYTES);
+
+async function upTo(store: StoreName, revision: number): Promise<Line[]> {
   const range = { before: { revision: String(revision + 1) }, limit: ROWS };
-  const found = await changes("v3", { key: NO_BYTES, isFolder: true }, range);
+  const found = await changes(store, { key: rootOf(store), isFolder: true }, range);
   return found.changes.map((it) => ({ ...it, isDelete: it.action === "delete" }));
 }

@@ -1,9 +1,12 @@
 /** The view Overview: the first screen, with the cluster's health, its load and its data. */
 
 import { KeyRound, Server } from "lucide";
+import { useEffect } from "preact/hooks";
 import { language, t } from "../../messages";
+import { NO_BYTES } from "../../model/bytes";
 import { type Cluster, countKeys, type KeyCount, knownCluster } from "../../server/cluster";
 import { isGoEtcd, rightsIn, type StoreName } from "../../server/session";
+import { hasOnlyV2Keys } from "../../server/v2-keys";
 import { Card, Notice } from "../../ui/layout";
 import { linkTo } from "../../ui/route";
 import { MemberTable } from "../cluster/member-table";
@@ -11,9 +14,10 @@ import { leaderOf } from "../cluster/members";
 import { usePoll } from "../cluster/polling";
 import { isOld, knownArchive } from "../cluster/state";
 import { WithCluster } from "../cluster/verdict";
+import { UnreadV2 } from "../unread-v2";
 import { Begin } from "./begin";
 import { Busiest } from "./busiest";
-import { LatestChanges } from "./latest-changes";
+import { LatestChanges, LatestV2Changes } from "./latest-changes";
 import { Load } from "./load";
 import { clusterStats, type Stat, Stats } from "./stats";
 import "./overview.css";
@@ -47,9 +51,16 @@ function Dashboard({ cluster, counts }: { cluster: Cluster; counts: Counts }) {
   const isEmpty = counts.v3?.keys === 0;
   const v2Keys = counts.v2?.keys ?? 0;
   const knowsV2 = counts.v2 !== undefined || !rightsIn("v2").isAdmitted;
+  const isOnlyV2 = isEmpty && v2Keys > 0;
+  const areBothCounted = Boolean(counts.v3 && counts.v2);
+  useEffect(() => {
+    if (areBothCounted) hasOnlyV2Keys.value = isOnlyV2;
+  }, [areBothCounted, isOnlyV2]);
+
   return (
     <>
-      {isEmpty && v2Keys > 0 && (
+      {isEmpty && <UnreadV2 prefix={NO_BYTES} />}
+      {isOnlyV2 && (
         <Notice role="status">
           <span>{t("dataInV2", { count: v2Keys })}</span>
           <a href={linkTo("keys", { store: "v2" })}>{t("showV2Keys")}</a>
@@ -68,7 +79,10 @@ function Dashboard({ cluster, counts }: { cluster: Cluster; counts: Counts }) {
         <MemberTable cluster={cluster} />
       </Card>
       <div class="overview-pair">
-        {counts.v3 && <LatestChanges revision={Number(cluster.revision)} keys={counts.v3.keys} />}
+        {isOnlyV2 && <LatestV2Changes keys={v2Keys} />}
+        {!isOnlyV2 && counts.v3 && (
+          <LatestChanges store="v3" revision={Number(cluster.revision)} keys={counts.v3.keys} />
+        )}
         {isRoot && !isGoEtcd() && <Busiest />}
       </div>
     </>
@@ -78,7 +92,8 @@ function Dashboard({ cluster, counts }: { cluster: Cluster; counts: Counts }) {
 function keysStat({ v3, v2 }: Counts): Stat {
   const text = ({ keys, isPartial }: KeyCount) =>
     keys.toLocaleString(language.value) + (isPartial ? "+" : "");
-  const [store, count] = v3 ? (["v3", v3] as const) : (["v2", v2] as const);
+  const showsV3 = v3 && (v3.keys > 0 || !v2?.keys);
+  const [store, count] = showsV3 ? (["v3", v3] as const) : (["v2", v2] as const);
   const link = (to: StoreName) => linkTo("keys", { store: to === "v2" ? to : "" });
   const note = t(rightsIn(store).isRoot ? "inStore" : "readableInStore", { store });
   return {
@@ -88,7 +103,7 @@ function keysStat({ v3, v2 }: Counts): Stat {
     note: count && (
       <>
         {note}
-        {v3 && v2 && v2.keys > 0 && (
+        {showsV3 && v2 && v2.keys > 0 && (
           <>
             {" · "}
             <a href={link("v2")}>{t("keysInV2", { count: text(v2) })}</a>

@@ -53,7 +53,7 @@ export function Instances({ entries }: { entries: Entry[] }) {
               const entry = entries[index] as Entry;
               return (
                 <tr key={entry.key + entry.id} aria-rowindex={index + 2}>
-                  <Cells entry={entry} endsAt={ends?.get(entry.lease)?.endsAt} />
+                  <Cells entry={entry} endsAt={(entry.v2 ?? ends?.get(entry.lease))?.endsAt} />
                 </tr>
               );
             })}
@@ -65,10 +65,10 @@ export function Instances({ entries }: { entries: Entry[] }) {
 }
 
 function Cells({ entry, endsAt }: { entry: Entry; endsAt?: number }) {
-  const { key, id, lease, record, status } = entry;
+  const { key, id, lease, record, status, v2 } = entry;
   const link = (
     <th scope="row">
-      <a class="name" href={linkTo("keys", { key })} title={showShort(key)}>
+      <a class="name" href={linkTo("keys", { store: v2 ? "v2" : "", key })} title={showShort(key)}>
         {id ? showShort(id) : t("withoutId")}
       </a>
     </th>
@@ -107,7 +107,13 @@ function Cells({ entry, endsAt }: { entry: Entry; endsAt?: number }) {
       <td class="name">{record.endpoint}</td>
       <td>{record.priority}</td>
       <td>{record.weight}</td>
-      <td>{lease ? <LeaseLink id={lease} /> : <small>{t("withoutLease")}</small>}</td>
+      <td>
+        {lease ? (
+          <LeaseLink id={lease} />
+        ) : (
+          <small>{v2 ? t("inStore", { store: "v2" }) : t("withoutLease")}</small>
+        )}
+      </td>
       <td>{endsAt !== undefined && <Countdown endsAt={endsAt} />}</td>
       <td>
         {record.tags.map((tag, at) => (

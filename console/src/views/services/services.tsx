@@ -1,10 +1,13 @@
 /** The view Services: their list on the left, the instances of one on the right. */
 
+import { v2KeysUnder } from "../../server/v2-keys";
+import { Notice } from "../../ui/layout";
+import { UnreadV2 } from "../unread-v2";
 import "./services.css";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { t } from "../../messages";
 import { type Bytes, show } from "../../model/bytes";
-import { REGISTRIES, type Registry } from "../../model/registries";
+import { REGISTRATOR, REGISTRIES, type Registry } from "../../model/registries";
 import {
   type Dns,
   emptyService,
@@ -62,15 +65,18 @@ function OtherRegistry({ registry }: { registry: Registry }) {
     REGISTRY_REFRESH_MS,
   );
   return (
-    <Await loaded={loaded} busy="loadingServices">
-      {(services) =>
-        services.length === 0 ? (
-          <p role="status">{t("noRegistryServices", { registry: registry.title })}</p>
-        ) : (
-          <Panes services={services} />
-        )
-      }
-    </Await>
+    <>
+      {registry.isAlsoInV2 && <UnreadV2 prefix={prefix} />}
+      <Await loaded={loaded} busy="loadingServices">
+        {(services) =>
+          services.length === 0 ? (
+            <p role="status">{t("noRegistryServices", { registry: registry.title })}</p>
+          ) : (
+            <Panes services={services} />
+          )
+        }
+      </Await>
+    </>
   );
 }
 
@@ -95,12 +101,28 @@ function Followed({ dns, zones }: { dns: Dns; zones: Zones }) {
     <Await loaded={useServices(zones)} busy="loadingServices">
       {(services) =>
         services.length === 0 ? (
-          <FirstService dns={dns} zones={zones} />
+          <>
+            <UnreadV2 prefix={zones.folder} reason="v2UnreadRecords" />
+            <RegistratorInV2 />
+            <FirstService dns={dns} zones={zones} />
+          </>
         ) : (
           <Panes dns={dns} zones={zones} services={services} />
         )
       }
     </Await>
+  );
+}
+
+/** Leads the users of registrator to their services, which are not in the zone. */
+function RegistratorInV2() {
+  const { value } = useLoad(() => v2KeysUnder(REGISTRATOR.prefix as Bytes), []);
+  if (value !== "some") return null;
+  return (
+    <Notice>
+      <span>{t("v2HasRegistrator")}</span>
+      <a href={linkTo("services", { registry: "registrator" })}>{t("showRegistrator")}</a>
+    </Notice>
   );
 }
 
