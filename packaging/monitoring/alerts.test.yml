@@ -88,6 +88,12 @@ tests:
       - {expr: 'count(ALERTS{alertname="EtcdFileDamaged", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'etcd_server_panics_total', values: 0x30 1x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdPanicked", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdPanicked", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'etcd_disk_repairs_total', values: _x30 1x60}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="EtcdFileRepaired", alertstate="firing"})', eval_time: 25m}

@@ -104,6 +104,12 @@ groups:
         annotations:
           summary: "The member has replaced damaged files with data from its peers."
           description: "Its disk may be failing."
+      - alert: EtcdPanicked
+        expr: etcd_server_panics_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The member has had an internal error. Its archive, DNS, console or tracing may have stopped."
+          description: "Find `panicked` in its log, and report it as a bug. Then restart the member."
       # Only the member that writes the archive knows how far it is.
       - alert: EtcdArchiveBehind
         expr: min by (job) (etcd_archive_lag_seconds - etcd_archive_lag_max_seconds) > 0

@@ -1,29 +1,42 @@
 //! Decides whether a command line is for the v2 or the v3 API.
 //!
-//! If `ETCDCTL_API` is set, it decides. Otherwise, a command line that is only valid for one API is
-//! run with that API. For a command line that is valid for both, the cluster is asked: `get /k` is
-//! run with the API whose store has the key.
+//! A command that only one API has is run with that API. For the others, `ETCDCTL_API` decides if
+//! it is set. Otherwise, a command line that is only valid for one API is run with that API. For a
+//! command line that is valid for both, the cluster is asked: `get /k` is run with the API whose
+//! store has the key.
 //!
 //! Source:     decision 0042.
 
+use std::cmp::Ordering;
 use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use cli::{Call, Request, Stop, note, print};
+use cli::{Call, Request, Stop, hint, note, print};
 use etch_client::Client;
 use etch_client::etcdserverpb::RangeRequest;
 
-use crate::{other_api, v2, v3};
+use crate::{global_flags, other_api, v2, v3};
 
 /// Timeout for asking the cluster which store has a key. If there is no response in time, v3 is
 /// used.
 const TIME_MAX: Duration = Duration::from_secs(1);
 
+/// Flags that etch has added to v3's `get`. They make it a command that only v3 has.
+const ADDED_TO_GET: [&str; 3] = ["search", "at", "from"];
+
+/// One of the two APIs, with its set of commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Api {
+pub(crate) enum Api {
     V2,
     V3,
+}
+
+impl Api {
+    /// Returns the API that `ETCDCTL_API` selects, if any.
+    pub(crate) fn selected() -> Option<Self> {
+        of_variable(&std::env::var_os("ETCDCTL_API")?).ok()?
+    }
 }
 
 /// What the arguments reveal about the API.
@@ -39,15 +52,7 @@ enum Choice {
 /// Runs a command line with the right API.
 pub(crate) fn run(args: &[OsString]) -> Result<(), Stop> {
     let variable = of_variable(&std::env::var_os("ETCDCTL_API").unwrap_or_default())?;
-    let (new, old) = (v3::PROGRAM.read(args), v2::PROGRAM.read(args));
-    let api = match choose(variable, args, &new, &old) {
-        Choice::Is(api) => api,
-        Choice::Ask(key) => ask(&new, key),
-    };
-    let request = match api {
-        Api::V2 => old.map_err(|stop| other_api::for_v2(args, stop))?,
-        Api::V3 => new.map_err(|stop| other_api::for_v3(args, stop))?,
-    };
+    let (api, request) = read(variable, args)?;
     match request {
         Request::Print(text) => print(&text),
         Request::Run(run, call) => run(&call).map_err(|stop| {
@@ -77,14 +82,62 @@ fn of_variable(value: &OsStr) -> Result<Option<Api>, Stop> {
     }
 }
 
-/// Whether the command exists only in v2. The first argument that names any command decides.
-fn names_v2_command(args: &[OsString]) -> bool {
-    let args = match args.first() {
-        Some(first) if first == "help" => &args[1..],
-        _ => args,
+/// Chooses the API, and parses the command line for it.
+fn read(variable: Option<Api>, args: &[OsString]) -> Result<(Api, Request), Stop> {
+    let (new, old) = (v3::PROGRAM.read(args), v2::PROGRAM.read(args));
+    let api = match choose(variable, args, &new, &old) {
+        Choice::Is(api) => api,
+        Choice::Ask(key) => ask(&new, key),
     };
-    let known = args.iter().find(|arg| v3::PROGRAM.has(arg) || v2::PROGRAM.has(arg));
-    known.is_some_and(|arg| !v3::PROGRAM.has(arg))
+
+    // The user may have written the global flags with the names of the other API.
+    let translated = global_flags::translate(args, api);
+    let mut request = match api {
+        Api::V2 => old
+            .or_else(|_| v2::PROGRAM.read(&translated))
+            .map_err(|stop| other_api::for_v2(args, stop))?,
+        Api::V3 => new
+            .or_else(|_| v3::PROGRAM.read(&translated))
+            .map_err(|stop| other_api::for_v3(args, stop))?,
+    };
+
+    if let Request::Run(_, call) = &mut request {
+        if (api, variable) == (Api::V3, Some(Api::V2)) {
+            global_flags::apply_v2_variables(call);
+        }
+        if let Some(text) = other_api::of_separate_data(call, api, variable) {
+            hint(&text);
+        }
+    }
+    Ok((api, request))
+}
+
+/// Returns the API that alone has the command, such as v3 for `member replace`.
+fn sole_api(args: &[OsString]) -> Option<Api> {
+    let rest = global_flags::skip(args);
+    let rest = rest.strip_prefix(&[OsString::from("help")]).unwrap_or(rest);
+
+    // An unknown flag may take a value, so the position of the command is unknown. The first
+    // argument that names a command is taken for it.
+    let is_flag = rest.first().is_some_and(|arg| arg.as_encoded_bytes().starts_with(b"-"));
+    let starts = 0..if is_flag { rest.len() } else { 1 };
+    let (new, old) = starts
+        .map(|start| &rest[start..])
+        .map(|names| (v3::PROGRAM.known_names(names), v2::PROGRAM.known_names(names)))
+        .find(|counts| *counts != (0, 0))?;
+
+    match new.cmp(&old) {
+        Ordering::Greater => Some(Api::V3),
+        Ordering::Less => Some(Api::V2),
+        Ordering::Equal => None,
+    }
+}
+
+/// Whether the command line is v3's `get` with a flag that etch has added.
+fn is_added_get(args: &[OsString]) -> bool {
+    let request = v3::PROGRAM.read(&global_flags::translate(args, Api::V3));
+    let Ok(Request::Run(_, call)) = request else { return false };
+    call.name() == "get" && ADDED_TO_GET.iter().any(|flag| call.flags.is_given(flag))
 }
 
 /// Whether no argument looks like a flag. v2 parses an unknown flag as an argument, so such an
@@ -101,12 +154,15 @@ fn choose(
     new: &Result<Request, Stop>,
     old: &Result<Request, Stop>,
 ) -> Choice {
+    let sole = sole_api(args);
     match (new, old) {
-        // `template` reads the keys of both APIs.
+        _ if sole == Some(Api::V3) || is_added_get(args) => Choice::Is(Api::V3),
+        // `template` may follow a flag whose value is the name of a v2 command, which misleads
+        // `sole_api`.
         (Ok(Request::Run(_, call)), _) if call.name() == "template" => Choice::Is(Api::V3),
         _ if variable == Some(Api::V2) => Choice::Is(Api::V2),
-        // A command that exists only in v2 is run with v2, even if `ETCDCTL_API` says v3.
-        _ if names_v2_command(args) => Choice::Is(Api::V2),
+        // v3 accepts some of these names as abbreviations: `user grant` for `user grant-role`.
+        (Err(_), _) if sole == Some(Api::V2) => Choice::Is(Api::V2),
         // An unknown subcommand of a v3 group, for which the group prints its help.
         (Err(stop), _) if stop.code() == 0 => Choice::Is(Api::V3),
         (Err(_), Ok(Request::Print(_))) => Choice::Is(Api::V2),
@@ -137,54 +193,77 @@ fn choose_by_arguments(call: &Call, old: &Call) -> Choice {
     }
 }
 
+/// The API that the contents of the two stores select, for a command line that is valid for both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    V2,
+    V3,
+    /// The keys are in v2, and only an earlier write to v3, such as a lock, decides for v3.
+    V3SinceWritten,
+}
+
 /// Asks the cluster which API to use.
 fn ask(request: &Result<Request, Stop>, key: Option<Vec<u8>>) -> Api {
     let Ok(Request::Run(_, call)) = request else { return Api::V3 };
-    let mut api = Api::V3;
+    let mut verdict = Verdict::V3;
     let _ = crate::runtime::run(async {
         if let Some(client) = v3::session::silent_client(call).await {
             let client = client.with_time_limit(Some(TIME_MAX));
             let asked = tokio::time::timeout(TIME_MAX * 2, holder(&client, key));
-            api = asked.await.unwrap_or(Api::V3);
+            verdict = asked.await.unwrap_or(Verdict::V3);
         }
         Ok(())
     });
-    if api == Api::V2 {
-        note(&format!(
-            "using the v2 API, since v3 found nothing; set ETCDCTL_API=3 to query only v3 ({})",
-            call.name()
-        ));
+
+    let name = call.name();
+    match verdict {
+        Verdict::V2 => note(&format!(
+            "using the v2 API, since v3 found nothing; set ETCDCTL_API=3 to query only v3 ({name})"
+        )),
+        Verdict::V3SinceWritten => hint(&format!(
+            "v2 has keys, but `{name}` uses v3, because v3 has been written to, if only by a lock; \
+             set ETCDCTL_API=2 for v2's output and exit codes, or ETCDCTL_API=3 to hide this hint"
+        )),
+        Verdict::V3 => {}
     }
-    api
+    if verdict == Verdict::V2 { Api::V2 } else { Api::V3 }
 }
 
-/// Returns the API whose store has the key. If there is no key, or if both stores or neither have
+/// Finds the API whose store has the key. If there is no key, or if both stores or neither have
 /// it, the result is v3, unless nothing was ever written to v3 and v2 has keys.
-async fn holder(client: &Client, key: Option<Vec<u8>>) -> Api {
+async fn holder(client: &Client, key: Option<Vec<u8>>) -> Verdict {
     let request = RangeRequest {
         key: key.clone().unwrap_or_else(|| vec![0]).into(),
         count_only: true,
         ..RangeRequest::default()
     };
-    let Ok(found) = client.range(request).await else { return Api::V3 };
+    let Ok(found) = client.range(request.clone()).await else { return Verdict::V3 };
     if found.count > 0 {
-        return Api::V3;
+        return Verdict::V3;
     }
-    let is_unwritten = found.header.is_some_and(|header| header.revision <= 1);
-    if key.is_none() && !is_unwritten {
-        return Api::V3;
-    }
-    let Ok(old) = client.v2() else { return Api::V3 };
+
+    let Ok(old) = client.v2() else { return Verdict::V3 };
     let keys = old.keys();
     let how = etch_client::v2::Get::default();
-    if let Some(key) = key
-        && keys.get(&key, how).await.is_ok()
+    if let Some(key) = &key
+        && keys.get(key, how).await.is_ok()
     {
-        return Api::V2;
+        return Verdict::V2;
     }
     let root = keys.get("/", how).await;
     let has_keys = root.is_ok_and(|root| root.node.nodes.is_some_and(|nodes| !nodes.is_empty()));
-    if is_unwritten && has_keys { Api::V2 } else { Api::V3 }
+    if !has_keys {
+        return Verdict::V3;
+    }
+    if found.header.is_some_and(|header| header.revision <= 1) {
+        return Verdict::V2;
+    }
+
+    // The user may have expected v2 if the key is missing in both stores. A command without a key
+    // gets the hint only while v3 has no keys.
+    let everything = RangeRequest { range_end: vec![0].into(), ..request };
+    let is_surprise = key.is_some() || client.range(everything).await.is_ok_and(|it| it.count == 0);
+    if is_surprise { Verdict::V3SinceWritten } else { Verdict::V3 }
 }
 
 #[cfg(test)]
@@ -265,6 +344,44 @@ mod tests {
         ] {
             let key = key.map(|key| key.as_bytes().to_vec());
             assert_eq!(chosen(line), Choice::Ask(key), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_command_that_only_one_api_has_ignores_the_variable() {
+        for (line, expected) in [
+            ("doctor", Api::V3),
+            ("help lock", Api::V3),
+            ("-u ls -C set --no-sync put set ls", Api::V3),
+            ("member replace m1", Api::V3),
+            ("auth status", Api::V3),
+            ("get / --search red", Api::V3),
+            ("--no-sync -C a get / --search red", Api::V3),
+            ("--user put --cacert=a set put del", Api::V2),
+            ("--prefix del /k", Api::V3),
+            ("--bogus ls", Api::V2),
+            ("user remove ann", Api::V2),
+            ("role revoke guest --path /k --write", Api::V2),
+        ] {
+            let args: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+            let (new, old) = (v3::PROGRAM.read(&args), v2::PROGRAM.read(&args));
+            for variable in [None, Some(Api::V2), Some(Api::V3)] {
+                let choice = choose(variable, &args, &new, &old);
+                assert_eq!(choice, Choice::Is(expected), "{line} with {variable:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_help_of_each_api_names_the_commands_of_the_other() {
+        for (program, other) in [(&v2::PROGRAM, &v3::PROGRAM), (&v3::PROGRAM, &v2::PROGRAM)] {
+            let words: Vec<&str> = program.notes.split([' ', ',', '.', '\n']).collect();
+            for name in other.commands.iter().map(|command| command.name) {
+                assert!(
+                    program.known_names(&[name.into()]) == 1 || words.contains(&name),
+                    "{name}"
+                );
+            }
         }
     }
 

@@ -10,8 +10,10 @@
 
 mod choose;
 mod completion;
+mod global_flags;
 mod lone_member;
 mod man;
+mod open_access;
 mod other_api;
 mod runtime;
 mod v2;

@@ -107,5 +107,9 @@ pub(crate) static PROGRAM: Program = Program {
     ],
     notes: "ENVIRONMENT:\n   \
             ETCDCTL_API=2 selects the v2 API for get, watch, member, user, role and auth; other \
-            commands do not need it.\n",
+            commands do not need it.\n   \
+            The commands that only v3 has work too, and `etcdctl help COMMAND` describes them:\n   \
+            alarm, archive, check, compaction, console, defrag, del, doctor, downgrade, du, elect,\n   \
+            endpoint, history, lease, lock, make-mirror, man, move-leader, put, revert, service,\n   \
+            snapshot, template, top, txn, upgrade, version.\n",
 };

@@ -46,6 +46,7 @@ mod top;
 mod txn;
 mod upgrade;
 mod user;
+mod v2_keys;
 mod version;
 mod watch;
 mod words;
@@ -164,5 +165,7 @@ pub(crate) static PROGRAM: Program = Program {
         crate::man::COMMAND.in_section(OTHERS),
     ],
     notes: "Environment variables can set these flags, too: ETCDCTL_ENDPOINTS sets --endpoints.\n\
-            Commands of the v2 API (set, ls, mk, ...) work too: ETCDCTL_API=2 etcdctl help lists them.\n",
+            The commands that only v2 has work too, and `etcdctl help COMMAND` describes them:\n\
+            backup, cluster-health, exec-watch, import, ls, mk, mkdir, rm, rmdir, set, setdir, update,\n\
+            updatedir.\n",
 };

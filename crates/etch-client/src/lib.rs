@@ -17,6 +17,7 @@ mod endpoint;
 mod escape;
 mod failure;
 mod http_proxy;
+mod identity;
 mod network_text;
 mod owned_task;
 #[cfg(feature = "srv")]

@@ -14,6 +14,7 @@
 
 mod auth;
 mod balance;
+pub mod browse;
 mod client;
 mod cluster;
 pub mod compare;
@@ -38,12 +39,14 @@ mod mirror;
 pub mod op;
 mod outage;
 mod queue;
+mod reach;
 mod relay;
 mod search;
 mod session;
 mod shortcuts;
 mod stream;
 mod txn;
+mod v2_keys;
 mod watch;
 
 pub use balance::Member;

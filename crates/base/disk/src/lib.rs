@@ -146,6 +146,12 @@ pub trait BlockFile: Send + Sync {
     /// File system errors.
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize>;
 
+    /// Like [`BlockFile::read_at`], but stops at the first byte for which it would have to wait for
+    /// the device. It may always return 0.
+    fn read_cached_at(&self, _offset: u64, _buf: &mut [u8]) -> usize {
+        0
+    }
+
     /// Writes all of `data` at `offset`; the file grows if needed.
     ///
     /// # Errors

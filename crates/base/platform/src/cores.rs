@@ -21,18 +21,19 @@ pub struct Cores {
 /// Returns the number of cores for which to size a thread pool: at least 1, and always the same.
 #[must_use]
 pub fn cores() -> usize {
-    choose_cores(0).count
+    let chosen = CHOSEN.get().copied();
+    chosen.unwrap_or_else(|| choose_cores(0, crate::memory_limit().unwrap_or(u64::MAX))).count
 }
 
 /// Sets the result of [`cores`] to `flag`. If that is 0, takes `GOMAXPROCS` or else the visible
-/// cores, and lowers a number above 2 to one for each 64 MiB of the memory limit.
+/// cores, and lowers a number above 2 to one for each 64 MiB of `memory_bytes`.
 ///
 /// Only the first call of either function decides; later ones return its choice.
-pub fn choose_cores(flag: usize) -> Cores {
+pub fn choose_cores(flag: usize, memory_bytes: u64) -> Cores {
     *CHOSEN.get_or_init(|| {
         let visible = std::thread::available_parallelism().map_or(1, usize::from);
         let variable = std::env::var("GOMAXPROCS").unwrap_or_default();
-        choose(flag, &variable, visible, crate::memory_limit().unwrap_or(u64::MAX))
+        choose(flag, &variable, visible, memory_bytes)
     })
 }
 

@@ -1,6 +1,7 @@
 //! The implementation for Linux.
 
 mod alarm;
+mod cached_read;
 mod children;
 mod files;
 mod huge_pages;
@@ -12,6 +13,7 @@ mod usage;
 mod write_profile;
 
 pub use alarm::Alarm;
+pub use cached_read::read_cached;
 pub use children::{adopt_orphans, children, disposition};
 pub use files::{advise, allocate, direct_flag, mount_id, reserve, try_ofd_lock};
 pub use huge_pages::{refuse_huge_pages, with_huge_pages};

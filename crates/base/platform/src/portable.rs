@@ -62,6 +62,12 @@ pub fn mount_id(file: &File) -> Option<u64> {
     Some(file.metadata().ok()?.dev())
 }
 
+/// Returns 0: POSIX has no call that reads only from the page cache.
+#[must_use]
+pub fn read_cached(_file: &File, _offset: u64, _buffer: &mut [u8]) -> usize {
+    0
+}
+
 /// Leaves the page size to the system.
 pub fn refuse_huge_pages() {}
 

@@ -81,6 +81,12 @@ impl Layout {
         })
     }
 
+    /// Whether instances can be in the v2 store too. Registrator itself writes only there.
+    #[must_use]
+    pub fn is_also_in_v2(&self) -> bool {
+        matches!(self, Self::Registrator(prefix) if prefix.starts_with('/'))
+    }
+
     /// The key prefix of a service's instances, without a trailing slash.
     #[must_use]
     pub fn key_of(&self, service: &str) -> String {

@@ -97,6 +97,7 @@ error_table! {
     ClusterIDMismatch = FailedPrecondition, "etcdserver: cluster ID mismatch";
     RequestTooLarge = InvalidArgument, "etcdserver: request is too large";
     ResponseTooLarge = ResourceExhausted, "etcdserver: response is too large, ask for fewer keys";
+    WriteResponseTooLarge = ResourceExhausted, "etcdserver: response is too large, ask for fewer keys; the write was applied";
     RequestTooManyRequests = Unknown, "etcdserver: too many requests";
     RootUserNotExist = FailedPrecondition, "etcdserver: root user does not exist";
     RootRoleNotExist = FailedPrecondition, "etcdserver: root user does not have root role";

@@ -84,9 +84,10 @@ pub const SNAPSHOT_STREAMS_MAX: usize = 256;
 pub const SNAPSHOT_STALL_SECONDS: u64 = 3600;
 /// Maximum number of keys that a long range request reads before it releases the lock on the state.
 pub const RANGE_CHUNK_KEYS: usize = 1000;
-/// Maximum number of bytes that one request may read from the database for its reply. Above it, the
-/// client gets `response is too large`. This is also Go etcd's largest message size.
-pub const REPLY_READ_BYTES_MAX: usize = i32::MAX as usize;
+/// Maximum memory in bytes for the pairs that one request reads from the database. Above it, the
+/// client gets `response is too large`. It fits Go etcd's largest message, which is 2 GiB, with the
+/// allocator's overhead.
+pub const REPLY_READ_BYTES_MAX: usize = 5 << 29;
 /// A plain delete of more than this many keys runs in steps of this size, so that other writes can
 /// proceed in between.
 pub const DELETE_AT_ONCE_KEYS: usize = 1000;
@@ -113,21 +114,21 @@ pub const WATCH_STREAM_RESPONSES: usize = 1024;
 pub const WATCH_STREAM_BYTES: usize = 128 * 1024 * 1024;
 /// Bytes that a watch stream may queue even if no memory is free.
 pub const WATCH_STREAM_MIN_BYTES: usize = 64 * 1024;
-/// Maximum number of revisions in one response to a watcher that is behind (as in etcd), and of
-/// database rows read for the response. A response never ends in the middle of a revision.
+/// Maximum number of revisions in one response to a watcher that is behind (as in etcd). The
+/// response also ends with the revision that reaches this many events.
 pub const WATCH_CATCH_UP_REVISIONS: usize = 1000;
-/// Size in bytes of the database rows read for one response to a watcher that is behind. When it is
+/// Size in bytes of the events in one response to a watcher that is behind. When it is
 /// reached, the response ends.
 pub const WATCH_CATCH_UP_BYTES: usize = 1024 * 1024;
-/// Maximum number of events checked for watchers that are behind before the lock on the watcher
+/// Maximum number of events delivered to watchers that are behind before the lock on the watcher
 /// table is released.
 pub const WATCH_CATCH_UP_EVENTS: usize = 65_536;
 /// Maximum number of responses queued before the lock on the watcher table is released. The
 /// responses of one revision are always queued together.
 pub const WATCH_PUBLISH_DELIVERIES: u64 = 4096;
-/// Maximum number of watchers that are served with one chunk of history, as in etcd. Other watchers
-/// that are behind wait for their turn.
-pub const WATCH_CATCH_UP_WATCHERS: usize = 512;
+/// Maximum number of watchers that are served with one chunk of history. Other watchers that are
+/// behind wait for their turn. Choosing this many locks the watcher table for about a millisecond.
+pub const WATCH_CATCH_UP_WATCHERS: usize = 8192;
 /// Number of the latest revisions that are kept in memory for watchers that are slightly behind.
 /// Older revisions are read from the database.
 pub const WATCH_RECENT_REVISIONS: usize = 4096;

@@ -3,7 +3,8 @@
 //! Owns:       the data types shared by the state machine and its caller.
 //! Uses:       `types`, `mvcc`, `v2store`, `membership`, `proto` for rows and replies.
 //! Never:      contains behaviour.
-//! Invariants: a `FatalError` is never shown to a client; a `Reply` is the same on every member.
+//! Invariants: a `FatalError` is never shown to a client; a complete `Reply` is the same on every
+//!             member.
 //! Source:     internals/peer-protocol.md.
 
 use std::ops::ControlFlow;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use membership::{ClusterVersion, Member, Membership, MembershipError};
-use mvcc::{DeleteReply, HistoryError, PutReply, RangeReply, TxnReply};
+use mvcc::{DeleteReply, HistoryError, PutReply, RangeReply, TxnReply, UnreadReply};
 use proto::etcdserverpb::AlarmMember;
 use proto::raftpb;
 use types::{
@@ -55,7 +56,7 @@ pub trait Source {
     fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, FatalError>;
 }
 
-/// Settings of the state machine; they do not change while the process runs.
+/// Settings of the state machine. Only `store` may change while the process runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// ID of this member.
@@ -149,8 +150,7 @@ pub struct Applied {
     pub request_id: RequestId,
     /// The kind of request that the entry contained; `None` for replayed and empty entries.
     pub kind: Option<RequestKind>,
-    /// The reply for the request that waits for the result; `None` for replayed and empty entries,
-    /// and if [`crate::Machine::delete_step`] returns it later.
+    /// The reply for the request that waits for the result; `None` for replayed and empty entries.
     pub reply: Option<Reply>,
     /// Revision of the key-value store after the entry.
     pub revision: Revision,
@@ -194,6 +194,8 @@ pub enum Response {
     DeleteRange(DeleteReply),
     /// Response to a transaction.
     Txn(TxnReply),
+    /// One of the four responses above, whose pairs the member that has the client must still read.
+    Unread(Box<UnreadReply>),
     /// Response to a compaction. The compacted rows are deleted later.
     Compaction,
     /// Response to a lease grant.

@@ -8,11 +8,11 @@
 //! Source:     internals/peer-protocol.md; etcd's v3 API.
 
 use bytes::Bytes;
-use mvcc::{History, Metered, Outcome};
+use mvcc::{History, OpReply, Outcome, Unread};
 use proto::etcdserverpb::{
-    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
-use types::{EtcdError, LeaseId, Revision, limits};
+use types::{EtcdError, LeaseId, Revision};
 
 use crate::alarms::{put_cost, txn_cost};
 use crate::contract::{Applied, FatalError, Local, Response};
@@ -22,17 +22,12 @@ use crate::machine::Machine;
 pub(crate) type V3Result = Result<Response, EtcdError>;
 
 impl Machine {
-    pub(crate) fn range_entry(
-        &self,
-        request: &RangeRequest,
-        history: &dyn History,
-    ) -> Result<V3Result, FatalError> {
+    pub(crate) fn range_entry(&mut self, request: &RangeRequest) -> Result<V3Result, FatalError> {
         if let Err(error) = self.alarms.check_corrupt() {
             return Ok(Err(error));
         }
-        let history = Metered::new(history, limits::REPLY_READ_BYTES_MAX);
-        let reply = self.kv.range(request, &history)?;
-        Ok(history.check().and(reply).map(Response::Range))
+        let outcome = self.kv.logged_range(request)?;
+        Ok(outcome.map(|outcome| response(OpReply::Range(outcome.reply), outcome.unread)))
     }
 
     pub(crate) fn put_entry(
@@ -49,22 +44,20 @@ impl Machine {
         let leases = &self.leases;
         let outcome = self.kv.put(request, &|id: LeaseId| leases.read().exists(id), history)?;
         Ok(outcome.and_then(|outcome| {
-            let reply = self.add_results(outcome, applied)?;
-            within_quota(over_quota, Response::Put(reply), applied)
+            let (reply, unread) = self.add_results(outcome, applied);
+            within_quota(over_quota, response(OpReply::Put(reply), unread), applied)
         }))
     }
 
     pub(crate) fn delete_entry(
         &mut self,
         request: &DeleteRangeRequest,
-        history: &dyn History,
         applied: &mut Applied,
-    ) -> Result<V3Result, FatalError> {
-        if let Err(error) = self.alarms.check_corrupt() {
-            return Ok(Err(error));
-        }
-        let outcome = self.kv.delete_range(request, history)?;
-        Ok(self.add_results(outcome, applied).map(Response::DeleteRange))
+    ) -> V3Result {
+        self.alarms.check_corrupt()?;
+        let outcome = self.kv.delete_range(request);
+        let (reply, unread) = self.add_results(outcome, applied);
+        Ok(response(OpReply::DeleteRange(reply), unread))
     }
 
     pub(crate) fn txn_entry(
@@ -81,9 +74,19 @@ impl Machine {
         let leases = &self.leases;
         let outcome = self.kv.txn(request, &|id: LeaseId| leases.read().exists(id), history)?;
         Ok(outcome.and_then(|outcome| {
-            let reply = self.add_results(outcome, applied)?;
-            within_quota(over_quota, Response::Txn(reply), applied)
+            let (reply, unread) = self.add_results(outcome, applied);
+            within_quota(over_quota, response(OpReply::Txn(reply), unread), applied)
         }))
+    }
+
+    /// Checks a transaction without applying it. `chosen` are the operations that it would run.
+    ///
+    /// # Errors
+    ///
+    /// The error that the transaction would get now, apart from its permissions.
+    pub fn check_txn(&self, request: &TxnRequest, chosen: &[RequestOp]) -> Result<(), EtcdError> {
+        self.alarms.check_write(|| txn_cost(request))?;
+        self.kv.check_operations(chosen, &|id: LeaseId| self.leases.read().exists(id))
     }
 
     pub(crate) fn compaction_entry(
@@ -98,13 +101,14 @@ impl Machine {
         Ok(Response::Compaction)
     }
 
-    /// Adds the changes made by a write to `applied`, and returns the reply to the write.
+    /// Adds the changes made by a write to `applied`, and returns the reply to the write with the
+    /// pairs that it lacks.
     pub(crate) fn add_results<R>(
         &mut self,
         outcome: Outcome<R>,
         applied: &mut Applied,
-    ) -> Result<R, EtcdError> {
-        let Outcome { reply, ops, events, attach, is_reply_too_large } = outcome;
+    ) -> (R, Option<Box<Unread>>) {
+        let Outcome { reply, unread, ops, events, attach } = outcome;
         for (key, old, new) in attach {
             let mut leases = self.leases.write();
             leases.detach(old, &key);
@@ -114,7 +118,7 @@ impl Machine {
         }
         append(&mut applied.ops, ops);
         append(&mut applied.events, events);
-        if is_reply_too_large { Err(EtcdError::ResponseTooLarge) } else { Ok(reply) }
+        (reply, unread)
     }
 
     /// Returns whether a request that adds `cost` bytes exceeds the quota of this member. The
@@ -123,6 +127,26 @@ impl Machine {
     pub(crate) fn is_over_quota(&self, cost: i64) -> bool {
         let quota = self.settings.quota_bytes;
         quota > 0 && cost > 0 && self.storage_bytes.saturating_add(cost) >= quota
+    }
+}
+
+#[inline]
+fn response(reply: OpReply, unread: Option<Box<Unread>>) -> Response {
+    match unread {
+        None => reply.into(),
+        Some(unread) => Response::Unread(Box::new(unread.of(reply))),
+    }
+}
+
+impl From<OpReply> for Response {
+    #[inline]
+    fn from(reply: OpReply) -> Self {
+        match reply {
+            OpReply::Range(range) => Self::Range(range),
+            OpReply::Put(put) => Self::Put(put),
+            OpReply::DeleteRange(delete) => Self::DeleteRange(delete),
+            OpReply::Txn(txn) => Self::Txn(txn),
+        }
     }
 }
 

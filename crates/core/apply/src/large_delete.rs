@@ -1,6 +1,6 @@
 //! Continues entries that delete many keys, and finds the keys that they must reach early.
 //!
-//! Owns:       the replies to those entries, until all their previous key-value pairs are collected.
+//! Owns:       nothing.
 //! Uses:       `mvcc`'s delete in steps.
 //! Never:      lets an entry pass whose result could depend on how far the delete has progressed.
 //! Invariants: every member gets the same results, no matter when it runs the steps. The leases
@@ -8,14 +8,12 @@
 //! Source:     docs/decisions/0051-large-deletes-in-steps.md.
 
 use bytes::Bytes;
-use mvcc::kv::Pair;
-use mvcc::{History, PrevKvs};
 use proto::entry::{EntryPayload, decode_payload};
 use proto::etcdserverpb::TxnRequest;
 use proto::etcdserverpb::request_op::Request as Operation;
 use proto::raftpb::Entry;
 
-use crate::contract::{Applied, FatalError, Reply, Response};
+use crate::contract::Applied;
 use crate::machine::Machine;
 use crate::request::Request;
 
@@ -23,7 +21,7 @@ use crate::request::Request;
 #[derive(Debug)]
 #[must_use]
 pub struct Continued {
-    /// More rows and events of the entry. The last step adds its reply, if that was held back.
+    /// More rows and events of the entry.
     pub applied: Applied,
     /// The position of these events among all events of the entry.
     pub position: usize,
@@ -56,35 +54,14 @@ impl Machine {
 
     /// Runs [`mvcc::Store::delete_step`]. The caller must not commit any rows while a delete is
     /// unfinished, because the commit would record its entry as applied.
-    ///
-    /// # Errors
-    /// The database failed. The state machine must not be used again.
-    pub fn delete_step(
-        &mut self,
-        key: Option<&Bytes>,
-        history: &dyn History,
-    ) -> Result<Option<Continued>, FatalError> {
-        let Some(outcome) = self.kv.delete_step(key, history)? else { return Ok(None) };
-        let first = outcome.reply.first;
-        let mut applied = Applied { revision: first.main, ..Applied::default() };
-        let result = self.add_results(outcome, &mut applied);
+    pub fn delete_step(&mut self, key: Option<&Bytes>) -> Option<Continued> {
+        let outcome = self.kv.delete_step(key)?;
+        let mut applied = Applied { revision: outcome.reply.main, ..Applied::default() };
+        let (first, _) = self.add_results(outcome, &mut applied);
         if self.kv.unfinished_delete().is_none() {
             self.leases.write().stop_hiding();
         }
-        if let Some(Applied { reply: Some(Reply::V3(reply)), .. }) = self.held.get_mut(&first.main)
-        {
-            match (result, reply) {
-                (Err(error), reply) => *reply = Err(error),
-                (Ok(step), Ok(response)) => add_prev_kvs(response, step.prev_kvs),
-                (Ok(_), Err(_)) => {}
-            }
-        }
-        if !self.kv.is_unfinished(first.main)
-            && let Some(held) = self.held.remove(&first.main)
-        {
-            applied = Applied { ops: applied.ops, events: applied.events, ..held };
-        }
-        Ok(Some(Continued { applied, position: usize::try_from(first.sub).unwrap_or(usize::MAX) }))
+        Some(Continued { applied, position: usize::try_from(first.sub).unwrap_or(usize::MAX) })
     }
 
     /// Called after an entry has started an incremental delete.
@@ -93,12 +70,6 @@ impl Machine {
         let revision = self.kv.current_revision();
         applied.deferred_keys = self.kv.keys_left(revision);
         self.leases.write().hide(self.kv.ranges_being_deleted(revision));
-        if self.kv.owes_prev_kvs(revision) && matches!(applied.reply, Some(Reply::V3(Ok(_)))) {
-            let Applied { index, term, request_id, .. } = *applied;
-            let reply = applied.reply.take();
-            let held = Applied { index, term, request_id, reply, revision, ..Applied::default() };
-            self.held.insert(revision, held);
-        }
     }
 }
 
@@ -110,20 +81,5 @@ fn add_put_keys(txn: &TxnRequest, keys: &mut Vec<Bytes>) {
             Operation::RequestTxn(nested) => add_put_keys(nested, keys),
             Operation::RequestRange(_) | Operation::RequestDeleteRange(_) => {}
         }
-    }
-}
-
-fn add_prev_kvs(response: &mut Response, prev_kvs: Option<PrevKvs>) {
-    let Some(PrevKvs { delete, position, pairs }) = prev_kvs else { return };
-    let reply = match response {
-        Response::DeleteRange(reply) => Some(reply),
-        Response::Txn(reply) => reply.deletes_mut().into_iter().nth(delete),
-        _ => None,
-    };
-    if let Some(reply) = reply {
-        // A key that is taken early leaves placeholders before it, which later steps replace.
-        let end = position + pairs.len();
-        reply.prev_kvs.resize(end.max(reply.prev_kvs.len()), Pair::default());
-        reply.prev_kvs.splice(position..end, pairs);
     }
 }

@@ -46,7 +46,8 @@ impl Machine {
         self.alarms.check_corrupt()?;
         let keys = self.leases.write().revoke(LeaseId(request.id))?;
         let outcome = self.kv.delete_keys(keys);
-        applied.revoked_keys = self.add_results(outcome, applied)?.deleted.cast_unsigned();
+        let (reply, _) = self.add_results(outcome, applied);
+        applied.revoked_keys = reply.deleted.cast_unsigned();
         applied.ops.push(Op::delete(Bucket::Lease, lease_key(request.id)));
         applied.local.push(Local::LeaseRevoked(LeaseId(request.id)));
         Ok(Response::LeaseRevoke)

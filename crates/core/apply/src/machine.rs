@@ -9,8 +9,6 @@
 //! Invariants: [`Machine::check_invariants`] checks them.
 //! Source:     internals/peer-protocol.md.
 
-use std::collections::BTreeMap;
-
 use std::ops::Deref;
 
 use auth::{Authorizer, Identity};
@@ -61,8 +59,6 @@ pub struct Machine {
     pub(crate) v2_applied: Position,
     pub(crate) term_jumps: TermJumps,
     pub(crate) storage_bytes: i64,
-    /// The results of unfinished deletes, held back until their replies are complete.
-    pub(crate) held: BTreeMap<Revision, Applied>,
 }
 
 impl Machine {
@@ -271,6 +267,12 @@ impl Machine {
         &self.settings
     }
 
+    /// Sets [`Settings::store`] for all later writes.
+    pub fn set_store_limits(&mut self, limits: mvcc::Limits) {
+        self.settings.store = limits;
+        self.kv.set_limits(limits);
+    }
+
     /// Sets the size in bytes of the v3 buckets in the database of this member. It is compared with
     /// the quota.
     pub fn set_storage_bytes(&mut self, bytes: u64) {
@@ -386,9 +388,9 @@ impl Machine {
             Request::Cluster(request) => Ok(self.cluster_entry(stage, entry, request, applied)?),
             // The database already has the changes of all other replayed requests.
             _ if stage == Stage::Replay => Ok(Response::Empty),
-            Request::Range(range) => self.range_entry(range, history)?,
+            Request::Range(range) => self.range_entry(range)?,
             Request::Put(put) => self.put_entry(put, history, applied)?,
-            Request::DeleteRange(delete) => self.delete_entry(delete, history, applied)?,
+            Request::DeleteRange(delete) => self.delete_entry(delete, applied),
             Request::Txn(txn) => self.txn_entry(txn, history, applied)?,
             Request::Compaction(compaction) => self.compaction_entry(compaction, applied),
             Request::LeaseGrant(grant) => self.grant_entry(grant, applied),

@@ -6,7 +6,6 @@
 //! Invariants: a state machine restored from the rows of another one is equal to it.
 //! Source:     docs/format/engine-rows.md; internals/disk-formats.md.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -84,7 +83,6 @@ impl Machine {
         let (rows, ops) = (StampRows(source), &mut restored.ops);
         let mut machine = Self {
             authors: authors::Log::restore(&rows, revision.cast_unsigned(), v2_index, ops)?,
-            held: BTreeMap::new(),
             kv,
             leases: lease::SharedTable::new(leases),
             password_revisions: crate::users::restore_password_revisions(source, &auth)?,

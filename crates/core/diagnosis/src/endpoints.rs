@@ -11,6 +11,8 @@ use crate::roster::Participation;
 const INSIDE_KINDS: [&str; 6] =
     ["slow-disk", "elections", "damaged", "foreign-peers", "unready", "no-archive-writer"];
 
+const OPEN_V2: &str = "open-v2";
+
 /// An endpoint with whether it belongs to the examined cluster, or with why it does not respond.
 pub type EndpointCheck = (String, Result<bool, String>);
 
@@ -28,7 +30,16 @@ pub fn best_view(inside: MembersResponse, mut outside: MembersResponse) -> Membe
     if rank(&inside) >= rank(&outside) {
         return inside;
     }
-    for found in inside.findings.into_iter().filter(|it| INSIDE_KINDS.contains(&&*it.kind)) {
+    for found in inside.findings {
+        // Keep `open-v2` even if the two views name different members, because it does not affect
+        // `may_fail`.
+        if found.kind == OPEN_V2 && outside.findings.iter().all(|it| it.kind != OPEN_V2) {
+            outside.findings.push(found);
+            continue;
+        }
+        if !INSIDE_KINDS.contains(&&*found.kind) {
+            continue;
+        }
         if outside
             .findings
             .iter()
@@ -83,25 +94,53 @@ pub fn add_stall(cluster: &mut MembersResponse) {
 
 /// Reports the endpoints that do not lead to this cluster, unless their member is reported already.
 pub fn add_endpoint_findings(cluster: &mut MembersResponse, endpoints: &[EndpointCheck]) {
-    let address =
-        |url: &str| url.rsplit("://").next().map(|it| it.trim_end_matches('/').to_owned());
     for (endpoint, outcome) in endpoints {
-        let has_url =
-            |it: &&MemberState| it.client_urls.iter().any(|url| address(url) == address(endpoint));
-        let participation =
-            cluster.members.iter().find(has_url).map(|it| it.participation.as_str());
+        let participation = owner_of(cluster, endpoint).map(|it| it.participation.as_str());
         let problem = match outcome {
             Ok(false) if participation != Some(Participation::Foreign.name()) => {
                 Problem::ForeignEndpoint(endpoint)
             }
             Err(error) if participation.is_none_or(|it| it == Participation::Active.name()) => {
-                Problem::EndpointDown(endpoint, error)
+                let is_listed = cluster.members.iter().any(|it| advertises(it, endpoint));
+                let knows_urls = cluster.members.iter().any(|it| !it.client_urls.is_empty());
+                Problem::EndpointDown {
+                    url: endpoint,
+                    error,
+                    is_unlisted: knows_urls && !is_listed,
+                }
             }
             _ => continue,
         };
         cluster.findings.push(problem.describe());
     }
     finding::conclude(cluster);
+}
+
+/// Returns the member that alone advertises `endpoint`.
+pub(crate) fn owner_of<'a>(
+    cluster: &'a MembersResponse,
+    endpoint: &str,
+) -> Option<&'a MemberState> {
+    let mut owners = cluster.members.iter().filter(|member| advertises(member, endpoint));
+    let owner = owners.next()?;
+    owners.next().is_none().then_some(owner)
+}
+
+/// Returns the client URLs that no other member advertises. A shared one, such as `127.0.0.1` or a
+/// load balancer's, may lead to any member, so a failure there says nothing about this one.
+#[must_use]
+pub fn own_urls(cluster: &MembersResponse, member: &MemberState) -> Vec<String> {
+    let is_own = |url: &&String| owner_of(cluster, url).is_some();
+    member.client_urls.iter().filter(is_own).cloned().collect()
+}
+
+fn advertises(member: &MemberState, endpoint: &str) -> bool {
+    member.client_urls.iter().any(|url| address(url) == address(endpoint))
+}
+
+/// An endpoint may lack the scheme.
+fn address(url: &str) -> &str {
+    url.split_once("://").map_or(url, |(_, address)| address).trim_end_matches('/')
 }
 
 /// Returns the finding for a cluster whose members cannot be listed, because it has no leader.

@@ -2,6 +2,8 @@
 
 use proto::etch::{ArchiveProgress, Certificate, Finding, MemberState, MembersResponse, Quorum};
 
+use crate::waiting::{Peer, Waiting};
+
 /// How urgent a finding is, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
@@ -52,6 +54,16 @@ pub(crate) enum Problem<'a> {
     LoginBlocked,
     Stalled,
     Down(Member<'a>),
+    /// A member to which a waiting member has no connection.
+    Missing(Member<'a>),
+    Waiting {
+        endpoint: &'a str,
+        waiting: &'a Waiting,
+        is_cluster_serving: bool,
+    },
+    /// A waiting member cannot know whether it or the other one is in the wrong cluster.
+    ClusterMismatch(Member<'a>),
+    OpenV2(Vec<Member<'a>>),
     NotStarted(Member<'a>),
     Foreign(Member<'a>, String),
     ForeignPeers(Member<'a>),
@@ -66,6 +78,7 @@ pub(crate) enum Problem<'a> {
     NoSpace(Vec<Member<'a>>),
     Quota(Member<'a>, u64),
     Damaged(Member<'a>),
+    Panicked(Member<'a>, u64),
     SlowDisk(Member<'a>, u64),
     Elections(u64),
     ClockSkew(Member<'a>, Member<'a>, i64),
@@ -76,7 +89,12 @@ pub(crate) enum Problem<'a> {
     },
     Archive(Member<'a>, &'a ArchiveProgress),
     NoArchiveWriter,
-    EndpointDown(&'a str, &'a str),
+    EndpointDown {
+        url: &'a str,
+        error: &'a str,
+        /// Whether the members are known, and none of them advertises it.
+        is_unlisted: bool,
+    },
     ForeignEndpoint(&'a str),
 }
 
@@ -84,6 +102,10 @@ const RESTORE_QUORUM: &str = "Start the members that are down, or repair the net
     lost for good, stop the rest and run `etcdutl recover DATA_DIR`.";
 const CHECK_PEERS: &str =
     "Check firewalls, routes, DNS and peer certificates between the members, in both directions.";
+const LISTED_ENDPOINT: &str =
+    "Read the end of its member's log, and check the way to it; or remove it from --endpoints.";
+const UNLISTED_ENDPOINT: &str = "No member advertises it. If its member was removed, drop it from --endpoints, or \
+    add the member again with an empty data directory. Otherwise read that server's log, and check the way to it.";
 const FREE_SPACE: &str = "Delete keys, then run `etcdctl compaction REVISION` and `etcdctl defrag --cluster`; \
     or raise --quota-backend-bytes. On etch, --compact-before-quota keeps history from filling it.";
 
@@ -118,11 +140,26 @@ impl Problem<'_> {
                 .remedy("A majority must store each entry. Check the disks and the network."),
             Self::Down(it) => draft("down", Warning, &[it])
                 .detail(&it.failure_text)
-                .cause(format!("{} does not respond", name_of(it)))
+                .cause(unreachable(it))
                 .remedy(format!("{} If its data is lost, {}", advice(&it.failure), replace(it))),
+            Self::Missing(it) => missing(it),
+            Self::Waiting { endpoint, waiting, is_cluster_serving } => {
+                waits(endpoint, waiting, *is_cluster_serving)
+            }
+            Self::ClusterMismatch(it) => draft("cluster-mismatch", Critical, &[it])
+                .detail(&it.failure_text)
+                .cause(format!("{} and the waiting member belong to different clusters", name_of(it)))
+                .remedy("A data directory is from another cluster, or the members were first started with \
+                         different --initial-cluster lists or tokens. Run `etcdctl doctor` on each member, \
+                         decide which data to keep, and replace the other members."),
+            Self::OpenV2(members) => draft("open-v2", Warning, members)
+                .cause(format!("v3 auth is on, but anybody can write v2 keys through {}", names(members)))
+                .remedy("On etch, restart them without --enable-v2=true (ETCD_ENABLE_V2): v2 keys then need \
+                         a login. Or enable v2 auth, and revoke the guest role's write access."),
             Self::NotStarted(it) => draft("not-started", Warning, &[it])
                 .cause(format!("the new member at {} has not started", it.peer_urls.join(", ")))
-                .remedy(format!("Start it, or run `etcdctl member remove {:x}`.", it.id)),
+                .remedy(format!("Start it with the settings that `etcdctl member add` printed; if it exits, \
+                                 its log says why. Or run `etcdctl member remove {:x}`.", it.id)),
             Self::Foreign(it, detail) => draft("foreign", Critical, &[it])
                 .detail(detail)
                 .cause(format!("the server at {}'s address is not that member", name_of(it)))
@@ -171,6 +208,11 @@ impl Problem<'_> {
                 .cause(format!("{} has a corrupt or unreadable file", name_of(it)))
                 .remedy("Its log names the file. Check the disk, and replace the member if it does not \
                          repair itself."),
+            Self::Panicked(it, count) => draft("panicked", Warning, &[it])
+                .amount(*count)
+                .cause(format!("{} has had an internal error, so its archive, DNS, console or tracing \
+                                may have stopped", name_of(it)))
+                .remedy("Find `panicked` in its log, and report it as a bug. Then restart the member."),
             Self::SlowDisk(it, ms) => draft("slow-disk", Warning, &[it])
                 .amount(*ms)
                 .cause(format!("{}'s disk is slow: a log sync takes {ms} ms", name_of(it)))
@@ -189,16 +231,70 @@ impl Problem<'_> {
             Self::NoArchiveWriter => draft("no-archive-writer", Warning, &[])
                 .cause("no member that responds writes the archive")
                 .remedy("Check the leader's --archive-url and its log."),
-            Self::EndpointDown(url, error) => draft("endpoint-down", Warning, &[])
+            Self::EndpointDown { url, error, is_unlisted } => draft("endpoint-down", Warning, &[])
                 .url(url)
                 .detail(error)
                 .cause(format!("the endpoint {url} does not respond"))
-                .remedy("Check its member and the way to it, or remove it from --endpoints."),
+                .remedy(if *is_unlisted { UNLISTED_ENDPOINT } else { LISTED_ENDPOINT }),
             Self::ForeignEndpoint(url) => draft("foreign-endpoint", Critical, &[])
                 .url(url)
                 .cause(format!("the endpoint {url} belongs to another cluster"))
                 .remedy("Remove it from the endpoints of all clients: they see other data there."),
         }
+    }
+}
+
+fn waits(endpoint: &str, waiting: &Waiting, is_cluster_serving: bool) -> Finding {
+    let remedy = match (waiting.missing().next(), is_cluster_serving) {
+        (None, _) => "If this lasts, read its log.",
+        (Some(_), true) => CHECK_PEERS,
+        (Some(_), false) => {
+            "Start the missing members. If they run, check their peer URLs and the findings about them."
+        }
+    };
+
+    // While no member serves clients, each missing member has a finding of its own.
+    let (severity, detail) =
+        if is_cluster_serving { (Warning, waiting.failures()) } else { (Critical, String::new()) };
+    draft("waiting", severity, &[])
+        .detail(&detail)
+        .url(endpoint)
+        .cause(format!(
+            "the member at {endpoint} runs, but serves no clients: {}",
+            waiting.summary()
+        ))
+        .remedy(remedy)
+}
+
+/// Unlike [`Problem::Down`], this does not advise `member replace`, which needs a quorum.
+fn missing(member: Member<'_>) -> Finding {
+    if member.failure == Peer::UNCONNECTED {
+        return draft("partition", Warning, &[member])
+            .cause(format!(
+                "{} responds, but has no connection to the waiting member",
+                name_of(member)
+            ))
+            .remedy(CHECK_PEERS);
+    }
+
+    let remedy = match member.failure.as_str() {
+        "refused" => {
+            "Start it; if it exits, its log says why. If it runs, compare its --listen-peer-urls \
+             with that URL."
+        }
+        failure => advice(failure),
+    };
+    draft("down", Warning, &[member])
+        .detail(&member.failure_text)
+        .cause(unreachable(member))
+        .remedy(remedy)
+}
+
+/// Says how a member is unreachable. "Does not respond" would be wrong for a failed TLS handshake.
+fn unreachable(member: Member<'_>) -> String {
+    match member.failure.as_str() {
+        "tls" => format!("the TLS handshake with {} fails", name_of(member)),
+        _ => format!("{} does not respond", name_of(member)),
     }
 }
 
@@ -238,7 +334,9 @@ fn archive(writer: Member<'_>, progress: &ArchiveProgress) -> Finding {
 fn advice(failure: &str) -> &'static str {
     match failure {
         "refused" => "Read the end of its log, and start it again.",
-        "timeout" => "Check that its machine runs and is not overloaded, and the firewalls.",
+        "timeout" => {
+            "Check that its machine runs and is not overloaded, its log, and the firewalls."
+        }
         "unreachable" => "Check that its machine runs, and the route to it.",
         "name" => "Check the DNS record of its host name.",
         "tls" => "Check the dates, names and CA of the certificates.",

@@ -14,11 +14,13 @@ mod resources;
 mod roster;
 #[cfg(test)]
 mod tests;
+mod waiting;
 
 pub use endpoints::{
     EndpointCheck, add_endpoint_findings, add_stall, best_view, is_partial, is_same_cluster,
-    login_blocked, timeouts_show_stall,
+    login_blocked, own_urls, timeouts_show_stall,
 };
 pub use examination::Examination;
 pub use finding::{Severity, name_of};
 pub use report::{ELECTION_WINDOW, Follower, Observation, Report, Syncs};
+pub use waiting::{Peer, WAITING_PATH, Waiting, add_waiting, waiting_cluster};

@@ -54,10 +54,14 @@ pub struct Report {
     pub elections: u64,
     /// Whether its scrub has found a corrupt file.
     pub is_damaged: bool,
+    /// The number of panics that its process has survived.
+    pub panics: u64,
     /// Whether members of another cluster try to connect to it.
     pub has_foreign_peers: bool,
     /// Whether it has `--archive-url`.
     pub has_archive: bool,
+    /// Whether v3 auth is on, but it lets anybody write v2 keys.
+    pub has_open_v2: bool,
     /// Why it does not serve clients.
     pub unready: Option<String>,
 }

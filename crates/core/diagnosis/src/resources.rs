@@ -29,6 +29,7 @@ pub(crate) fn problems<'a>(cluster: &'a MembersResponse, roster: &Roster<'a>) ->
     problems.extend(roster.seats.iter().flat_map(reported));
     let elections = roster.reports().map(|it| it.elections).max();
     problems.extend(elections.filter(|it| *it >= FREQUENT_ELECTIONS).map(Problem::Elections));
+    problems.extend(open_v2(roster));
     problems.extend(clocks(roster));
     problems.extend(certificates(&members, cluster.unix_ms));
     problems.extend(archive(&members, roster));
@@ -40,10 +41,17 @@ fn reported<'a>(seat: &Seat<'a>) -> Vec<Problem<'a>> {
     let problems = [
         report.slow_sync_ms().map(|ms| Problem::SlowDisk(member, ms)),
         report.is_damaged.then_some(Problem::Damaged(member)),
+        (report.panics > 0).then_some(Problem::Panicked(member, report.panics)),
         report.has_foreign_peers.then_some(Problem::ForeignPeers(member)),
         report.unready.as_deref().map(|reason| Problem::Unready(member, reason)),
     ];
     problems.into_iter().flatten().collect()
+}
+
+fn open_v2<'a>(roster: &Roster<'a>) -> Option<Problem<'a>> {
+    let is_open = |seat: &&Seat<'_>| seat.report().is_some_and(|report| report.has_open_v2);
+    let members: Vec<_> = roster.seats.iter().filter(is_open).map(|seat| seat.member).collect();
+    (!members.is_empty()).then_some(Problem::OpenV2(members))
 }
 
 fn quota<'a>(members: &[&'a MemberState]) -> Option<Problem<'a>> {

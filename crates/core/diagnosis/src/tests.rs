@@ -107,7 +107,9 @@ fn each_cluster_problem_is_reported_as_its_own_finding() {
     check(|it| it.report(1).leader = 0, "no-leader", 0);
     check(|it| it.report(3).applied = LogIndex(99), "lag", 0);
     check(|it| it.report(3).is_damaged = true, "damaged", 0);
+    check(|it| it.report(3).panics = 1, "panicked", 1);
     check(|it| it.report(3).unready = Some(String::new()), "unready", 0);
+    check(|it| it.report(3).has_open_v2 = true, "open-v2", 1);
     check(|it| it.report(3).id = 7, "unchecked", 0);
     check(|it| it.observed.clear(), "unchecked unchecked unchecked", 0);
     check(|it| it.secede(3), "foreign", 0);

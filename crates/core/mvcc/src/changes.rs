@@ -19,26 +19,49 @@ const BLOCK: usize = 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Change {
     pub(crate) main: Revision,
-    /// The sub revision times two, plus one for a tombstone. Packing both saves eight bytes per
+    /// The sub revision, followed by the bits of the [`Kind`]. Packing both saves eight bytes per
     /// revision in the index.
     sub_and_kind: i64,
 }
 
+/// What a change has written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A pair without a lease. The index can tell all its fields except the value.
+    Put = 0,
+    /// A pair with a lease, which only its row names once the key has changed again.
+    LeasedPut = 1,
+    Tombstone = 2,
+}
+
+impl Kind {
+    const BITS: u32 = 2;
+    const MASK: i64 = (1 << Self::BITS) - 1;
+
+    pub(crate) fn of_put(lease: i64) -> Self {
+        if lease == 0 { Self::Put } else { Self::LeasedPut }
+    }
+}
+
 impl Change {
     /// The largest sub revision that can be stored. No transaction has that many changes.
-    pub(crate) const SUB_MAX: i64 = i64::MAX >> 1;
+    pub(crate) const SUB_MAX: i64 = i64::MAX >> Kind::BITS;
 
-    pub(crate) fn new(revision: RevKey, tombstone: bool) -> Self {
+    pub(crate) fn new(revision: RevKey, kind: Kind) -> Self {
         debug_assert!((0..=Self::SUB_MAX).contains(&revision.sub));
-        Self { main: revision.main, sub_and_kind: revision.sub << 1 | i64::from(tombstone) }
+        Self { main: revision.main, sub_and_kind: revision.sub << Kind::BITS | kind as i64 }
     }
 
     pub(crate) fn revision(self) -> RevKey {
-        RevKey::new(self.main, self.sub_and_kind >> 1)
+        RevKey::new(self.main, self.sub_and_kind >> Kind::BITS)
     }
 
     pub(crate) fn is_tombstone(self) -> bool {
-        self.sub_and_kind & 1 == 1
+        self.sub_and_kind & Kind::MASK == Kind::Tombstone as i64
+    }
+
+    pub(crate) fn has_lease(self) -> bool {
+        self.sub_and_kind & Kind::MASK == Kind::LeasedPut as i64
     }
 }
 
@@ -162,7 +185,8 @@ mod tests {
     use super::*;
 
     fn change(main: i64) -> Change {
-        Change::new(RevKey::new(Revision(main), main % 3), main % 5 == 0)
+        let kind = if main % 5 == 0 { Kind::Tombstone } else { Kind::of_put(main % 2) };
+        Change::new(RevKey::new(Revision(main), main % 3), kind)
     }
 
     fn check(changes: &Changes, model: &VecDeque<Change>) {

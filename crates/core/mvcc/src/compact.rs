@@ -50,8 +50,9 @@ impl Store {
     /// `at` does not keep.
     ///
     /// Each row is given as its revision, whether it is a tombstone, and its user key. The calls
-    /// for one compaction must together pass all rows in ascending order, starting with the first.
-    /// Rows after `at` are ignored, and `at` is limited to the compacted revision.
+    /// for one compaction must together pass all rows in ascending order, starting with the first;
+    /// they may leave out the rows that the compaction [keeps](Store::compaction_keeps). Rows after
+    /// `at` are ignored, and `at` is limited to the compacted revision.
     pub fn compact_step(&mut self, rows: &[(RevKey, bool, Bytes)], at: Revision) -> Vec<Op> {
         let at = at.min(self.compacted_revision);
         self.trimmed_revision = self.trimmed_revision.max(at);

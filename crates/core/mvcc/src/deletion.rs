@@ -1,12 +1,12 @@
 //! Incremental deletes of many keys: a range, several ranges in one transaction, or a lease's keys.
 //!
 //! The request takes its revision and reserves a sub revision for each key at once. From then on
-//! the store shows the keys as deleted. Their tombstones, rows, events and previous pairs follow
+//! the store shows the keys as deleted. Their tombstones, rows and events follow
 //! step by step. Meanwhile other requests can write, and start further deletes.
 //!
 //! Owns:       the keys that still lack their tombstones.
-//! Uses:       `store`, `writer`; `History` for previous pairs that are not in memory.
-//! Invariants: together, the steps return the same rows, events and pairs as a single-step delete.
+//! Uses:       `store`, `writer`.
+//! Invariants: together, the steps return the same rows and events as a single-step delete.
 //!             Until the last step, the caller must not commit, read or compact rows at or after the
 //!             delete's revision, or put a key for which [`Store::is_being_deleted`] is true.
 //! Source:     docs/decisions/0051-large-deletes-in-steps.md.
@@ -19,36 +19,14 @@ use std::ops::Bound;
 use bytes::Bytes;
 use types::{KeyRange, RevKey, Revision};
 
-use crate::history::{History, HistoryError, Metered};
 use crate::key_entry::KeyEntry;
-use crate::kv::Pair;
 use crate::latest::Latest;
 use crate::store::Store;
 use crate::tree::Wanted;
 use crate::txn::Outcome;
 use crate::writer::Writer;
 pub(crate) use parts::Deletions;
-use parts::{Keys, List, Part, ReplySlot, Span};
-
-/// What one step adds to the results of its request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeleteStep {
-    /// The revision of the step's first row and event.
-    pub first: RevKey,
-    /// The deleted pairs, if the reply needs them.
-    pub prev_kvs: Option<PrevKvs>,
-}
-
-/// Consecutive previous pairs for the reply to a delete.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PrevKvs {
-    /// Which of the request's executed deletes they belong to, counted from zero.
-    pub delete: usize,
-    /// The position of the first pair in that delete's reply.
-    pub position: usize,
-    /// The pairs, in key order.
-    pub pairs: Vec<Pair>,
-}
+use parts::{Keys, List, Part, Span};
 
 /// What the rest of the store needs to show the keys as deleted.
 impl Store {
@@ -58,17 +36,18 @@ impl Store {
         entry.latest().filter(|_| self.pending_tombstone(entry).is_none())
     }
 
-    /// The revision of the delete that covers this key but has not written its tombstone yet.
+    /// If a delete covers this key but has not written its tombstone yet, returns the revision of
+    /// that delete's next tombstone.
     #[inline]
-    pub(crate) fn pending_tombstone(&self, entry: &KeyEntry) -> Option<Revision> {
+    pub(crate) fn pending_tombstone(&self, entry: &KeyEntry) -> Option<RevKey> {
         self.unfinished_delete().and(entry.latest())?;
-        Some(self.deletions.covering(entry.key())?.main)
+        self.deletions.covering(entry.key())
     }
 
-    /// If `key` lies in a range of an unfinished delete at or before the revision `through`, returns
-    /// the last entry of that range that lacks its tombstone. A list can skip to there.
-    pub(crate) fn end_of_pending(&self, key: &[u8], through: Revision) -> Option<&KeyEntry> {
-        let (_, span) = self.deletions.span_around(key).filter(|it| it.0.next.main <= through)?;
+    /// If `key` lies in a range of an unfinished delete that comes before `end`, returns the
+    /// last entry of that range that lacks its tombstone. A list can skip to there.
+    pub(crate) fn end_of_pending(&self, key: &[u8], end: RevKey) -> Option<&KeyEntry> {
+        let (_, span) = self.deletions.span_around(key).filter(|(part, _)| part.next < end)?;
         self.index.nth_live(self.index.rank(span.end.as_deref()).checked_sub(1)?)
     }
 
@@ -122,20 +101,13 @@ impl Store {
         self.index.range(Bound::Included(&span.start), end, Wanted::LIVE)
     }
 
-    /// Leaves the live keys of a range to later steps, and returns their number. `reply` is the
-    /// delete's position in its request, if the reply needs the pairs.
-    pub(crate) fn defer_range(
-        &mut self,
-        range: &KeyRange,
-        first: RevKey,
-        reply: Option<usize>,
-    ) -> usize {
-        let reply = reply.map(|delete| ReplySlot { delete, first_sub: first.sub });
+    /// Leaves the live keys of a range to later steps, and returns their number.
+    pub(crate) fn defer_range(&mut self, range: &KeyRange, first: RevKey) -> usize {
         let mut total = 0;
         for gap in self.deletions.gaps(range) {
             let count = self.count_unlisted(&gap.start, gap.end.as_deref());
             let next = skip(first, total);
-            self.deletions.insert(Part { keys: Keys::Span(gap), next, count, reply });
+            self.deletions.insert(Part { keys: Keys::Span(gap), next, count });
             total += count;
         }
         total
@@ -144,7 +116,7 @@ impl Store {
     /// Leaves these keys, which must be live, to later steps.
     pub(crate) fn defer_keys(&mut self, keys: BTreeSet<Bytes>, next: RevKey) {
         let (count, keys) = (keys.len(), Keys::List(List::new(keys)));
-        self.deletions.insert(Part { keys, next, count, reply: None });
+        self.deletions.insert(Part { keys, next, count });
     }
 }
 
@@ -196,48 +168,29 @@ impl Store {
         })
     }
 
-    /// Whether the reply to the delete at `revision` needs previous pairs from later steps.
-    #[must_use]
-    pub fn owes_prev_kvs(&self, revision: Revision) -> bool {
-        self.deletions.of(revision).any(|part| part.reply.is_some())
-    }
-
     /// Writes the next tombstones of the oldest unfinished delete, visiting at most
-    /// `delete_at_once_keys` keys. With a `key`, instead takes only that key out of a delete that
-    /// covers it. Returns `None` if there is no such delete.
-    ///
-    /// # Errors
-    ///
-    /// If the deleted values cannot be read.
-    pub fn delete_step(
-        &mut self,
-        key: Option<&Bytes>,
-        history: &dyn History,
-    ) -> Result<Option<Outcome<DeleteStep>>, HistoryError> {
+    /// [`Limits::keys_at_once`](crate::Limits) keys. With a `key`, instead takes only that key out of
+    /// a delete that covers it. Returns `None` if there is no such delete. The `reply` of the
+    /// outcome is the revision of the step's first row and event.
+    pub fn delete_step(&mut self, key: Option<&Bytes>) -> Option<Outcome<RevKey>> {
         let id = key.map_or(self.deletions.first(), |key| self.deletions.covering(key));
-        let Some(part) = id.and_then(|id| self.deletions.remove(id)) else { return Ok(None) };
-        let reply = part.reply;
+        let part = self.deletions.remove(id?)?;
         let (first, keys) = match key {
             Some(key) => self.take_key(part, key),
             None => self.take_first(part),
         };
-        let history = Metered::resume(history, self.deletions.take_read_budget(first.main));
+
         let mut writer = Writer::continuing(self, first);
-        let deleted: Vec<Latest> = keys.iter().filter_map(|key| writer.delete(key)).collect();
-        let load = |ReplySlot { delete, first_sub }| {
-            let pairs = deleted.iter().map(|it| it.load_locked(&history));
-            let position = usize::try_from(first.sub - first_sub).unwrap_or_default();
-            Ok(PrevKvs { delete, position, pairs: pairs.collect::<Result<_, _>>()? })
-        };
-        let outcome = writer.commit(DeleteStep { first, prev_kvs: reply.map(load).transpose()? });
-        self.deletions.keep_read_budget(first.main, history.bytes_left());
-        Ok(Some(Outcome { is_reply_too_large: history.check().is_err(), ..outcome }))
+        for key in &keys {
+            writer.delete(key);
+        }
+        Some(writer.commit(first))
     }
 
     /// Returns the first keys of the oldest part, with the revision of the first one's tombstone.
     /// The rest of the part stays pending.
     fn take_first(&mut self, mut part: Part) -> (RevKey, Vec<Bytes>) {
-        let keys_max = self.limits.delete_at_once_keys.max(1);
+        let keys_max = self.limits.keys_at_once.max(1);
         let (skipped, keys) = match &mut part.keys {
             Keys::List(list) => list.take_first(keys_max),
             Keys::Span(span) => {
@@ -260,16 +213,11 @@ impl Store {
     fn take_key(&mut self, part: Part, key: &Bytes) -> (RevKey, Vec<Bytes>) {
         // A slice would keep the whole request in memory.
         let key = Bytes::copy_from_slice(key);
-        let Part { keys, next, count, reply } = part;
+        let Part { keys, next, count } = part;
         let before = match keys {
             Keys::List(mut list) => {
                 let before = list.take_key(key.clone());
-                self.deletions.insert(Part {
-                    keys: Keys::List(list),
-                    next,
-                    count: count - 1,
-                    reply,
-                });
+                self.deletions.insert(Part { keys: Keys::List(list), next, count: count - 1 });
                 before
             }
             Keys::Span(Span { start, end }) => {
@@ -277,10 +225,10 @@ impl Store {
                 let exists = self.index.get(&key).and_then(KeyEntry::latest).is_some();
                 let passed = before + usize::from(exists);
                 let keys = Keys::Span(Span { start, end: Some(key.clone()) });
-                self.deletions.insert(Part { keys, next, count: before, reply });
+                self.deletions.insert(Part { keys, next, count: before });
                 let keys = Keys::Span(Span { start: KeyRange::successor(&key), end });
                 let (next, count) = (skip(next, passed), count - passed);
-                self.deletions.insert(Part { keys, next, count, reply });
+                self.deletions.insert(Part { keys, next, count });
                 before
             }
         };

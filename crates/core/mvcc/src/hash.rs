@@ -114,20 +114,18 @@ impl CompactionHash {
         Self { reply }
     }
 
-    /// Whether the hash includes the next row. Call this before the compaction deletes the row.
-    pub fn covers(&mut self, store: &Store, revision: RevKey, tombstone: bool, key: &[u8]) -> bool {
-        let is_new = revision.main > self.reply.compact_revision;
-        if is_new && self.is_comparable() {
-            return true;
+    /// Takes the next row into account. `is_kept` is what [`Store::compaction_keeps`] says about it.
+    pub fn add(&mut self, revision: RevKey, tombstone: bool, value: &[u8], is_kept: bool) {
+        // This follows `HashPlan::covers`: of the rows that the previous compaction has left, only
+        // those count that are still live at the hashed revision.
+        let is_live = is_kept && !tombstone;
+        if is_live || revision.main > self.reply.compact_revision {
+            self.reply.hash = with_row(self.reply.hash, revision, tombstone, value);
         }
-        let is_kept = !tombstone && store.compaction_keeps(key, revision, self.reply.hash_revision);
-        self.reply.may_be_ambiguous &= !is_kept;
-        is_new || is_kept
-    }
 
-    /// Adds the next row that the hash covers.
-    pub fn add(&mut self, revision: RevKey, tombstone: bool, value: &[u8]) {
-        self.reply.hash = with_row(self.reply.hash, revision, tombstone, value);
+        if is_live {
+            self.reply.may_be_ambiguous = false;
+        }
     }
 
     /// Returns the hash of the rows so far.

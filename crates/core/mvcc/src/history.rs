@@ -6,11 +6,10 @@
 //! Invariants: a fault never becomes a result that a client sees.
 //! Source:     ARCHITECTURE.md (rules that hold everywhere).
 
-use std::cell::Cell;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use types::{EtcdError, LeaseId, RevKey};
+use types::{LeaseId, RevKey};
 
 /// The stored rows of the `key` bucket, by revision.
 pub trait History {
@@ -66,55 +65,5 @@ impl History for NoHistory {
         _: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
     ) -> Result<(), HistoryError> {
         Ok(())
-    }
-}
-
-/// Limits how much one request reads from the database for its reply. Past the limit, all rows are
-/// empty, and the reply must be replaced by the error of [`Metered::check`].
-pub struct Metered<'a> {
-    history: &'a dyn History,
-    /// `None` once the limit is exceeded.
-    bytes_left: Cell<Option<usize>>,
-}
-
-impl<'a> Metered<'a> {
-    /// Allows `bytes_max` bytes to be read from `history`.
-    pub fn new(history: &'a dyn History, bytes_max: usize) -> Self {
-        Self::resume(history, Some(bytes_max))
-    }
-
-    /// Continues with the budget that [`Metered::bytes_left`] returned for another instance.
-    pub(crate) fn resume(history: &'a dyn History, bytes_left: Option<usize>) -> Self {
-        Self { history, bytes_left: Cell::new(bytes_left) }
-    }
-
-    pub(crate) fn bytes_left(&self) -> Option<usize> {
-        self.bytes_left.get()
-    }
-
-    /// Checks that all requested rows were read.
-    ///
-    /// # Errors
-    ///
-    /// If the limit was exceeded.
-    pub fn check(&self) -> Result<(), EtcdError> {
-        self.bytes_left.get().map(drop).ok_or(EtcdError::ResponseTooLarge)
-    }
-}
-
-impl History for Metered<'_> {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
-        let Some(left) = self.bytes_left.get() else { return Ok(Some(Bytes::new())) };
-        let row = self.history.value(revision)?;
-        self.bytes_left.set(left.checked_sub(row.as_ref().map_or(0, Bytes::len)));
-        Ok(if self.check().is_ok() { row } else { Some(Bytes::new()) })
-    }
-
-    fn scan(
-        &self,
-        from: RevKey,
-        visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryError> {
-        self.history.scan(from, visit)
     }
 }

@@ -20,7 +20,7 @@
 
 use types::{RevKey, Revision};
 
-use crate::changes::{Change, Changes};
+use crate::changes::{Change, Changes, Kind};
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
 use crate::tree;
@@ -86,7 +86,7 @@ impl KeyEntry {
     /// Creates an entry whose only change is a put; `latest` is the stored key-value pair, and
     /// `view` has its fields.
     pub(crate) fn with_put(view: &KvView<'_>, revision: RevKey, latest: Latest) -> Self {
-        let (key, change) = (view.key, Change::new(revision, false));
+        let (key, change) = (view.key, Change::new(revision, Kind::of_put(view.lease)));
         if latest.leading_key() == Some(key) && view.mod_revision == revision.main {
             return Self::Single(Single { pair: latest, sub: revision.sub });
         }
@@ -98,7 +98,7 @@ impl KeyEntry {
 
     /// Creates an entry for a key of which a compaction has left only a tombstone.
     pub(crate) fn with_tombstone(key: &[u8], revision: RevKey) -> Self {
-        let changes = Changes::one(Change::new(revision, true));
+        let changes = Changes::one(Change::new(revision, Kind::Tombstone));
         let key = Some(Box::from(key));
         Self::Chain(Box::new(Chain { key, first: Origin::default(), changes, latest: None }))
     }
@@ -150,6 +150,32 @@ impl KeyEntry {
         self.newest_at(main).filter(|position| !self.change(*position).is_tombstone())
     }
 
+    /// Like [`KeyEntry::visible_at`], for a read between two changes of one revision. It sees the
+    /// changes before `end`.
+    pub(crate) fn visible_before(&self, end: RevKey) -> Option<usize> {
+        let positions = 0..=self.newest_at(end.main)?;
+        let position = positions.rev().find(|at| self.change(*at).revision() < end)?;
+        (!self.change(position).is_tombstone()).then_some(position)
+    }
+
+    /// The pair of the put at `position` without its value, unless only its row can tell the lease.
+    pub(crate) fn fields_at(&self, position: usize) -> Option<KvView<'_>> {
+        if let Some(latest) = self.latest_at(position) {
+            return Some(latest.without_value());
+        }
+
+        let change = Some(self.change(position)).filter(|change| !change.has_lease())?;
+        let Origin { create_revision, version } = self.origin(position);
+        let mod_revision = change.main;
+        Some(KvView {
+            key: self.key(),
+            create_revision,
+            mod_revision,
+            version,
+            ..KvView::default()
+        })
+    }
+
     /// The stored key-value pair at `position`, if that is the last change. The index has no older
     /// pairs.
     pub(crate) fn latest_at(&self, position: usize) -> Option<&Latest> {
@@ -158,8 +184,13 @@ impl KeyEntry {
 
     /// The create revision and the version of the put at `position`.
     pub(crate) fn origin(&self, position: usize) -> Origin {
-        if let Some(view) = self.latest_at(position).map(Latest::without_value) {
-            return Origin::of(&view);
+        // A key that has existed ever since has counted its puts, which saves a walk through them.
+        let later_puts = self.len() - 1 - position;
+        if let Some(view) = self.latest().map(Latest::without_value)
+            && (later_puts == 0 || view.create_revision < self.change(position).main)
+        {
+            let version = view.version.saturating_sub_unsigned(later_puts as u64);
+            return Origin { version, ..Origin::of(&view) };
         }
         match self {
             Self::Single(_) => Origin::default(),
@@ -168,8 +199,7 @@ impl KeyEntry {
     }
 
     /// Appends a put; `latest` is its stored key-value pair.
-    pub(crate) fn put(&mut self, revision: RevKey, latest: Latest) {
-        let change = Change::new(revision, false);
+    pub(crate) fn put(&mut self, change: Change, latest: Latest) {
         match self {
             Self::Single(single) => {
                 let mut chain = Chain::of(single);
@@ -182,7 +212,7 @@ impl KeyEntry {
 
     /// Appends a tombstone.
     pub(crate) fn tombstone(&mut self, revision: RevKey) {
-        let change = Change::new(revision, true);
+        let change = Change::new(revision, Kind::Tombstone);
         match self {
             Self::Single(single) => {
                 let mut chain = Chain::of(single);
@@ -193,18 +223,21 @@ impl KeyEntry {
         }
     }
 
-    /// Replaces the latest pair with its stub, and returns how many bytes that saves.
-    pub(crate) fn drop_value(&mut self) -> usize {
+    /// Replaces the latest pair with its [stub](Latest::stub), and updates `held_bytes`, which
+    /// includes this entry.
+    pub(crate) fn drop_value(&mut self, held_bytes: &mut usize, memory_bytes: usize) {
         let revision = self.last().revision();
         let latest = match self {
             Self::Single(single) => &mut single.pair,
             Self::Chain(chain) => match &mut chain.latest {
                 Some(pair) => pair,
-                None => return 0,
+                None => return,
             },
         };
-        let stub = latest.whole().and_then(|pair| Latest::stub(pair, revision));
-        stub.map_or(0, |stub| std::mem::replace(latest, stub).bytes() - latest.bytes())
+        if let Some(stub) = latest.whole().and_then(|it| Latest::stub(it, revision, memory_bytes)) {
+            *held_bytes = *held_bytes + stub.bytes() - latest.bytes();
+            *latest = stub;
+        }
     }
 
     /// The memory that the latest pair takes.
@@ -256,7 +289,7 @@ impl KeyEntry {
     pub(crate) fn append_to(self, mut older: Self) -> Self {
         let chain = match self {
             Self::Single(single) => {
-                older.put(single.change().revision(), single.pair);
+                older.put(single.change(), single.pair);
                 return older;
             }
             Self::Chain(chain) => chain,
@@ -287,14 +320,15 @@ impl KeyEntry {
 
 impl Single {
     fn change(&self) -> Change {
-        Change::new(RevKey::new(self.pair.without_value().mod_revision, self.sub), false)
+        let view = self.pair.without_value();
+        Change::new(RevKey::new(view.mod_revision, self.sub), Kind::of_put(view.lease))
     }
 }
 
 impl Chain {
     fn of(Single { pair, sub }: &Single) -> Self {
         let view = pair.without_value();
-        let change = Change::new(RevKey::new(view.mod_revision, *sub), false);
+        let change = Change::new(RevKey::new(view.mod_revision, *sub), Kind::of_put(view.lease));
         let (first, changes) = (Origin::of(&view), Changes::one(change));
         Self { key: None, first, changes, latest: Some(pair.clone()) }
     }
@@ -440,7 +474,7 @@ mod tests {
             let pair = Latest::new(put(2, 1).encode_pair());
             let mut entry = KeyEntry::with_put(&put(2, 1), first, pair);
             assert!(matches!(entry, KeyEntry::Single(_)), "created with sub revision {sub}");
-            entry.put(second, Latest::new(put(3, 2).encode_pair()));
+            entry.put(Change::new(second, Kind::Put), Latest::new(put(3, 2).encode_pair()));
             assert_eq!([0, 1].map(|at| entry.change(at).revision()), [first, second]);
             assert!(entry.forget(first));
             assert!(matches!(entry, KeyEntry::Single(_)), "compacted with sub revision {sub}");

@@ -11,10 +11,12 @@
 //! Invariants: no `KeyValue` message begins with a zero byte, because no field has the number 0.
 //! Source:     docs/decisions/0050-values-beyond-the-memory-budget.md.
 
+use prost::encoding::encoded_len_varint;
 use types::RevKey;
 
 use crate::history::{History, HistoryError};
 use crate::kv::{KvView, Pair, leading_key};
+use crate::pair_ref::PairRef;
 
 const STUB_MARK: u8 = 0;
 const STUB_HEAD_BYTES: usize = 13;
@@ -77,10 +79,12 @@ impl Latest {
         Self(pair)
     }
 
-    /// Returns the stub for the row at `revision`, or `None` if it would save no memory.
-    pub(crate) fn stub(row: &[u8], revision: RevKey) -> Option<Self> {
+    /// Returns the stub for the row at `revision`, or `None` if it would save no memory. With a
+    /// `memory_bytes` limit that has no room for any pair, even the shortest values get stubs.
+    pub(crate) fn stub(row: &[u8], revision: RevKey, memory_bytes: usize) -> Option<Self> {
         let view = KvView::parse(row).ok()?;
-        if view.value.len() <= STUB_HEAD_BYTES || view.mod_revision != revision.main {
+        let kept_bytes = if memory_bytes < STUB_HEAD_BYTES { 0 } else { STUB_HEAD_BYTES };
+        if view.value.len() <= kept_bytes || view.mod_revision != revision.main {
             return None;
         }
         let (value_len, sub) = (view.value.len().try_into(), revision.sub.try_into());
@@ -123,9 +127,18 @@ impl Latest {
     ///
     /// If the row cannot be read.
     pub fn load(&self, history: &dyn History) -> Result<Option<Pair>, HistoryError> {
-        let Some(head) = self.stub_head() else { return Ok(Some(self.0.clone())) };
+        self.to_ref().load(history)
+    }
+
+    /// The whole pair, or else its row and its size.
+    #[inline]
+    pub(crate) fn to_ref(&self) -> PairRef {
+        let Some(head) = self.stub_head() else { return PairRef::InMemory(self.0.clone()) };
         let revision = RevKey::new(self.without_value().mod_revision, head.sub.into());
-        Ok(history.value(revision)?.map(|row| Pair::from(&row[..])))
+
+        // The value is preceded by its tag and its length.
+        let value_bytes = 1 + encoded_len_varint(head.value_len.into()) + head.value_len as usize;
+        PairRef::on_disk(revision, self.fields().len() + value_bytes)
     }
 
     /// Like [`Self::load`], for callers that hold the store's lock. The row must then exist.

@@ -18,6 +18,7 @@ mod changes;
 mod key_entry;
 mod latest;
 mod limits;
+mod pair_ref;
 mod store;
 mod tree;
 
@@ -27,6 +28,7 @@ mod range;
 mod read_txn;
 mod scan;
 mod txn;
+mod unread;
 mod writer;
 
 mod check;
@@ -37,14 +39,15 @@ mod restore;
 pub mod watch;
 
 pub use check::{check_delete, check_put, check_range, check_txn};
-pub use deletion::{DeleteStep, PrevKvs};
 pub use hash::{CompactionHash, HashPlan, HashReply};
-pub use history::{History, HistoryError, LeaseView, Metered, NoHistory};
+pub use history::{History, HistoryError, LeaseView, NoHistory};
 pub use latest::{Latest, Value};
 pub use limits::Limits;
-pub use range::{CursorStep, RangeCursor, RangeReply};
+pub use pair_ref::PairRef;
+pub use range::{CursorStep, RangeCursor, RangeReply, ReplyMemory, Room, Unlimited};
 pub use read_txn::{ReadBranch, ReadTxn, is_read_only, is_serializable};
 pub use restore::{Restored, Restorer, Run};
 pub use scan::KeyChange;
 pub use store::{NEVER_COMPACTED, Store};
 pub use txn::{DeleteReply, Event, EventKind, OpReply, Outcome, PutReply, TxnReply};
+pub use unread::{Unread, UnreadReply};

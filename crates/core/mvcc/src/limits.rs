@@ -10,13 +10,14 @@ pub struct Limits {
     /// While the latest pairs take more bytes than this, new values are kept only in the database.
     pub memory_bytes: usize,
     /// A request that deletes more keys is carried out in steps of this many; see
-    /// [`Store::delete_step`](crate::Store::delete_step).
-    pub delete_at_once_keys: usize,
+    /// [`Store::delete_step`](crate::Store::delete_step). The ranges within a write visit this many
+    /// keys, and leave the rest [unread](crate::Unread).
+    pub keys_at_once: usize,
 }
 
 impl Limits {
     /// All values stay in memory, and each delete is complete at once.
-    pub const NONE: Self = Self { memory_bytes: usize::MAX, delete_at_once_keys: usize::MAX };
+    pub const NONE: Self = Self { memory_bytes: usize::MAX, keys_at_once: usize::MAX };
 
     /// The memory limit for large values, and for all values loaded at startup. The remaining
     /// quarter is reserved for new small values, which benefit most from being in memory.

@@ -9,6 +9,8 @@
 //! Source:     etcd's v3 API.
 
 mod count;
+mod cursors;
+mod load;
 mod selection;
 
 use std::cmp::Ordering;
@@ -20,8 +22,13 @@ use types::{EtcdError, KeyRange, RevKey, Revision};
 use crate::history::{History, HistoryError};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair};
+use crate::latest::Latest;
+use crate::pair_ref::PairRef;
 use crate::store::Store;
 use crate::tree::Wanted;
+pub(crate) use cursors::Cursors;
+use load::{Interrupted, Loader};
+pub use load::{ReplyMemory, Room, Unlimited};
 use selection::Selection;
 
 /// The reply to a range request.
@@ -52,6 +59,9 @@ pub enum CursorStep {
 pub struct RangeCursor {
     range: KeyRange,
     read_revision: Revision,
+    /// For a range between two changes of a transaction: the first change of `read_revision` that
+    /// the range does not see.
+    unseen_sub: Option<i64>,
     header_revision: Revision,
     limit: Option<usize>,
     order: Order,
@@ -63,6 +73,8 @@ pub struct RangeCursor {
     items: Vec<Item>,
     /// Takes the place of `items` if the limit is applied after a sort.
     selection: Option<Box<Selection>>,
+    /// The memory of the pairs in `items` that were built without their values.
+    built_bytes: usize,
     /// The number of pairs that [`RangeCursor::drain`] has returned.
     drained: usize,
     /// The number of keys up to `visited` that exist at the revision being read.
@@ -74,9 +86,10 @@ pub struct RangeCursor {
 enum Shape {
     Full,
     CountOnly,
-    /// Pairs without their values. The index has them for the latest change of each key; for an
-    /// older change, only its row names the lease.
+    /// Pairs without their values. Only an old pair with a lease must be read from its row.
     Keys,
+    /// Like `Keys`, but pairs that are in memory keep their values, which saves a copy.
+    Fields,
     /// Like `Keys`, but the values are read for sorting and then removed.
     KeysByValue,
 }
@@ -97,19 +110,13 @@ struct Filters {
 
 #[derive(Clone, Debug)]
 struct Item {
-    source: Source,
+    pair: PairRef,
     /// The revision or version to sort by, or zero if the sort target is not a number.
     rank: i64,
 }
 
-#[derive(Clone, Debug)]
-enum Source {
-    Ready(Pair),
-    Stored(RevKey),
-}
-
 impl Store {
-    /// Answers a range request in a single step.
+    /// Answers a range request in a single step, with any amount of memory.
     ///
     /// # Errors
     ///
@@ -120,31 +127,18 @@ impl Store {
         request: &RangeRequest,
         history: &dyn History,
     ) -> Result<Result<RangeReply, EtcdError>, HistoryError> {
-        self.range_at(request, self.current_revision, history)
-    }
-
-    /// Like [`Store::range`], but the caller passes the current revision. For a transaction that
-    /// has already changed something, this is the revision that the transaction creates, one above
-    /// that of the store.
-    pub(crate) fn range_at(
-        &self,
-        request: &RangeRequest,
-        current: Revision,
-        history: &dyn History,
-    ) -> Result<Result<RangeReply, EtcdError>, HistoryError> {
-        let mut cursor = match self.cursor_at(request, current) {
-            Ok(cursor) => cursor,
-            Err(error) => return Ok(Err(error)),
-        };
-        match cursor.step(self, usize::MAX) {
-            Ok(CursorStep::Done) => {}
-            Ok(CursorStep::More) => return Err(HistoryError("range did not end".to_owned())),
-            Err(error) => return Ok(Err(error)),
+        let stepped = self.cursor(request).and_then(|mut cursor| {
+            while cursor.step(self, usize::MAX)? == CursorStep::More {}
+            Ok(cursor)
+        });
+        match stepped.map(|cursor| cursor.assemble(history, &Unlimited)) {
+            Err(error) => Ok(Err(error)),
+            Ok(Ok(reply)) => Ok(Ok(reply)),
+            // The store is locked, so no compaction can have deleted a row since the range began. A
+            // missing row is therefore a fault of this member.
+            Ok(Err(Interrupted::Missing(at))) => Err(HistoryError(format!("no row at {at:?}"))),
+            Ok(Err(other)) => other.into_result(),
         }
-        // The store is locked, so no compaction can have deleted a row since the range began. A
-        // missing row is therefore a fault of this member.
-        let missing = |revision: RevKey| HistoryError(format!("no row at {revision:?}"));
-        cursor.assemble(history, &missing).map(Ok)
     }
 
     /// Begins a range that is read in steps, at the requested revision or, if there is none in the
@@ -157,6 +151,9 @@ impl Store {
         self.cursor_at(request, self.current_revision)
     }
 
+    /// Like [`Store::cursor`], but the caller passes the current revision. For a transaction that
+    /// has already changed something, this is the revision that the transaction creates, one above
+    /// that of the store.
     pub(crate) fn cursor_at(
         &self,
         request: &RangeRequest,
@@ -194,6 +191,7 @@ impl Store {
         Ok(RangeCursor {
             range,
             read_revision,
+            unseen_sub: None,
             header_revision: current,
             limit,
             is_cut_first: is_cut_first || order == Order::Natural,
@@ -203,6 +201,7 @@ impl Store {
             visited: skipped.map(|(key, _)| key.into()),
             items: Vec::new(),
             selection,
+            built_bytes: 0,
             drained: 0,
             count: skipped.map_or(0, |(_, count)| count),
             is_done: false,
@@ -216,6 +215,33 @@ impl RangeCursor {
     #[must_use]
     pub fn read_revision(&self) -> Revision {
         self.read_revision
+    }
+
+    /// Hides the change `next` and all later ones from a range of the transaction that makes them.
+    /// The cursor can then continue after that transaction.
+    pub(crate) fn stop_before(&mut self, next: RevKey) {
+        if self.read_revision == next.main {
+            self.unseen_sub = Some(next.sub);
+        }
+    }
+
+    /// The newest revision of which the range sees all changes. It needs no rows that a compaction
+    /// at this revision deletes.
+    fn whole_revision(&self) -> Revision {
+        self.read_revision - i64::from(self.unseen_sub.is_some())
+    }
+
+    /// Allows pairs without their values, for a caller that ignores them.
+    pub(crate) fn ignoring_values(self) -> Self {
+        Self { shape: Shape::Fields, ..self }
+    }
+
+    /// The memory that the steps so far have allocated, and that the list in the reply will take.
+    #[must_use]
+    pub fn scan_bytes(&self) -> usize {
+        let selected = self.selection.as_deref().map_or(0, Selection::len);
+        let lists = (self.items.capacity() + 2 * selected) * size_of::<Item>();
+        lists + self.pending() * size_of::<Pair>() + self.built_bytes
     }
 
     /// Whether [`RangeCursor::into_reply`] must read values from the database.
@@ -240,14 +266,14 @@ impl RangeCursor {
         store: &Store,
         keys_max: usize,
     ) -> Result<(CursorStep, usize), EtcdError> {
-        if self.read_revision < store.trimmed_revision {
+        if self.whole_revision() < store.trimmed_revision {
             return Err(EtcdError::Compacted);
         }
         let mut visited = 0;
-        if !self.is_done && !self.only_counts() {
+        if !self.is_done && !self.counts_in_bulk() {
             visited = self.collect(store, keys_max);
         }
-        if !self.is_done && self.only_counts() && visited < keys_max {
+        if !self.is_done && self.counts_in_bulk() && visited < keys_max {
             let after = self.visited.as_deref();
             let step = store.count_step(&self.range, after, self.read_revision, keys_max - visited);
             visited += step.visited;
@@ -262,11 +288,13 @@ impl RangeCursor {
     fn collect(&mut self, store: &Store, keys_max: usize) -> usize {
         let range = self.range.clone();
         let after = self.visited.take();
-        let wanted = Wanted::LiveAt(self.read_revision);
+        let whole = self.whole_revision();
+        let end = RevKey::new(self.read_revision, self.unseen_sub.unwrap_or(i64::MAX));
+        let wanted = Wanted::LiveAt(whole);
         let mut entries = store.entries(&range, after.as_deref(), wanted);
         // While a transaction makes its changes, the index is already one revision ahead of
         // `current_revision` of the store.
-        let is_newest = self.read_revision >= store.current_revision.max(self.header_revision);
+        let is_newest = whole >= store.current_revision.max(self.header_revision);
         let sees_delete = store.unfinished_delete().is_some_and(|at| at <= self.read_revision);
         let takes_pairs = self.shape == Shape::Full
             && matches!(self.order, Order::Natural)
@@ -276,22 +304,20 @@ impl RangeCursor {
         while visited < keys_max
             && let Some(mut entry) = entries.next()
         {
-            if sees_delete
-                && store.pending_tombstone(entry).is_some_and(|at| at <= self.read_revision)
-            {
+            if sees_delete && store.pending_tombstone(entry).is_some_and(|at| at < end) {
                 // The key is deleted; its tombstone is just not written yet.
-                if let Some(end) = store.end_of_pending(entry.key(), self.read_revision) {
-                    entry = end;
-                    entries = store.entries(&range, Some(end.key()), wanted);
+                if let Some(last) = store.end_of_pending(entry.key(), end) {
+                    entry = last;
+                    entries = store.entries(&range, Some(last.key()), wanted);
                 }
             } else if is_newest {
                 self.visit_newest(entry, takes_pairs);
-            } else if let Some(position) = entry.visible_at(self.read_revision) {
+            } else if let Some(position) = entry.visible_before(end) {
                 self.visit(entry, position);
             }
             visited += 1;
             last = Some(entry);
-            if self.only_counts() {
+            if self.counts_in_bulk() {
                 break;
             }
         }
@@ -349,9 +375,9 @@ impl RangeCursor {
             if bytes >= bytes_max && !kvs.is_empty() {
                 break;
             }
-            let pair = match &item.source {
-                Source::Ready(pair) => pair.clone(),
-                Source::Stored(at) => match history.value(*at)? {
+            let pair = match &item.pair {
+                PairRef::InMemory(pair) => pair.clone(),
+                PairRef::OnDisk { revision, .. } => match history.value(*revision)? {
                     Some(row) => self.shape.pair_of(&row)?,
                     None => return Ok(Err(EtcdError::Compacted)),
                 },
@@ -382,16 +408,18 @@ impl RangeCursor {
     /// # Errors
     ///
     /// Returns a nested `Result`. The inner error is for the client: a compaction after the last
-    /// step has deleted a row. The outer error is a fault of this member.
+    /// step has deleted a row, or `memory` has no room. The outer error is a fault of this member.
     pub fn into_reply(
         self,
         history: &dyn History,
+        memory: &dyn ReplyMemory,
     ) -> Result<Result<RangeReply, EtcdError>, HistoryError> {
-        match self.assemble(history, &|_| Interrupted::Compacted) {
-            Ok(reply) => Ok(Ok(reply)),
-            Err(Interrupted::Compacted) => Ok(Err(EtcdError::Compacted)),
-            Err(Interrupted::History(fault)) => Err(fault),
-        }
+        self.assemble(history, memory).map_or_else(Interrupted::into_result, |reply| Ok(Ok(reply)))
+    }
+
+    /// Returns the pairs of a range without a sort or limit, and reads none of them.
+    pub(crate) fn into_pairs(self) -> impl Iterator<Item = PairRef> {
+        self.items.into_iter().map(|item| item.pair)
     }
 
     /// Visits a key at the current revision, where only the latest pair matters.
@@ -400,7 +428,7 @@ impl RangeCursor {
         let Some(latest) = entry.latest() else { return };
         if takes_pairs && let Some(pair) = latest.whole() {
             self.count += 1;
-            self.items.push(Item { source: Source::Ready(pair.clone()), rank: 0 });
+            self.items.push(Item { pair: PairRef::InMemory(pair.clone()), rank: 0 });
         } else {
             self.visit(entry, entry.len() - 1);
         }
@@ -408,22 +436,33 @@ impl RangeCursor {
 
     fn visit(&mut self, entry: &KeyEntry, position: usize) {
         self.count += 1;
+        if self.only_counts() {
+            return;
+        }
+
         let revision = entry.change(position).revision();
         let needs_origin = self.filters.need_origin() || self.order.needs_origin();
         let origin = if needs_origin { entry.origin(position) } else { Origin::default() };
         if !self.filters.pass(revision.main, origin.create_revision) {
             return;
         }
-        let pair = entry.latest_at(position).and_then(|latest| match self.shape {
-            Shape::Keys => Some(latest.without_value().encode_pair()),
-            Shape::Full | Shape::CountOnly | Shape::KeysByValue => latest.whole().cloned(),
-        });
-        let source = pair.map_or(Source::Stored(revision), Source::Ready);
-        let item = Item { source, rank: self.order.rank(revision, origin) };
-        match &mut self.selection {
-            Some(selection) => selection.offer(item),
-            None => self.items.push(item),
+
+        let pair = self.shape.locate(entry, position);
+        let pair = pair.unwrap_or(PairRef::OnDisk { revision, bytes: None });
+        let item = Item { pair, rank: self.order.rank(revision, origin) };
+        if let Some(selection) = &mut self.selection {
+            return selection.offer(item);
         }
+        if self.shape == Shape::Keys {
+            self.built_bytes += load::allocated(item.pair.size());
+        }
+        self.items.push(item);
+    }
+
+    /// Whether the remaining keys are counted without visiting each. The index can do that only
+    /// for whole revisions.
+    fn counts_in_bulk(&self) -> bool {
+        self.only_counts() && self.unseen_sub.is_none()
     }
 
     /// Whether further pairs are only counted, not collected. One pair beyond the limit is still
@@ -438,51 +477,32 @@ impl RangeCursor {
         i64::try_from(self.count).unwrap_or(i64::MAX)
     }
 
-    fn assemble<E: From<HistoryError>>(
+    fn assemble(
         mut self,
         history: &dyn History,
-        missing: &dyn Fn(RevKey) -> E,
-    ) -> Result<RangeReply, E> {
-        let (shape, count) = (self.shape, self.total());
-        let read = |at: RevKey| -> Result<Pair, E> {
-            let row = history.value(at)?.ok_or_else(|| missing(at))?;
-            Ok(shape.pair_of(&row)?)
-        };
+        memory: &dyn ReplyMemory,
+    ) -> Result<RangeReply, Interrupted> {
+        let (loader, count) = (Loader { history, memory, shape: self.shape }, self.total());
         let mut items = std::mem::take(&mut self.items);
         if let Some(selection) = self.selection {
-            items = selection.finish(read)?;
+            items = selection.finish(&loader)?;
         } else if let Order::Sorted { target, descending } = self.order {
             if target == SortTarget::Value {
-                for item in &mut items {
-                    if let Source::Stored(at) = item.source {
-                        item.source = Source::Ready(read(at)?);
-                    }
-                }
+                loader.load(&mut items)?;
             }
             sort(&mut items, target, descending);
         }
+
         let more = self.limit.is_some_and(|limit| items.len() > limit);
         items.truncate(self.limit.unwrap_or(usize::MAX));
+        loader.load(&mut items)?;
+
         let mut kvs = Vec::with_capacity(items.len());
         for item in items {
-            let pair = match item.source {
-                Source::Ready(pair) => pair,
-                Source::Stored(at) => read(at)?,
-            };
+            let PairRef::InMemory(pair) = item.pair else { unreachable!("all pairs are loaded") };
             kvs.push(if self.shape == Shape::KeysByValue { without_value(&pair)? } else { pair });
         }
         Ok(RangeReply { kvs, more, count, revision: self.header_revision })
-    }
-}
-
-enum Interrupted {
-    Compacted,
-    History(HistoryError),
-}
-
-impl From<HistoryError> for Interrupted {
-    fn from(fault: HistoryError) -> Self {
-        Self::History(fault)
     }
 }
 
@@ -497,9 +517,25 @@ impl Shape {
         }
     }
 
+    /// Returns what the index knows about the pair of the put at `position`.
+    fn locate(self, entry: &KeyEntry, position: usize) -> Option<PairRef> {
+        let latest = entry.latest_at(position);
+        let fields = || entry.fields_at(position).map(|view| view.encode_pair());
+        match self {
+            Self::Full | Self::CountOnly | Self::KeysByValue => latest.map(Latest::to_ref),
+            Self::Keys => fields().map(PairRef::InMemory),
+            Self::Fields => {
+                latest.and_then(Latest::whole).cloned().or_else(fields).map(PairRef::InMemory)
+            }
+        }
+    }
+
     /// Copies a row of the database, without its value if the range does not need it.
     fn pair_of(self, row: &[u8]) -> Result<Pair, HistoryError> {
-        if self == Self::Keys { without_value(row) } else { Ok(Pair::from(row)) }
+        match self {
+            Self::Keys | Self::Fields => without_value(row),
+            Self::Full | Self::CountOnly | Self::KeysByValue => Ok(Pair::from(row)),
+        }
     }
 }
 
@@ -583,11 +619,11 @@ fn sort(items: &mut [Item], target: SortTarget, descending: bool) {
 
 impl Item {
     fn is_stored(&self) -> bool {
-        matches!(self.source, Source::Stored(_))
+        self.pair.in_memory().is_none()
     }
 
     fn value(&self) -> &[u8] {
-        let Source::Ready(pair) = &self.source else { return &[] };
+        let Some(pair) = self.pair.in_memory() else { return &[] };
         KvView::parse(pair).map_or(&[], |view| view.value)
     }
 }

@@ -13,13 +13,14 @@
 //!             equals that of [`Store::txn`] at that revision.
 //! Source:     etcd's v3 API.
 
+use proto::etcdserverpb::compare::CompareTarget;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest};
 use types::{EtcdError, Revision};
 
 use crate::compare::{holds_for, holds_for_all};
 use crate::history::{History, HistoryError};
-use crate::range::{CursorStep, RangeCursor};
+use crate::range::{CursorStep, Cursors, RangeCursor, ReplyMemory};
 use crate::store::Store;
 use crate::txn::{OpReply, TxnReply};
 
@@ -75,7 +76,9 @@ impl Store {
                 range_end: compare.range_end.clone(),
                 ..RangeRequest::default()
             };
-            self.cursor_at(&range, revision).ok()
+            let cursor = self.cursor_at(&range, revision).ok()?;
+            let needs_values = compare.target == CompareTarget::Value as i32;
+            Some(if needs_values { cursor } else { cursor.ignoring_values() })
         });
         let (success, failure) = (self.plan(&request.success), self.plan(&request.failure));
         let planned = success.iter().chain(&failure).flatten();
@@ -118,6 +121,12 @@ impl ReadTxn {
         self.cursors.step(store, keys_max)
     }
 
+    /// Like [`RangeCursor::scan_bytes`].
+    #[must_use]
+    pub fn scan_bytes(&self) -> usize {
+        self.cursors.scan_bytes()
+    }
+
     /// Whether [`ReadTxn::decide`] must read values from the database.
     #[must_use]
     pub fn needs_history(&self) -> bool {
@@ -136,18 +145,20 @@ impl ReadTxn {
         history: &dyn History,
     ) -> Result<Result<ReadBranch, EtcdError>, HistoryError> {
         let mut succeeded = true;
-        for (compare, cursor) in self.compares.iter().zip(self.cursors.all) {
-            match cursor.into_reply(history)? {
-                Ok(reply)
-                    if holds_for_all(
-                        compare,
-                        reply.kvs.iter().map(|pair| holds_for(compare, pair)),
-                    )? => {}
-                Ok(_) => {
-                    succeeded = false;
-                    break;
-                }
-                Err(error) => return Ok(Err(error)),
+        for (compare, cursor) in self.compares.iter().zip(self.cursors) {
+            // One value at a time is enough, however large the range is.
+            let mut is_compacted = false;
+            let pairs = cursor.into_pairs().map_while(|pair| {
+                let pair = pair.load(history).transpose();
+                is_compacted = pair.is_none();
+                pair
+            });
+            succeeded = holds_for_all(compare, pairs.map(|pair| holds_for(compare, &pair?)))?;
+            if is_compacted {
+                return Ok(Err(EtcdError::Compacted));
+            }
+            if !succeeded {
+                break;
             }
         }
         let planned = if succeeded { self.success } else { self.failure };
@@ -178,6 +189,12 @@ impl ReadBranch {
         self.cursors.step(store, keys_max)
     }
 
+    /// Like [`RangeCursor::scan_bytes`].
+    #[must_use]
+    pub fn scan_bytes(&self) -> usize {
+        self.cursors.scan_bytes()
+    }
+
     /// Whether [`ReadBranch::into_reply`] must read values from the database.
     #[must_use]
     pub fn needs_history(&self) -> bool {
@@ -192,48 +209,12 @@ impl ReadBranch {
     pub fn into_reply(
         self,
         history: &dyn History,
+        memory: &dyn ReplyMemory,
     ) -> Result<Result<TxnReply, EtcdError>, HistoryError> {
-        let mut responses = Vec::with_capacity(self.cursors.all.len());
-        for cursor in self.cursors.all {
-            match cursor.into_reply(history)? {
-                Ok(reply) => responses.push(OpReply::Range(reply)),
-                Err(error) => return Ok(Err(error)),
-            }
-        }
-        Ok(Ok(TxnReply { succeeded: self.succeeded, responses, revision: self.revision }))
-    }
-}
-
-/// Several ranges that are read one after the other.
-#[derive(Clone, Debug)]
-struct Cursors {
-    all: Vec<RangeCursor>,
-    finished: usize,
-}
-
-impl Cursors {
-    fn new(all: Vec<RangeCursor>) -> Self {
-        Self { all, finished: 0 }
-    }
-
-    fn step(&mut self, store: &Store, keys_max: usize) -> Result<CursorStep, EtcdError> {
-        let mut left = keys_max;
-        while let Some(cursor) = self.all.get_mut(self.finished) {
-            if left == 0 {
-                return Ok(CursorStep::More);
-            }
-            let (step, visited) = cursor.advance(store, left)?;
-            // Visiting a range without keys counts as visiting one key, so that many such ranges
-            // cannot make a step long.
-            left -= visited.max(1).min(left);
-            if step == CursorStep::Done {
-                self.finished += 1;
-            }
-        }
-        Ok(CursorStep::Done)
-    }
-
-    fn need_history(&self) -> bool {
-        self.all.iter().any(RangeCursor::needs_history)
+        let Self { succeeded, revision, cursors } = self;
+        Ok(cursors.into_replies(history, memory)?.map(|ranges| {
+            let responses = ranges.into_iter().map(OpReply::Range).collect();
+            TxnReply { succeeded, responses, revision }
+        }))
     }
 }

@@ -213,7 +213,7 @@ impl Run {
         while self.held_bytes > self.held_bytes_max
             && let Some(oldest) = self.items.get_mut(self.without_values)
         {
-            self.held_bytes -= oldest.entry.drop_value();
+            oldest.entry.drop_value(&mut self.held_bytes, self.held_bytes_max);
             self.without_values += 1;
         }
         if self.items.len() - self.sorted >= CHUNK_ROWS {

@@ -76,7 +76,7 @@ impl Store {
         let oldest = self.oldest_kept(entry);
         let changes = (oldest..=newest).rev().map(|position| entry.change(position));
         let changes = changes.map(|change| (change.main, change.is_tombstone()));
-        let unfinished = self.pending_tombstone(entry).filter(|at| *at < before);
+        let unfinished = self.pending_tombstone(entry).map(|at| at.main).filter(|at| *at < before);
         (unfinished.map(|at| (at, true)).into_iter().chain(changes))
             .map(|(revision, is_delete)| KeyChange { revision, is_delete })
             .filter(|change| !change.is_delete || change.revision >= self.compacted_revision)
@@ -87,7 +87,7 @@ impl Store {
     /// The position of a key's newest change at the compacted revision. A tombstone that is not
     /// written yet comes after the last position.
     fn oldest_kept(&self, entry: &KeyEntry) -> usize {
-        if self.pending_tombstone(entry).is_some_and(|at| at <= self.compacted_revision) {
+        if self.pending_tombstone(entry).is_some_and(|at| at.main <= self.compacted_revision) {
             return entry.len();
         }
         entry.newest_at(self.compacted_revision).unwrap_or(0)

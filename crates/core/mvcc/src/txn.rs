@@ -11,30 +11,31 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use types::{EtcdError, KeyRange, LeaseId, Op, Revision};
 
 use crate::history::{History, HistoryError, LeaseView};
 use crate::kv::{KvView, Pair};
+use crate::pair_ref::PairRef;
 use crate::range::RangeReply;
 use crate::store::Store;
-use crate::writer::{Abort, Reads, Writer};
+use crate::unread::Unread;
+use crate::writer::{Abort, Writer};
 
 /// The result of a request that writes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 #[must_use]
 pub struct Outcome<R> {
-    /// The reply to the client.
+    /// The reply to the client, without what is in `unread`.
     pub reply: R,
+    /// The pairs that must still be read for the reply.
+    pub unread: Option<Box<Unread>>,
     /// The changed rows of the `key` bucket, in order of their revisions.
     pub ops: Vec<Op>,
     /// One event for each change, in the same order.
     pub events: Vec<Event>,
     /// The changes of lease attachments: key, old lease, new lease, where zero means none.
     pub attach: Vec<(Bytes, LeaseId, LeaseId)>,
-    /// Whether the client gets `ResponseTooLarge` in place of the reply. The changes are made
-    /// anyway, because other members may have the values in memory.
-    pub is_reply_too_large: bool,
 }
 
 /// The kind of an [`Event`].
@@ -57,21 +58,20 @@ pub struct Event {
     /// and the mod revision.
     pub kv: Pair,
     /// The stored `KeyValue` of the key before the revision of this event.
-    pub prev: Option<Pair>,
-    /// Whether `prev` is `None` only because that value was not in memory.
-    pub lacks_prev: bool,
+    pub prev: Option<PairRef>,
 }
 
 impl Event {
-    /// The size in bytes that counts towards the limits of queues.
+    /// The memory in bytes that counts towards the limits of queues.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.key.len() + self.kv.len() + self.prev.as_ref().map_or(0, |prev| prev.len())
+        let prev = self.prev.as_ref().and_then(PairRef::in_memory);
+        self.key.len() + self.kv.len() + prev.map_or(0, |prev| prev.len())
     }
 
     /// The pair before the event as watchers see it: `None` if the event created the key.
     #[must_use]
-    pub fn previous(&self) -> Option<&Pair> {
+    pub fn previous(&self) -> Option<&PairRef> {
         let creates =
             || KvView::parse(&self.kv).is_ok_and(|pair| pair.create_revision == pair.mod_revision);
         self.prev.as_ref().filter(|_| self.kind == EventKind::Delete || !creates())
@@ -110,18 +110,6 @@ pub struct TxnReply {
     pub revision: Revision,
 }
 
-impl TxnReply {
-    /// The replies to all deletes, also of nested transactions, in the order of their execution.
-    pub fn deletes_mut(&mut self) -> Vec<&mut DeleteReply> {
-        let deletes = self.responses.iter_mut().flat_map(|reply| match reply {
-            OpReply::DeleteRange(delete) => vec![delete],
-            OpReply::Txn(nested) => nested.deletes_mut(),
-            OpReply::Range(_) | OpReply::Put(_) => Vec::new(),
-        });
-        deletes.collect()
-    }
-}
-
 /// The reply to one operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each variant is the answer to the operation it is named after")]
@@ -149,23 +137,30 @@ impl Store {
             return Ok(Err(error));
         }
         let mut writer = Writer::new(self);
-        let reply = writer.put(request, &Reads::new(history));
+        let reply = writer.put(request, history);
         writer.finish(reply)
     }
 
     /// Applies a delete of a range.
+    pub fn delete_range(&mut self, request: &DeleteRangeRequest) -> Outcome<DeleteReply> {
+        let mut writer = Writer::new(self);
+        let reply = writer.delete_range(request, &|_| false);
+        writer.commit(reply)
+    }
+
+    /// Applies a range that has come through the log. Like a range in a transaction, it is left
+    /// [unread](Unread) if it has many keys or needs the database.
     ///
     /// # Errors
     ///
-    /// If the deleted values cannot be read.
-    pub fn delete_range(
+    /// Like [`Store::range`].
+    pub fn logged_range(
         &mut self,
-        request: &DeleteRangeRequest,
-        history: &dyn History,
-    ) -> Result<Outcome<DeleteReply>, HistoryError> {
-        let (mut writer, reads) = (Writer::new(self), Reads::new(history));
-        let reply = writer.delete_range(request, &reads, 0, &|_| false)?;
-        Ok(Outcome { is_reply_too_large: reads.is_too_large(), ..writer.commit(reply) })
+        request: &RangeRequest,
+    ) -> Result<Result<Outcome<RangeReply>, EtcdError>, HistoryError> {
+        let mut writer = Writer::new(self);
+        let reply = writer.range(request);
+        writer.finish(reply)
     }
 
     /// Deletes the keys of a revoked lease under one revision.
@@ -188,17 +183,29 @@ impl Store {
         history: &dyn History,
     ) -> Result<Result<Outcome<TxnReply>, EtcdError>, HistoryError> {
         let path = self.choose(request, history)?;
-        let checked = self.check_path(&path, &|store, op| store.check_put_op(op, leases));
-        let checked = checked.and_then(|()| self.check_path(&path, &Store::check_range_op));
-        if let Err(error) = checked {
+        if let Err(error) = self.check_all(&path, leases) {
             return Ok(Err(error));
         }
-        let (mut writer, reads) = (Writer::new(self), Reads::new(history));
-        let reply = execute(&mut writer, &path, &reads, &mut (&path, 0)).map(|responses| {
-            TxnReply { succeeded: path.succeeded, responses, revision: writer.revision() }
+        let mut writer = Writer::new(self);
+        let reply = execute(&mut writer, &path, &path, history).map(|responses| TxnReply {
+            succeeded: path.succeeded,
+            responses,
+            revision: writer.revision(),
         });
-        let is_reply_too_large = reads.is_too_large();
-        Ok(writer.finish(reply)?.map(|outcome| Outcome { is_reply_too_large, ..outcome }))
+        writer.finish(reply)
+    }
+
+    /// Checks whether a transaction could run these operations now. Nested transactions are ignored.
+    ///
+    /// # Errors
+    ///
+    /// The error that [`Store::txn`] would return for the client.
+    pub fn check_operations(
+        &self,
+        ops: &[RequestOp],
+        leases: &dyn LeaseView,
+    ) -> Result<(), EtcdError> {
+        self.check_all(&Path { succeeded: true, ops, nested: Vec::new() }, leases)
     }
 
     /// Evaluates the compares of a transaction, and of those nested in the selected branch, against
@@ -217,6 +224,14 @@ impl Store {
             }
         }
         Ok(Path { succeeded, ops, nested })
+    }
+
+    /// The error of any put comes before that of a range, as in etcd 3.5. etcd 3.7 takes the first
+    /// error in the order of the operations; either way, nothing is written.
+    #[inline]
+    fn check_all(&self, path: &Path<'_>, leases: &dyn LeaseView) -> Result<(), EtcdError> {
+        self.check_path(path, &|store, op| store.check_put_op(op, leases))?;
+        self.check_path(path, &Store::check_range_op)
     }
 
     fn check_path(
@@ -282,29 +297,25 @@ impl Path<'_> {
     }
 }
 
-/// Executes `path`. `whole` holds the outermost transaction's path and the number of deletes
-/// executed so far.
+/// Executes `path`, which is `root` or nested in it.
 fn execute(
     writer: &mut Writer<'_>,
     path: &Path<'_>,
-    reads: &Reads<'_>,
-    whole: &mut (&Path<'_>, usize),
+    root: &Path<'_>,
+    history: &dyn History,
 ) -> Result<Vec<OpReply>, Abort> {
     let mut nested = path.nested.iter();
     let mut replies = Vec::with_capacity(path.ops.len());
     for op in path.ops {
         let reply = match &op.request {
-            Some(Request::RequestRange(range)) => OpReply::Range(writer.range(range, reads)?),
-            Some(Request::RequestPut(put)) => OpReply::Put(writer.put(put, reads)?),
+            Some(Request::RequestRange(range)) => OpReply::Range(writer.range(range)?),
+            Some(Request::RequestPut(put)) => OpReply::Put(writer.put(put, history)?),
             Some(Request::RequestDeleteRange(delete)) => {
-                let (root, number) = *whole;
-                whole.1 += 1;
-                let has_put = |range: &KeyRange| root.puts_into(range);
-                OpReply::DeleteRange(writer.delete_range(delete, reads, number, &has_put)?)
+                OpReply::DeleteRange(writer.delete_range(delete, &|range| root.puts_into(range)))
             }
             Some(Request::RequestTxn(_)) => {
                 let Some(path) = nested.next() else { continue };
-                let responses = execute(writer, path, reads, whole)?;
+                let responses = execute(writer, path, root, history)?;
                 OpReply::Txn(TxnReply {
                     succeeded: path.succeeded,
                     responses,

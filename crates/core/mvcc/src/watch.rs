@@ -1,7 +1,7 @@
 //! Decides which watcher receives which event, for new events and for those in history.
 //!
 //! ```text
-//!              start is not published yet          no room, skipped revisions, or a value on disk
+//!              start is not published yet          no room, or skipped revisions
 //!   create ──┬──────────────────────────▶ synced ──────────────────────────────────────┐
 //!            │                              ▲   next is behind what is published        ▼
 //!            └──────────────────────────────┴─────────────────────────────────────── behind
@@ -12,7 +12,7 @@
 //!
 //! Owns:       all watchers of a member, the last published revision, and the newest revisions in
 //!             memory.
-//! Uses:       `by_key` and `intervals` to find watchers by key, `chunk` for events from history.
+//! Uses:       `index` to find watchers by key; `catch_up` and `chunk` for events from history.
 //! Never:      has queues or threads; encodes events. A [`Sink`] takes the events.
 //! Invariants: a watcher receives every matching event from its start on, once and in order, with
 //!             all events of a revision together. A synced watcher has received everything up to
@@ -22,8 +22,11 @@
 mod contract;
 
 mod by_key;
+mod catch_up;
 mod check;
 mod chunk;
+mod event_list;
+mod index;
 mod intervals;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -33,10 +36,10 @@ use types::{KeyRange, RangeSet, Revision, limits};
 
 use crate::kv::KvView;
 use crate::txn::Event;
-use by_key::ByKey;
-use intervals::{End, Intervals};
+use event_list::EventList;
+use index::Index;
 
-pub use chunk::Chunk;
+pub use chunk::{Chunk, FetchedChunk};
 pub use contract::{Backlog, Created, Horizon, Refusal, Sink, Start, WatchSpec, WatcherKey};
 
 /// Bytes of the latest revisions that stay in memory while no watcher is behind. They serve clients
@@ -94,14 +97,16 @@ pub struct Watchers {
     /// Boxed, because ascending IDs leave the nodes of the map half empty.
     watchers: BTreeMap<WatcherKey, Box<Watcher>>,
     streams: BTreeMap<u64, Stream>,
-    keys: ByKey,
-    intervals: Intervals,
+    /// The synced watchers.
+    index: Index<WatcherKey>,
     /// Watchers that need past events and are not blocked, starting with the one that was served
     /// longest ago.
     waiting: BTreeSet<(u64, WatcherKey)>,
     /// The number of blocked watchers.
     blocked: usize,
     round: u64,
+    /// The number of backlogs that were planned.
+    backlogs: u64,
     recent: VecDeque<Recent>,
     recent_bytes: usize,
     recent_bytes_max: usize,
@@ -117,11 +122,11 @@ impl Watchers {
         Self {
             watchers: BTreeMap::new(),
             streams: BTreeMap::new(),
-            keys: ByKey::default(),
-            intervals: Intervals::default(),
+            index: Index::new(),
             waiting: BTreeSet::new(),
             blocked: 0,
             round: 0,
+            backlogs: 0,
             recent: VecDeque::new(),
             recent_bytes: 0,
             recent_bytes_max: limits::WATCH_RECENT_BYTES,
@@ -131,9 +136,8 @@ impl Watchers {
     }
 
     /// Keeps at most this many bytes of the latest revisions while watchers are behind.
-    #[must_use]
-    pub fn with_recent_bytes(self, recent_bytes_max: usize) -> Self {
-        Self { recent_bytes_max, ..self }
+    pub fn set_recent_bytes(&mut self, bytes_max: usize) {
+        self.recent_bytes_max = bytes_max;
     }
 
     /// The revision up to which synced watchers have received everything.
@@ -275,14 +279,16 @@ impl Watchers {
             let covers = |range: &KeyRange| keys.covers(range.start(), range.end().as_deref());
             self.leave_behind(revision, |watcher| !covers(&watcher.spec.range));
         }
-        let mut told = self.matches(&events);
-        told.sort_unstable();
         self.published = revision;
-        let mut wanted = Vec::new();
-        for group in told.chunk_by(|(one, _), (other, _)| one == other) {
-            wanted.clear();
-            wanted.extend(group.iter().map(|(_, position)| &events[*position]));
-            self.deliver(group[0].0, revision, &mut wanted, sink);
+        let matched = self.matches(&events);
+        if let [event] = &*events {
+            matched.into_iter().for_each(|key| self.deliver(key, revision, &[event], sink));
+        } else if !matched.is_empty() {
+            let list = EventList::new(events.iter().map(|event| (revision, event)).collect());
+            for key in matched {
+                let Some(watcher) = self.watchers.get(&key) else { continue };
+                self.deliver(key, revision, &list.select(&watcher.spec, revision), sink);
+            }
         }
         if narrowed.is_none() {
             self.remember(revision, events);
@@ -318,88 +324,12 @@ impl Watchers {
         }
     }
 
-    /// The revisions that the next watcher needs from history, or `None` if no watcher needs any.
-    /// Call [`Watchers::catch_up_recent`] first.
-    #[must_use]
-    pub fn wanted_history(&self) -> Option<Backlog> {
-        let (_, key) = self.waiting.first()?;
-        let watcher = self.watchers.get(key)?;
-        Some(Backlog { from: watcher.next, to: self.published, has_kept_up: watcher.has_kept_up })
-    }
-
-    /// Whether the next chunk of history must include the previous pairs, because one of the next
-    /// watchers asked for them. A chunk without previous pairs is not delivered to such a watcher.
-    #[must_use]
-    pub fn wants_previous(&self) -> bool {
-        let wants = |(_, key): &(u64, WatcherKey)| {
-            self.watchers.get(key).is_some_and(|watcher| watcher.spec.prev_kv)
-        };
-        self.waiting.iter().take(limits::WATCH_CATCH_UP_WATCHERS).any(wants)
-    }
-
-    /// Delivers events of the newest revisions, which are in memory, to watchers that are behind.
-    /// One call delivers about as much as fits into one response: the chunk ends with the revision
-    /// that takes it over `bytes_max`. Returns `false` if the next watchers need older revisions
-    /// or values, or if no watcher is waiting.
-    /// `compacted` is the compacted revision of the store; previous
-    /// pairs from before that revision are omitted.
-    pub fn catch_up_recent(
-        &mut self,
-        compacted: Revision,
-        bytes_max: usize,
-        sink: &mut dyn Sink,
-    ) -> bool {
-        let Some(Backlog { from, has_kept_up, .. }) = self.wanted_history() else { return false };
-        if self.recent.front().is_none_or(|oldest| oldest.revision > from) {
-            return false;
+    /// Ends a watcher. It keeps its ID until it is cancelled, and gets nothing more.
+    pub fn end(&mut self, key: WatcherKey) {
+        self.detach(key);
+        if let Some(watcher) = self.watchers.get_mut(&key) {
+            watcher.state = State::Ended;
         }
-        let first = self.recent.partition_point(|recent| recent.revision < from);
-        let mut size = ChunkSize::new(bytes_max);
-        let mut revisions: Vec<(Revision, Arc<[Event]>)> = Vec::new();
-        for recent in self.recent.range(first..) {
-            if size.is_full() {
-                break;
-            }
-            size.add(recent.events.len(), recent.bytes);
-            let events = Arc::clone(&recent.events);
-            let is_visible = has_kept_up || recent.revision > compacted;
-            let events = if is_visible { events } else { without_previous(&events) };
-            revisions.push((recent.revision, events));
-        }
-        let is_all = first + revisions.len() == self.recent.len();
-        let last = revisions.last().map_or(self.published, |(revision, _)| *revision);
-        let through = if is_all { self.published } else { last };
-        let mut events = revisions.iter().flat_map(|(_, events)| events.iter());
-        if self.wants_previous() && events.any(|event| event.lacks_prev) {
-            return false;
-        }
-        let revisions = &revisions;
-        self.serve(&EventSpan { from, through, revisions, has_previous: true, has_kept_up }, sink);
-        true
-    }
-
-    /// Delivers a chunk of history to watchers that are behind.
-    pub fn catch_up(&mut self, chunk: Chunk, sink: &mut dyn Sink) {
-        let is_gone = |key: &WatcherKey| {
-            self.watchers.get(key).is_some_and(|it| it.next < chunk.horizon.oldest(it.has_kept_up))
-        };
-        let gone: Vec<WatcherKey> =
-            self.waiting.iter().map(|(_, key)| *key).filter(|key| is_gone(key)).collect();
-        for key in gone {
-            self.detach(key);
-            if let Some(watcher) = self.watchers.get_mut(&key) {
-                watcher.state = State::Ended;
-            }
-            sink.compacted(key, chunk.horizon.compacted);
-        }
-        let chunk = EventSpan {
-            from: chunk.from,
-            through: chunk.through.min(self.published),
-            revisions: &chunk.revisions,
-            has_previous: chunk.has_previous,
-            has_kept_up: chunk.has_kept_up,
-        };
-        self.serve(&chunk, sink);
     }
 
     /// Records that a stream has dropped all its events for a watcher from `first` on, which must
@@ -449,77 +379,43 @@ impl Watchers {
         }
     }
 
-    fn matches(&self, events: &[Event]) -> Vec<(WatcherKey, usize)> {
+    /// Returns the synced watchers whose range has one of the events, in ascending order.
+    fn matches(&self, events: &[Event]) -> Vec<WatcherKey> {
+        let remove_repeats = |keys: &mut Vec<WatcherKey>| {
+            keys.sort_unstable();
+            keys.dedup();
+        };
         let mut found = Vec::new();
-        for (position, event) in events.iter().enumerate() {
-            self.keys.visit(&event.key, |key| found.push((key, position)));
-            self.intervals.stab(&event.key, &mut |key| found.push((key, position)));
+        for event in events {
+            self.index.visit(&event.key, |key| found.push(key));
+            // A large delete would otherwise list each watcher once for each key.
+            if found.len() > 2 * self.watchers.len() {
+                remove_repeats(&mut found);
+            }
         }
+        remove_repeats(&mut found);
         found
     }
 
-    /// Delivers the events of one revision that are in a watcher's range and pass its filters.
+    /// Delivers events of one revision that are in a watcher's range. If there are several, they must
+    /// all pass its filters.
     fn deliver(
         &mut self,
         key: WatcherKey,
         revision: Revision,
-        wanted: &mut Vec<&Event>,
+        events: &[&Event],
         sink: &mut dyn Sink,
     ) {
         let Some(watcher) = self.watchers.get_mut(&key) else { return };
-        if revision < watcher.next {
+        if revision < watcher.next || events.first().is_none_or(|it| !watcher.spec.wants(it.kind)) {
             return;
         }
-        wanted.retain(|event| watcher.spec.wants(event));
-        if wanted.is_empty() {
-            return;
-        }
-        if watcher.spec.prev_kv && wanted.iter().any(|event| event.lacks_prev) {
-            self.detach(key);
-            self.watchers.entry(key).and_modify(|watcher| watcher.next = revision);
-            self.add_to_index(key);
-        } else if sink.events(key, watcher.spec.prev_kv, revision, wanted) {
+        if sink.events(key, watcher.spec.prev_kv, revision, events) {
             watcher.is_quiet = false;
         } else {
             // The watcher must get this revision from history later, because the revision counts as
             // published as soon as `publish` returns.
             self.block(key, revision);
-        }
-    }
-
-    /// Delivers the events of a chunk to the watchers that need them, starting with the watcher
-    /// that was served longest ago. Stops after a certain number of events, so that the caller does
-    /// not hold its lock for long.
-    fn serve<E: AsRef<[Event]>>(&mut self, chunk: &EventSpan<'_, E>, sink: &mut dyn Sink) {
-        self.round += 1;
-        let mut looked_at = 0;
-        let waiting = self.waiting.iter().take(limits::WATCH_CATCH_UP_WATCHERS);
-        let keys: Vec<WatcherKey> = waiting.map(|(_, key)| *key).collect();
-        for key in keys {
-            let Some(watcher) = self.watchers.get_mut(&key) else { continue };
-            let spec = &watcher.spec;
-            if !chunk.suits(watcher) {
-                continue;
-            }
-            let wanted: Vec<&Event> = chunk
-                .events_from(watcher.next)
-                .inspect(|_| looked_at += 1)
-                .filter(|event| spec.wants(event) && spec.range.contains(&event.key))
-                .collect();
-            let has_events = !wanted.is_empty();
-            // Some clients resume after the header's revision, so it must not be ahead of the chunk.
-            if has_events && !sink.events(key, spec.prev_kv, chunk.through, &wanted) {
-                let next = watcher.next;
-                self.block(key, next);
-                continue;
-            }
-            watcher.is_quiet &= !has_events;
-            watcher.next = chunk.through + 1;
-            self.detach(key);
-            self.add_to_index(key);
-            if looked_at >= limits::WATCH_CATCH_UP_EVENTS {
-                return;
-            }
         }
     }
 
@@ -535,8 +431,7 @@ impl Watchers {
             if watcher.next > self.published + 1 {
                 of_stream.ahead.insert((watcher.next, key.id));
             }
-            let range = watcher.spec.range.clone();
-            self.index(key, &range);
+            self.index.insert(&watcher.spec.range, key);
         } else {
             watcher.state = State::Behind { served: self.round };
             self.waiting.insert((self.round, key));
@@ -556,16 +451,6 @@ impl Watchers {
         }
     }
 
-    fn index(&mut self, key: WatcherKey, range: &KeyRange) {
-        match range {
-            KeyRange::One(one) => self.keys.insert(one, key),
-            KeyRange::Interval(start, end) => {
-                self.intervals.insert(start, &End::Before(end.clone()), key);
-            }
-            KeyRange::From(start) => self.intervals.insert(start, &End::Never, key),
-        }
-    }
-
     /// Removes a watcher from the set of synced, waiting or blocked watchers that it is in.
     fn detach(&mut self, key: WatcherKey) {
         let Some(watcher) = self.watchers.get(&key) else { return };
@@ -575,23 +460,17 @@ impl Watchers {
             stream.synced -= 1;
             stream.ahead.remove(&(watcher.next, key.id));
         }
-        match (watcher.state, &watcher.spec.range) {
-            (State::Synced, KeyRange::One(one)) => self.keys.remove(one, key),
-            (State::Synced, KeyRange::Interval(start, end)) => {
-                self.intervals.remove(start, &End::Before(end.clone()), key);
-            }
-            (State::Synced, KeyRange::From(start)) => {
-                self.intervals.remove(start, &End::Never, key);
-            }
-            (State::Behind { served }, _) => {
+        match watcher.state {
+            State::Synced => self.index.remove(&watcher.spec.range, key),
+            State::Behind { served } => {
                 self.waiting.remove(&(served, key));
             }
-            (State::Blocked, _) => {
+            State::Blocked => {
                 if let Some(stream) = self.streams.get_mut(&key.stream) {
                     self.blocked -= usize::from(stream.blocked.remove(&key.id));
                 }
             }
-            (State::Ended, _) => {}
+            State::Ended => {}
         }
     }
 
@@ -605,57 +484,6 @@ impl Watchers {
             let Some(oldest) = self.recent.pop_front() else { break };
             self.recent_bytes -= oldest.bytes;
         }
-    }
-}
-
-/// All events from one revision to another.
-struct EventSpan<'a, E> {
-    from: Revision,
-    through: Revision,
-    revisions: &'a [(Revision, E)],
-    /// Whether the events include the previous pairs.
-    has_previous: bool,
-    /// Which watchers the events were read for.
-    has_kept_up: bool,
-}
-
-impl<E: AsRef<[Event]>> EventSpan<'_, E> {
-    fn suits(&self, watcher: &Watcher) -> bool {
-        (self.from..=self.through).contains(&watcher.next)
-            && (self.has_previous || !watcher.spec.prev_kv)
-            && self.has_kept_up == watcher.has_kept_up
-    }
-
-    fn events_from(&self, revision: Revision) -> impl Iterator<Item = &Event> {
-        let first = self.revisions.partition_point(|(at, _)| *at < revision);
-        self.revisions[first..].iter().flat_map(|(_, events)| events.as_ref())
-    }
-}
-
-/// The size of a chunk. It is full when another revision would exceed a limit.
-struct ChunkSize {
-    revisions: usize,
-    events: usize,
-    bytes: usize,
-    bytes_max: usize,
-}
-
-impl ChunkSize {
-    fn new(bytes_max: usize) -> Self {
-        Self { revisions: 0, events: 0, bytes: 0, bytes_max }
-    }
-
-    /// Adds one revision.
-    fn add(&mut self, events: usize, bytes: usize) {
-        self.revisions += 1;
-        self.events += events;
-        self.bytes += bytes;
-    }
-
-    fn is_full(&self) -> bool {
-        self.revisions >= limits::WATCH_CATCH_UP_REVISIONS
-            || self.events >= limits::WATCH_CATCH_UP_REVISIONS
-            || self.bytes >= self.bytes_max
     }
 }
 
@@ -674,9 +502,4 @@ impl Stream {
         self.ids.insert(id);
         id
     }
-}
-
-/// Copies of the events without their previous pairs.
-fn without_previous(events: &[Event]) -> Arc<[Event]> {
-    events.iter().map(|event| Event { prev: None, lacks_prev: false, ..event.clone() }).collect()
 }

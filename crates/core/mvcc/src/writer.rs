@@ -1,8 +1,8 @@
 //! Makes the changes of one revision in the index, and collects their rows and events.
 //!
 //! Owns:       the changes of one request until they are committed or undone.
-//! Uses:       `store`, `range`, `key_entry`, `latest`, `deletion`; `History` for values that are
-//!             not in memory.
+//! Uses:       `store`, `range`, `key_entry`, `latest`, `deletion`, `unread`; `History` for a value
+//!             that a put keeps.
 //! Never:      drops a value from memory before the commit, because its row does not exist until
 //!             then.
 //! Invariants: the changes have consecutive sub revisions, those left to later steps included.
@@ -12,32 +12,17 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
-use types::{Bucket, EtcdError, KeyRange, LeaseId, Op, RevKey, Revision, limits};
+use types::{Bucket, EtcdError, KeyRange, LeaseId, Op, RevKey, Revision};
 
-use crate::history::{History, HistoryError, Metered};
+use crate::changes::{Change, Kind};
+use crate::history::{History, HistoryError, NoHistory};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair, leading_key};
 use crate::latest::Latest;
-use crate::range::RangeReply;
+use crate::range::{CursorStep, RangeCursor, RangeReply, Unlimited};
 use crate::store::Store;
 use crate::txn::{DeleteReply, Event, EventKind, Outcome, PutReply};
-
-/// The database as one request reads it.
-pub(crate) struct Reads<'a> {
-    /// For values that decide what is written.
-    exact: &'a dyn History,
-    for_reply: Metered<'a>,
-}
-
-impl<'a> Reads<'a> {
-    pub(crate) fn new(history: &'a dyn History) -> Self {
-        Self { exact: history, for_reply: Metered::new(history, limits::REPLY_READ_BYTES_MAX) }
-    }
-
-    pub(crate) fn is_too_large(&self) -> bool {
-        self.for_reply.check().is_err()
-    }
-}
+use crate::unread::Unread;
 
 /// Why a request ends before its changes are complete.
 pub(crate) enum Abort {
@@ -69,6 +54,11 @@ pub(crate) struct Writer<'a> {
     attach: Vec<(Bytes, LeaseId, LeaseId)>,
     /// For each change, the key and the latest pair of the key before the change.
     replaced: Vec<(Bytes, Option<Latest>)>,
+    /// The number of ranges, puts and deletes that have finished.
+    operations: usize,
+    /// The number of keys that the ranges have visited.
+    visited_keys: usize,
+    unread: Option<Box<Unread>>,
 }
 
 impl<'a> Writer<'a> {
@@ -79,8 +69,18 @@ impl<'a> Writer<'a> {
 
     /// Adds changes to a revision that may already have some. The next change gets `first`.
     pub(crate) fn continuing(store: &'a mut Store, first: RevKey) -> Self {
-        let (ops, events, attach, replaced) = Default::default();
-        Self { store, main: first.main, other_changes: first.sub, ops, events, attach, replaced }
+        Self {
+            store,
+            main: first.main,
+            other_changes: first.sub,
+            ops: Vec::new(),
+            events: Vec::new(),
+            attach: Vec::new(),
+            replaced: Vec::new(),
+            operations: 0,
+            visited_keys: 0,
+            unread: None,
+        }
     }
 
     /// The revision that this request reads. Once the request has changed something, this is the
@@ -112,8 +112,8 @@ impl<'a> Writer<'a> {
     pub(crate) fn commit<R>(mut self, reply: R) -> Outcome<R> {
         self.store.current_revision = self.store.current_revision.max(self.revision());
         self.keep_within_budget();
-        let Self { ops, events, attach, .. } = self;
-        Outcome { reply, ops, events, attach, is_reply_too_large: false }
+        let Self { ops, events, attach, unread, .. } = self;
+        Outcome { reply, unread, ops, events, attach }
     }
 
     /// Accounts for the memory of the new pairs. Values that do not fit are kept only in the
@@ -126,29 +126,69 @@ impl<'a> Writer<'a> {
         *held_bytes -= replaced.map(Latest::bytes).sum::<usize>();
         for event in puts() {
             if !limits.keeps(event.kv.len(), *held_bytes) {
-                *held_bytes -=
-                    index.upsert(&event.key, |slot| (None, slot.map_or(0, KeyEntry::drop_value)));
+                let drop_value =
+                    |entry: &mut KeyEntry| entry.drop_value(held_bytes, limits.memory_bytes);
+                index.upsert(&event.key, |slot| (None, slot.map(drop_value)));
             }
         }
     }
 
-    pub(crate) fn range(
-        &self,
-        range: &RangeRequest,
-        reads: &Reads<'_>,
-    ) -> Result<RangeReply, Abort> {
-        Ok(self.store.range_at(range, self.revision(), &reads.for_reply)??)
+    /// Runs a range. If it has many keys or needs the database, it is left unread, and its reply is
+    /// empty for now.
+    pub(crate) fn range(&mut self, request: &RangeRequest) -> Result<RangeReply, Abort> {
+        let mut cursor = self.store.cursor_at(request, self.revision())?;
+
+        // The ranges of a transaction share the limit, but each can read a single key.
+        let keys_max = self.store.limits.keys_at_once.saturating_sub(self.visited_keys).max(1);
+        let (step, visited) = cursor.advance(self.store, keys_max)?;
+        self.visited_keys += visited;
+
+        if step == CursorStep::Done && !cursor.needs_history() {
+            self.end_operation(None);
+            return Ok(cursor.into_reply(&NoHistory, &Unlimited)??);
+        }
+        cursor.stop_before(self.next_revision());
+        self.end_operation(Some(cursor));
+        Ok(RangeReply::default())
+    }
+
+    /// Returns a cursor that finds the pairs which a range of keys has now, whatever follows.
+    #[cold]
+    fn cursor_for_previous(&self, key: &[u8], range_end: &[u8]) -> RangeCursor {
+        // A slice would keep the whole request in memory.
+        let (key, range_end) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(range_end));
+        let request = RangeRequest { key, range_end, ..RangeRequest::default() };
+        let cursor = self.store.cursor_at(&request, self.revision());
+        let mut cursor = cursor.expect("the current revision can be read");
+        cursor.stop_before(self.next_revision());
+        cursor
+    }
+
+    /// Counts an operation. `unread` finds the pairs that its reply lacks.
+    #[inline]
+    fn end_operation(&mut self, unread: Option<RangeCursor>) {
+        if let Some(cursor) = unread {
+            self.unread.get_or_insert_default().push(self.operations, cursor);
+        }
+        self.operations += 1;
     }
 
     pub(crate) fn put(
         &mut self,
         request: &PutRequest,
-        reads: &Reads<'_>,
+        history: &dyn History,
     ) -> Result<PutReply, Abort> {
         let revision = self.next_revision();
         let needs_old = request.ignore_value || request.prev_kv;
-        let old = needs_old.then(|| self.store.latest(&request.key)).flatten();
-        let old = old.map(|latest| latest.load_locked(reads.exact)).transpose()?;
+        let (old, unread) = match needs_old.then(|| self.store.latest(&request.key)).flatten() {
+            None => (None, None),
+            Some(latest) if request.ignore_value || latest.whole().is_some() => {
+                (Some(latest.load_locked(history)?), None)
+            }
+            Some(_) => (None, Some(self.cursor_for_previous(&request.key, &[]))),
+        };
+        self.end_operation(unread);
+
         let value = match &old {
             Some(old) if request.ignore_value => KvView::parse(old).unwrap_or_default().value,
             _ => &request.value,
@@ -167,37 +207,37 @@ impl<'a> Writer<'a> {
         Ok(PutReply { prev_kv: old.filter(|_| request.prev_kv), revision: self.main })
     }
 
-    /// Deletes a range, or defers a large one to later steps. `number` is the count of earlier
-    /// deletes in the request. `has_put` tells whether the request also puts a key in a given
-    /// range.
+    /// Deletes a range, or defers a large one to later steps. `has_put` tells whether the request
+    /// also puts a key in a given range.
     pub(crate) fn delete_range(
         &mut self,
         request: &DeleteRangeRequest,
-        reads: &Reads<'_>,
-        number: usize,
         has_put: &dyn Fn(&KeyRange) -> bool,
-    ) -> Result<DeleteReply, HistoryError> {
+    ) -> DeleteReply {
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
-        let limit = self.store.limits.delete_at_once_keys;
+        let before =
+            request.prev_kv.then(|| self.cursor_for_previous(&request.key, &request.range_end));
+
+        let limit = self.store.limits.keys_at_once;
         // The ranges of a transaction share the limit.
         let room = limit.saturating_sub(self.replaced.len());
         let room = if request.range_end.is_empty() { limit } else { room };
         let mut keys = self.store.live_keys(&range, room.saturating_add(1));
         if keys.len() > room {
             if !has_put(&range) {
-                let (first, reply) = (self.next_revision(), request.prev_kv.then_some(number));
-                let count = self.store.defer_range(&range, first, reply);
-                let prev_kvs = Vec::with_capacity(reply.map_or(0, |_| count));
-                return Ok(DeleteReply { prev_kvs, ..self.reserve(count) });
+                self.end_operation(before);
+                let count = self.store.defer_range(&range, self.next_revision());
+                return self.reserve(count);
             }
             keys = self.store.live_keys(&range, usize::MAX);
         }
+
         let pairs: Vec<Latest> = keys.iter().filter_map(|key| self.delete(key)).collect();
         let deleted = i64::try_from(pairs.len()).unwrap_or(i64::MAX);
         let wanted = pairs.iter().filter(|_| request.prev_kv);
-        let prev_kvs =
-            wanted.map(|it| it.load_locked(&reads.for_reply)).collect::<Result<_, _>>()?;
-        Ok(DeleteReply { deleted, prev_kvs, revision: self.revision() })
+        let in_memory: Option<Vec<Pair>> = wanted.map(|it| it.whole().cloned()).collect();
+        self.end_operation(before.filter(|_| in_memory.is_none()));
+        DeleteReply { deleted, prev_kvs: in_memory.unwrap_or_default(), revision: self.revision() }
     }
 
     /// Deletes keys, or leaves many to later steps.
@@ -206,7 +246,7 @@ impl<'a> Writer<'a> {
             keys.retain(|key| !self.store.is_being_deleted(key));
         }
         let count = keys.len();
-        if count > self.store.limits.delete_at_once_keys {
+        if count > self.store.limits.keys_at_once {
             self.store.defer_keys(keys, self.next_revision());
             return self.reserve(count);
         }
@@ -257,11 +297,9 @@ impl<'a> Writer<'a> {
         if old != new {
             self.attach.push((key.clone(), LeaseId(old), LeaseId(new)));
         }
-        let before = self.before_request(&key, latest.as_ref());
-        let prev = before.and_then(Latest::whole).cloned();
-        let lacks_prev = before.is_some() && prev.is_none();
+        let prev = self.before_request(&key, latest.as_ref()).map(Latest::to_ref);
         self.replaced.push((key.clone(), latest));
-        self.events.push(Event { kind, key, kv, prev, lacks_prev });
+        self.events.push(Event { kind, key, kv, prev });
     }
 
     /// The previous pair that watchers receive: the pair of `key` before this request. It differs
@@ -329,7 +367,7 @@ fn replace(
     let (leases, latest) = ((old.lease, lease), Latest::new(pair.clone()));
     let new = match entry {
         Some(entry) => {
-            entry.put(revision, latest);
+            entry.put(Change::new(revision, Kind::of_put(lease)), latest);
             None
         }
         None => Some(KeyEntry::with_put(&view, revision, latest)),

@@ -17,7 +17,10 @@ const CHATTY: [&str; 7] = ["h2", "hyper", "hyper_util", "mio", "rustls", "tonic"
 /// events.
 pub(crate) fn install(sink: Sink) {
     let (of_panics, at_end) = (sink.clone(), sink.clone());
-    std::panic::set_hook(Box::new(move |panic| of_panics.panicked(panic)));
+    std::panic::set_hook(Box::new(move |panic| {
+        startup::count_panic();
+        of_panics.panicked(panic);
+    }));
     startup::before_abort(move || at_end.flush());
     let subscriber = tracing_subscriber::registry().with(SinkLayer { sink });
     // Installing the subscriber fails only if there already is one.

@@ -2,10 +2,14 @@
 //!
 //! Source:     etcdctl 3.4.
 
+use std::path::PathBuf;
+
 use cli::{Command, Stop, print};
 use etch_client::v2::Client;
+use etch_client::{Config, HttpProxy};
 
 use super::session::{self, Call};
+use crate::{global_flags, open_access};
 
 pub(crate) const COMMAND: Command =
     Command::group("auth", "enable or disable authentication", &[ENABLE, DISABLE]);
@@ -21,7 +25,23 @@ const ENABLE: Command = Command::new(
 async fn enable(call: &Call) -> Result<(), Stop> {
     let client = connect(call).await?;
     call.in_time(client.enable_auth()).await.map_err(Stop::plain)?;
-    print("Authentication Enabled\n")
+    print("Authentication Enabled\n")?;
+    open_access::warn(v3_config(call, &client)).await;
+    Ok(())
+}
+
+/// Returns the settings with which a v3 client reaches the same members.
+fn v3_config(call: &Call, client: &Client) -> Config {
+    let path = |flag| {
+        let given = call.globals.text(flag).map(PathBuf::from);
+        given.or_else(|| global_flags::variable(flag).map(PathBuf::from))
+    };
+    let mut config = Config::new(client.endpoints().iter().map(ToString::to_string).collect());
+    config.tls.ca = path("ca-file");
+    config.tls.cert = path("cert-file");
+    config.tls.key = path("key-file");
+    config.http_proxy = HttpProxy::from_environment();
+    config
 }
 
 const DISABLE: Command = Command::new(

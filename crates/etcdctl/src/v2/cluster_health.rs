@@ -22,7 +22,6 @@ pub(crate) const COMMAND: Command = Command::new(
     |call| session::run(call, run),
 );
 
-/// Asks each member at its own client URLs.
 async fn run(call: &Call) -> Result<(), Stop> {
     let is_forever = call.flags.is("forever");
     let client = call.connect_without_sync().await?;
@@ -39,7 +38,7 @@ async fn run(call: &Call) -> Result<(), Stop> {
     loop {
         let mut healthy = 0;
         for member in &members {
-            healthy += usize::from(check(&client, member).await?);
+            healthy += usize::from(check(&client, member, &members).await?);
         }
         let is_healthy = healthy == members.len();
         print(match healthy {
@@ -55,29 +54,24 @@ async fn run(call: &Call) -> Result<(), Stop> {
     }
 }
 
-/// Asks a member whether it is healthy, trying each URL in turn until one responds.
-async fn check(client: &Client, member: &Member) -> Result<bool, Stop> {
+/// Prints whether a member is healthy, and returns that.
+async fn check(client: &Client, member: &Member, members: &[Member]) -> Result<bool, Stop> {
     let id = &member.id;
     if member.client_urls.is_empty() {
         print(&format!("member {id} is unreachable: no available published client urls\n"))?;
         return Ok(false);
     }
-    for url in &member.client_urls {
-        match client.health(url).await {
-            Ok(true) => {
-                print(&format!("member {id} is healthy: got healthy result from {url}\n"))?;
-                return Ok(true);
-            }
-            Ok(false) => {
-                print(&format!("member {id} is unhealthy: got unhealthy result from {url}\n"))?;
-                return Ok(false);
-            }
-            Err(error) => {
-                print(&format!("failed to check the health of member {id} on {url}: {error}\n"))?;
-            }
-        }
+
+    let health = client.member_health(member, members).await;
+    for (url, error) in &health.failures {
+        print(&format!("failed to check the health of member {id} on {url}: {error}\n"))?;
     }
-    let urls = member.client_urls.join(" ");
-    print(&format!("member {id} is unreachable: [{urls}] are all unreachable\n"))?;
-    Ok(false)
+
+    let verdict = match &health.response {
+        Some((url, true)) => format!("healthy: got healthy result from {url}"),
+        Some((url, false)) => format!("unhealthy: got unhealthy result from {url}"),
+        None => format!("unreachable: [{}] are all unreachable", member.client_urls.join(" ")),
+    };
+    print(&format!("member {id} is {verdict}\n"))?;
+    Ok(matches!(health.response, Some((_, true))))
 }

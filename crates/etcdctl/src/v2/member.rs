@@ -175,13 +175,10 @@ async fn refusal(
         "the cluster has a leader, but refuses changes that would risk its majority: while members are down, or \
          connected for less than 5 s",
     );
-    for member in call.in_time(client.members()).await.unwrap_or_default() {
-        let mut is_running = false;
-        for url in &member.client_urls {
-            is_running = is_running || client.health(url).await.is_ok();
-        }
-        if !is_running {
-            let (id, name) = (member.id, member.name);
+    let members = call.in_time(client.members()).await.unwrap_or_default();
+    for member in &members {
+        if client.member_health(member, &members).await.response.is_none() {
+            let Member { id, name, .. } = member;
             let remedy = format!("start it, or run `etcdctl member remove {id}` first");
             stop = stop.with_hint(&format!("member {name:?} ({id}) is not responding: {remedy}"));
         }

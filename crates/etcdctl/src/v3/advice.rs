@@ -6,6 +6,10 @@ use std::time::Duration;
 
 use cli::{TlsFlags, connection_hint, hint};
 use etch_client::{Client, Condition, Error};
+use futures_util::future::{join, join_all};
+use tokio::time::timeout;
+
+use super::doctor;
 
 const NO_LEADER: &str = "a cluster has a leader only while a majority of its members is running \
                          and connected: start the others, or fix the network between their peer \
@@ -154,7 +158,14 @@ pub(super) async fn explain(client: &Client, limit: Duration, error: &str) -> Ve
         return hints;
     }
     let (mut cures, mut is_any_working) = (Vec::new(), false);
-    for (endpoint, condition) in client.probe(limit).await {
+    let endpoints = client.endpoints();
+    let ask_why = async |endpoint: &String| {
+        let reason = timeout(limit, doctor::ask_why(&client.only(endpoint))).await;
+        Some((endpoint.clone(), reason.ok()??))
+    };
+    let (conditions, waiting) =
+        join(client.probe(limit), join_all(endpoints.iter().map(ask_why))).await;
+    for (endpoint, condition) in conditions {
         match condition {
             Condition::HasLeader => is_any_working = true,
             Condition::NoLeader => {
@@ -162,6 +173,12 @@ pub(super) async fn explain(client: &Client, limit: Duration, error: &str) -> Ve
                 cures.push(NO_LEADER.to_owned());
             }
             Condition::Silent => {
+                if let Some((_, waiting)) = waiting.iter().flatten().find(|(at, _)| *at == endpoint)
+                {
+                    hints.push(format!("{endpoint} serves no clients yet: {}", waiting.summary()));
+                    cures.push("`etcdctl doctor` says more".to_owned());
+                    continue;
+                }
                 hints.push(format!("{endpoint} is not responding"));
                 cures.push(
                     "check the address and any firewalls, and whether the member is hung"

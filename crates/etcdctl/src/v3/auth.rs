@@ -46,7 +46,15 @@ fn enable(call: &Call) -> Result<(), Stop> {
             enabled = client.auth_enable(AuthEnableRequest {}).await;
         }
         enabled.map_err(failed)?;
-        print("Authentication Enabled\n")
+        print("Authentication Enabled\n")?;
+
+        // The check is anonymous. Clearing the user also avoids a second password prompt.
+        let mut anonymous = session.call.clone();
+        anonymous.globals.set_text("user", "");
+        if let Ok(config) = session::config(&anonymous).await {
+            crate::open_access::warn(config).await;
+        }
+        Ok(())
     })
 }
 

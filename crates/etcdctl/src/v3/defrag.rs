@@ -7,7 +7,7 @@ use std::path::Path;
 use cli::{Call, Command, ElapsedTime, Flag, Kind, Stop, note, print};
 use etch_client::etcdserverpb::DefragmentRequest;
 
-use super::endpoint::CLUSTER;
+use super::endpoint::{CLUSTER, targets};
 use super::session::{self, FAILED, Session};
 
 pub(crate) const COMMAND: Command = Command::new(
@@ -25,8 +25,8 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
     session::run(call, async |session: Session| {
         let mut failures = Vec::new();
-        for endpoint in session.endpoints().await? {
-            let done = match session.at(&endpoint) {
+        for (endpoint, client) in targets(&session).await? {
+            let done = match client {
                 Ok(client) => ElapsedTime::show("defragmenting")
                     .during(client.defragment(DefragmentRequest {}).await),
                 Err(error) => Err(error),

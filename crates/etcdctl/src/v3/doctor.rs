@@ -7,10 +7,15 @@
 mod held_back;
 mod metrics;
 mod probe;
+mod route;
+mod short_history;
 mod survey;
 mod verdict;
+mod waiting;
 
-use std::time::Instant;
+pub(super) use waiting::ask_why;
+
+use std::time::{Duration, Instant};
 
 use cli::{Call, Command, Stop};
 use diagnosis::Severity;
@@ -18,6 +23,7 @@ use diagnosis::Severity;
 use super::advice;
 use super::session::{self, Session};
 use held_back::HeldBack;
+use short_history::ShortHistory;
 pub(crate) use survey::{Depth, examine};
 use verdict::Verdict;
 
@@ -25,6 +31,11 @@ use verdict::Verdict;
 const WARNING: i32 = 1;
 const CRITICAL: i32 = 2;
 const UNKNOWN: i32 = 3;
+
+/// For the notes, a member may take as long as the examination did, within these bounds. So a distant
+/// one has time to respond, and an unreachable one costs little.
+const NOTES_TIMEOUT_MIN: Duration = Duration::from_millis(250);
+const NOTES_TIMEOUT_MAX: Duration = Duration::from_secs(2);
 
 pub(super) const COMMAND: Command = Command::new(
     "doctor",
@@ -66,15 +77,37 @@ async fn report(call: &Call) -> Result<Option<Severity>, Stop> {
     let (cluster, members) = match survey::thorough(client).await {
         Ok(surveyed) => surveyed,
         Err(error) => {
-            let Some(cluster) = survey::leaderless(client).await else {
+            let Some(cluster) = waiting::outage(client).await else {
                 let stop = session::failed(error);
-                let hints = advice::explain(client, client.dial_timeout(), stop.text()).await;
+                let mut hints = advice::explain(client, client.dial_timeout(), stop.text()).await;
+                hints.extend(other_causes(&hints));
                 return Err(stop.with_hints(hints));
             };
             (cluster, Vec::new())
         }
     };
-    let verdict = Verdict::new(cluster, HeldBack::collect(&members, began.elapsed()).await);
+
+    let timeout = began.elapsed().clamp(NOTES_TIMEOUT_MIN, NOTES_TIMEOUT_MAX);
+    let (held_back, short_history) = tokio::join!(
+        HeldBack::collect(&members, timeout),
+        ShortHistory::find(&members, timeout + NOTES_TIMEOUT_MIN),
+    );
+    let verdict = Verdict::new(cluster, held_back, short_history);
     session.show(&verdict)?;
     Ok(verdict.severity())
+}
+
+/// Returns a hint about further causes that have the same symptom as those in `hints`. Only the
+/// member's log tells them apart.
+fn other_causes(hints: &[String]) -> Option<String> {
+    let mentions = |part| hints.iter().any(|hint| hint.contains(part));
+    let cause = if mentions("is not responding") || mentions("i/o timeout") {
+        "a member that still loads its data or looks for its cluster is silent too, and so are \
+         Go's etcd and etch 0.5 until a majority has started"
+    } else if mentions("the member has stopped") {
+        "a member with too many client connections closes new ones too"
+    } else {
+        return None;
+    };
+    Some(format!("{cause}: read the end of the member's log"))
 }

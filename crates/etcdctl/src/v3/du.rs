@@ -6,13 +6,15 @@ use std::cmp::Reverse;
 use std::fmt::Write as _;
 
 use cli::{Call, Command, Flag, Kind, Stop, escape, human_size};
+use etch_client::browse::FindRequest;
 use etch_client::etcdserverpb::RangeRequest;
-use etch_client::prefix_end;
 use gojson::{Object, push_list, replace_broken};
 
+use super::range::Range;
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 use super::show::Show;
 use super::stored::Pages;
+use super::v2_keys::{self, Store, Subject, V2};
 
 /// Maximum number of subtrees that are printed. Smaller ones are only counted, so that a store with
 /// millions of keys in one level does not fill the memory.
@@ -24,6 +26,7 @@ const FLAGS: &[Flag] = &[
     Flag::number(&["depth"], "number of levels to show under the prefix").or("1"),
     Flag::new(&["separator"], Kind::Text, "separator between the levels of a key").or("/"),
     Flag::number(&["rev"], "read the keys at this revision"),
+    V2,
 ];
 
 pub(crate) const COMMAND: Command =
@@ -44,25 +47,61 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = "--depth must be at least 1, and --separator must not be empty";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
-    let prefix = call.bytes(0).to_vec();
+    let is_past = call.flags.number("rev") > 0;
+    if is_past && call.flags.is("v2") {
+        return Err(Stop::error(BAD_ARGUMENTS, "--v2 cannot be combined with --rev"));
+    }
+
+    let prefix = call.bytes(0);
+    let subject = Subject { key: prefix, is_prefix: true, includes_past: is_past };
     session::run(call, async |session: Session| {
-        // Keys cannot be empty, so the lowest possible key is a single zero byte.
-        let first = if prefix.is_empty() { vec![0] } else { prefix.clone() };
-        let range = RangeRequest {
-            key: first.into(),
-            range_end: prefix_end(&prefix).into(),
-            revision: session.call.flags.number("rev").max(0),
-            ..RangeRequest::default()
-        };
-        let mut pages = Pages::new(session.client.clone(), range);
-        let mut usage = Usage::new(prefix.len(), depth, separator);
-        while let Some(page) = pages.next().await.map_err(failed)? {
-            for pair in &page.kvs {
-                usage.add(&pair.key, (pair.key.len() + pair.value.len()) as u64);
-            }
+        if is_past {
+            let sizes = of_v3(&session, depth, separator).await?;
+            session.show(&sizes)?;
+            v2_keys::remark_unsupported(&session, subject, "--rev", sizes.total.keys == 0).await;
+            return Ok(());
         }
-        session.show(&usage.finish())
+
+        let store = Store::choose(&session, subject).await;
+        let sizes = match store {
+            Store::V2 => of_v2(&session, depth, separator).await?,
+            Store::V3(_) => of_v3(&session, depth, separator).await?,
+        };
+        session.show(&sizes)?;
+        store.remark(sizes.total.keys == 0);
+        Ok(())
     })
+}
+
+async fn of_v3(session: &Session, depth: usize, separator: Vec<u8>) -> Result<Sizes, Stop> {
+    let prefix = session.call.bytes(0);
+    let Range { key, end } = Range::with_prefix(prefix);
+    let range = RangeRequest {
+        key: key.into(),
+        range_end: end.into(),
+        revision: session.call.flags.number("rev").max(0),
+        ..RangeRequest::default()
+    };
+    let mut pages = Pages::new(session.client.clone(), range);
+    let mut usage = Usage::new(prefix.len(), depth, separator);
+    while let Some(page) = pages.next().await.map_err(failed)? {
+        for pair in &page.kvs {
+            usage.add(&pair.key, (pair.key.len() + pair.value.len()) as u64);
+        }
+    }
+    Ok(usage.finish())
+}
+
+async fn of_v2(session: &Session, depth: usize, separator: Vec<u8>) -> Result<Sizes, Stop> {
+    let prefix = v2_keys::path(session.call.bytes(0));
+    let mut pages = v2_keys::Pages::open(&session.client, &prefix, FindRequest::default()).await?;
+    let mut usage = Usage::new(prefix.len(), depth, separator);
+    while let Some(entries) = pages.next().await? {
+        for entry in entries {
+            usage.add(&entry.key, entry.key.len() as u64 + entry.bytes.cast_unsigned());
+        }
+    }
+    Ok(usage.finish())
 }
 
 /// A subtree, or a single key that is not in a subtree.

@@ -3,10 +3,12 @@
 //! Source:     Go's etcdctl.
 
 mod health;
+mod targets;
 
 use cli::{Call, Command, ElapsedTime, Flag, Kind, Stop, note};
 use etch_client::etcdserverpb::{HashKvRequest, StatusRequest};
 
+pub(super) use self::targets::targets;
 use super::session::{self, FAILED, Session};
 use super::show::{Hashes, Statuses};
 
@@ -31,8 +33,8 @@ const STATUS: Command =
 fn status(call: &Call) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
         let (mut found, mut failures) = (Vec::new(), Vec::new());
-        for endpoint in session.endpoints().await? {
-            let status = match session.at(&endpoint) {
+        for (endpoint, client) in targets(&session).await? {
+            let status = match client {
                 Ok(client) => client.status(StatusRequest {}).await,
                 Err(error) => Err(error),
             };
@@ -63,8 +65,8 @@ fn hash_kv(call: &Call) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
         let revision = session.call.flags.number("rev");
         let (mut found, mut failures) = (Vec::new(), Vec::new());
-        for endpoint in session.endpoints().await? {
-            let hash = match session.at(&endpoint) {
+        for (endpoint, client) in targets(&session).await? {
+            let hash = match client {
                 Ok(client) => ElapsedTime::show("hashing")
                     .during(client.hash_kv(HashKvRequest { revision }).await),
                 Err(error) => Err(error),

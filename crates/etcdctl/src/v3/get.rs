@@ -18,6 +18,7 @@ use super::range::{self, Range};
 use super::session::{self, BAD_ARGUMENTS, BAD_FEATURE, Session, failed};
 use super::show::{self, line};
 use super::stored;
+use super::v2_keys::{self, Store, Subject};
 
 const FLAGS: &[Flag] = &[
     Flag::new(
@@ -50,6 +51,7 @@ const FLAGS: &[Flag] = &[
     Flag::number(&["max-mod-rev"], "omit keys last modified after this revision"),
     Flag::new(&["stream"], Kind::Switch, "fetch the keys in chunks, which suits large ranges"),
     stored::SEARCH,
+    Flag::new(&["v2"], Kind::Switch, "with --search: search the keys of the v2 API"),
     past::FROM,
     IDENTITY,
     HISTORY,
@@ -69,6 +71,11 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
     if call.flags.is_given("from") && call.flags.is_given("search") {
         return Err(Stop::error(BAD_ARGUMENTS, "--from cannot be combined with --search"));
+    }
+    if call.flags.is("v2") && (v3_only_part(call).is_some() || !call.flags.is_given("search")) {
+        let text = "--v2 works only with --search, on the current keys under a prefix";
+        let stop = Stop::error(BAD_ARGUMENTS, text);
+        return Err(stop.with_hint("`ETCDCTL_API=2 etcdctl get KEY` reads a v2 key"));
     }
     let revision =
         (request.revision > 0).then(|| Target::Revision(request.revision.cast_unsigned()));
@@ -95,31 +102,86 @@ fn run(call: &Call) -> Result<(), Stop> {
                 session::until_interrupted(Source::at(&session, target, &clock)).await?;
             request.revision = revision;
             if let Source::File(saved) = source {
-                return show(&session, &past::read_file(&saved, &request)?);
+                let response = past::read_file(&saved, &request)?;
+                show(&session, &response)?;
+                remark_v3_only(&session, &response).await;
+                return Ok(());
             }
         }
-        if text.is_empty() {
-            let response = if session.call.flags.is("stream") {
-                session.client.range_stream(request).await
-            } else {
-                session.client.range(request).await
-            };
-            return show(&session, &response.map_err(failed)?);
+        if !text.is_empty() {
+            return search(&session, &text, request).await;
         }
-        let mut kept = Vec::new();
-        let mut found = |kvs| {
-            // In the format `simple`, keys and values can be printed as they arrive. In the other
-            // formats, the whole response is formatted at once.
-            if kind == show::Kind::Simple {
-                let kvs = if session.format.is_hex { kvs } else { escaped(kvs) };
-                return show(&session, &RangeResponse { kvs, ..RangeResponse::default() });
-            }
-            kept.extend(kvs);
-            Ok(())
+
+        let response = if session.call.flags.is("stream") {
+            session.client.range_stream(request).await
+        } else {
+            session.client.range(request).await
         };
-        let response = stored::search(&session.client, &text, request, &mut found).await?;
-        show(&session, &RangeResponse { kvs: kept, ..response })
+        let response = response.map_err(failed)?;
+        show(&session, &response)?;
+        if at.is_some() {
+            remark_v3_only(&session, &response).await;
+        }
+        Ok(())
     })
+}
+
+/// Returns the part of the command line that v2 keys do not support, if there is one.
+fn v3_only_part(call: &Call) -> Option<&'static str> {
+    let flags = &call.flags;
+    let parts = [
+        (flags.is_given("from"), "--from"),
+        (flags.is_given("at"), "--at"),
+        (flags.number("rev") > 0, "--rev"),
+        (flags.is("from-key") || call.arguments.len() > 1, "a range"),
+    ];
+    parts.into_iter().find_map(|(is_given, name)| is_given.then_some(name))
+}
+
+/// Says that v2 keys are missing from a response, if they may be.
+async fn remark_v3_only(session: &Session, response: &RangeResponse) {
+    let call = &session.call;
+    let Some(part) = v3_only_part(call) else { return };
+    let is_prefix = call.flags.is("prefix") || call.flags.is_given("search");
+    // Any v2 key may be in a range.
+    let is_range = call.flags.is("from-key") || call.arguments.len() > 1;
+    let key = if is_range { &[] } else { call.bytes(0) };
+    let subject = Subject { key, is_prefix: is_prefix || is_range, includes_past: true };
+    v2_keys::remark_unsupported(session, subject, part, response.count == 0).await;
+}
+
+/// Prints the keys whose name or value contains `text`.
+async fn search(session: &Session, text: &[u8], request: RangeRequest) -> Result<(), Stop> {
+    let subject = Subject { key: session.call.bytes(0), is_prefix: true, includes_past: false };
+    let store = match v3_only_part(&session.call) {
+        None => Some(Store::choose(session, subject).await),
+        Some(_) => None,
+    };
+
+    let mut kept = Vec::new();
+    let mut found = |kvs| {
+        // In the format `simple`, keys and values can be printed as they arrive. In the other
+        // formats, the whole response is formatted at once.
+        if session.format.kind == show::Kind::Simple {
+            let kvs = if session.format.is_hex { kvs } else { escaped(kvs) };
+            return show(session, &RangeResponse { kvs, ..RangeResponse::default() });
+        }
+        kept.extend(kvs);
+        Ok(())
+    };
+    let response = if store.as_ref().is_some_and(Store::is_v2) {
+        stored::search_v2(&session.client, text, request, &mut found).await?
+    } else {
+        stored::search(&session.client, text, request, &mut found).await?
+    };
+
+    let response = RangeResponse { kvs: kept, ..response };
+    show(session, &response)?;
+    match store {
+        Some(store) => store.remark(response.count == 0),
+        None => remark_v3_only(session, &response).await,
+    }
+    Ok(())
 }
 
 /// Escapes the keys that a search has found. Their values stay as they are, unless the output is a
@@ -166,6 +228,7 @@ pub(super) fn request(call: &Call) -> Result<RangeRequest, Stop> {
         return fail("`--keys-only` and `--count-only` cannot be set at the same time, choose one");
     }
     let Range { key, end } = Range::of(call)?;
+    super::words::warn_of_extra(call, 2);
     let sort_order = match upper(flags.text("order")).as_str() {
         "" => SortOrder::None,
         "ASCEND" => SortOrder::Ascend,

@@ -14,8 +14,9 @@ use offline::archive::{HISTORY, IDENTITY};
 use super::past::{self, FROM, Source};
 use super::range::PREFIX;
 use super::session::{self, BAD_ARGUMENTS, Session};
-use super::show::Show;
+use super::show::{self, Show};
 use super::stored::glimpse;
+use super::v2_keys::{self, Store, Subject};
 
 /// Limit for `--limit`, because all changes are kept until they are printed.
 const LIMIT_MAX: i64 = 100_000;
@@ -45,7 +46,7 @@ pub(crate) const COMMAND: Command =
         .with_details(
             "The newest change comes first; deleted keys are included. A compaction leaves only\n\
              the last change of each key that exists; --from reads older ones. -w json is for\n\
-             scripts.\n\
+             scripts; it has the first 256 bytes of each value, and marks longer ones.\n\
              Example: etcdctl history --prefix /app/ --since '10 minutes ago'",
         );
 
@@ -66,53 +67,69 @@ fn run(call: &Call) -> Result<(), Stop> {
     if until.is_some() && since > until {
         return fail("--since must not be after --until");
     }
-    let work = async |session: Session| {
-        let (key, limit) = (call.bytes(0).to_vec().into(), flags.number("limit"));
-        let request = ChangesRequest {
-            key,
-            is_prefix: flags.is("prefix"),
-            v2: flags.is("v2"),
-            limit,
-            ..ChangesRequest::default()
-        };
-        let mut history = History { changes: Vec::new(), clock: clock.clone(), since, until };
-        let remarks = match past::archive(call).await? {
-            Some(archive) => archived::add(&mut history, &archive, &request).await?,
-            None => {
-                let source = Source::open(&session)?;
-                let remark =
-                    history.add(&source, request.clone()).await?.remark(&source, request.v2);
-                let forgotten = if history.changes.is_empty() {
-                    forgotten_flag(&source, request).await
-                } else {
-                    None
-                };
-                remark.into_iter().chain(forgotten).collect()
-            }
-        };
-        session.show(&history)?;
-        remarks.into_iter().chain(history.clock_warning()).for_each(|line| note(&line));
-        Ok(())
-    };
-    session::run(call, |session| session::until_interrupted(work(session)))
+    let history = History { changes: Vec::new(), clock, since, until };
+    session::run(call, |session| session::until_interrupted(list(session, history)))
 }
 
-/// Returns a hint if adding `--v2` or `--prefix` would make the request find changes.
-async fn forgotten_flag(source: &Source, request: ChangesRequest) -> Option<String> {
-    let request = ChangesRequest { limit: 1, ..request };
-    let v2 = request.v2 || matches!(source, Source::Cluster(_));
-    for (other, hint) in [
-        (ChangesRequest { v2, ..request.clone() }, "the v2 tree has matching changes; add --v2"),
-        (
-            ChangesRequest { is_prefix: true, ..request.clone() },
-            "keys with this prefix have changes; add --prefix",
-        ),
-    ] {
-        if other != request && source.changes(other).await.is_ok_and(|it| !it.changes.is_empty()) {
-            return Some(format!("hint: {hint}"));
+/// Reads the changes, and prints them with remarks on what they lack.
+async fn list(session: Session, mut history: History) -> Result<(), Stop> {
+    let (call, flags) = (&session.call, &session.call.flags);
+    let subject =
+        Subject { key: call.bytes(0), is_prefix: flags.is("prefix"), includes_past: true };
+    let store =
+        if flags.is_given("from") { None } else { Some(Store::choose(&session, subject).await) };
+    let v2 = store.as_ref().is_some_and(Store::is_v2);
+    let request = ChangesRequest {
+        key: if v2 { v2_keys::path(subject.key) } else { subject.key.to_vec() }.into(),
+        is_prefix: subject.is_prefix,
+        v2,
+        limit: flags.number("limit"),
+        ..ChangesRequest::default()
+    };
+
+    let mut remarks = match past::archive(call).await? {
+        Some(archive) => archived::add(&mut history, &archive, &request).await?,
+        None => {
+            let source = Source::open(&session)?;
+            let left_out = history.add(&source, request.clone()).await?;
+            let mut remarks: Vec<String> = left_out.remark(&source, v2).into_iter().collect();
+            if history.changes.is_empty() {
+                remarks.extend(why_empty(&source, request).await.map(|it| format!("hint: {it}")));
+            }
+            remarks
         }
+    };
+    remarks.extend(history.clock_warning());
+    if session.format.kind == show::Kind::Json {
+        remarks.extend(history.truncation_warning(v2));
     }
-    None
+
+    session.show(&history)?;
+    remarks.iter().for_each(|line| note(line));
+    let is_empty = history.changes.is_empty();
+    match store {
+        Some(store) => store.remark(is_empty),
+        None => v2_keys::remark_unsupported(&session, subject, "--from", is_empty).await,
+    }
+    Ok(())
+}
+
+/// Returns a hint if there may be changes that the request did not find.
+async fn why_empty(source: &Source, request: ChangesRequest) -> Option<&'static str> {
+    if request.is_prefix {
+        let Source::Cluster(client) = source else { return None };
+        let is_refused = v2_keys::is_partly_refused(client, request.v2, &request.key).await;
+        return is_refused.then_some("keys that this user may not read were left out; see --user");
+    }
+
+    let request = ChangesRequest { is_prefix: true, limit: 1, ..request };
+    let has_changes = source.changes(request).await.is_ok_and(|page| !page.changes.is_empty());
+    has_changes.then_some("keys with this prefix have changes; add --prefix")
+}
+
+/// Whether a change has only the beginning of its value.
+fn is_truncated(change: &Change) -> bool {
+    change.value_size.cast_unsigned() > change.value.len() as u64
 }
 
 struct History {
@@ -225,6 +242,21 @@ impl History {
         (change.unix_ms > 0).then(|| self.clock.show(change.unix_ms))
     }
 
+    /// Says how to read a whole value, if one is truncated.
+    fn truncation_warning(&self, is_v2: bool) -> Option<String> {
+        let change = self.changes.iter().find(|change| is_truncated(change))?;
+        let key = cli::quote(&change.key);
+        let command = if is_v2 {
+            format!("ETCDCTL_API=2 etcdctl watch --after-index {} {key}", change.revision - 1)
+        } else {
+            format!("ETCDCTL_API=3 etcdctl get --rev {} -- {key}", change.revision)
+        };
+        Some(format!(
+            "warning: values marked value_truncated end after {} bytes; to read one in full: {command}",
+            change.value.len()
+        ))
+    }
+
     fn clock_warning(&self) -> Option<String> {
         let dated: Vec<&Change> = self.changes.iter().filter(|change| change.unix_ms > 0).collect();
         let pair =
@@ -266,7 +298,13 @@ impl Show for History {
                 .for_each(|(name, text)| object.string(name, text));
             if change.action != "delete" {
                 object.string("value", &replace_broken(&change.value));
+                if str::from_utf8(&change.value).is_err() {
+                    object.string("value_base64", &BASE64.encode(&change.value));
+                }
                 object.signed("value_size", change.value_size);
+                if is_truncated(change) {
+                    object.boolean("value_truncated", true);
+                }
             }
             object.finish();
         });

@@ -4,6 +4,7 @@
 //!             value that is too large for a transaction, that is checked before and after the write.
 //! Source:     docs/guides/backup.md.
 
+mod coverage;
 mod plan;
 mod preview;
 mod write;
@@ -51,7 +52,7 @@ const FLAGS: &[Flag] = &[
 pub(crate) const COMMAND: Command = Command::new(
     "revert",
     "<key>...",
-    "restore the earlier values of keys or prefixes",
+    "restore the earlier values of v3 keys or prefixes",
     FLAGS,
     run,
 )
@@ -60,7 +61,7 @@ pub(crate) const COMMAND: Command = Command::new(
     "Shows what would be created, changed and deleted, and writes only with --yes or after asking\n\
      on a terminal. Keys with a lease are listed and skipped. Keys are written in batches of up\n\
      to 128; if interrupted, it prints the command to resume. With a snapshot file, the default\n\
-     is its state.\n\
+     is its state. v2 keys cannot be reverted; `history --v2` shows their earlier values.\n\
      Example: etcdctl revert --prefix /app/ --to-time '10 minutes ago'",
 );
 
@@ -68,11 +69,15 @@ fn run(call: &Call) -> Result<(), Stop> {
     let clock = Clock::local();
     let target = target(call, &clock)?;
     session::run(call, async |session: Session| {
+        let may_miss_v2 = coverage::check(&session).await?;
         let (plan, revisions) = session::until_interrupted(look(&session, target, &clock)).await?;
         let Revisions { old, looked } = revisions;
         if plan.is_empty() {
             if !call.flags.is("prefix") && keys(call).any(|key| key.ends_with(b"/")) {
                 hint("that is a single key; for all keys with this prefix, add --prefix");
+            }
+            if may_miss_v2 {
+                hint("v2 keys were not looked at, because revert covers only v3 keys");
             }
             return Ok(());
         }

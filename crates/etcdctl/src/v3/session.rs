@@ -16,6 +16,7 @@ use tls::ClientSettings;
 
 use super::advice;
 use super::show::{Format, Show};
+use crate::choose::Api;
 use crate::runtime::Work;
 
 /// Exit code if a server returns an error or no member can be reached.
@@ -90,7 +91,9 @@ pub(crate) fn with_environment(call: &Call) -> Result<Call, Stop> {
     let mut call = call.clone();
     let found = call.read_environment("ETCDCTL_", std::env::vars_os());
     // A flag and its variable must not both be set. Only `snapshot` accepts that, as in Go's etcdctl.
-    if let Some(name) = found.shadowed.first().filter(|_| !is_snapshot(&call)) {
+    // In a shell that is set up for v2, the flag wins, as it does for v2's commands.
+    let flag_wins = is_snapshot(&call) || Api::selected() == Some(Api::V2);
+    if let Some(name) = found.shadowed.first().filter(|_| !flag_wins) {
         return Err(Stop::error(
             FAILED,
             format!(
@@ -161,20 +164,6 @@ impl Session {
         self.format.show(response)
     }
 
-    /// The endpoints for a command that asks each member. With `--cluster`, these are the client URLs in the member
-    /// list; otherwise, the endpoints that the user gave.
-    pub(crate) async fn endpoints(&self) -> Result<Vec<String>, Stop> {
-        if !self.call.flags.is("cluster") {
-            return Ok(self.client.endpoints());
-        }
-        let request = etch_client::etcdserverpb::MemberListRequest { linearizable: true };
-        let found = self.client.member_list(request).await.map_err(|error| {
-            let text = "failed to fetch endpoints from etcd cluster member list";
-            Stop::error(FAILED, format!("{text}: {error}"))
-        })?;
-        Ok(found.members.into_iter().flat_map(|member| member.client_urls).collect())
-    }
-
     /// Adds causes and remedies to the error of a command that queried each member. `failures` has
     /// the endpoint and error message of each member that failed.
     pub(crate) async fn explain(&self, stop: Stop, failures: Vec<(String, String)>) -> Stop {
@@ -183,14 +172,6 @@ impl Session {
         stop.with_hints(
             advice::explain(&client, dial_timeout(&self.call), &errors.join("\n")).await,
         )
-    }
-
-    /// Returns a client for a single endpoint. The endpoint may come from the member list.
-    pub(crate) fn at(&self, endpoint: &str) -> Result<Client, Error> {
-        if self.client.endpoints().iter().any(|known| known == endpoint) {
-            return Ok(self.client.only(endpoint));
-        }
-        self.client.with_members(vec![endpoint.to_owned()])
     }
 }
 

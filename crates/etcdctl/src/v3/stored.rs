@@ -8,6 +8,6 @@ mod table;
 mod yaml;
 
 pub(super) use pages::Pages;
-pub(super) use search::{SEARCH, search};
-pub(super) use table::{glimpse, table};
+pub(super) use search::{SEARCH, search, search_v2};
+pub(super) use table::{difference, glimpse, table};
 pub(super) use yaml::yaml;

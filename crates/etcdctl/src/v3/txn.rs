@@ -16,6 +16,9 @@ use super::{del, get, put, words};
 const FLAGS: &[Flag] =
     &[Flag::new(&["interactive", "i"], Kind::Switch, "print a prompt for each list")];
 
+/// Flags of `get` that need requests of their own, which a transaction cannot hold.
+const NOT_IN_TXN: [&str; 4] = ["from", "at", "search", "v2"];
+
 pub(crate) const COMMAND: Command = Command::new(
     "txn",
     "",
@@ -82,7 +85,9 @@ fn operation(line: &str) -> Result<RequestOp, Stop> {
     let parse = |command: &'static Command| command.parse(rest).map_err(|_| invalid("request"));
     let request = match name.to_str() {
         Some("get") => match parse(&get::COMMAND)? {
-            call if call.flags.is_given("from") => return Err(invalid("request")),
+            call if NOT_IN_TXN.iter().any(|flag| call.flags.is_given(flag)) => {
+                return Err(invalid("request"));
+            }
             call => Request::RequestRange(get::request(&call)?),
         },
         Some("put") => Request::RequestPut(put::request(&parse(&put::COMMAND)?, put::no_input)?),

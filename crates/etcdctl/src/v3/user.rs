@@ -4,7 +4,7 @@
 
 use std::io::BufRead as _;
 
-use cli::{Call, Command, Flag, Kind, Stop, ask_password, escape, print};
+use cli::{Call, Command, Flag, Kind, Stop, ask_password, escape, hint, note, print};
 use etch_client::authpb::UserAddOptions;
 use etch_client::etcdserverpb::{
     AuthRoleGetRequest, AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserDeleteRequest,
@@ -185,7 +185,13 @@ fn new_password(name: &str, is_interactive: bool) -> Result<String, Stop> {
         let mut line = String::new();
         // If standard input is empty, the password is empty, and the server refuses it.
         let _ = std::io::stdin().lock().read_line(&mut line);
-        return Ok(line.split_whitespace().next().unwrap_or_default().to_owned());
+        let mut words = line.split_whitespace();
+        let password = words.next().unwrap_or_default();
+        if words.next().is_some() {
+            note("warning: the password ends at its first space, as with Go's etcdctl");
+            hint("to keep the spaces, omit --interactive=false and send the line twice");
+        }
+        return Ok(password.to_owned());
     }
     let ask = |prompt: String| {
         ask_password(&prompt).map_err(|error| fail(format!("failed to ask password: {error}")))

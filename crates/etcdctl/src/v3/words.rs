@@ -1,11 +1,27 @@
-//! Splits a line of standard input into words, such as `get "a key" --prefix`.
+//! Splits a line of standard input into words, such as `get "a key" --prefix`, and warns of words
+//! that a command ignores.
 //!
 //! Source:     Go's etcdctl.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 
+use cli::{Call, note};
 use gojson::unquote;
+
+/// Warns if a command has more than `used` arguments. Go's etcdctl ignores the others silently, so
+/// an unquoted value ends at its first space. They are not printed, because they may be secret.
+pub(super) fn warn_of_extra(call: &Call, used: usize) {
+    let extra = match call.arguments.len().saturating_sub(used) {
+        0 => return,
+        1 => "the last argument".to_owned(),
+        count => format!("the last {count} arguments"),
+    };
+    note(&format!(
+        "warning: `{}` ignores {extra}; put a key or value with spaces in quotes",
+        call.name()
+    ));
+}
 
 /// Splits a line at spaces. Text in double quotes may contain Go's escapes; text in single quotes is taken unchanged.
 /// Returns `None` if a quote is not closed or an escape is invalid.

@@ -33,10 +33,11 @@ fn run(call: &Call) -> Result<(), Stop> {
             found = read_all(&archive)?;
         }
     }
-    // An unfinished base is harmless, unless the newest history has no complete one.
-    for newest in archive.broken().into_iter().filter(|history| !history.has_base()) {
-        found.problems.append(&mut found.unfinished);
-        found.problems.push(format!("history {} has no complete base", newest.id));
+    // An unfinished base is harmless, unless its history has no complete one.
+    for history in archive::without_base(&archive.histories) {
+        let id = history.id.to_string();
+        found.problems.extend(found.unfinished.extract_if(.., |line| line.starts_with(&id)));
+        found.problems.push(format!("history {id} has no complete base"));
     }
     for line in &found.unfinished {
         note(&format!("{line}; that base is still being written, or was abandoned"));

@@ -43,12 +43,36 @@ pub(super) fn of(facts: &Facts, target: Release) -> Findings {
 impl Findings {
     fn check_health(&mut self, facts: &Facts) {
         for (member, seen) in &facts.members {
-            if let Seen::Silent(reason) = seen {
-                let member = member.label();
-                self.obstacles.push(format!(
-                    "member {member} is not responding ({reason}); start or remove it"
-                ));
+            let member = member.label();
+            match seen {
+                Seen::Silent(reason) => self.obstacles.push(format!(
+                    "member {member} is not responding ({reason}); start or remove it, or if it is \
+                     running, add an endpoint that leads to it"
+                )),
+                Seen::Leaderless => self
+                    .obstacles
+                    .push(format!("member {member} has no leader; etcdctl doctor says why")),
+                Seen::NotAsked | Seen::Version(_) => {}
             }
+        }
+        // A member that does not respond has been reported already.
+        let responds = |id: &NodeId| {
+            facts.members.iter().any(|(it, seen)| it.id == *id && matches!(seen, Seen::Version(_)))
+        };
+        for (from, to) in facts.missing_links.iter().filter(|(_, to)| responds(to)) {
+            self.obstacles.push(format!(
+                "member {from} has no connection to member {to}; etcdctl doctor says more"
+            ));
+        }
+        if facts.lacks_http && facts.cluster_version.is_none() {
+            let text = "no member serves HTTP at its client URL, so the cluster version and the v2 \
+                        keys are unknown; check a data directory instead";
+            self.obstacles.push(text.to_owned());
+        }
+        if facts.files.is_some() && facts.members.len() > 1 {
+            let text = "a data directory does not show whether the other members are running; \
+                        check the endpoints before you stop this member";
+            self.effects.push(text.to_owned());
         }
         for alarm in &facts.alarms {
             let (id, kind) = (NodeId(alarm.member_id), alarm.alarm());
@@ -200,7 +224,7 @@ mod tests {
         let storage_version = Some(ClusterVersion::V3_7);
         let corrupt = AlarmMember { member_id: 0xa, alarm: AlarmType::Corrupt.into() };
         // A target is the minor version of Go etcd, or 0 for etch.
-        let cases: [(Facts, &[u16], &str); 10] = [
+        let cases: [(Facts, &[u16], &str); 13] = [
             (at(4), &[], ""),
             (at(3), &[0], "to etcd 3.4 first"),
             (at(6), &[4, 5], "etcdctl downgrade enable 3.5"),
@@ -209,6 +233,16 @@ mod tests {
             (Facts { alarms: vec![corrupt], ..at(4) }, &[0, 4, 5, 6, 7], "a has the alarm CORRUPT"),
             (with_member(Seen::Version("3.4.23".into())), &[6, 7], "\"m\" (a) runs etcd 3.4"),
             (with_member(Seen::Silent("refused".into())), &[0, 4, 5, 6, 7], "responding (refused)"),
+            (
+                Facts {
+                    missing_links: vec![(NodeId(0xb), NodeId(0xa))],
+                    ..with_member(Seen::Version("3.5.1".into()))
+                },
+                &[0, 4, 5, 6, 7],
+                "b has no connection to member a",
+            ),
+            (Facts { lacks_http: true, ..Facts::default() }, &[0, 4, 5, 6, 7], "serves HTTP"),
+            (with_member(Seen::Leaderless), &[0, 4, 5, 6, 7], "has no leader"),
             (
                 with_files(Files { entries: vec![unknown], ..Files::default() }),
                 &[0, 4, 5, 6, 7],

@@ -13,6 +13,11 @@ impl Tls {
     pub(crate) fn is_configured(&self) -> bool {
         false
     }
+
+    #[cfg(feature = "v2")]
+    pub(crate) fn for_waiting_member(&self) -> Self {
+        Self
+    }
 }
 
 impl Dialer {

@@ -18,12 +18,19 @@ const GREETING_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Tls {
     settings: ClientSettings,
     pem: Pem,
+    is_for_waiting_member: bool,
     made: OnceLock<Result<tls::Connector, String>>,
 }
 
 impl Tls {
     pub(crate) fn new(settings: ClientSettings, pem: Pem) -> Self {
-        Self { settings, pem, made: OnceLock::new() }
+        Self { settings, pem, is_for_waiting_member: false, made: OnceLock::new() }
+    }
+
+    /// Returns settings with which a member completes the handshake before it serves clients.
+    #[cfg(feature = "v2")]
+    pub(crate) fn for_waiting_member(&self) -> Self {
+        Self { is_for_waiting_member: true, ..self.clone() }
     }
 
     /// Whether the settings contain something that only TLS needs.
@@ -51,9 +58,16 @@ impl Dialer {
     }
 
     fn connector(&self) -> Result<&tls::Connector, String> {
-        let Tls { settings, pem, made } = &self.tls;
+        let Tls { settings, pem, is_for_waiting_member, made } = &self.tls;
         let alpn = if self.is_http2 { Alpn::Http2 } else { Alpn::Http1 };
-        let make = || tls::client_with_pem(settings, pem, alpn).map_err(|error| error.to_string());
+        let make = || {
+            let connector = if *is_for_waiting_member {
+                tls::client_for_waiting_member(settings, pem)
+            } else {
+                tls::client_with_pem(settings, pem, alpn)
+            };
+            connector.map_err(|error| error.to_string())
+        };
         made.get_or_init(make).as_ref().map_err(Clone::clone)
     }
 

@@ -224,6 +224,19 @@ impl Client {
         self.exchange.nameless().ask(endpoint, ask).await
     }
 
+    /// Like [`Self::ask_one`], but with credentials. These are left out for a plain `endpoint` if
+    /// any of the client's own endpoints uses TLS.
+    pub(super) async fn ask_one_as_user(
+        &self,
+        endpoint: &Endpoint,
+        ask: &dyn Ask,
+    ) -> Result<Reply, Failure> {
+        if !endpoint.is_tls() && self.endpoints().iter().any(Endpoint::is_tls) {
+            return self.ask_one(endpoint, ask).await;
+        }
+        self.exchange.untraced().ask(endpoint, ask).await
+    }
+
     fn chosen(&self) -> Chosen {
         self.chosen.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

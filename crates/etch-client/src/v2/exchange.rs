@@ -126,7 +126,11 @@ impl Exchange {
 
     /// Returns a copy of this exchange that sends no credentials and does not call `trace`.
     pub(crate) fn nameless(&self) -> Self {
-        Self { credentials: None, trace: None, ..self.clone() }
+        Self { credentials: None, ..self.untraced() }
+    }
+
+    pub(crate) fn untraced(&self) -> Self {
+        Self { trace: None, ..self.clone() }
     }
 
     pub(crate) fn with_password_source(&self, password_source: Option<PasswordSource>) -> Self {

@@ -30,9 +30,9 @@ pub struct Member {
 }
 
 #[derive(Deserialize)]
-struct Members {
+pub(super) struct Members {
     #[serde(default, deserialize_with = "null::as_default")]
-    members: Vec<Member>,
+    pub(super) members: Vec<Member>,
 }
 
 #[derive(Serialize)]

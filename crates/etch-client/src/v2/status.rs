@@ -57,6 +57,14 @@ impl Client {
         })
     }
 
+    /// Returns the body of the first endpoint's response to `path`, if its status is 503.
+    pub(crate) async fn unavailable_body(&self, path: &str) -> Option<String> {
+        let endpoint = self.endpoints().into_iter().next()?;
+        let reply = self.ask_one(&endpoint, &Request::new(Method::GET, path)).await.ok()?;
+        let is_unavailable = reply.status == http::StatusCode::SERVICE_UNAVAILABLE;
+        is_unavailable.then(|| String::from_utf8_lossy(&reply.body).into_owned())
+    }
+
     /// Asks the member at a client URL whether it is healthy.
     ///
     /// # Errors

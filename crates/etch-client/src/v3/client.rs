@@ -229,7 +229,7 @@ impl Client {
     /// Fails if an endpoint is invalid.
     #[cfg(feature = "v2")]
     pub fn v2(&self) -> Result<v2::Client, v2::Error> {
-        self.v2_with(None)
+        self.v2_with(None, self.shared.tls.clone())
     }
 
     /// Like [`Client::v2`], with the name and password of this client's user, if it has them.
@@ -238,11 +238,21 @@ impl Client {
     /// Fails if an endpoint is invalid.
     #[cfg(feature = "v2")]
     pub fn v2_as_user(&self) -> Result<v2::Client, v2::Error> {
-        self.v2_with(self.credentials())
+        self.v2_with(self.credentials(), self.shared.tls.clone())
+    }
+
+    /// Asks the first endpoint why it serves no clients, and returns the body of `/etch/waiting`.
+    /// This needs no login. Returns `None` if the member is ready, runs Go's etcd, or does not
+    /// respond within the dial timeout.
+    #[cfg(feature = "v2")]
+    pub async fn waiting_report(&self) -> Option<String> {
+        let client = self.v2_with(None, self.shared.tls.for_waiting_member()).ok()?;
+        let body = client.unavailable_body("/etch/waiting");
+        tokio::time::timeout(self.dial_timeout(), body).await.ok()?
     }
 
     #[cfg(feature = "v2")]
-    fn v2_with(&self, user: Option<Credentials>) -> Result<v2::Client, v2::Error> {
+    fn v2_with(&self, user: Option<Credentials>, tls: Tls) -> Result<v2::Client, v2::Error> {
         let config = &self.shared.config;
         let endpoints = self.members.names().into_iter().map(|name| {
             let url = super::balance::url(
@@ -255,7 +265,7 @@ impl Client {
         settings.credentials = user;
         settings.dial_timeout = config.dial_timeout;
         settings.http_proxy = config.http_proxy.clone();
-        let client = v2::Client::build(settings, self.shared.tls.clone())?;
+        let client = v2::Client::build(settings, tls)?;
         Ok(client.with_password_source(self.password_source.clone()))
     }
 
@@ -294,6 +304,22 @@ impl Client {
         Ok(self.call_method(Method::Unary(path), repeat, raw::encode(&request)).await?.decode()?)
     }
 
+    /// Sends a request to the first endpoint, and does not retry if that fails.
+    pub(super) async fn call_once<A: prost::Message + Default>(
+        &self,
+        path: &'static str,
+        request: impl prost::Message,
+    ) -> Result<A, Error> {
+        let member = self.members.all().first().ok_or(Error::NoEndpoints)?;
+        let deadline = self.time_limit.map(|limit| Instant::now() + limit);
+        let request = raw::encode(&request);
+        let is_sent = AtomicBool::new(false);
+
+        let attempt = self.call_member(member, Method::Unary(path), &request, deadline, &is_sent);
+        let response = self.in_time(attempt).await.ok_or(Error::DeadlineExceeded { last: None })?;
+        Ok(response?.decode()?)
+    }
+
     /// Like [`Self::call`], also for a response in chunks. A retry starts at the first chunk. The
     /// future is boxed, or else each caller would compile all of it again.
     pub(super) fn call_method(
@@ -327,7 +353,7 @@ impl Client {
             }
             match outcome {
                 Some(response) => response,
-                None => Err(Error::DeadlineExceeded { last: failover.last_error.map(Box::new) }),
+                None => Err(self.timed_out(failover.last_error)),
             }
         })
     }

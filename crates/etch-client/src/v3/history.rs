@@ -95,7 +95,7 @@ impl Client {
     }
 
     /// The v2 tree has its own users, who send their password with each request.
-    fn for_store(&self, is_v2: bool) -> Self {
+    pub(super) fn for_store(&self, is_v2: bool) -> Self {
         match self.credentials() {
             Some(crate::Credentials { user, password }) if is_v2 => {
                 let login = BASE64.encode(format!("{user}:{password}"));
@@ -106,7 +106,7 @@ impl Client {
     }
 
     /// Sends a read-only request. If the member does not implement the method, tries the others.
-    async fn call_etch<A: prost::Message + Default>(
+    pub(super) async fn call_etch<A: prost::Message + Default>(
         &self,
         path: &'static str,
         request: impl prost::Message + Clone,

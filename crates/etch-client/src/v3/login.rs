@@ -23,6 +23,7 @@ use super::error::{Error, TOKEN_OUTDATED};
 use super::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use super::failover::Failover;
 use super::health::{self, Fitness};
+use super::outage::Outage;
 use crate::Credentials;
 
 /// How many times a request is retried after [`Refusal::Invalid`].
@@ -94,6 +95,8 @@ pub(super) struct Login {
     state: Mutex<State>,
     /// The password of the last successful login.
     accepted_password: Mutex<Option<String>>,
+    /// The rejection of the current password, and until when a login waits for the next one.
+    rejection: Mutex<Option<(Error, Instant)>>,
 }
 
 enum State {
@@ -113,7 +116,11 @@ impl Login {
             Some(User::Token(token)) => State::Token(token.clone()),
             Some(User::Password { .. }) | None => State::LoggedOut,
         };
-        Self { state: Mutex::new(state), accepted_password: Mutex::default() }
+        Self {
+            state: Mutex::new(state),
+            accepted_password: Mutex::default(),
+            rejection: Mutex::default(),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -124,7 +131,12 @@ impl Login {
         self.accepted_password.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn rejection(&self) -> MutexGuard<'_, Option<(Error, Instant)>> {
+        self.rejection.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn keep(&self, token: String, password: &str) {
+        *self.rejection() = None;
         *self.accepted_password() = Some(password.to_owned());
         *self.state() = State::Token(token);
     }
@@ -174,10 +186,24 @@ impl Client {
         match self.in_time(login).await {
             Some(Ok(_)) => Ok(()),
             Some(Err(error)) if !error.is_passing() || error.is_from_learner() => Err(error),
-            Some(Err(_)) | None => {
-                Err(Error::DeadlineExceeded { last: failover.last_error.map(Box::new) })
-            }
+            Some(Err(_)) | None => Err(self.timed_out(failover.last_error)),
         }
+    }
+
+    /// Whether the client has an auth token. After a login with a password, that shows that auth is
+    /// enabled.
+    #[must_use]
+    pub fn has_token(&self) -> bool {
+        matches!(*self.login().state(), State::Token(_))
+    }
+
+    /// Returns the error of a call that has timed out after `last_error`. While a login waits for a
+    /// new password, the rejection of the old one is the cause.
+    pub(super) fn timed_out(&self, last_error: Option<Error>) -> Error {
+        let rejection = self.login().rejection().clone();
+        let rejection = rejection.filter(|(_, until)| Instant::now() < *until);
+        let last = rejection.map(|(error, _)| error).or(last_error);
+        Error::DeadlineExceeded { last: last.map(Box::new) }
     }
 
     /// Calls `send` with the metadata that names the user. If the member refuses the token, logs in
@@ -261,18 +287,24 @@ impl Client {
             }
         }
         let outcome = self.request_token(&channel, &user, &password).await;
-        let has_changed = outcome.as_ref().is_err_and(|it| it.is_text(WRONG_PASSWORD))
-            && self.login().accepted_password().is_some();
-        if has_changed && let Some(next) = self.next_password(&password).await {
+        let has_logged_in = self.login().accepted_password().is_some();
+        if let Err(error) = &outcome
+            && error.is_text(WRONG_PASSWORD)
+            && has_logged_in
+            && let Some(next) = self.next_password(&password, error).await
+        {
             return self.request_token(&channel, &user, &next).await;
         }
         outcome
     }
 
     /// Waits for the password source to catch up with the cluster.
-    async fn next_password(&self, rejected: &str) -> Option<String> {
+    async fn next_password(&self, rejected: &str, error: &Error) -> Option<String> {
         let (source, began) = (self.password_source.as_ref()?, Instant::now());
+        *self.login().rejection() = Some((error.clone(), began + SOURCE_TIMEOUT));
+        let mut outage = Outage::default();
         while began.elapsed() < SOURCE_TIMEOUT {
+            outage.record(self, error);
             tokio::time::sleep(SOURCE_POLL_INTERVAL).await;
             if let Some(next) = Some(source()).filter(|it| it != rejected) {
                 return Some(next);

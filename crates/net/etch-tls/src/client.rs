@@ -46,6 +46,10 @@ pub struct ClientSettings {
     pub versions: Option<(Version, Version)>,
 }
 
+/// A member that serves no clients yet completes the handshake if the client offers this protocol.
+/// No server selects it.
+pub const WAITING_PROTOCOL: &[u8] = b"etch-waiting";
+
 /// The protocol to use inside TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alpn {
@@ -89,11 +93,34 @@ pub fn client_with_pem(
     pem: &Pem,
     alpn: Alpn,
 ) -> Result<Connector, TlsError> {
+    let protocols: &[&[u8]] = match alpn {
+        Alpn::Http1 => &[b"http/1.1"],
+        Alpn::Http2 => &[b"h2"],
+    };
+    connector(settings, pem, protocols)
+}
+
+/// Like [`client_with_pem`] for HTTP/1.1, but also offers [`WAITING_PROTOCOL`].
+///
+/// # Errors
+/// As [`client_with_pem`].
+pub fn client_for_waiting_member(
+    settings: &ClientSettings,
+    pem: &Pem,
+) -> Result<Connector, TlsError> {
+    connector(settings, pem, &[b"http/1.1", WAITING_PROTOCOL])
+}
+
+fn connector(
+    settings: &ClientSettings,
+    pem: &Pem,
+    protocols: &'static [&'static [u8]],
+) -> Result<Connector, TlsError> {
     let ca = settings.ca.iter().filter(|_| pem.ca.is_none());
     let identity = settings.cert.iter().chain(&settings.key).filter(|_| pem.identity.is_none());
     let paths = ca.chain(identity).cloned().collect();
     let (owned, pem) = (settings.clone(), pem.clone());
-    let tls = Watched::new(paths, move || load(&owned, &pem, alpn))?;
+    let tls = Watched::new(paths, move || load(&owned, &pem, protocols))?;
     Ok(Connector { tls: Arc::new(tls), turn: Arc::default(), name: settings.server_name.clone() })
 }
 
@@ -103,7 +130,7 @@ pub fn forbid_client_names() {
     FORBIDS_NAMES.store(true, Ordering::Relaxed);
 }
 
-fn load(settings: &ClientSettings, pem: &Pem, alpn: Alpn) -> Result<Loaded, TlsError> {
+fn load(settings: &ClientSettings, pem: &Pem, protocols: &[&[u8]]) -> Result<Loaded, TlsError> {
     let mut provider = files::provider();
     suites::choose(&mut Arc::make_mut(&mut provider).cipher_suites, &settings.cipher_suites);
     let (min, max) = settings.versions.unwrap_or((Version::Tls12, Version::Tls13));
@@ -135,10 +162,7 @@ fn load(settings: &ClientSettings, pem: &Pem, alpn: Alpn) -> Result<Loaded, TlsE
             builder.with_client_cert_resolver(Arc::new(only))
         }
     };
-    config.alpn_protocols = match alpn {
-        Alpn::Http1 => vec![b"http/1.1".to_vec()],
-        Alpn::Http2 => vec![b"h2".to_vec()],
-    };
+    config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
     // A resumed session would outlive the certificates that it began with.
     config.resumption = Resumption::disabled();
     Ok(Loaded { config, verifier })

@@ -22,7 +22,10 @@ mod verify;
 mod worded;
 mod x509;
 
-pub use client::{Alpn, ClientSettings, Connector, client, client_with_pem, forbid_client_names};
+pub use client::{
+    Alpn, ClientSettings, Connector, WAITING_PROTOCOL, client, client_for_waiting_member,
+    client_with_pem, forbid_client_names,
+};
 pub use error::TlsError;
 pub use files::{CertificateEnd, common_name};
 pub use go_messages::{is_hang_up, words};

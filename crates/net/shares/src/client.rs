@@ -26,6 +26,15 @@ tokio::task_local! {
     static CURRENT: Client;
 }
 
+/// Why a request gets nothing of a resource.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rejection {
+    /// What it is known to need cannot fit into the memory limit, so a retry would fail too.
+    TooLarge,
+    /// The queue is full of requests that are ahead of it, or its timeout has passed.
+    Busy,
+}
+
 /// One connection. Clones refer to the same one.
 #[derive(Clone)]
 pub struct Client(pub(crate) Arc<Connection>);
@@ -144,8 +153,7 @@ impl Client {
     /// Takes the amount when it is this client's turn.
     ///
     /// # Errors
-    /// `RequestTooManyRequests` after the demand's timeout, if the queue is full of requests that
-    /// are ahead of this one, or if the demand cannot fit into the memory limit.
+    /// `RequestTooManyRequests` for any [`Rejection`].
     pub async fn acquire(
         &self,
         resource: Resource,
@@ -154,19 +162,62 @@ impl Client {
         let demand = demand.into();
         match self.try_acquire(resource, demand) {
             Some(grant) => Ok(grant),
-            None => {
-                Box::pin(self.wait(resource, demand)).await.ok_or_else(|| self.reject(resource))
+            None => Box::pin(self.wait(resource, demand)).await.map_err(|_| self.reject(resource)),
+        }
+    }
+
+    /// Like [`Client::acquire`], for a caller that needs the reason of a rejection.
+    ///
+    /// # Errors
+    /// The [`Rejection`].
+    pub async fn acquire_or_explain(
+        &self,
+        resource: Resource,
+        demand: Demand,
+    ) -> Result<Grant, Rejection> {
+        if let Some(grant) = self.try_acquire(resource, demand) {
+            return Ok(grant);
+        }
+        self.wait(resource, demand).await.inspect_err(|_| self.report(resource, Outcome::Rejected))
+    }
+
+    async fn wait(&self, resource: Resource, demand: Demand) -> Result<Grant, Rejection> {
+        // What other requests hold can hide that this one will never fit, so it may have to leave
+        // the queue again.
+        let deadline = Instant::now() + demand.timeout;
+        loop {
+            self.wait_until_possible(resource, demand).await?;
+            if let Some(outcome) = self.wait_in_queue(resource, demand, deadline).await {
+                return outcome;
             }
         }
     }
 
-    async fn wait(&self, resource: Resource, demand: Demand) -> Option<Grant> {
-        // Queueing evicts other clients' data, so a request that cannot fit waits outside the queue.
+    /// Queueing evicts other clients' data, so a request that cannot fit waits outside the queue. A
+    /// few seconds are enough for the member to free what it holds only briefly.
+    async fn wait_until_possible(
+        &self,
+        resource: Resource,
+        demand: Demand,
+    ) -> Result<(), Rejection> {
         let mut checks = 0..stalls::STALL_CHECKS;
         while self.pool(resource).is_too_large(demand) {
-            checks.next()?;
+            if checks.next().is_none() || self.pool(resource).exceeds_limit(demand) {
+                return Err(Rejection::TooLarge);
+            }
             tokio::time::sleep(stalls::CHECK_INTERVAL).await;
         }
+        Ok(())
+    }
+
+    /// Returns `None` if the demand turns out to be too large for now.
+    async fn wait_in_queue(
+        &self,
+        resource: Resource,
+        demand: Demand,
+        deadline: Instant,
+    ) -> Option<Result<Grant, Rejection>> {
+        let demand = self.pool(resource).fit(demand);
         let (sender, mut granted) = oneshot::channel();
         let waiter = Waiter { client: self.clone(), demand, sender };
         let position = pool::change(self.pool(resource), |pool| pool.enqueue(waiter));
@@ -174,11 +225,11 @@ impl Client {
         if resource.is_memory() {
             (self.0.shares.reclaim)();
         }
-        let deadline = Instant::now() + demand.timeout;
+
         for check in 0.. {
             let interval = if check == 0 { DELAY_REPORTED } else { stalls::CHECK_INTERVAL };
             match timeout_at(deadline.min(Instant::now() + interval), &mut granted).await {
-                Ok(grant) => return grant.ok(),
+                Ok(grant) => return Some(grant.map_err(|_| Rejection::Busy)),
                 Err(_) if Instant::now() >= deadline => break,
                 Err(_) if check % REPORT_CHECKS == 0 => self.report(resource, Outcome::Delayed),
                 Err(_) => {}
@@ -186,14 +237,29 @@ impl Client {
             // Try again, because memory can become free without any grant being released. This
             // request may also fit while the head of the queue does not.
             pool::change(self.pool(resource), |_| {});
-            let retry = || self.pool(resource).take(self, demand, true);
-            let grant = granted.try_recv().ok().or_else(retry);
-            if grant.is_some() {
-                return grant;
+            let retry = || {
+                let mut pool = self.pool(resource);
+                let demand = pool.fit(demand);
+                pool.take(self, demand, true)
+            };
+            if let Some(grant) = granted.try_recv().ok().or_else(retry) {
+                return Some(Ok(grant));
+            }
+            if self.pool(resource).is_too_large(demand) {
+                return None;
             }
             pool::relieve(self.pool(resource));
         }
-        None
+
+        // The timeout has passed. An estimate must not reject the request, so it now needs only what
+        // it is known to need, which may be nothing.
+        Some(match demand.at_least {
+            0 if demand.amount > 0 => Ok(self.overdraw(resource, 0.into())),
+            _ => self
+                .pool(resource)
+                .take(self, demand.without_estimate(), true)
+                .ok_or(Rejection::Busy),
+        })
     }
 
     pub(crate) fn pool(&self, resource: Resource) -> MutexGuard<'_, Pool> {

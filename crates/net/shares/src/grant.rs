@@ -39,10 +39,16 @@ impl Grant {
 
     /// Records that the memory now exists, so that it is not counted twice.
     pub fn allocated(&self) {
-        let bytes = || self.promised.swap(0, Ordering::Relaxed);
-        if self.promised.load(Ordering::Relaxed) > 0 {
+        self.allocated_except(0);
+    }
+
+    /// Like [`Grant::allocated`], but up to `later_bytes` are still to be allocated.
+    pub fn allocated_except(&self, later_bytes: usize) {
+        let settled =
+            || self.promised.fetch_min(later_bytes, Ordering::Relaxed).saturating_sub(later_bytes);
+        if self.promised.load(Ordering::Relaxed) > later_bytes {
             pool::change(self.client.pool(self.resource), |pool| {
-                pool.memory.iter().filter(|it| it.is_measured).for_each(|it| it.settle(bytes()));
+                pool.memory.iter().filter(|it| it.is_measured).for_each(|it| it.settle(settled()));
             });
         }
     }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-pub use client::Client;
+pub use client::{Client, Rejection};
 pub use grant::Grant;
 pub use memory::{Memory, set_trim};
 pub use report::{Counts, HeldBack, Outcome, Recording};
@@ -109,7 +109,10 @@ pub struct Limit {
 pub struct Demand {
     /// What the request holds, in the unit of the resource.
     pub amount: usize,
-    /// The bytes of `amount` that exist already, and so need no free memory.
+    /// The part of `amount` that the request is known to need; the rest is an estimate. An estimate
+    /// may delay the request, but the request gets less in place of a rejection.
+    pub at_least: usize,
+    /// The bytes of `at_least` that exist already, and so need no free memory.
     pub existing: usize,
     /// The memory that the request's data uses while it waits.
     pub waiting_bytes: usize,
@@ -123,11 +126,27 @@ impl Demand {
     pub fn to_send(bytes: usize) -> Self {
         Self { existing: bytes.saturating_sub(RESPONSE_BUFFER_BYTES), ..bytes.into() }
     }
+
+    /// For a request that may need up to this many bytes, or none.
+    #[must_use]
+    pub fn estimate(bytes: usize) -> Self {
+        Self { at_least: 0, ..bytes.into() }
+    }
+
+    /// The bytes that the request has yet to allocate.
+    #[must_use]
+    pub fn new_bytes(self) -> usize {
+        self.amount - self.existing
+    }
+
+    fn without_estimate(self) -> Self {
+        Self { amount: self.at_least, ..self }
+    }
 }
 
 impl From<usize> for Demand {
     fn from(amount: usize) -> Self {
-        Self { amount, existing: 0, waiting_bytes: 0, timeout: WAIT_TIMEOUT }
+        Self { amount, at_least: amount, existing: 0, waiting_bytes: 0, timeout: WAIT_TIMEOUT }
     }
 }
 
@@ -164,6 +183,15 @@ impl Shares {
         Client::new(Arc::clone(self), self.next_client.fetch_add(1, Ordering::Relaxed), address)
     }
 
+    /// Changes the memory limit, in bytes, and the sizes of the pools. Nothing granted is taken back.
+    pub fn resize(&self, memory_bytes: usize, limit: impl Fn(Resource) -> Limit) {
+        self.memory.set_limit(memory_bytes);
+        for resource in RESOURCES {
+            let limit = limit(resource);
+            pool::change(self.pool(resource), |pool| pool.limit = limit);
+        }
+    }
+
     /// Returns the size of a pool.
     #[must_use]
     pub fn limit(&self, resource: Resource) -> Limit {
@@ -177,13 +205,8 @@ impl Shares {
         if kinds.all(|it| self.pool(it).queue.is_empty()) { self.memory.free(0) } else { 0 }
     }
 
-    /// Whether the process is so close to its limit that growing work must stop.
-    #[must_use]
-    pub fn is_exhausted(&self) -> bool {
-        self.memory.free(0) == 0
-    }
-
-    /// Lowers an estimate for a response so that it can be granted, because it may be far too high.
+    /// Lowers an estimate for a response so that it leaves memory to others, because it may be far
+    /// too high.
     #[must_use]
     pub fn cap_estimate(&self, bytes: usize) -> usize {
         let sure = self.limit(Resource::ResponseMemory).capacity / 2;
@@ -213,5 +236,7 @@ impl Shares {
     }
 }
 
+#[cfg(test)]
+mod memory_rule_tests;
 #[cfg(test)]
 mod tests;

@@ -3,6 +3,7 @@
 //! Invariants: a granted byte counts as promised until a measurement can include it.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -24,7 +25,9 @@ pub fn set_trim(trim: fn()) {
 
 /// The budget that all uses of memory share. Sizes are in bytes.
 pub struct Memory {
-    limit: usize,
+    limit: AtomicUsize,
+    /// What requests and responses hold, in all pools. It becomes free when they have finished.
+    pub(crate) in_transit: AtomicUsize,
     measure: Box<dyn Fn() -> Option<usize> + Send + Sync>,
     pub(crate) is_measured: bool,
     usage: Mutex<Usage>,
@@ -51,23 +54,55 @@ impl Memory {
             allocated_since: 0,
             promised: 0,
         });
-        Self { limit, measure: Box::new(measure), is_measured: first.is_some(), usage }
+        let (limit, in_transit) = (limit.into(), 0.into());
+        Self { limit, in_transit, measure: Box::new(measure), is_measured: first.is_some(), usage }
+    }
+
+    pub(crate) fn limit(&self) -> usize {
+        self.limit.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_limit(&self, bytes: usize) {
+        self.limit.store(bytes, Ordering::Relaxed);
+    }
+
+    /// What a request may allocate if it has no competitor. The last sixteenth of the limit keeps the
+    /// member alive meanwhile.
+    pub(crate) fn grantable(&self) -> usize {
+        self.unused().saturating_sub(self.limit() / 16)
+    }
+
+    /// What a request could allocate at best if all others had finished.
+    pub(crate) fn grantable_later(&self) -> usize {
+        // A request reports its allocation only afterwards, so promised bytes may be resident
+        // already. Counting them twice would reject requests that fit.
+        let (resident, promised) = self.usage();
+        let used = if self.is_measured { resident } else { resident + promised };
+        let kept = used.saturating_sub(self.in_transit.load(Ordering::Relaxed));
+        self.limit().saturating_sub(kept + self.limit() / 16)
     }
 
     /// What a client may still allocate. It must leave its `load` unused, so that heavy clients stop
     /// at two thirds of the limit, and light ones at seven eighths. The rest is for the store, the
     /// log and the guarantees, which do not wait.
     pub(crate) fn free(&self, load: usize) -> usize {
-        self.unused().saturating_sub(load.clamp(self.limit / 8, self.limit / 3))
+        let limit = self.limit();
+        self.unused().saturating_sub(load.clamp(limit / 8, limit / 3))
     }
 
     /// The distance to the limit.
     pub(crate) fn unused(&self) -> usize {
+        let (resident, promised) = self.usage();
+        self.limit().saturating_sub(resident + promised)
+    }
+
+    /// Returns the resident and the promised bytes.
+    fn usage(&self) -> (usize, usize) {
         let mut usage = self.usage.lock();
         if usage.allocated_since >= MEASURE_BYTES || usage.measured_at.elapsed() >= MEASURE_INTERVAL
         {
             usage.resident = (self.measure)().unwrap_or(usage.resident);
-            if usage.resident + usage.promised > self.limit / 2
+            if usage.resident + usage.promised > self.limit() / 2
                 && usage.trimmed_at.elapsed() >= TRIM_INTERVAL
                 && let Some(trim) = TRIM.get()
             {
@@ -77,7 +112,12 @@ impl Memory {
             }
             (usage.measured_at, usage.allocated_since) = (Instant::now(), 0);
         }
-        self.limit.saturating_sub(usage.resident + usage.promised)
+        (usage.resident, usage.promised)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn promised(&self) -> usize {
+        self.usage.lock().promised
     }
 
     pub(crate) fn promise(&self, bytes: usize) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use parking_lot::MutexGuard;
 
@@ -89,7 +90,7 @@ impl Pool {
             self.is_light(load) || (is_next && self.used + demand.amount <= capacity);
         let fits = match &self.memory {
             None => is_guaranteed,
-            Some(memory) if is_guaranteed => new <= capacity.max(memory.unused()),
+            Some(memory) if is_guaranteed => new <= capacity.max(memory.grantable()),
             Some(memory) => new < memory.free(if is_next { load } else { usize::MAX }),
         };
         fits.then(|| self.grant(client, demand))
@@ -99,11 +100,27 @@ impl Pool {
         load <= self.limit.capacity / 4
     }
 
-    /// Whether the demand would exceed the memory limit even if this pool were unused.
+    /// Whether the demand would exceed the memory limit even if all other requests had finished.
     pub(crate) fn is_too_large(&self, demand: Demand) -> bool {
-        let new = self.new_bytes(demand);
-        new > self.limit.capacity
-            && self.memory.as_ref().is_some_and(|it| new > it.unused().saturating_add(self.used))
+        self.new_bytes(demand.without_estimate()) > self.room()
+    }
+
+    /// Whether the demand would exceed the memory limit even in an empty process.
+    pub(crate) fn exceeds_limit(&self, demand: Demand) -> bool {
+        let new = self.new_bytes(demand.without_estimate());
+        self.memory.as_ref().is_some_and(|memory| new > memory.limit().max(self.limit.capacity))
+    }
+
+    /// Lowers the estimated part of a demand to what can be granted some day.
+    pub(crate) fn fit(&self, demand: Demand) -> Demand {
+        let excess = self.new_bytes(demand).saturating_sub(self.room());
+        Demand { amount: (demand.amount - excess).max(demand.at_least), ..demand }
+    }
+
+    /// The most new bytes that waiting can get a request.
+    fn room(&self) -> usize {
+        let later = self.memory.as_ref().map_or(0, |memory| memory.grantable_later());
+        later.max(self.limit.capacity)
     }
 
     /// Returns the stalled transfers that must end for the waiting requests.
@@ -145,13 +162,20 @@ impl Pool {
         self.used = self.used - before + amount;
         self.holders = self.holders - usize::from(before > 0) + usize::from(amount > 0);
         client.set_held(self.resource, amount);
+
+        // Watchers may keep their memory for years.
+        if let Some(memory) =
+            self.memory.as_ref().filter(|_| self.resource != Resource::WatchMemory)
+        {
+            memory.in_transit.fetch_add(amount.wrapping_sub(before), Ordering::Relaxed);
+        }
     }
 
     /// The bytes that a measurement of the memory does not include yet.
     fn new_bytes(&self, demand: Demand) -> usize {
         match &self.memory {
             None => 0,
-            Some(memory) if memory.is_measured => demand.amount - demand.existing,
+            Some(memory) if memory.is_measured => demand.new_bytes(),
             Some(_) => demand.amount,
         }
     }

@@ -1,184 +1,129 @@
-//! Finds keys, region and endpoint where the AWS tools look: in environment variables, and then in
-//! the files `~/.aws/credentials` and `~/.aws/config`. `object_store` handles container and
-//! instance roles, which come last.
+//! Finds the identity and the server where the AWS tools look: in environment variables, and then in
+//! the files `~/.aws/credentials` and `~/.aws/config`.
+//!
+//! Invariants: nothing else reads these settings. `object_store` has a reader of its own, but it
+//!             follows other rules and checks no value.
+//! Source:     docs/guides/archive.md.
 
-use std::collections::BTreeMap;
-use std::io;
+mod identity;
+mod ini;
+mod sources;
+#[cfg(test)]
+mod tests;
 
-/// Profile settings that need an external program or another login, which etch does not support.
-const UNSUPPORTED: [&str; 4] = ["credential_process", "role_arn", "sso_session", "sso_start_url"];
-/// Environment variables that name a container role.
-const ROLE_VARIABLES: [&str; 3] = [
-    "AWS_WEB_IDENTITY_TOKEN_FILE",
-    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+use http::Uri;
+use object_store::aws::AmazonS3ConfigKey;
+use url::Url;
+
+pub(crate) use identity::Identity;
+use sources::{Machine, Sources, is_true};
+
+/// Variables that only `object_store` knows. They change the form of requests, and are passed on.
+const REQUEST_VARIABLES: [&str; 11] = [
+    "AWS_CHECKSUM_ALGORITHM",
+    "AWS_IMDSV1_FALLBACK",
+    "AWS_REQUEST_PAYER",
+    "AWS_S3_EXPRESS",
+    "AWS_SERVER_SIDE_ENCRYPTION",
+    "AWS_SKIP_SIGNATURE",
+    "AWS_SSE_BUCKET_KEY_ENABLED",
+    "AWS_SSE_CUSTOMER_KEY_BASE64",
+    "AWS_SSE_KMS_KEY_ID",
+    "AWS_UNSIGNED_PAYLOAD",
+    "AWS_VIRTUAL_HOSTED_STYLE_REQUEST",
 ];
 
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Settings {
-    /// The access key, the secret key, and a session token.
-    pub(crate) keys: Option<(String, String, Option<String>)>,
+    pub(crate) identity: Identity,
     pub(crate) region: Option<String>,
+    /// `None` for Amazon's server in the region.
     pub(crate) endpoint: Option<String>,
     /// The contents of the file with additional CAs.
     pub(crate) ca_bundle: Option<String>,
+    /// The values of [`REQUEST_VARIABLES`].
+    pub(crate) request_options: Vec<(AmazonS3ConfigKey, String)>,
 }
-
-type Profile = BTreeMap<String, String>;
 
 impl Settings {
     /// Reads the variables of this process, and the files as they are now.
     pub(crate) fn current() -> Result<Self, String> {
-        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        Self::read(&variable, &|path| std::fs::read_to_string(path))
-    }
-
-    fn read(
-        variable: &dyn Fn(&str) -> Option<String>,
-        file: &dyn Fn(&str) -> io::Result<String>,
-    ) -> Result<Self, String> {
-        let profile = read_profile(variable, file)?;
-        let setting = |variables: &[&str], name: &str| {
-            variables.iter().find_map(|it| variable(it)).or_else(|| profile.get(name).cloned())
-        };
-        let keys = match keys_of(&|name| variable(&name.to_uppercase()))? {
-            None => keys_of(&|name| profile.get(name).cloned())?,
-            keys => keys,
-        };
-        let has_role = ROLE_VARIABLES.iter().any(|name| variable(name).is_some());
-        if keys.is_none() && !has_role {
-            const REMEDY: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-            if let Some(name) = UNSUPPORTED.iter().find(|name| profile.contains_key(**name)) {
-                return Err(format!(
-                    "the AWS profile has {name}, which is not supported; {REMEDY}"
-                ));
-            }
-            if variable("AWS_EC2_METADATA_DISABLED")
-                .is_some_and(|it| it.eq_ignore_ascii_case("true"))
-            {
-                return Err(format!("there are no credentials for S3; {REMEDY}"));
-            }
-        }
-        let ca_bundle = setting(&["AWS_CA_BUNDLE"], "ca_bundle")
-            .map(|path| file(&path).map_err(|error| format!("read {path}: {error}")));
-        Ok(Self {
-            keys,
-            region: setting(&["AWS_REGION", "AWS_DEFAULT_REGION"], "region"),
-            endpoint: setting(
-                &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"],
-                "endpoint_url",
-            ),
-            ca_bundle: ca_bundle.transpose()?,
+        Self::read(Machine {
+            variable: &|name| std::env::var_os(name),
+            file: &|path| std::fs::read_to_string(path),
         })
     }
-}
 
-fn keys_of(
-    get: &dyn Fn(&str) -> Option<String>,
-) -> Result<Option<(String, String, Option<String>)>, String> {
-    match (get("aws_access_key_id"), get("aws_secret_access_key")) {
-        (Some(id), Some(secret)) => Ok(Some((id, secret, get("aws_session_token")))),
-        (None, None) => Ok(None),
-        _ => Err("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must both be set, or neither".into()),
-    }
-}
+    fn read(machine: Machine<'_>) -> Result<Self, String> {
+        let sources = Sources::read(machine)?;
+        let ca_bundle = sources.setting(&["AWS_CA_BUNDLE"], "ca_bundle")?.map(|path| {
+            (sources.machine.file)(&path).map_err(|error| format!("read {path}: {error}"))
+        });
 
-/// Returns the settings of the chosen profile. Those in the credentials file take precedence.
-fn read_profile(
-    variable: &dyn Fn(&str) -> Option<String>,
-    file: &dyn Fn(&str) -> io::Result<String>,
-) -> Result<Profile, String> {
-    let (chosen, mut profile) = (variable("AWS_PROFILE"), Profile::new());
-    let name = chosen.as_deref().unwrap_or("default");
-    for (path, usual) in
-        [("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")]
-    {
-        let usual = || variable("HOME").map(|home| format!("{home}/.aws/{usual}"));
-        let Some(path) = variable(path).or_else(usual) else { continue };
-        match file(&path) {
-            Ok(text) => profile.extend(section(&text, name)),
-            // A service may not be allowed to read its home directory.
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied
-                ) => {}
-            Err(error) => return Err(format!("read {path}: {error}")),
+        let mut request_options = Vec::new();
+        for name in REQUEST_VARIABLES {
+            let key = name.to_lowercase().parse().expect("`object_store` knows these variables");
+            let value = sources.machine.first_variable(&[name])?;
+            request_options.extend(value.map(|value| (key, value)));
         }
-    }
-    if chosen.is_some() && profile.is_empty() {
-        return Err(format!(
-            "AWS_PROFILE is {name:?}, but no readable AWS config or credentials file has that \
-             profile"
-        ));
-    }
-    Ok(profile)
-}
 
-/// Returns the settings under `[NAME]` or `[profile NAME]`.
-fn section(text: &str, name: &str) -> Profile {
-    let (mut is_wanted, mut profile) = (false, Profile::new());
-    for line in text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim) {
-        if let Some((heading, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-            is_wanted = heading.trim().trim_start_matches("profile ").trim() == name;
-        } else if is_wanted && let Some((key, value)) = line.split_once('=') {
-            // The values that etch uses never contain quotes, or a comment character after a space.
-            let value =
-                [" #", " ;"].iter().fold(value, |it, sign| it.split(sign).next().unwrap_or(it));
-            profile.insert(
-                key.trim().to_lowercase(),
-                value.trim().trim_matches(['"', '\'']).to_owned(),
-            );
-        }
-    }
-    profile.retain(|key, value| !value.is_empty() && !key.starts_with(['#', ';']));
-    profile
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const CREDENTIALS: &str = "\u{feff}[default]\r\naws_access_key_id = A\r\naws_secret_access_key=a=\r\n\
-        # aws_session_token = x\r\n[ops] ; note\r\nAWS_ACCESS_KEY_ID = 'B' # note\r\naws_secret_access_key = b";
-    const CONFIG: &str =
-        "[profile ops]\nregion = r\ns3 =\n  endpoint_url = e\n[profile sso]\nsso_session = s";
-
-    fn read(variables: &str) -> String {
-        let variable = |name: &str| {
-            variables
-                .split(' ')
-                .find_map(|it| it.strip_prefix(name)?.strip_prefix('='))
-                .map(Into::into)
+        let settings = Self {
+            identity: Identity::choose(&sources)?,
+            region: sources.setting(&["AWS_REGION", "AWS_DEFAULT_REGION"], "region")?,
+            endpoint: endpoint(&sources)?,
+            ca_bundle: ca_bundle.transpose()?,
+            request_options,
         };
-        let file = |path: &str| match path {
-            "/h/.aws/credentials" => Ok(CREDENTIALS.into()),
-            "/h/.aws/config" => Ok(CONFIG.into()),
-            _ => Err(io::ErrorKind::NotFound.into()),
-        };
-        Settings::read(&variable, &file).map_or_else(
-            |error| error,
-            |it| format!("{:?} {:?} {:?}", it.keys, it.region, it.endpoint),
-        )
+        settings.check_urls().map(|()| settings)
     }
 
-    #[test]
-    fn environment_variables_override_the_aws_config_files() {
-        for (variables, expected) in [
-            ("HOME=/h", r#"Some(("A", "a=", None)) None None"#),
-            ("HOME=/h AWS_PROFILE=ops", r#"Some(("B", "b", None)) Some("r") Some("e")"#),
-            (
-                "HOME=/h AWS_PROFILE=ops AWS_ACCESS_KEY_ID=C AWS_SECRET_ACCESS_KEY=c AWS_REGION=s",
-                r#"Some(("C", "c", None)) Some("s") Some("e")"#,
-            ),
-            ("HOME=/other", "None None None"),
-            ("HOME=/h AWS_PROFILE=sso", "the AWS profile has sso_session"),
-            ("HOME=/h AWS_PROFILE=typo", "AWS_PROFILE is \"typo\""),
-            ("HOME=/h AWS_ACCESS_KEY_ID=C", "AWS_ACCESS_KEY_ID and"),
-            ("AWS_EC2_METADATA_DISABLED=true", "there are no credentials"),
-            ("AWS_CA_BUNDLE=/missing", "read /missing"),
-        ] {
-            assert!(read(variables).starts_with(expected), "{variables}: {}", read(variables));
+    /// `object_store` panics on a malformed URL, and only at the first request.
+    fn check_urls(&self) -> Result<(), String> {
+        match (&self.endpoint, &self.region) {
+            (Some(endpoint), _) => check_url("the S3 endpoint", endpoint)?,
+            // The region is then a part of the host name.
+            (None, Some(region)) if !region.chars().all(|it| it.is_alphanumeric() || it == '-') => {
+                return Err(format!("{region:?} is not an AWS region; correct AWS_REGION"));
+            }
+            (None, _) => {}
+        }
+
+        match &self.identity {
+            Identity::Web { endpoint: Some(url), .. } => check_url("the STS endpoint", url),
+            Identity::Pod { uri, .. } => check_url("AWS_CONTAINER_CREDENTIALS_FULL_URI", uri),
+            Identity::Machine { endpoint: Some(url) } => check_url("the metadata endpoint", url),
+            _ => Ok(()),
         }
     }
+}
+
+/// Returns the most specific endpoint that applies to S3.
+fn endpoint(sources: &Sources<'_>) -> Result<Option<String>, String> {
+    let ignores = sources
+        .setting(&["AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"], "ignore_configured_endpoint_urls")?;
+    if is_true(ignores) {
+        return Ok(None);
+    }
+
+    let variables = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
+    if let Some(endpoint) = sources.machine.first_variable(&variables)? {
+        return Ok(Some(endpoint));
+    }
+
+    let endpoint = (sources.service_endpoint("s3")?)
+        .or_else(|| sources.in_profile("endpoint_url"))
+        // botocore needs a plugin for this form, but several providers recommend it.
+        .or_else(|| sources.in_profile("s3.endpoint_url"));
+    Ok(endpoint)
+}
+
+fn check_url(what: &str, url: &str) -> Result<(), String> {
+    if !url.starts_with("http://") && !url.starts_with("https://") {
+        return Err(format!("{what} {url:?} must begin with https:// or http://"));
+    }
+
+    // `object_store` appends a path, and passes the result through both of these parsers.
+    let is_valid = url.parse::<Uri>().is_ok()
+        && Url::parse(url).is_ok_and(|url| url.query().is_none() && url.fragment().is_none());
+    if is_valid { Ok(()) } else { Err(format!("{what} {url:?} is not a valid URL")) }
 }

@@ -3,13 +3,14 @@
 //! Never:      uses multipart uploads or conditional requests, which some providers lack. It sends
 //!             a checksum header only to a bucket that rejects writes without one.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use archive::{Store, StoreError};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
 use object_store::path::Path;
 use object_store::{
     BackoffConfig, Certificate, ClientOptions, ObjectStore as _, ObjectStoreExt as _, RetryConfig,
@@ -17,7 +18,7 @@ use object_store::{
 use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 
-use crate::aws::Settings;
+use crate::aws::{Identity, Settings};
 use crate::transport::Connector;
 
 /// How long `object_store` retries a request.
@@ -82,9 +83,7 @@ impl Bucket {
         let mut current = self.current.lock();
         if current.read_at.elapsed() >= RELOAD_INTERVAL {
             current.read_at = Instant::now();
-            if let Ok(Settings { keys, ca_bundle, .. }) = Settings::current()
-                && let keys = keys.or_else(|| current.settings.keys.clone())
-                && let settings = (Settings { keys, ca_bundle, ..current.settings.clone() })
+            if let Ok(settings) = Settings::current().map(|new| rotated(&current.settings, new))
                 && settings != current.settings
                 && let Ok(client) =
                     build_client(&self.name, &self.connector, settings.clone(), current.checksum)
@@ -127,7 +126,14 @@ impl Bucket {
         let runtime = self.runtime.as_ref().expect("the runtime is dropped last");
         let mut failed_at = None;
         loop {
-            match runtime.block_on(work(&self.client())) {
+            // `object_store` panics if a credential server sends a token with a line end. That fails
+            // only this request, because the next token may be valid.
+            let attempt = AssertUnwindSafe(|| runtime.block_on(work(&self.client())));
+            let Ok(result) = catch_unwind(attempt) else {
+                return Err(StoreError(format!("{action}: the S3 client panicked; see the log")));
+            };
+
+            match result {
                 Err(object_store::Error::Generic { .. })
                     if self.connector.is_server_known()
                         && failed_at.get_or_insert_with(Instant::now).elapsed()
@@ -186,6 +192,15 @@ impl Store for Bucket {
     }
 }
 
+/// Returns the settings with the keys and CAs that the files have now. The server stays the same.
+fn rotated(old: &Settings, new: Settings) -> Settings {
+    let identity = match new.identity {
+        keys @ Identity::Keys { .. } => keys,
+        _ => old.identity.clone(),
+    };
+    Settings { identity, ca_bundle: new.ca_bundle, ..old.clone() }
+}
+
 fn build_client(
     bucket: &str,
     connector: &Connector,
@@ -205,27 +220,50 @@ fn build_client(
         max_backoff: BACKOFF_MAX,
         base: 2.0,
     };
-    let mut builder = AmazonS3Builder::from_env()
+    let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
         .with_http_connector(connector.clone())
         .with_client_options(options)
         .with_retry(RetryConfig { backoff, max_retries: 100, retry_timeout: QUICK_RETRY_TIMEOUT })
         .with_disable_bulk_delete(true);
-    if let Some((id, secret, token)) = settings.keys {
-        builder = builder.with_access_key_id(id).with_secret_access_key(secret);
-        builder = token.into_iter().fold(builder, AmazonS3Builder::with_token);
-    }
-    builder = settings.region.into_iter().fold(builder, AmazonS3Builder::with_region);
-    if let Some(endpoint) = settings.endpoint {
-        if !endpoint.starts_with("http://") && !endpoint.starts_with("https://") {
-            return Err(StoreError(format!(
-                "the S3 endpoint {endpoint:?} must begin with https:// or http://"
-            )));
+
+    let server = [(Key::Region, settings.region), (Key::Endpoint, settings.endpoint)];
+    for (key, value) in server.into_iter().chain(options_of(settings.identity)) {
+        if let Some(value) = value {
+            builder = builder.with_config(key, value);
         }
-        builder = builder.with_config(AmazonS3ConfigKey::Endpoint, endpoint);
     }
+    for (key, value) in settings.request_options {
+        builder = builder.with_config(key, value);
+    }
+
     builder = checksum.into_iter().fold(builder, AmazonS3Builder::with_checksum_algorithm);
     builder.build().map(Arc::new).map_err(invalid)
+}
+
+/// Returns the options that make `object_store` use this identity and no other.
+fn options_of(identity: Identity) -> Vec<(Key, Option<String>)> {
+    match identity {
+        Identity::Keys { id, secret, token } => vec![
+            (Key::AccessKeyId, Some(id)),
+            (Key::SecretAccessKey, Some(secret)),
+            (Key::Token, token),
+        ],
+        Identity::Web { token_file, role, session, endpoint } => vec![
+            (Key::WebIdentityTokenFile, Some(token_file)),
+            (Key::RoleArn, Some(role)),
+            (Key::RoleSessionName, session),
+            (Key::StsEndpoint, endpoint),
+        ],
+        Identity::Task { relative_uri } => {
+            vec![(Key::ContainerCredentialsRelativeUri, Some(relative_uri))]
+        }
+        Identity::Pod { uri, token_file } => vec![
+            (Key::ContainerCredentialsFullUri, Some(uri)),
+            (Key::ContainerAuthorizationTokenFile, Some(token_file)),
+        ],
+        Identity::Machine { endpoint } => vec![(Key::MetadataEndpoint, endpoint)],
+    }
 }
 
 /// Describes an error in one line, with its innermost cause if the text lacks that.

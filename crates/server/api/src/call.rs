@@ -41,6 +41,8 @@ pub struct Caller {
     /// Whether a proxy or a browser presents the certificate on behalf of somebody else. It then
     /// identifies no v3 user.
     pub is_relayed: bool,
+    /// Whether the responses are converted to JSON, which takes more memory.
+    pub wants_json: bool,
     /// Whether the metadata `etch-cause` is `revert`.
     pub is_revert: bool,
     /// The client's address, or `None` on a Unix socket.
@@ -298,7 +300,12 @@ impl Call {
                 || self.checks.is_current(self.parties())
                 || retries == RETRIES_MAX
             {
-                return outcome;
+                return match outcome {
+                    Ok(done) if matches!(done.response, apply::Response::Unread(_)) => {
+                        Box::pin(self.complete(done)).await
+                    }
+                    outcome => outcome,
+                };
             }
             self.checks.refresh_user(Parties(
                 &self.api,
@@ -308,6 +315,14 @@ impl Call {
             encoded = data[..length].to_vec();
             retries += 1;
         }
+    }
+
+    /// Reads the values that the response to a write lacks.
+    async fn complete(&mut self, done: ProposeReply) -> Result<ProposeReply, EtcdError> {
+        let reserved = self.memory.take().map(|grant| *grant);
+        let (done, memory) = self.handle().complete(done, reserved).await?;
+        self.memory = memory.map(Box::new);
+        Ok(done)
     }
 
     /// Waits until a response of this size may be sent.

@@ -159,11 +159,26 @@ impl Batch {
         Ok(())
     }
 
+    /// Adds a response whose length is known only after `encode` has appended it. The outer error is
+    /// that of `encode`. After any error, the batch must be dropped.
+    pub(crate) fn push_unmeasured<E>(
+        &mut self,
+        encode: impl FnOnce(&mut Vec<u8>) -> std::result::Result<(), E>,
+    ) -> std::result::Result<Result<()>, E> {
+        let start = self.framed.len();
+        self.framed.extend_from_slice(&[0; PREFIX_BYTES]);
+        encode(&mut self.framed)?;
+        self.count += 1;
+
+        let (head, message) = self.framed[start..].split_at_mut(PREFIX_BYTES);
+        Ok(prefix(message.len()).map(|prefix| head.copy_from_slice(&prefix)))
+    }
+
     pub(crate) fn push_message(&mut self, response: &impl prost::Message) -> Result<()> {
         self.push(response.encoded_len(), |out| response.encode_raw(out))
     }
 
-    fn append(&mut self, later: Self) {
+    pub(crate) fn append(&mut self, later: Self) {
         if self.count == 0 {
             *self = later;
         } else {

@@ -88,18 +88,26 @@ impl V2Admission {
                 Err(_) => {}
             }
         }
-        if user.is_none() && !is_open && has_unrestricted_guests(call).await {
+        if user.is_none() && !is_open && refuses_strangers(call).await {
             return Err(EtcdError::AuthFailed.into());
         }
         Ok(false)
     }
 }
 
-/// Enabling v2 auth creates a role that lets guests read and write all keys.
-async fn has_unrestricted_guests(call: &Call) -> bool {
+/// Whether a client that is no v2 user is refused here, before v2's own permissions apply.
+///
+/// Enabling v2 auth creates a role that lets guests read and write all keys, which nobody has
+/// chosen. Once root has revoked write access to all keys, guests are admitted. While guests may
+/// read all keys, a client that sends other credentials is still refused here: the error says that
+/// v3 auth is on, which tells a template to use only v3.
+async fn refuses_strangers(call: &Call) -> bool {
     let roles = v2_users::roles(call.handle(), vec![v2auth::GUEST]).await;
-    let everything = [false, true].map(|writes| KeyAccess { key: "/", writes, recursive: true });
-    roles.iter().any(|role| everything.iter().any(|access| role.allows(*access)))
+    let is_guest = call.caller.authorization.is_none();
+    let allows_all = |writes| {
+        roles.iter().any(|role| role.allows(KeyAccess { key: "/", writes, recursive: true }))
+    };
+    allows_all(true) || (!is_guest && allows_all(false))
 }
 
 /// Spares v2's users the cost of a v3 check that must fail.

@@ -62,23 +62,27 @@ impl Server {
         let (stop, stopped) = oneshot::channel();
         let shared = (Arc::clone(&member), Arc::clone(&stats));
         let (report, started) = mpsc::channel();
-        runtime::spawn_thread("dns", move || match register(ports) {
-            Ok((runtime, ports)) => {
-                drop(report.send(Ok(())));
-                let (member, stats) = shared;
-                let service = Service {
-                    responder: Responder::new(Arc::clone(&stats), limits),
-                    source: Source {
-                        member,
-                        settings,
-                        staleness_max: limits.staleness,
-                        stats,
-                        records: None,
-                    },
-                };
-                LocalSet::new().block_on(&runtime, serve(ports, service, tcp, stopped));
+
+        // A panic ends only this thread. Its sockets close, so resolvers ask their next server.
+        std::thread::Builder::new().name("dns".to_owned()).spawn(move || {
+            match register(ports) {
+                Ok((runtime, ports)) => {
+                    drop(report.send(Ok(())));
+                    let (member, stats) = shared;
+                    let service = Service {
+                        responder: Responder::new(Arc::clone(&stats), limits),
+                        source: Source {
+                            member,
+                            settings,
+                            staleness_max: limits.staleness,
+                            stats,
+                            records: None,
+                        },
+                    };
+                    LocalSet::new().block_on(&runtime, serve(ports, service, tcp, stopped));
+                }
+                Err(error) => drop(report.send(Err(error))),
             }
-            Err(error) => drop(report.send(Err(error))),
         })?;
         started.recv().map_err(io::Error::other)??;
         Ok(Self { member, stats, _stop: stop })

@@ -70,6 +70,7 @@ fn route(grpc: &Grpc, mut caller: Caller, parts: &Parts, path: &str) -> Result<E
     let path = method_path(path).unwrap_or_default();
     let index = METHODS.iter().position(|method| method.gateway_paths.contains(&path));
     let index = index.ok_or(Error::new(GrpcCode::NotFound, "Not Found"))?;
+    caller.wants_json = true;
     let mut deadline = None;
     for (name, value) in &parts.headers {
         if name == "grpc-timeout" {

@@ -19,8 +19,10 @@ mod json_gateway;
 mod router;
 mod slow_request;
 mod upload;
+mod waiting;
 
 pub use self::console::{ConsoleDns, ConsoleOptions};
 pub use client_names::ClientNames;
 pub use httpserver::{Limits, RequestBody};
 pub use router::{Router, Scope, Security, serve_connection};
+pub use waiting::{Startup, waiting_reply};

@@ -1,5 +1,6 @@
 //! Passes each request to its handler: gRPC is recognised by content type, everything else by path.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::os::fd::RawFd;
 use std::pin::{Pin, pin};
@@ -8,7 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll};
 
 use ::http::request::Parts;
-use ::http::{HeaderMap, Request, Response, StatusCode, header};
+use ::http::{HeaderMap, Request, Response, StatusCode, Version, header};
 use api::audit::Audited;
 use api::{Caller, Subjects, V2Access};
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use futures_util::FutureExt as _;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use http_body::{Body, Frame};
 use http_body_util::Full;
+use httpserver::reply::{self, Reply};
 use httpserver::{
     Call, DrainedBody, Handler, PendingRequest, RequestBody, ResponseBody, ResponseFuture,
 };
@@ -32,6 +34,7 @@ use crate::grpc::{Accepted, Grpc, Outgoing};
 use crate::http::{self, HttpContext, Preflight};
 use crate::json_gateway;
 use crate::v2http;
+use crate::waiting::Startup;
 
 /// The body of a response.
 pub enum ReplyBody {
@@ -146,6 +149,8 @@ pub struct Router {
     socket: Option<RawFd>,
     security: Security,
     scope: Scope,
+    /// Set if the member was not ready when this router was made.
+    startup: Option<Arc<Startup>>,
 }
 
 /// What a listener serves.
@@ -177,7 +182,7 @@ impl Scope {
         matches!(self, Self::Console | Self::ConsoleForUsers)
     }
 
-    fn has_path(self, path: &str) -> bool {
+    pub(crate) fn has_path(self, path: &str) -> bool {
         match self {
             Self::All | Self::Http => true,
             Self::Grpc => false,
@@ -215,6 +220,7 @@ impl Router {
             socket: None,
             security: Security::Plain,
             scope: Scope::All,
+            startup: None,
         }
     }
 
@@ -223,7 +229,31 @@ impl Router {
     pub fn for_listener(&self, scope: Scope, v2_enabled: bool) -> Self {
         let mut context = HttpContext { v2_enabled, ..(*self.context).clone() };
         context.v2_needs_v3_root &= v2_enabled;
-        Self { scope, context: Arc::new(context), ..self.clone() }
+        Self { scope, context: Arc::new(context), startup: None, ..self.clone() }
+    }
+
+    /// Returns this router for a listener that is opened before the member is ready. Until then it
+    /// says what the member waits for, and all other requests wait.
+    #[must_use]
+    pub fn for_early_listener(&self, scope: Scope, startup: Startup) -> Self {
+        Self { scope, startup: Some(Arc::new(startup)), ..self.clone() }
+    }
+
+    /// Turns an early router into an ordinary one if the member is ready, and returns whether it is.
+    pub fn try_open(&mut self) -> bool {
+        let Some(startup) = &self.startup else { return true };
+        let Some(v2_enabled) = *startup.opened.borrow() else { return false };
+        *self = self.for_listener(self.scope, v2_enabled);
+        true
+    }
+
+    /// Like [`Self::try_open`], but waits for the member. Returns false if it stops instead.
+    pub async fn open(&mut self) -> bool {
+        if let Some(startup) = &self.startup {
+            let mut opened = startup.opened.clone();
+            drop(opened.wait_for(Option::is_some).await);
+        }
+        self.try_open()
     }
 
     /// Returns this router for a connection from the client at the address `remote`.
@@ -281,6 +311,39 @@ impl Router {
         caller
     }
 
+    /// Handles a request on a connection that was accepted before the member was ready.
+    async fn serve_early(
+        mut self,
+        request: Request<RequestBody>,
+        pending: PendingRequest,
+    ) -> Result<Response<ReplyBody>, Infallible> {
+        let (parts, body) = request.into_parts();
+        if !self.try_open()
+            && let Some(reply) = self.early_reply(&parts)
+        {
+            drop(DrainedBody::new(body, &parts.headers));
+            return Ok(reply.map(ReplyBody::from));
+        }
+
+        if !self.open().await {
+            let reply = reply::error(StatusCode::SERVICE_UNAVAILABLE, "the member is stopping");
+            return Ok(reply::closing(reply).map(ReplyBody::from));
+        }
+
+        let request = Request::from_parts(parts, body);
+        if request.version() == Version::HTTP_2 {
+            return Ok(self.call(request, pending).respond().await);
+        }
+        self.respond(request, pending).await
+    }
+
+    fn early_reply(&self, parts: &Parts) -> Option<Reply> {
+        let reply = self.startup.as_ref()?.reply(&self.context, self.scope, parts)?;
+        let is_plain = matches!(self.security, Security::Plain);
+        let refusal = self.context.access.refusal(parts).filter(|_| is_plain);
+        Some(refusal.unwrap_or(reply))
+    }
+
     async fn serve_plain(&self, request: Request<RequestBody>) -> Response<ReplyBody> {
         let (parts, body) = request.into_parts();
         let body = DrainedBody::new(body, &parts.headers);
@@ -288,8 +351,7 @@ impl Router {
             return refusal.map(ReplyBody::from);
         }
         if !self.scope.has_path(parts.uri.path()) {
-            return httpserver::reply::finish(&parts.method, httpserver::reply::not_found())
-                .map(ReplyBody::from);
+            return reply::finish(&parts.method, reply::not_found()).map(ReplyBody::from);
         }
         // DNS rebinding works only without TLS, because the attacker has no certificate for the
         // other site.
@@ -377,8 +439,7 @@ impl Router {
         if let Preflight::Route(path) = http::preflight(&parts)
             && !ROUTES.iter().any(|route| path.starts_with(route))
         {
-            return httpserver::reply::finish(&parts.method, httpserver::reply::not_found())
-                .map(ReplyBody::from);
+            return reply::finish(&parts.method, reply::not_found()).map(ReplyBody::from);
         }
         if self.context.gateway_enabled && json_gateway::method_path(path).is_some() {
             let caller = self.gateway_caller(&parts, self.context.gateway_cert_auth);
@@ -391,7 +452,7 @@ impl Router {
             let reply =
                 Box::pin(http::targets::respond(&self.grpc.api, self.http_caller(&parts), &parts))
                     .await;
-            return httpserver::reply::finish(&parts.method, reply).map(ReplyBody::from);
+            return reply::finish(&parts.method, reply).map(ReplyBody::from);
         }
         let reply = Box::pin(http::respond(&self.handle, &self.context, parts)).await;
         reply.map(ReplyBody::from)
@@ -446,6 +507,9 @@ impl Handler for Router {
         pending: PendingRequest,
     ) -> ResponseFuture<ReplyBody> {
         let router = self.clone();
+        if router.startup.is_some() {
+            return Box::pin(router.serve_early(request, pending));
+        }
         Box::pin(async move {
             let _pending = pending;
             Ok(router.serve_plain(request).await)
@@ -453,7 +517,7 @@ impl Handler for Router {
     }
 
     fn call(&self, request: Request<RequestBody>, pending: PendingRequest) -> Routed {
-        if !(is_grpc(request.headers()) && self.scope.has_grpc()) {
+        if !(is_grpc(request.headers()) && self.scope.has_grpc()) || self.startup.is_some() {
             return Routed::Other(self.respond(request, pending));
         }
         match self.grpc.accept(request, self.caller()) {

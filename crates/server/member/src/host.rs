@@ -2,6 +2,7 @@
 
 use apply::{Applied, Machine};
 use consensus::Effect;
+use mvcc::History;
 use proto::raftpb::Entry;
 
 use crate::message::Message;
@@ -27,8 +28,8 @@ pub enum Observed<'a> {
     Effect(&'a Effect),
     /// The log writes up to this number are finished.
     Synced(u64),
-    /// An entry was applied, producing this result and this state.
-    Applied(&'a Entry, &'a Applied, &'a Machine),
+    /// An entry was applied, producing this result, this state and these rows.
+    Applied(&'a Entry, &'a Applied, &'a Machine, &'a dyn History),
     /// A snapshot's state replaces the current one. Includes the notes from restoring it.
     Installed(&'a Machine, &'a [String]),
 }

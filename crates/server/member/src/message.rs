@@ -95,6 +95,8 @@ pub enum ToRaft {
     SnapshotRecord(Box<WalSnapshot>),
     /// A renewal waits until the checkpoint of its lease is cleared.
     ClearCheckpoints,
+    /// The member's memory limit has changed.
+    Resize(consensus::ByteLimits),
 }
 
 /// A message to the step that writes the log.
@@ -138,6 +140,8 @@ pub enum ToApply {
     SnapshotSaved(LogIndex, u64),
     /// The connection of this v2 watcher has closed.
     V2Leave(WatcherId),
+    /// The member's memory limit has changed. The number is the memory for current values, in bytes.
+    Resize(Box<crate::MemoryBudget>, usize),
 }
 
 /// Work on the replicated state.
@@ -170,7 +174,25 @@ pub enum ToFlush {
     /// The state that belongs to the new database is in place.
     Resume,
     /// Shrink the file as far as possible, then notify the client.
-    Defragment(oneshot::Sender<()>),
+    Defragment(oneshot::Sender<Defragmented>),
+    /// Fill half-empty pages, so that fewer are in use, then notify the sender.
+    Pack(oneshot::Sender<Defragmented>),
+}
+
+/// How a defragmentation has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use]
+pub enum Defragmented {
+    /// Everything that was asked for is done.
+    Completely,
+    /// The disk was too full to erase the unused pages, so they may still hold old values.
+    WithoutErasing,
+}
+
+impl Defragmented {
+    /// What the operator is told about [`Defragmented::WithoutErasing`].
+    pub const NOT_ERASED: &str = "the database was defragmented, but the disk is too full to erase \
+                                  old values from its file; free some space and defragment again";
 }
 
 /// Who waits for a commit to the database.

@@ -10,7 +10,6 @@ pub mod leasing;
 pub mod logins;
 pub mod quota;
 pub mod raft_state;
-pub mod readers;
 pub mod releases;
 pub(crate) mod request_id;
 pub mod stamps;
@@ -18,6 +17,7 @@ pub mod state;
 pub mod stats;
 pub mod summary;
 
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 
 use proto::stamp::{self, Author};
@@ -26,8 +26,8 @@ use types::{NodeId, RequestId};
 
 use crate::clock::{Clock, Stopwatch};
 use crate::options::Options;
-use crate::options::memory_budget::MemoryBudget;
 use crate::options::tuning::Tuning;
+use crate::readers::Readers;
 use crate::shared::archiving::Archiving;
 use crate::shared::changed_keys::ChangedKeys;
 use crate::shared::changes::Changes;
@@ -36,7 +36,6 @@ use crate::shared::leasing::Leasing;
 use crate::shared::logins::Logins;
 use crate::shared::quota::Quota;
 use crate::shared::raft_state::RaftState;
-use crate::shared::readers::Readers;
 use crate::shared::releases::Releases;
 use crate::shared::request_id::RequestIds;
 use crate::shared::state::State;
@@ -53,6 +52,8 @@ pub struct Shared {
     /// The settings from flags.
     pub options: Arc<Options>,
     pub(crate) tuning: Tuning,
+    pub(crate) memory_limit_bytes: AtomicUsize,
+    pub(crate) proposal_bytes: AtomicUsize,
     pub(crate) clock: Arc<dyn Clock>,
     /// The replicated state and the database.
     pub state: Arc<State>,
@@ -124,6 +125,8 @@ impl Shared {
             closing: watch::Sender::new(false),
             local,
             options: Arc::new(options),
+            memory_limit_bytes: tuning.memory.total_bytes.into(),
+            proposal_bytes: tuning.memory.proposal_bytes().into(),
             tuning,
             clock,
             state: Arc::new(state),
@@ -133,12 +136,6 @@ impl Shared {
             releases: Arc::new(releases),
             watch: Arc::new(watch),
         }
-    }
-
-    /// Returns the limits derived from the memory available to the process.
-    #[inline]
-    pub fn memory(&self) -> &MemoryBudget {
-        &self.tuning.memory
     }
 
     /// Returns a new ID for a proposal.

@@ -326,7 +326,7 @@ mod tests {
 
     fn outcome(revision: i64) -> Outcome {
         let reply = Err(EtcdError::NoSpace);
-        Outcome { reply, revision: Revision(revision), term: Term(1), passage: None }
+        Outcome { reply, revision: Revision(revision), term: Term(1), passage: None, open: None }
     }
 
     #[test]

@@ -28,8 +28,9 @@ use mvcc::watch::{WatcherKey, Watchers};
 use parking_lot::{Mutex, MutexGuard};
 use types::{RangeSet, Revision};
 
+use crate::options::memory_budget::MemoryBudget;
 use crate::options::tuning::Tuning;
-pub use item::WatchItem;
+pub use item::{LargeEvents, WatchItem};
 use queue::Queues;
 pub(crate) use queue::{Queue, Taken};
 pub use shared_events::SharedEvents;
@@ -76,6 +77,8 @@ pub(crate) struct WatchHub {
     /// The last revision that was sent to all watchers that are not behind.
     pub(crate) published: tokio::sync::watch::Sender<Revision>,
     tuning: Tuning,
+    /// [`MemoryBudget::watch_publish_bytes`].
+    publish_bytes: AtomicUsize,
     streams: AtomicUsize,
     next_stream: AtomicU64,
     /// Whether a queue may hold more than it is guaranteed.
@@ -85,18 +88,26 @@ pub(crate) struct WatchHub {
 
 impl WatchHub {
     pub(crate) fn new(revision: Revision, tuning: Tuning) -> Self {
-        let watchers = Watchers::new(revision).with_recent_bytes(tuning.memory.watch_recent_bytes);
+        let mut watchers = Watchers::new(revision);
+        watchers.set_recent_bytes(tuning.memory.watch_recent_bytes);
         let table = Table { watchers, queues: BTreeMap::new(), ended: Vec::new() };
         Self {
             table: Mutex::new(table),
             waiting: Mutex::default(),
             published: tokio::sync::watch::Sender::new(revision),
             tuning,
+            publish_bytes: AtomicUsize::new(tuning.memory.watch_publish_bytes),
             streams: AtomicUsize::new(0),
             next_stream: AtomicU64::new(0),
             has_long_queues: AtomicBool::new(false),
             events_sent: AtomicU64::new(0),
         }
+    }
+
+    /// Changes the limits that depend on the member's memory.
+    pub(crate) fn resize(&self, memory: &MemoryBudget) {
+        self.lock_table().watchers.set_recent_bytes(memory.watch_recent_bytes);
+        self.publish_bytes.store(memory.watch_publish_bytes, Ordering::Relaxed);
     }
 
     /// Adds a stream, and returns its ID and its queue.
@@ -126,7 +137,8 @@ impl WatchHub {
         let Some(&(last, _)) = batch.as_slice().last() else { return false };
         let mut waiting = self.waiting.lock();
         let has_streams = self.has_streams();
-        if has_streams && waiting.admits(batch.as_slice(), &self.tuning) {
+        let limits = (self.tuning.watch_revisions, self.publish_bytes.load(Ordering::Relaxed));
+        if has_streams && waiting.admits(batch.as_slice(), limits) {
             waiting.revisions.extend(batch);
         } else {
             waiting.skip(last);
@@ -194,6 +206,11 @@ impl WatchHub {
         }
     }
 
+    /// Whether a stream has yet to read a previous pair that a compaction at `at` may delete.
+    pub(crate) fn needs_rows_before(&self, at: Revision) -> bool {
+        self.lock_table().queues.values().any(|queue| queue.needs_rows_before(at))
+    }
+
     pub(crate) fn take_waiting(&self) -> Waiting {
         std::mem::take(&mut *self.waiting.lock())
     }
@@ -206,14 +223,18 @@ impl WatchHub {
 impl Waiting {
     /// Counts a batch, and says whether there is room for it. The first one always has room: it is
     /// in memory already, and its size does not show that `Publish` is behind.
-    fn admits(&mut self, batch: &[(Revision, Vec<Event>)], tuning: &Tuning) -> bool {
+    fn admits(
+        &mut self,
+        batch: &[(Revision, Vec<Event>)],
+        (revisions_max, bytes_max): (usize, usize),
+    ) -> bool {
         if self.revisions.is_empty() {
             return true;
         }
         let (revisions, bytes) = &mut self.backlog;
         *revisions += batch.len();
         *bytes += batch.iter().flat_map(|(_, events)| events).map(Event::bytes).sum::<usize>();
-        *revisions < tuning.watch_revisions && *bytes <= tuning.memory.watch_publish_bytes
+        *revisions < revisions_max && *bytes <= bytes_max
     }
 
     fn skip(&mut self, revision: Revision) {

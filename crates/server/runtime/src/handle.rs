@@ -90,6 +90,8 @@ pub(crate) struct Inner {
     pub(crate) archive_check: Arc<tokio::sync::Mutex<()>>,
     obstacle: watch::Sender<Option<String>>,
     is_starting: AtomicBool,
+    /// Whether v2 requests bypass v3 auth, as with `--enable-v2=true`.
+    pub(crate) is_v2_exempt: AtomicBool,
     cluster_id: ClusterId,
     v2_watchers: Arc<AtomicUsize>,
     /// Whether this member has published its name and client URLs since its start.
@@ -110,6 +112,7 @@ impl Handle {
             shared: Arc::clone(&router.shared),
             obstacle: watch::Sender::default(),
             is_starting: AtomicBool::default(),
+            is_v2_exempt: AtomicBool::default(),
             router: Arc::clone(router),
             pending: AtomicUsize::new(0),
             renewal_calls: calls.separate(),
@@ -264,6 +267,12 @@ impl Handle {
             cluster_version: machine.cluster_version(),
             alarms: machine.alarms(),
         }
+    }
+
+    /// Returns the bytes that count towards the quota: the pages in use, without the v2 history.
+    #[must_use]
+    pub fn quota_used_bytes(&self) -> u64 {
+        self.inner.shared.quota.used_bytes()
     }
 
     /// Sets or clears the membership problem that [`Handle::why_unready`] reports.

@@ -117,12 +117,17 @@ impl Node {
         ];
         let mut archivers = Vec::new();
         if let Some((archive, bases)) = steps.archive {
-            archivers.push(step_threads::spawn("archive", archive, |it| &it.archive, &router)?);
-            archivers.push(step_threads::spawn("bases", bases, |it| &it.bases, &router)?);
+            archivers.push(step_threads::spawn_archiver(
+                "archive",
+                archive,
+                |it| &it.archive,
+                &router,
+            )?);
+            archivers.push(step_threads::spawn_archiver("bases", bases, |it| &it.bases, &router)?);
         }
         let tasks = vec![
             step_tasks::spawn_log(steps.log, &router),
-            step_tasks::spawn(steps.apply, |it| &it.apply, &router),
+            step_tasks::spawn_apply(steps.apply, &router),
             step_tasks::spawn(steps.publish, |it| &it.publish, &router),
             step_tasks::spawn(steps.duties, |it| &it.duties, &router),
             step_tasks::spawn_raft(steps.raft, &router),
@@ -185,7 +190,7 @@ fn connect(
     let damage_found = Notify::new();
     // The step `Publish` takes back queued events.
     let steps = Arc::clone(&queues);
-    let shares = crate::pools::create(shared.memory().total_bytes, move || steps.publish.push(()));
+    let shares = crate::pools::create(shared.memory_limit_bytes(), move || steps.publish.push(()));
     (
         Arc::new(Router {
             shared,

@@ -16,17 +16,31 @@ const SCANS: usize = 8;
 
 /// Creates the pools of a process that may use `memory` bytes.
 pub(crate) fn create(memory: usize, reclaim: impl Fn() + Send + Sync + 'static) -> Arc<Shares> {
-    let cores = platform::cores();
-    let capacity = |resource| match resource {
+    let limit = |resource| limit_of(resource, memory);
+    Shares::new(Memory::new(memory, platform::resident_bytes), limit, reclaim)
+}
+
+/// Fits the pools to a new memory limit.
+pub(crate) fn resize(shares: &Shares, memory: usize) {
+    // The HTTP/2 windows were sized for this queue at startup, and a longer one would fill them.
+    let queue_bytes = shares.limit(Resource::RequestMemory).queue_bytes;
+    shares.resize(memory, |resource| match resource {
+        Resource::RequestMemory => Limit { queue_bytes, ..limit_of(resource, memory) },
+        _ => limit_of(resource, memory),
+    });
+}
+
+fn limit_of(resource: Resource, memory: usize) -> Limit {
+    let capacity = match resource {
         Resource::RequestMemory
         | Resource::ResponseMemory
         | Resource::EventMemory
         | Resource::WatchMemory => memory / 16,
         Resource::Writes => WRITES_BYTES,
-        Resource::ShortReads | Resource::LongReads => cores * limits::READ_THREADS_PER_CORE,
+        Resource::ShortReads | Resource::LongReads => {
+            platform::cores() * limits::READ_THREADS_PER_CORE
+        }
         Resource::Scans => SCANS,
     };
-    let queue_bytes = QUEUE_MAX_BYTES.min(memory / 8);
-    let limit = |resource| Limit { capacity: capacity(resource), queue_bytes };
-    Shares::new(Memory::new(memory, platform::resident_bytes), limit, reclaim)
+    Limit { capacity, queue_bytes: QUEUE_MAX_BYTES.min(memory / 8) }
 }

@@ -11,4 +11,6 @@ pub(crate) mod quota;
 pub(crate) mod reads;
 pub(crate) mod renewal_batch;
 pub(crate) mod response_budget;
+pub(crate) mod rows;
 pub(crate) mod trail;
+pub(crate) mod unread;

@@ -2,10 +2,12 @@
 //!
 //! Invariants: if one step panics, the process aborts. Otherwise the other steps would continue
 //!             with an inconsistent state, and would keep the ports and the leadership without
-//!             doing their work. The next start recovers from the files.
+//!             doing their work. The next start recovers from the files. The steps of the archive are
+//!             the exception, because no other step depends on them.
 
 pub(crate) mod inbox;
 pub(crate) mod mailbox;
+pub(crate) mod panics;
 pub(crate) mod pinned_body;
 pub(crate) mod queues;
 pub(crate) mod read_threads;
@@ -32,7 +34,7 @@ pub fn before_abort(act: impl Fn() + Send + Sync + 'static) {
 ///
 /// # Errors
 /// The system cannot start a thread.
-pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
     Builder::new().name(name.to_owned()).spawn(move || {
         let _end = AbortOnPanic;
         work();

@@ -14,6 +14,7 @@ use std::time::Duration;
 use config::Config;
 use config::bootstrap::{BootstrapError, parse_initial_cluster};
 use config::url::texts;
+use diagnosis::Waiting;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use joining::{Ending, Hello, Identity, Listed, Presence, Reply, Round};
 use membership::Member;
@@ -22,6 +23,7 @@ use runtime::Options;
 use runtime::boot::Booted;
 use runtime::boot::volume::{Volume, VolumeState};
 use runtime::hello::JoinKey;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use types::NodeId;
@@ -123,7 +125,16 @@ impl Automatic {
 
     /// Tells clients why the member is not ready, until the result is dropped.
     pub(crate) fn serve_probes(&self, ports: &[ClientPort]) -> Result<JoinSet<()>, StartError> {
-        interim::serve_clients(ports, &self.reason)
+        interim::serve_clients(ports, &self.reason, None)
+    }
+
+    /// Like [`Self::serve_probes`], for a running member that knows whom it is `waiting` for.
+    pub(crate) fn serve_probes_while(
+        &self,
+        ports: &[ClientPort],
+        waiting: watch::Receiver<Waiting>,
+    ) -> Result<JoinSet<()>, StartError> {
+        interim::serve_clients(ports, &self.reason, Some(&waiting))
     }
 
     fn serve_peers(

@@ -3,13 +3,14 @@
 use std::io;
 use std::os::fd::{AsRawFd as _, RawFd};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use executor::{Executor, Priority};
 use frontend::{Limits, Router, serve_connection};
 use httpserver::ConnectionSlots;
 use tokio::sync::watch;
 
+use crate::early;
 use crate::listeners::Bound;
 use crate::secure::{self, Client, Connection, Frontend, ListenerProtocol, Stream};
 
@@ -20,6 +21,9 @@ const WAITING_MAX: usize = 10_000;
 /// Backoff after a failed attempt to accept a connection. The most likely cause is a lack of file
 /// descriptors.
 pub(crate) const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+/// If clients have exceeded the connection limit while the member was waiting, further clients are
+/// not refused for this long after it is ready.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// TCP keep-alive interval, as for etcd's client listeners. Nothing is written to a waiting long
 /// poll, so only keep-alive detects that its client has vanished without closing the connection.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
@@ -53,37 +57,59 @@ impl Clients {
         &self,
         bound: Bound,
         protocol: ListenerProtocol,
-        router: Router,
+        mut router: Router,
     ) -> io::Result<()> {
         let listener = self.executor.enter(|| Listener::new(bound))?;
         let (slots, open) = (Arc::clone(&self.slots), self.open.clone());
         let (limits, limit, mut stopped) =
             (self.limits, self.connections_max, self.stop.subscribe());
         let accepting = async move {
+            let mut drained_by = Instant::now();
             loop {
+                let accept = async {
+                    // Clients over the limit wait in the listener's backlog until the member is
+                    // ready, and then until the clients before them have been served.
+                    while open.receiver_count() >= limit {
+                        if !router.try_open() {
+                            drained_by = Instant::now() + DRAIN_TIMEOUT;
+                        } else if Instant::now() >= drained_by {
+                            break;
+                        }
+                        tokio::time::sleep(ACCEPT_BACKOFF).await;
+                    }
+                    listener.accept().await
+                };
                 let accepted = tokio::select! {
                     biased;
                     () = stop_requested(&mut stopped) => return,
-                    accepted = listener.accept() => accepted,
+                    accepted = accept => accepted,
                 };
                 match accepted {
-                    Ok(socket) if open.receiver_count() < limit => {
+                    Ok(mut socket) if open.receiver_count() < limit => {
+                        let is_early = !router.try_open();
                         let descriptor = match &socket {
                             Socket::Tcp(stream) => stream.as_raw_fd(),
                             Socket::Unix(stream) => stream.as_raw_fd(),
                         };
-                        let connection = Connection {
-                            front: Box::new(Edges {
-                                router: router.clone(),
-                                limits,
-                                socket: descriptor,
-                            }),
-                            handshake: limits.start_timeout,
-                            slot: slots.take(),
-                            stopped: stopped.clone(),
-                        };
+                        let mut edges =
+                            Box::new(Edges { router: router.clone(), limits, socket: descriptor });
+                        let (slot, stopped) = (slots.take(), stopped.clone());
                         let (protocol, counted) = (protocol.clone(), open.subscribe());
+                        let has_waited = is_early || Instant::now() < drained_by;
+                        let all = is_early.then(|| open.clone());
                         executor::spawn(async move {
+                            if let Some(all) = all {
+                                let is_crowded = || all.receiver_count() > limit / 2;
+                                let hold = early::hold(socket, &mut edges.router, is_crowded);
+                                match Box::pin(hold).await {
+                                    Some(released) => socket = released,
+                                    None => return,
+                                }
+                            }
+                            let handshake = limits.start_timeout;
+                            let has_data = has_waited && early::has_data(descriptor);
+                            let connection =
+                                Connection { front: edges, handshake, slot, has_data, stopped };
                             connection.over(socket, protocol).await;
                             drop(counted);
                         });

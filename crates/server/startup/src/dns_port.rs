@@ -33,7 +33,8 @@ pub(crate) fn open(config: &Config) -> Result<Option<Server>, StartError> {
         prefix: dns.prefix.clone(),
         zones: dns.zones.iter().map(|zone| Name::parse(zone).expect("`config` checks")).collect(),
         apex_falls_back: dns.apex_falls_back,
-        memory_bytes: usize::try_from(memory::for_process() / MEMORY_SHARE).unwrap_or(usize::MAX),
+        memory_bytes: usize::try_from(memory::Memory::of(config).limit_bytes / MEMORY_SHARE)
+            .unwrap_or(usize::MAX),
         negative_ttl: dns.negative_ttl,
         own_addresses: own_addresses(config, &dns.addresses),
     };

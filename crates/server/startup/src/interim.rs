@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use diagnosis::{WAITING_PATH, Waiting};
 use frontend::Scope;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -32,6 +33,9 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often an unchanged reason is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
+/// Why a running member is not ready, if automatic membership has found no problem.
+const RUNNING: &str = "waiting for a leader, and to catch up with it";
+
 /// Returns the response to a request's path and body. It is a trait object, so that hyper's two
 /// servers are compiled once instead of once per caller.
 type Responder = Arc<dyn Fn(&str, &[u8]) -> PeerReply + Send + Sync>;
@@ -47,7 +51,7 @@ impl Reason {
 
     /// Resets the reason to the default for a running member: waiting for a leader.
     pub(crate) fn reset(&self) {
-        "waiting for a leader, and to catch up with it".clone_into(&mut self.0.lock().0);
+        RUNNING.clone_into(&mut self.0.lock().0);
     }
 
     pub(crate) fn set(&self, reason: &str) {
@@ -62,26 +66,26 @@ impl Reason {
 }
 
 /// Responds to `/livez` with success, and to everything else with the reason, until the result is
-/// dropped.
+/// dropped. A running member is also `waiting` for certain peers.
 pub(crate) fn serve_clients(
     ports: &[ClientPort],
     reason: &Reason,
+    waiting: Option<&watch::Receiver<Waiting>>,
 ) -> Result<JoinSet<()>, StartError> {
     let failed = |source| StartError::System { operation: "serve probes", source };
     let mut tasks = JoinSet::new();
     for port in ports {
         let listener = port.bound.try_clone().and_then(Listener::new).map_err(failed)?;
         let protocol = port.protocol.clone();
-        let probes = Probes {
-            reason: reason.clone(),
-            has_grpc: matches!(port.scope, Scope::All | Scope::Grpc),
-        };
+        let probes =
+            Probes { reason: reason.clone(), waiting: waiting.cloned(), scope: port.scope };
         tasks.spawn(async move {
             let (slots, stop) = (clients::slots(CONNECTIONS_MAX), watch::Sender::new(false));
             let mut connections = JoinSet::new();
             loop {
                 let accepted = listener.accept().await;
                 let connection = Connection {
+                    has_data: false,
                     front: Box::new(probes.clone()),
                     handshake: CONNECTION_TIMEOUT,
                     slot: slots.take(),
@@ -101,7 +105,34 @@ pub(crate) fn serve_clients(
 #[derive(Clone)]
 struct Probes {
     reason: Reason,
-    has_grpc: bool,
+    waiting: Option<watch::Receiver<Waiting>>,
+    scope: Scope,
+}
+
+impl Probes {
+    fn respond(&self, path: &str) -> PeerReply {
+        if path.starts_with("/livez") {
+            return text(StatusCode::OK, "ok\n".to_owned());
+        }
+
+        let mut reason = self.reason.0.lock().0.clone();
+        if path == WAITING_PATH && !self.scope.is_console() {
+            let (head, body) = frontend::waiting_reply(&self.waiting(reason)).into_parts();
+            return PeerReply { status: head.status, headers: head.headers, body };
+        }
+        if path.starts_with("/console") && self.scope != Scope::ConsoleForUsers {
+            reason = self.waiting(reason).summary();
+        }
+        text(StatusCode::SERVICE_UNAVAILABLE, format!("[-]membership failed: {reason}\n"))
+    }
+
+    /// A membership problem explains more than the missing peers do.
+    fn waiting(&self, reason: String) -> Waiting {
+        match &self.waiting {
+            Some(waiting) if reason == RUNNING => waiting.borrow().clone(),
+            _ => Waiting { reason, members: Vec::new() },
+        }
+    }
 }
 
 impl Frontend for Probes {
@@ -112,15 +143,8 @@ impl Frontend for Probes {
         _: watch::Receiver<bool>,
     ) -> Serving {
         // gRPC clients must fail to connect, so that they choose another member.
-        let is_http2 = client.speaks_http2 && !self.has_grpc;
-        let respond: Responder = Arc::new(move |path, _| {
-            let reason = &self.reason.0.lock().0;
-            if path.starts_with("/livez") {
-                text(StatusCode::OK, "ok\n".to_owned())
-            } else {
-                text(StatusCode::SERVICE_UNAVAILABLE, format!("[-]membership failed: {reason}\n"))
-            }
-        });
+        let is_http2 = client.speaks_http2 && !matches!(self.scope, Scope::All | Scope::Grpc);
+        let respond: Responder = Arc::new(move |path, _| self.respond(path));
         Box::pin(serve(stream, is_http2, respond))
     }
 }

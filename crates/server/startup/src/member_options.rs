@@ -16,7 +16,7 @@ use runtime::{
 };
 
 use crate::error::StartError;
-use crate::memory;
+use crate::memory::Memory;
 
 /// Limit for the threads that restore the state at a start. Above it, merging the results costs
 /// more than the threads save.
@@ -48,8 +48,8 @@ pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
             bytes: flags.v2_history_bytes,
         },
         store: StoreLimits {
-            memory_bytes: memory::for_values(flags.value_memory_bytes),
-            delete_at_once_keys: types::limits::DELETE_AT_ONCE_KEYS,
+            memory_bytes: Memory::of(config).value_bytes(),
+            keys_at_once: types::limits::DELETE_AT_ONCE_KEYS,
         },
         max_request_bytes: flags.max_request_bytes,
         warning_apply_duration: flags.warning_apply_duration,
@@ -113,9 +113,9 @@ pub(crate) fn tuning_of(config: &Config) -> Tuning {
         flush_interval: config.batch_interval().unwrap_or(default.flush_interval),
         flush_pause: config.batch_interval().unwrap_or(default.flush_pause),
         flush_rows: config.batch_rows().unwrap_or(default.flush_rows),
+        memory: Memory::of(config).budget(),
         ..default
     }
-    .with_memory(memory::for_process())
 }
 
 pub(crate) fn grpc_options(config: &Config) -> GrpcOptions {

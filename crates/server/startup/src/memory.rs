@@ -1,18 +1,128 @@
-//! Divides the memory that the process may use.
+//! Finds the memory that the process may use, divides it, and follows changes of the limit.
+//!
+//! Source:     docs/guides/maintenance.md.
+
+use std::time::Duration;
+
+use config::Config;
+use runtime::{Handle, MemoryBudget};
 
 /// By default, values may use the memory limit divided by this number. The rest is for the index,
 /// the log, requests and the page cache, from which further values are read.
 const VALUES_SHARE: u64 = 4;
 /// The memory that is assumed if no limit can be read.
 const UNKNOWN_BYTES: u64 = 4 << 30;
+/// How often the limit is read again. Nothing reports a change.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const SOFT_LIMIT_VARIABLE: &str = "GOMEMLIMIT";
 
-/// Returns the bytes for values that `--value-memory-bytes` stands for.
-pub(crate) fn for_values(flag: u64) -> usize {
-    let bytes = if flag == 0 { for_process() / VALUES_SHARE } else { flag };
-    usize::try_from(bytes).unwrap_or(usize::MAX)
+/// The memory settings of a member, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Memory {
+    /// What the process may use. Requests that would exceed it wait or are rejected.
+    pub(crate) limit_bytes: u64,
+    /// `GOMEMLIMIT`. Go exceeds it rather than fail, so it only sizes caches.
+    soft_bytes: u64,
+    /// `--value-memory-bytes`.
+    value_flag: u64,
 }
 
-/// Returns the bytes that the process may use.
-pub(crate) fn for_process() -> u64 {
-    platform::memory_limit().unwrap_or(UNKNOWN_BYTES)
+impl Memory {
+    /// Reads the limit, unless `--memory-limit-bytes` sets it.
+    pub(crate) fn of(config: &Config) -> Self {
+        let limit_bytes = match config.flags.memory_limit_bytes {
+            0 => platform::memory_limit().unwrap_or(UNKNOWN_BYTES),
+            bytes => bytes,
+        };
+        let soft_bytes = soft_limit().unwrap_or(u64::MAX);
+        Self { limit_bytes, soft_bytes, value_flag: config.flags.value_memory_bytes }
+    }
+
+    /// Returns the memory for current values.
+    pub(crate) fn value_bytes(self) -> usize {
+        let bytes = match self.value_flag {
+            0 => self.limit_bytes.min(self.soft_bytes) / VALUES_SHARE,
+            bytes => bytes,
+        };
+        usize::try_from(bytes).unwrap_or(usize::MAX)
+    }
+
+    pub(crate) fn budget(self) -> MemoryBudget {
+        MemoryBudget::of(self.limit_bytes).with_soft_limit(self.soft_bytes)
+    }
+}
+
+/// Fits the member to the limit of its machine or container, now and whenever that changes.
+pub(crate) async fn follow_limit(handle: Handle, config: Config) {
+    if soft_limit().is_none() {
+        tracing::warn!(
+            "ignored {SOFT_LIMIT_VARIABLE}: expected off, or a whole number with an optional unit \
+             (B, KiB, MiB, GiB or TiB)"
+        );
+    }
+
+    // Loading the data may have taken minutes since the limit was first read.
+    let mut memory = Memory::of(&config);
+    loop {
+        let (limit_bytes, value_bytes) = (memory.limit_bytes, memory.value_bytes());
+        handle.resize(memory.budget(), value_bytes);
+        tracing::info!(limit_bytes, value_bytes, "set the memory limit");
+        if config.flags.memory_limit_bytes > 0 {
+            return;
+        }
+
+        while memory.limit_bytes == limit_bytes {
+            tokio::select! {
+                () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                _ = handle.stopped() => return,
+            }
+            memory.limit_bytes = platform::memory_limit().unwrap_or(limit_bytes);
+        }
+    }
+}
+
+/// Returns `None` if the variable is invalid, and `u64::MAX` if it sets no limit.
+fn soft_limit() -> Option<u64> {
+    parse_soft_limit(std::env::var_os(SOFT_LIMIT_VARIABLE).unwrap_or_default().to_str()?)
+}
+
+fn parse_soft_limit(text: &str) -> Option<u64> {
+    if matches!(text, "" | "off") {
+        return Some(u64::MAX);
+    }
+    let (number, unit) =
+        text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
+    let shift = match unit {
+        "" | "B" => 0,
+        "KiB" => 10,
+        "MiB" => 20,
+        "GiB" => 30,
+        "TiB" => 40,
+        _ => return None,
+    };
+    number.parse::<u64>().ok()?.checked_mul(1 << shift)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_soft_limit_has_the_syntax_of_go() {
+        for (text, expected) in [
+            ("", Some(u64::MAX)),
+            ("off", Some(u64::MAX)),
+            ("1000", Some(1000)),
+            ("7B", Some(7)),
+            ("512MiB", Some(512 << 20)),
+            ("2TiB", Some(2 << 40)),
+            ("512MB", None),
+            ("1.5GiB", None),
+            ("-1", None),
+            ("GiB", None),
+            ("99999999999TiB", None),
+        ] {
+            assert_eq!(parse_soft_limit(text), expected, "{text}");
+        }
+    }
 }

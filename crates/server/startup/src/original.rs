@@ -119,7 +119,7 @@ pub(crate) async fn hold_back_copy(
         return Ok(());
     };
     let reason = Reason::new();
-    let _probes = interim::serve_clients(clients, &reason)?;
+    let _probes = interim::serve_clients(clients, &reason, None)?;
     reason.set(&joining::copy_reason(
         &url,
         "restart it with --force-new-cluster, or use `etcdutl recover`",

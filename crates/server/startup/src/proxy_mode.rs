@@ -147,7 +147,7 @@ async fn accept(
                 Ok(socket) => {
                     let front = Box::new(ProxyFrontend(proxy.clone()));
                     let (slot, stopped) = (room.slots.take(), stopped.clone());
-                    let serving = Connection { front, handshake, slot, stopped };
+                    let serving = Connection { has_data: false, front, handshake, slot, stopped };
                     let protocol = protocol.clone();
                     served.spawn(async move {
                         serving.over(socket, protocol).await;

@@ -46,7 +46,7 @@ impl Files {
     }
 }
 
-/// Reads the certificates and keys that the settings name, and writes nothing.
+/// Reads the certificates, keys and credentials that the settings name, and writes nothing.
 ///
 /// # Errors
 /// Why a start would refuse them.
@@ -59,6 +59,10 @@ pub fn check_files(config: &Config) -> Result<(), StartError> {
         tls::client(to_peers, Alpn::Http1)?;
     }
     crate::secrets::Secrets::read(config)?;
+    if let Some(archive) = &config.archive {
+        // This reads the AWS settings, and sends no request.
+        stores::open(&archive.location, Duration::ZERO).map_err(StartError::Archive)?;
+    }
     crate::api_options::token_keys(&config.tokens).map(drop)
 }
 

@@ -69,7 +69,9 @@ pub fn run(
     owner: Option<DataOwner>,
     audit: Option<Arc<dyn Audit>>,
 ) -> Result<Exit, StartError> {
-    let cores = platform::choose_cores(usize::try_from(config.flags.cores).unwrap_or(usize::MAX));
+    let wanted_cores = usize::try_from(config.flags.cores).unwrap_or(usize::MAX);
+    let cores =
+        platform::choose_cores(wanted_cores, crate::memory::Memory::of(&config).limit_bytes);
     tracing::info!(cores = cores.count, source = cores.source, "sized the thread pools");
     descriptors::prepare(&config);
     let is_proxy = proxy_mode::is_wanted(&config, owner);
@@ -112,7 +114,7 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
     let ports = (&*peers, &*clients);
     let opened =
         open_checked(&config, &options, &client, automatic.as_ref(), ports, &mut signal).await;
-    let (booted, peer_members) = match opened {
+    let (booted, initial_members) = match opened {
         Err(StartError::Bootstrap(error)) if bootstrap::v2::falls_back(&config, &error) => {
             drop((peers, dns));
             return proxy_mode::serve(&config, clients).await;
@@ -122,7 +124,7 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
         Ok(ControlFlow::Continue(opened)) => opened,
     };
     let v2_default = V2Default { flag: config.flags.enable_v2, found: booted.found };
-    let node = start_node(&config, options, network, booted, peer_members)?;
+    let node = start_node(&config, options, network, booted, initial_members.clone())?;
     let handle = node.handle().clone();
     let ending = automatic.as_ref().map(|it| it.supervise(&node)).transpose()?;
     peers.into_iter().try_for_each(|port| port.serve(handle.transport().clone()))?;
@@ -133,7 +135,8 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
     let served = Clients::new(handle.executor().clone(), limits_of(&config), connections_max);
     let spare = automatic.as_ref().map(|_| ports::duplicate(&clients)).transpose()?;
     let serving = async {
-        let frontend = Serving { config: &config, api, router, v2_default, root_password };
+        let frontend =
+            Serving { config: &config, api, router, v2_default, root_password, initial_members };
         let is_ready = frontend.open(&served, clients, dns.as_ref(), automatic.as_ref()).await?;
         if !(is_ready && config.repairs_itself()) {
             pending::<()>().await;
@@ -223,6 +226,7 @@ fn start_node(
     let node = node.map_err(|source| StartError::System { operation: "start threads", source })?;
     let handle = node.handle();
     handle.list_certificates_with(certificates::lister(&config.security));
+    tokio::spawn(crate::memory::follow_limit(handle.clone(), config.clone()));
     tokio::spawn(advance_ticks(handle.clone(), known));
     tokio::spawn(waiting::log_until_leader(handle.clone(), peers));
     tokio::spawn(address::announce_if_changed(handle.clone(), config.clone()));

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use crate::clients::{self, Socket};
 
 /// First byte of a TLS connection; no HTTP request begins with it.
-const TLS_HANDSHAKE: u8 = 0x16;
+pub(crate) const TLS_HANDSHAKE: u8 = 0x16;
 
 /// The protocol that a client listener accepts.
 #[derive(Clone, Debug)]
@@ -77,6 +77,9 @@ pub(crate) struct Connection {
     /// Timeout for a TLS handshake, counted from the first byte that the client sends.
     pub(crate) handshake: Duration,
     pub(crate) slot: ConnectionSlot,
+    /// Whether data is known to have arrived. Many such connections are released together when the
+    /// member becomes ready, and must not be closed as idle before they are read.
+    pub(crate) has_data: bool,
     pub(crate) stopped: watch::Receiver<bool>,
 }
 
@@ -106,7 +109,8 @@ impl Connection {
             ListenerProtocol::Either(acceptor) => (Some(acceptor), false),
         };
         let mut first = [0];
-        if acceptor.is_some() && !self.has_begun(stream.peek(&mut first)).await {
+        let must_peek = acceptor.is_some() || self.has_data;
+        if must_peek && !self.has_begun(stream.peek(&mut first)).await {
             return;
         }
         match acceptor.filter(|_| is_certain || first[0] == TLS_HANDSHAKE) {
@@ -137,7 +141,7 @@ impl Connection {
     async fn has_begun<T>(&mut self, sent: impl Future<Output = T>) -> bool {
         let has_begun = tokio::select! {
             _ = sent => true,
-            () = self.slot.must_close() => false,
+            () = self.slot.must_close(), if !self.has_data => false,
             _ = self.stopped.wait_for(|stop| *stop) => false,
         };
         self.slot.set_busy();

@@ -6,19 +6,23 @@ use std::time::Duration;
 use api::Api;
 use api::audit::Audit;
 use config::Config;
+use diagnosis::Waiting;
 use frontend::grpc::Grpc;
 use frontend::http::{Access, HttpContext};
 use frontend::traces::Exporter;
-use frontend::{Router, Scope};
+use frontend::{Router, Scope, Startup};
+use joining::StartCheck;
+use membership::Member;
 use runtime::Handle;
 use runtime::boot::Found;
+use tokio::sync::watch;
 
 use crate::automatic::Automatic;
 use crate::clients::Clients;
 use crate::error::StartError;
 use crate::member_options::{console_options, grpc_options};
 use crate::ports::ClientPort;
-use crate::{dns_port, ready, renewal};
+use crate::{dns_port, ready, renewal, waiting};
 
 /// Interval between attempts to enable auth or to reset root's password.
 const AUTH_PAUSE: Duration = Duration::from_secs(1);
@@ -47,11 +51,13 @@ pub(crate) struct Serving<'a> {
     pub(crate) router: Router,
     pub(crate) v2_default: V2Default,
     pub(crate) root_password: Option<String>,
+    /// The members of a new cluster.
+    pub(crate) initial_members: Vec<Member>,
 }
 
 impl Serving<'_> {
-    /// Serves metrics and health at once, and all else when the member is ready. Returns false if
-    /// it stops instead.
+    /// Serves metrics, health and the reason for waiting at once, and all else when the member is
+    /// ready. Returns false if it stops instead.
     pub(crate) async fn open(
         self,
         clients: &Clients,
@@ -61,43 +67,72 @@ impl Serving<'_> {
     ) -> Result<bool, StartError> {
         let (config, handle) = (self.config, self.api.handle());
         let system = |source| StartError::System { operation: "serve clients", source };
-        let open = |ClientPort { bound, protocol, scope }, v2_enabled| {
-            clients
-                .accept(bound, protocol, self.router.for_listener(scope, v2_enabled))
-                .map_err(system)
+        let accept = |port: ClientPort, router| {
+            clients.accept(port.bound, port.protocol, router).map_err(system)
         };
         handle.set_starting(automatic.is_some());
-        ports
-            .extract_if(.., |port| port.scope == Scope::Metrics)
-            .try_for_each(|port| open(port, false))?;
-        let probes = automatic.map(|it| it.serve_probes(&ports)).transpose()?;
-        if !become_ready(config, handle).await {
+        if config.flags.enable_v2 == Some(true) {
+            handle.exempt_v2_from_auth();
+        }
+        for port in ports.extract_if(.., |port| port.scope == Scope::Metrics) {
+            accept(port, self.router.for_listener(Scope::Metrics, false))?;
+        }
+
+        let starting = Waiting { reason: StartCheck::STARTING.to_owned(), members: Vec::new() };
+        let (waiting, opened) = (watch::Sender::new(starting), watch::Sender::new(None));
+        let startup = Startup { waiting: waiting.subscribe(), opened: opened.subscribe() };
+        let accept_all = |ports: &mut Vec<ClientPort>| {
+            ports.drain(..).try_for_each(|port| {
+                let router = self.router.for_early_listener(port.scope, startup.clone());
+                accept(port, router)
+            })
+        };
+
+        // With `auto`, clients are turned away instead of held, so that they choose another member.
+        let probes = automatic.map(|it| it.serve_probes_while(&ports, waiting.subscribe()));
+        let probes = probes.transpose()?;
+        if probes.is_none() {
+            accept_all(&mut ports)?;
+        }
+        let is_ready = tokio::select! {
+            is_ready = self.prepare() => is_ready,
+            () = waiting::follow(handle, &self.initial_members, &waiting) => false,
+        };
+        if !is_ready {
             return Ok(false);
         }
-        if let Some(password) = &self.root_password {
-            self.enable_auth(password).await;
-            self.check_root_password(password).await;
-        }
-        if config.flags.enable_v2 == Some(true)
-            && handle.auth_revision().is_some()
-            && !handle.is_v2_auth_on()
-        {
-            tracing::warn!(
-                "v3 auth is on, but --enable-v2=true opens the v2 keys to everybody; remove that flag, or set up v2 auth"
-            );
-        }
+
         drop(probes);
         if let Some(dns) = dns {
             dns.answer_from(handle);
         }
-        let v2_enabled = self.v2_default.decide(handle).await;
-        ports.into_iter().try_for_each(|port| open(port, v2_enabled))?;
+        opened.send_replace(Some(self.v2_default.decide(handle).await));
+        accept_all(&mut ports)?;
         if config.flags.enable_console {
             tokio::spawn(self.router.sampler());
         }
         handle.set_starting(false);
         ready::announce(config);
         Ok(true)
+    }
+
+    /// Does all that must precede the first client. Returns false if the member stops instead.
+    async fn prepare(&self) -> bool {
+        let handle = self.api.handle();
+        if !become_ready(self.config, handle).await {
+            return false;
+        }
+
+        if let Some(password) = &self.root_password {
+            self.enable_auth(password).await;
+            self.check_root_password(password).await;
+        }
+        if handle.has_open_v2().await {
+            tracing::warn!(
+                "v3 auth is on, but --enable-v2=true opens the v2 keys to everybody; remove that flag, or set up v2 auth"
+            );
+        }
+        true
     }
 
     async fn enable_auth(&self, password: &str) {

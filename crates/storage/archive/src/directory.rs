@@ -74,7 +74,13 @@ impl DirectoryStore {
 impl Store for DirectoryStore {
     fn put(&self, name: &str, content: Bytes) -> Result<(), StoreError> {
         let path = self.path_to_change(name);
-        self.write(&path, &content).map_err(failed("write", &path))
+        let written = self.write(&path, &content);
+        if written.is_err() {
+            // Each attempt at a base creates a new directory. On a full volume, these empty
+            // directories would use up the inodes.
+            drop(self.remove_if_empty(path.parent().unwrap_or(&self.root)));
+        }
+        written.map_err(failed("write", &path))
     }
 
     fn get(&self, name: &str, bytes_max: u64) -> Result<Bytes, StoreError> {

@@ -46,12 +46,13 @@ pub use error::Error;
 pub use label::{Label, Labels, Origin};
 pub use lineage::{
     ancestors, began_beside_another, broken, choose, is_rejected, rivals, settling_time, tips,
+    without_base,
 };
 pub use location::Location;
 pub use names::{BaseId, HistoryId, Mark, SegmentId};
 pub use object::{Object, Sealer};
 pub use plan::{Plan, Target};
 pub use reader::Reader;
-pub use retention::Retention;
+pub use retention::{Retention, delete_unfinished_base};
 pub use store::{Store, StoreError};
 pub use verify::{Findings, verify};

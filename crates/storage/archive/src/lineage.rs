@@ -253,3 +253,24 @@ pub fn broken(histories: &[History]) -> Vec<&History> {
     let is_current = |history: &&History| succeeded.iter().all(|it| it.id != history.id);
     candidates(histories).filter(|it| it.out_of_reach().is_some()).filter(is_current).collect()
 }
+
+/// Returns the histories that should have a complete base, but have none.
+///
+/// A writer may be replaced before it has finished its first base. That is harmless only if a later
+/// history has all the data. A digest is written after a complete base, so a history with a digest
+/// but no base has lost its base.
+#[must_use]
+pub fn without_base(histories: &[History]) -> Vec<&History> {
+    let succeeded: Vec<_> =
+        tips(histories).into_iter().flat_map(|tip| ancestors(tip, histories)).collect();
+    let broken = broken(histories);
+
+    let needs_base = |history: &&History| {
+        let is_among = |some: &[&History]| some.iter().any(|it| it.id == history.id);
+        let has_own_writes = history.out_of_reach().is_some()
+            && !is_among(&succeeded)
+            && !is_rejected(history, histories);
+        has_own_writes || is_among(&broken) || !history.digests.is_empty()
+    };
+    histories.iter().filter(|it| !it.has_base()).filter(needs_base).collect()
+}

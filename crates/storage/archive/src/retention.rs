@@ -3,6 +3,9 @@
 //! Ages come from *ticks*, which add up how long the writers have run by their monotonic clocks. So
 //! neither a wrong clock nor a cluster that was stopped for a month deletes anything early.
 //!
+//! Only retention makes room on a full volume. So it continues while the store rejects writes, and
+//! while segments are missing.
+//!
 //! Never:      touches a history that is not labelled as an earlier part of the same log.
 //! Invariants: every state within the retention stays restorable at all times. So a base is
 //!             deleted, head first, only when a later base is complete. Its segments are deleted
@@ -21,14 +24,22 @@ use crate::store::{Store, StoreError};
 
 /// Longest time between two ticks, in milliseconds.
 const INTERVAL_MAX_MS: u64 = 3_600_000;
+/// Time between the first ticks of a writer, in milliseconds.
+const FIRST_INTERVAL_MS: u64 = 10_000;
 
 /// The retention of one history, as its writer applies it.
 #[derive(Debug)]
 pub struct Retention {
     history: HistoryId,
     retention_ms: u64,
-    /// The last tick, and the monotonic time at which this writer stored or first saw it.
+    /// The monotonic time at which this writer began.
+    began_ms: u64,
+    /// The last tick, and the monotonic time at which this writer made or first saw it.
     anchor: Option<(Tick, u64)>,
+    /// A tick that the store has rejected. It counts as stored until any writer stores a new tick.
+    unsaved: Option<Tick>,
+    /// The newest tick in the last listing.
+    last_stored: Option<Tick>,
 }
 
 /// Pairs a complete base with the total time for which the log had been archived by then.
@@ -47,41 +58,135 @@ struct Relative {
 }
 
 impl Retention {
-    /// Keeps `retention_ms` milliseconds of a history, and of the earlier ones of its log.
+    /// Keeps `retention_ms` milliseconds of a history, and of the earlier ones of its log. `now_ms`
+    /// is a monotonic time.
     #[must_use]
-    pub fn new(history: HistoryId, retention_ms: u64) -> Self {
-        Self { history, retention_ms, anchor: None }
+    pub fn new(history: HistoryId, retention_ms: u64, now_ms: u64) -> Self {
+        Self {
+            history,
+            retention_ms,
+            began_ms: now_ms,
+            anchor: None,
+            unsaved: None,
+            last_stored: None,
+        }
     }
 
-    /// Returns how often [`Self::expire`] should be called, in milliseconds.
+    /// Returns the history that it was made for.
     #[must_use]
-    pub fn interval_ms(&self) -> u64 {
-        (self.retention_ms / 4).min(INTERVAL_MAX_MS)
+    pub fn history(&self) -> HistoryId {
+        self.history
     }
 
-    /// Writes a tick for the newest `base`, and deletes what has expired. `now_ms` returns a
+    /// Returns the time until [`Self::expire`] should be called again, in milliseconds.
+    ///
+    /// The time after a writer's last tick is lost when it stops. So the interval grows with the time
+    /// for which the writer has run.
+    #[must_use]
+    pub fn interval_ms(&self, now_ms: u64) -> u64 {
+        let for_age_ms = (now_ms.saturating_sub(self.began_ms) / 2).max(FIRST_INTERVAL_MS);
+        for_age_ms.min(self.retention_ms / 4).min(INTERVAL_MAX_MS)
+    }
+
+    /// Writes a tick for the newest complete base, and deletes what has expired. `now_ms` returns a
     /// monotonic time.
     ///
     /// # Errors
-    /// The store failed. Calling this again resumes the work.
+    /// The store failed. If it only rejected the tick, all else is done. Calling this again resumes
+    /// the work.
     pub fn expire(
         &mut self,
         store: &dyn Store,
-        base: &BaseId,
         now_ms: &dyn Fn() -> u64,
     ) -> Result<(), StoreError> {
         let family = family(store, self.history)?;
-        let ticks = || family.iter().flat_map(|it| it.ticks.iter().copied());
-        let running_ms = self.tick(store, ticks().max(), base, now_ms())?;
+        let stored = family.iter().flat_map(|it| it.ticks.iter().copied());
+
+        // If another writer has stored a tick, continue from that tick and forget `unsaved`. The
+        // other writer has not counted the time in `unsaved`. Keeping that time would make the new
+        // tick look older than it is, and expire its predecessors' bases early.
+        let last_stored = stored.clone().max();
+        if last_stored > self.last_stored {
+            self.unsaved = None;
+        }
+        self.last_stored = last_stored;
+
+        let ticks: Vec<Tick> = stored.chain(self.unsaved).collect();
+        let last = ticks.iter().copied().max();
+
+        // If this history has no base yet, the tick repeats the base of the last tick, which may
+        // belong to an earlier history. That lets the earlier history expire meanwhile.
+        let base_index = newest_base(store, &self.history)?.or(last.map(|tick| tick.base_index));
+
+        // Without a base, there is nothing to keep yet, and so nothing to count.
+        let Some(base_index) = base_index else { return Ok(()) };
+
+        // The time is read after the listings, so that the base is not newer than its tick.
+        let now_ms = now_ms();
+        let elapsed_ms = last.map(|last| self.elapsed_since(last, now_ms));
+        let running_ms = last.map_or(0, |last| last.running_ms) + elapsed_ms.unwrap_or(0);
+
+        let mut saved = Ok(());
+        if elapsed_ms.is_none_or(|elapsed_ms| elapsed_ms > self.interval_ms(now_ms) / 2) {
+            saved = self.save(store, &family[0].ticks, Tick { running_ms, base_index }, now_ms);
+        }
+        self.delete_expired(store, &family, ticks, running_ms).and(saved)
+    }
+
+    /// Returns the age of the last tick. That of another writer is unknown, so it counts as new.
+    fn elapsed_since(&mut self, last: Tick, now_ms: u64) -> u64 {
+        match self.anchor {
+            Some((known, seen_ms)) if known == last => now_ms.saturating_sub(seen_ms),
+            _ => {
+                self.anchor = Some((last, now_ms));
+                0
+            }
+        }
+    }
+
+    /// Stores a tick after the `earlier` ones of this history, or else remembers it.
+    fn save(
+        &mut self,
+        store: &dyn Store,
+        earlier: &[Tick],
+        tick: Tick,
+        now_ms: u64,
+    ) -> Result<(), StoreError> {
+        let put = || store.put(&tick.name(&self.history), Bytes::new());
+        let saved = put().or_else(|error| {
+            // The volume may be out of inodes, so free one and try again. A tick is safe to delete if
+            // the tick before it names the same base, because that earlier tick expires first.
+            let spare = earlier.windows(2).find(|pair| pair[0].base_index == pair[1].base_index);
+            let Some([_, spare]) = spare else { return Err(error) };
+            store.delete(&[spare.name(&self.history)]).map_err(|_| error)?;
+            put()
+        });
+
+        // Of the rejected ticks for one base, the first expires first, and so is the one to keep.
+        let has_earlier = self.unsaved.is_some_and(|it| it.base_index == tick.base_index);
+        if saved.is_ok() || !has_earlier {
+            self.unsaved = saved.is_err().then_some(tick);
+            self.anchor = Some((tick, now_ms));
+        }
+        saved
+    }
+
+    fn delete_expired(
+        &self,
+        store: &dyn Store,
+        family: &[Relative],
+        ticks: Vec<Tick>,
+        running_ms: u64,
+    ) -> Result<(), StoreError> {
         let (expired, current): (Vec<_>, Vec<_>) =
-            ticks().partition(|tick| running_ms - tick.running_ms >= self.retention_ms);
+            ticks.into_iter().partition(|tick| running_ms - tick.running_ms >= self.retention_ms);
         // A history that began while the store was swapped has restarted its ticks at zero.
         let is_in_order =
             |tick: &Tick| current.iter().all(|later| tick.base_index <= later.base_index);
         let Some(cutoff) = expired.into_iter().filter(is_in_order).max() else { return Ok(()) };
         let mut covered_from = None;
         let mut obsolete = Vec::new();
-        for relative in &family {
+        for relative in family {
             if covered_from >= Some(relative.tail.index()) {
                 assert_ne!(relative.id, self.history, "the current history is never obsolete");
                 obsolete.push(relative);
@@ -93,31 +198,6 @@ impl Retention {
         }
         // Oldest first, because older histories can be found only through the labels of later ones.
         obsolete.into_iter().rev().try_for_each(|relative| relative.delete(store))
-    }
-
-    /// Returns the running time, and stores it unless the last tick is recent.
-    fn tick(
-        &mut self,
-        store: &dyn Store,
-        last: Option<Tick>,
-        base: &BaseId,
-        now_ms: u64,
-    ) -> Result<u64, StoreError> {
-        let mut running_ms = 0;
-        if let Some(last) = last {
-            // The age of another writer's tick is unknown, so it counts as new.
-            self.anchor.take_if(|(known, _)| *known != last);
-            let elapsed_ms = now_ms.saturating_sub(self.anchor.get_or_insert((last, now_ms)).1);
-            running_ms = last.running_ms + elapsed_ms;
-            if elapsed_ms <= self.interval_ms() / 2 {
-                return Ok(running_ms);
-            }
-        }
-        let tick = Tick { running_ms, base_index: base.index };
-        assert!(last < Some(tick), "tick {tick} is not after {last:?}");
-        store.put(&tick.name(&self.history), Bytes::new())?;
-        self.anchor = Some((tick, now_ms));
-        Ok(running_ms)
     }
 }
 
@@ -146,11 +226,14 @@ impl Relative {
 
     fn delete(&self, store: &dyn Store) -> Result<(), StoreError> {
         let id = &self.id;
+
+        // Digests are deleted first. If a history has a digest but no base, `verify` reports a loss.
+        store.delete(&Vec::from_iter(digests(store, id)?.into_iter().map(|(_, name)| name)))?;
         bases(store, id)?.iter().try_for_each(|base| delete_base(store, id, base))?;
         store.delete(&self.tail.marks.iter().map(|mark| id.mark(mark)).collect::<Vec<_>>())?;
         delete_segments(store, id, LogIndex(u64::MAX))?;
-        let mut rest: Vec<_> = digests(store, id)?.into_iter().map(|(_, name)| name).collect();
-        rest.extend(self.ticks.iter().map(|tick| tick.name(id)));
+
+        let mut rest: Vec<_> = self.ticks.iter().map(|tick| tick.name(id)).collect();
         rest.extend(self.labels.0.iter().map(|label| id.label(label)));
         store.delete(&rest)
     }
@@ -188,6 +271,22 @@ fn trim(
     // The segment that ends at the base stays, because its name records how long that state stayed
     // current.
     delete_segments(store, history, index).map(|()| Some(index))
+}
+
+fn newest_base(store: &dyn Store, history: &HistoryId) -> Result<Option<LogIndex>, StoreError> {
+    Ok(bases(store, history)?.iter().rfind(|base| base.is_complete()).map(|base| base.id.index))
+}
+
+/// Deletes the parts of a base whose writer has given up before it sent the head.
+///
+/// # Errors
+/// The store failed.
+pub fn delete_unfinished_base(
+    store: &dyn Store,
+    history: &HistoryId,
+    id: BaseId,
+) -> Result<(), StoreError> {
+    store.delete(&Base::of(store, history, id)?.part_names(history))
 }
 
 fn delete_base(store: &dyn Store, history: &HistoryId, base: &Base) -> Result<(), StoreError> {

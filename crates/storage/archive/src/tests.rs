@@ -1,4 +1,5 @@
 mod choices;
+mod retention;
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -25,16 +26,21 @@ pub(crate) const OTHER_SECRET: &str =
 
 const HISTORY: HistoryId = HistoryId { unix_ms: 1, cluster: ClusterId(7), random: 1 };
 
-/// A store that fails once it has deleted so many objects.
+/// A store that fails once it has deleted so many objects, or when it is full.
 #[derive(Default)]
 struct Memory {
     objects: Mutex<BTreeMap<String, Bytes>>,
     deletes_left: AtomicI64,
+    objects_max: Mutex<Option<usize>>,
 }
 
 impl Store for Memory {
     fn put(&self, name: &str, content: Bytes) -> Result<(), StoreError> {
-        self.objects.lock().insert(name.into(), content);
+        let mut objects = self.objects.lock();
+        if self.objects_max.lock().is_some_and(|max| objects.len() >= max) {
+            return Err(StoreError("full".into()));
+        }
+        objects.insert(name.into(), content);
         Ok(())
     }
 
@@ -157,13 +163,12 @@ impl Archive {
         self.store.put(&HISTORY.mark(&mark), Bytes::new()).unwrap();
     }
 
-    /// Lets the base at an index pass the retention.
-    fn expire(&self, history: &HistoryId, index: u64) -> Result<(), StoreError> {
-        let mut retention = Retention::new(*history, 1_000);
-        let base = BaseId { index: LogIndex(index), revision: 0, unix_ms: 0, writer: 0 };
-        [0, 1_000]
-            .into_iter()
-            .try_for_each(|now_ms| retention.expire(&*self.store, &base, &|| now_ms))
+    /// Lets the newest base pass the retention. `meanwhile` runs after its tick.
+    fn expire(&self, history: &HistoryId, meanwhile: impl FnOnce()) -> Result<(), StoreError> {
+        let mut retention = Retention::new(*history, 1_000, 0);
+        retention.expire(&*self.store, &|| 0)?;
+        meanwhile();
+        retention.expire(&*self.store, &|| 1_000)
     }
 
     fn reader(&self, secret: &str) -> Reader {
@@ -488,7 +493,6 @@ fn interrupted_cleanup_keeps_the_retention_window_and_unrelated_objects() {
     let (old, foreign) = (HistoryId { unix_ms: 0, ..HISTORY }, HistoryId { unix_ms: 2, ..HISTORY });
     for deletes in 0.. {
         let archive = Archive::default().usual();
-        archive.base(&HISTORY, 40);
         for history in [&old, &foreign] {
             archive.base(history, 2);
             archive.segment(history, 3..=5);
@@ -501,7 +505,7 @@ fn interrupted_cleanup_keeps_the_retention_window_and_unrelated_objects() {
         notes.iter().for_each(|name: &String| archive.store.put(name, Bytes::new()).unwrap());
         archive.store.deletes_left.store(deletes, Ordering::Relaxed);
         archive.label(&HISTORY, Label::Follows(old, LogIndex(10)));
-        let is_done = archive.expire(&HISTORY, 30).is_ok();
+        let is_done = archive.expire(&HISTORY, || archive.base(&HISTORY, 40)).is_ok();
         assert!((37..=50).all(|it| archive.restore(Target::Time(it * 1_000)).unwrap().1 == it));
         assert_eq!(archive.problems(""), Ok(Vec::new()), "{deletes}");
         if is_done {
@@ -517,7 +521,7 @@ fn a_new_empty_cluster_does_not_expire_the_old_clusters_backups() {
     let (archive, empty) = (Archive::default().usual(), HistoryId { unix_ms: 900_000, ..HISTORY });
     archive.base(&empty, 900);
     archive.store.deletes_left.store(100, Ordering::Relaxed);
-    archive.expire(&empty, 900).unwrap();
+    archive.expire(&empty, || {}).unwrap();
     assert_eq!(archive.restore(Target::Index(LogIndex(11))), Ok((10, 11)));
 }
 
@@ -551,4 +555,15 @@ fn a_directory_store_survives_power_loss_and_removes_empty_directories() {
             (Ok(vec!["c".into()]), Ok(Vec::new()))
         );
     }
+}
+
+#[test]
+fn a_failed_write_to_a_directory_store_leaves_no_empty_directory() {
+    let sim = SimDisk::new(1);
+    let store = DirectoryStore::new(sim.disk(), "/archive".into());
+    store.put("history/bases/1/part", Bytes::from("content")).unwrap();
+
+    sim.set_space_limit(0);
+    store.put("history/bases/2/part", Bytes::from("content")).unwrap_err();
+    assert_eq!(store.list("history/bases").unwrap(), ["1"]);
 }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
-use bolt::{Bolt, BoltError, Defragmenter, Progress, Scrubber, SortedBatch};
+use bolt::{Bolt, BoltError, Cursor, Defragmenter, Progress, Scrubber, SortedBatch};
 use bytes::Bytes;
 use disk::Disk;
 use types::Bucket;
@@ -59,6 +59,12 @@ pub trait Engine: Send {
     /// Returns a view of the database after the last commit to it.
     fn view(&self) -> Arc<dyn View>;
 
+    /// Like [`Engine::view`], but the image of this view has no deleted rows in its unused pages.
+    /// Use it for every copy of the file.
+    fn view_for_copy(&self) -> Arc<dyn View> {
+        self.view()
+    }
+
     /// Returns the current size of the database.
     fn sizes(&self) -> Sizes;
 
@@ -85,6 +91,19 @@ pub trait View: Send + Sync {
     /// # Errors
     /// Read errors.
     fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
+
+    /// Like [`View::get`], for a series of lookups; see [`bolt::View::get_with`].
+    ///
+    /// # Errors
+    /// Read errors, or a [non-blocking](Cursor::nonblocking) cursor would have to wait.
+    fn get_with(
+        &self,
+        bucket: Bucket,
+        key: &[u8],
+        _: &mut Cursor,
+    ) -> Result<Option<Bytes>, EngineError> {
+        self.get(bucket, key)
+    }
 
     /// Calls `visit` for the rows of a bucket from key `from` on, in ascending order, until `visit`
     /// returns `ControlFlow::Break`.
@@ -208,6 +227,10 @@ impl Engine for BoltEngine {
         Arc::new(BoltView(self.bolt.view()))
     }
 
+    fn view_for_copy(&self) -> Arc<dyn View> {
+        Arc::new(BoltView(self.bolt.view_for_copy()))
+    }
+
     fn sizes(&self) -> Sizes {
         let sizes = self.bolt.sizes();
         Sizes { total_bytes: sizes.total_bytes, in_use_bytes: sizes.in_use_bytes }
@@ -223,6 +246,15 @@ struct BoltView(bolt::View);
 impl View for BoltView {
     fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         Ok(self.0.get(bucket.name(), key)?)
+    }
+
+    fn get_with(
+        &self,
+        bucket: Bucket,
+        key: &[u8],
+        cursor: &mut Cursor,
+    ) -> Result<Option<Bytes>, EngineError> {
+        Ok(self.0.get_with(bucket.name(), key, cursor)?)
     }
 
     fn scan(&self, bucket: Bucket, from: &[u8], visit: Visit<'_>) -> Result<(), EngineError> {

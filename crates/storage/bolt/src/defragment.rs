@@ -2,22 +2,23 @@
 //!
 //! ```text
 //! pack sparse leaves -> shrink -> if many gaps are left: slide pages down over them -> shrink
+//!                                                                    -> erase the unused pages
 //! ```
 //!
 //! Owns:       the position of one defragmentation. It is not stored.
-//! Uses:       `pack`, `shrink`, `engine` (commits).
+//! Uses:       `pack`, `shrink`, `erase`, `engine` (commits).
 //! Never:      changes a row; needs a second file.
 //! Invariants: every step is at most one ordinary commit, so a crash loses nothing but the
 //!             position. Every stage ends, however much is written meanwhile.
 //! Source:     docs/format/bolt.md 9; decision 0056.
 
-use std::io::ErrorKind;
 use std::ops::Range;
 
 use bytes::Bytes;
 
 use crate::batch::Ops;
 use crate::engine::Bolt;
+use crate::erase::Eraser;
 use crate::error::BoltError;
 use crate::merge::Moves;
 use crate::pack::Survey;
@@ -43,8 +44,11 @@ pub enum Progress {
     Made,
     /// Nothing can be gained until the readers of older views have finished.
     Blocked,
-    /// The database is as small as it gets.
+    /// All stages have finished.
     Done,
+    /// The database is as small as it gets, but its unused pages could not be erased. A
+    /// copy-on-write file system needs free space even to overwrite a page.
+    NoRoomToErase,
 }
 
 /// The position of one defragmentation.
@@ -54,6 +58,8 @@ pub struct Defragmenter {
     stage: Stage,
     /// Whether the last step was a commit without changes.
     has_released: bool,
+    /// Whether the stages after packing are left out.
+    only_packs: bool,
 }
 
 #[derive(Debug)]
@@ -62,6 +68,7 @@ enum Stage {
     Shrink(Shrinking),
     /// The pages that are still to be slid down.
     Slide(Range<PageId>),
+    Erase(Eraser),
     Done,
 }
 
@@ -87,14 +94,23 @@ impl Defragmenter {
     /// Begins a defragmentation. Each step rewrites about `step_bytes`, or one larger value.
     #[must_use]
     pub fn new(step_bytes: u64) -> Self {
-        Self { step_bytes, stage: Stage::Pack(Packing::default()), has_released: false }
+        let stage = Stage::Pack(Packing::default());
+        Self { step_bytes, stage, has_released: false, only_packs: false }
+    }
+
+    /// Like [`Defragmenter::new`], but only reduces the number of pages in use. The file does not
+    /// shrink, and grows while an older view exists.
+    #[must_use]
+    pub fn packing(step_bytes: u64) -> Self {
+        Self { only_packs: true, ..Self::new(step_bytes) }
     }
 
     /// Runs the next step. The rows stay the same, but the caller should replace its view, because
     /// pages that an older view needs cannot be reused.
     ///
     /// # Errors
-    /// Like [`Bolt::commit`]. A full disk is not an error: the step then gains nothing.
+    /// Like [`Bolt::commit`]. A disk without room for a longer file is not an error: the step then
+    /// gains nothing.
     pub fn advance(&mut self, bolt: &mut Bolt) -> Result<Progress, BoltError> {
         bolt.require_usable()?;
         bolt.attempt(|bolt| self.step(bolt))
@@ -104,9 +120,10 @@ impl Defragmenter {
         let pages = (self.step_bytes / bolt.store.page_size as u64).max(1);
         if matches!(self.stage, Stage::Pack(_) | Stage::Slide(_)) {
             // These stages write to the pages that their earlier steps have freed. Without those,
-            // the file would grow by a copy of the database.
+            // the file would grow by a copy of the database. Packing alone accepts that, because
+            // writes may be waiting for it.
             bolt.begin()?;
-            if bolt.space.pinned_pages(&bolt.store.pins()) > pages {
+            if !self.only_packs && bolt.space.pinned_pages(&bolt.store.pins()) > pages {
                 return Ok(Progress::Blocked);
             }
             self.has_released = !self.has_released && bolt.space.waits_for_commit(bolt.older_txid);
@@ -121,10 +138,14 @@ impl Defragmenter {
                 Progress::Done => Some(shrinking.next_stage(bolt)),
                 progress => return Ok(progress),
             },
+            Stage::Erase(eraser) => match eraser.step(bolt, pages)? {
+                Progress::Done => Some(Stage::Done),
+                progress => return Ok(progress),
+            },
             Stage::Done => None,
         };
         if let Some(next) = next {
-            self.stage = next;
+            self.stage = if self.only_packs { Stage::Done } else { next };
         }
         Ok(if matches!(self.stage, Stage::Done) { Progress::Done } else { Progress::Made })
     }
@@ -200,7 +221,7 @@ impl Shrinking {
         let has_gaps = free.pages() > GAP_PAGES_MIN.max(end / GAPS_ONE_IN);
         match free.first() {
             Some(first) if has_gaps && !self.has_slid => Stage::Slide(first..end),
-            _ => Stage::Done,
+            _ => Stage::Erase(Eraser::new(bolt)),
         }
     }
 }
@@ -235,9 +256,7 @@ fn commit_moves(
     let before = bolt.space.clone();
     let (root, writes) = bolt.merge_moves(buckets, moves)?;
     match bolt.grow() {
-        Err(BoltError::Io { source, .. })
-            if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
-        {
+        Err(error) if error.is_disk_full() => {
             bolt.space = before;
             // A failed reservation may have taken the rest of the disk.
             bolt.store.io(bolt.store.file.set_len(bolt.file_bytes))

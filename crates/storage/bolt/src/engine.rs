@@ -273,6 +273,13 @@ impl Bolt {
         View::new(Arc::clone(&self.store), self.meta)
     }
 
+    /// Like [`Bolt::view`], but [`View::read_image`] returns zeros for the unused pages, which may
+    /// hold deleted rows. Takes time in proportion to the number of gaps in the file.
+    #[must_use]
+    pub fn view_for_copy(&self) -> View {
+        self.view().without(self.space.unused_runs(self.meta.high_water))
+    }
+
     /// Returns the size of the database after its newest commit.
     #[must_use]
     pub fn sizes(&self) -> Sizes {
@@ -394,7 +401,7 @@ impl Bolt {
         Ok(())
     }
 
-    fn sync(&self) -> Result<(), BoltError> {
+    pub(crate) fn sync(&self) -> Result<(), BoltError> {
         if self.no_sync { Ok(()) } else { self.store.io(self.store.file.sync_data()) }
     }
 
@@ -443,6 +450,8 @@ impl Bolt {
             let limit = self.store.offset(self.space.high_water);
             assert!(end <= limit, "a write ends at {end}, after the database's end at {limit}");
             assert!(end <= self.file_bytes, "a write ends at {end}, after the file's end");
+            let page_bytes = self.store.page_size as u64;
+            self.store.branches.forget(offset / page_bytes..end / page_bytes);
             self.store.io(self.store.file.write_at(offset, &self.chunk))?;
             self.chunk.clear();
         }

@@ -53,3 +53,11 @@ pub enum BoltError {
         found: u64,
     },
 }
+
+impl BoltError {
+    /// Whether a write has failed because the file system or the user's disk quota has no room.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        use io::ErrorKind::{QuotaExceeded, StorageFull};
+        matches!(self, Self::Io { source, .. } if matches!(source.kind(), StorageFull | QuotaExceeded))
+    }
+}

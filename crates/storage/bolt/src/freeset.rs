@@ -105,6 +105,18 @@ impl FreeSet {
         run.map_or(page, |(start, len)| page.max(start + len))
     }
 
+    /// Returns the first adjacent free pages from `page` on.
+    pub(crate) fn run_from(&self, page: PageId) -> Option<Range<PageId>> {
+        let around = Some(page..self.skip_free(page)).filter(|run| !run.is_empty());
+        around
+            .or_else(|| self.by_start.range(page..).next().map(|(start, len)| *start..start + len))
+    }
+
+    /// Returns all runs in ascending order.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = Range<PageId>> {
+        self.by_start.iter().map(|(start, len)| *start..start + len)
+    }
+
     /// Returns the first free page.
     pub(crate) fn first(&self) -> Option<PageId> {
         self.by_start.keys().next().copied()

@@ -2,7 +2,7 @@
 //!
 //! Owns:       the database file while it is open; which of its pages are free.
 //! Uses:       `disk` for bytes, `bytes` for shared slices.
-//! Never:      uses memory maps, cursors, long write transactions or threads. No data in a file can
+//! Never:      uses memory maps, long write transactions or threads. No data in a file can
 //!             cause a panic.
 //! Invariants: after every commit, both meta pages refer to complete trees. A view of the database
 //!             does not change, whatever is committed later.
@@ -10,7 +10,8 @@
 //!
 //! Reading order: `page`, `checksum` and `meta` (byte layout), `node` (items in memory), `store` (file access),
 //! `walk` (validation), `freeset` and `space` (free pages), `merge` (applies a sorted batch to a
-//! tree), `engine` (commit), `shrink`, `pack` and `defragment` (giving space back), `view`, `unlocked`, `bulk`.
+//! tree), `engine` (commit), `shrink`, `pack`, `erase` and `defragment` (giving space back), `view`,
+//! `lookup`, `unlocked`, `bulk`.
 
 mod batch;
 pub mod bulk;
@@ -19,8 +20,10 @@ mod checksum;
 mod create;
 mod defragment;
 mod engine;
+mod erase;
 mod error;
 mod freeset;
+mod lookup;
 mod merge;
 mod meta;
 mod node;
@@ -42,6 +45,7 @@ pub use crate::check::{CheckReport, check};
 pub use crate::defragment::{Defragmenter, Progress};
 pub use crate::engine::{Bolt, Options, Sizes, Unchecked};
 pub use crate::error::BoltError;
+pub use crate::lookup::Cursor;
 pub use crate::scrub::Scrubber;
 pub use crate::unlocked::UnlockedReader;
 pub use crate::view::View;

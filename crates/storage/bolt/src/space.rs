@@ -73,6 +73,20 @@ impl Space {
         &self.free
     }
 
+    /// Returns the pages before `end` that the newest state does not use, in ascending order.
+    pub(crate) fn unused_runs(&self, end: PageId) -> Vec<Range<PageId>> {
+        let pending = self.pending.iter().map(|freed| freed.start..freed.start + freed.count);
+        let trimmed = Some(self.high_water..end).filter(|run| !run.is_empty());
+        let mut runs: Vec<_> = self.free.runs().chain(pending).chain(trimmed).collect();
+        runs.sort_by_key(|run| run.start);
+        runs
+    }
+
+    /// Whether pages that transaction `txid` or an earlier one has freed cannot be written yet.
+    pub(crate) fn has_pending_up_to(&self, txid: u64) -> bool {
+        self.pending.iter().any(|freed| freed.until <= txid)
+    }
+
     /// Keeps transaction `txid` from writing to the free runs that start within `pages`.
     pub(crate) fn withhold(&mut self, pages: Range<PageId>, txid: u64) {
         for (start, count) in self.free.take_within(pages) {

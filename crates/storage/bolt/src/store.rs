@@ -19,6 +19,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::checksum;
 use crate::error::BoltError;
+use crate::lookup::Branches;
 use crate::page::{DEPTH_MAX, FLAG_FREELIST, HEADER_BYTES, Header, Kind, Page, PageError, PageId};
 
 /// The first page after the two meta pages.
@@ -48,12 +49,14 @@ pub(crate) struct Store {
     /// Whether pages are read from the device even if the system has them in memory.
     bypasses_cache: bool,
     pins: Mutex<Pins>,
+    pub(crate) branches: Branches,
 }
 
 impl Store {
     pub(crate) fn new(file: Arc<dyn BlockFile>, page_size: usize) -> Store {
         let path = file.path();
-        Store { file, path, page_size, bypasses_cache: false, pins: Mutex::new(Pins::new()) }
+        let (pins, branches) = Default::default();
+        Store { file, path, page_size, bypasses_cache: false, pins, branches }
     }
 
     /// Returns a reader of the same file that bypasses the page cache. Its views pin nothing.
@@ -96,7 +99,8 @@ impl Store {
             .map_err(|_| self.corrupt(0, "a run of pages that fits in memory", count))
     }
 
-    fn read(&self, page: PageId, len: usize) -> Result<Vec<u8>, BoltError> {
+    /// Reads `len` bytes from the start of a page, without checking their content.
+    pub(crate) fn read(&self, page: PageId, len: usize) -> Result<Vec<u8>, BoltError> {
         let offset = self.offset(page);
         let mut bytes = vec![0; len];
         if self.bypasses_cache {
@@ -264,6 +268,11 @@ pub(crate) struct ReadAhead {
 }
 
 impl ReadAhead {
+    /// Wraps bytes that were read from `offset`.
+    pub(crate) fn of(offset: u64, bytes: Bytes) -> ReadAhead {
+        ReadAhead { offset, bytes, pages: 0 }
+    }
+
     fn slice(&self, offset: u64, len: usize) -> Option<Bytes> {
         let start = usize::try_from(offset.checked_sub(self.offset)?).ok()?;
         let end = start.checked_add(len)?;

@@ -2,20 +2,21 @@
 //!
 //! Owns:       an entry in the store's table of transactions that are being read. The entry exists
 //!             until the view and its clones are dropped.
-//! Uses:       `store`, `page`, `meta`.
+//! Uses:       `store`, `lookup`, `page`, `meta`.
 //! Never:      writes.
 //! Invariants: while a view exists, the pages that it can read are not overwritten, and the file is
 //!             not truncated below them.
 //! Source:     docs/format/bolt.md 8; internals/disk-formats.md (image).
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::error::BoltError;
+use crate::lookup::Cursor;
 use crate::meta::{Meta, NO_FREELIST};
 use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, Page, PageId};
 use crate::parts::CheckedPart;
@@ -31,6 +32,8 @@ type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 #[derive(Clone)]
 pub struct View {
     pinned: Arc<Pinned>,
+    /// The pages for which [`View::read_image`] returns zeros, in ascending order.
+    omitted: Option<Arc<[Range<PageId>]>>,
 }
 
 struct Pinned {
@@ -61,7 +64,12 @@ impl View {
         let empty = Pin { views: 0, high_water: meta.high_water };
         store.pins().entry(meta.txid).or_insert(empty).views += 1;
         let (buckets, checked) = Default::default();
-        View { pinned: Arc::new(Pinned { store, meta, buckets, checked }) }
+        View { pinned: Arc::new(Pinned { store, meta, buckets, checked }), omitted: None }
+    }
+
+    /// Leaves these ascending runs of unused pages out of the image.
+    pub(crate) fn without(self, unused: Vec<Range<PageId>>) -> View {
+        View { omitted: Some(unused.into()), ..self }
     }
 
     /// Returns the transaction number of the commit that this view shows.
@@ -75,10 +83,25 @@ impl View {
     /// # Errors
     /// [`BoltError::Io`] or [`BoltError::Corrupt`] from reading pages.
     pub fn get(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>, BoltError> {
+        self.get_with(bucket, key, &mut Cursor::default())
+    }
+
+    /// Like [`View::get`], for a series of lookups. Use `cursor` only with this view and bucket.
+    ///
+    /// # Errors
+    /// Like [`View::get`]; see also [`Cursor::nonblocking`].
+    pub fn get_with(
+        &self,
+        bucket: &[u8],
+        key: &[u8],
+        cursor: &mut Cursor,
+    ) -> Result<Option<Bytes>, BoltError> {
         let (store, meta) = self.parts();
         let item = match self.bucket(bucket)? {
             None => None,
-            Some(BucketRoot::Tree { root, .. }) => store.find(root, meta.high_water, key)?,
+            Some(BucketRoot::Tree { root, .. }) => {
+                cursor.find(store, root, meta.high_water, key)?
+            }
             Some(BucketRoot::Inline { page, .. }) => {
                 find_in_leaf(&page, key).map_err(|error| store.corrupt_page(meta.root, error))?
             }
@@ -125,7 +148,8 @@ impl View {
     /// two meta pages that both describe this state, and then all other pages. Returns the number
     /// of bytes read, which is less than the size of `buf` only at the end of the file.
     ///
-    /// Pages that are free in this state have the contents that they have at the time of reading.
+    /// Unused pages are zero if the view is from [`Bolt::view_for_copy`](crate::Bolt::view_for_copy).
+    /// Otherwise they have the contents that they have at the time of reading.
     ///
     /// # Errors
     /// [`BoltError::Io`] from reading pages.
@@ -145,7 +169,22 @@ impl View {
         prefetch::ahead_of(store, offset..offset + wanted as u64);
         let body = &mut buf[done..wanted];
         store.io(store.file.read_exact_at(offset + done as u64, body))?;
+        self.zero_omitted(offset, &mut buf[..wanted]);
         Ok(wanted)
+    }
+
+    /// Clears the omitted pages in `bytes`, which were read from `offset`.
+    fn zero_omitted(&self, offset: u64, bytes: &mut [u8]) {
+        let (store, runs) = (self.parts().0, self.omitted.as_deref().unwrap_or_default());
+        let len = bytes.len();
+        let position = |page| {
+            usize::try_from(store.offset(page).saturating_sub(offset)).map_or(len, |it| it.min(len))
+        };
+
+        let first = runs.partition_point(|run| position(run.end) == 0);
+        for run in runs[first..].iter().take_while(|run| position(run.start) < len) {
+            bytes[position(run.start)..position(run.end)].fill(0);
+        }
     }
 
     /// Reads and validates every page of this view.

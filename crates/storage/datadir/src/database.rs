@@ -87,7 +87,10 @@ pub(crate) fn assign_to_new_cluster(
         Op::put(Bucket::Meta, CONSISTENT_INDEX, index.0.to_be_bytes().to_vec()),
         Op::put(Bucket::Meta, TERM, term.0.to_be_bytes().to_vec()),
     ]);
-    Ok(database.commit(&batch(changes))?)
+    database.commit(&batch(changes))?;
+
+    // The copy has the original's unused pages, which may hold compacted values.
+    Ok(database.erase_unused()?)
 }
 
 /// Makes the server rebuild the v2 tree from the snapshot and the log, instead of reading it from the database. Only

@@ -120,7 +120,7 @@ pub(crate) fn restore(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Restored, BackupError> {
     let db = paths.db();
-    let is_summed = copy(disk.as_ref(), options, &db, progress)?;
+    copy(disk.as_ref(), options, &db, progress)?;
     let (entries, hard_state) = new_cluster(&initial_members.members);
     assert_eq!(hard_state.commit, entries.len() as u64, "the snapshot must cover the whole log");
     let mut voters: Vec<u64> = initial_members.members.iter().map(|member| member.id.0).collect();
@@ -151,8 +151,11 @@ pub(crate) fn restore(
         changes.push(Origin { cluster: cluster.0, ..origin(&rows)? }.to_op());
     }
     drop(rows);
-    let mut database = if is_summed { database.trust() } else { database.check()? };
+    let mut database = database.check()?;
     database.commit(&database::batch(changes))?;
+
+    // A snapshot of Go's etcd or of an older release may have compacted values in its unused pages.
+    database.erase_unused()?;
     drop(database);
 
     let data = Bytes::from(tree.to_json());
@@ -230,13 +233,13 @@ fn with_members(mut tree: Store, members: &[Member]) -> Store {
     tree
 }
 
-/// Copies the database out of a snapshot file. Returns whether the checksum was checked; a wrong checksum is an error.
+/// Copies the database out of a snapshot file. A wrong checksum is an error.
 fn copy(
     disk: &dyn Disk,
     options: &Options,
     to: &Path,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<bool, BackupError> {
+) -> Result<(), BackupError> {
     let Options { file: path, skip_hash_check, .. } = options;
     let from = disk.open(path, OpenMode::Read).map_err(BackupError::io("open", path))?;
     let len = from.len().map_err(BackupError::io("stat", path))?;
@@ -249,7 +252,7 @@ fn copy(
     let is_summed = has_hash && !skip_hash_check;
     if !is_summed {
         copy_chunks((&from, path), (&to.0, to.1), len, &mut |_| {}, progress)?;
-        return Ok(false);
+        return Ok(());
     }
     let mut expected = [0; 32];
     from.read_exact_at(len, &mut expected).map_err(BackupError::io("read", path))?;
@@ -270,7 +273,7 @@ fn copy(
         let found = sum.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         copied.map(|()| found)
     })?;
-    if found == expected { Ok(true) } else { Err(BackupError::WrongHash { expected, found }) }
+    if found == expected { Ok(()) } else { Err(BackupError::WrongHash { expected, found }) }
 }
 
 /// Whether a snapshot file of this length ends with a checksum.

@@ -1,7 +1,7 @@
 //! Creates the data directory of a member so that it appears only when it is complete.
 //!
 //! Owns:       the directories whose names end with `unfinished`.
-//! Never:      changes files that existed before; renames or removes a directory that existed before, because it may be
+//! Never:      changes data that existed before; renames or removes a directory that existed before, because it may be
 //!             a mount point.
 //! Invariants: files get their final names only when all are durable, and the log gets its name last. In this order an
 //!             interruption does no harm: a server refuses a database without a log, but with a log and no database it
@@ -19,6 +19,9 @@ use crate::BackupError;
 const UNFINISHED: &str = "unfinished";
 /// The directory that a new file system has at its root.
 const LOST_AND_FOUND: &str = "lost+found";
+
+/// The directory of `--initial-cluster-state=auto`, which stays behind when `member` is deleted.
+const AUTO: &str = "auto";
 
 /// A data directory that is being written.
 pub(crate) struct StagedDirectory {
@@ -88,7 +91,8 @@ impl StagedDirectory {
         wal_dir: Option<&Path>,
     ) -> Result<Self, BackupError> {
         let staged = Self::plan(disk, data_dir, wal_dir);
-        if !staged.is_empty(&staged.data_dir) {
+        let names = staged.contents(&staged.data_dir);
+        if !names.is_ok_and(|names| names.iter().all(|name| staged.is_left_by_auto(name))) {
             return Err(BackupError::NotEmpty { path: staged.data_dir });
         }
         if !staged.is_empty(&staged.finished.wal) {
@@ -102,6 +106,27 @@ impl StagedDirectory {
     pub(crate) fn create(&self) -> io::Result<()> {
         self.remove_unfinished();
         self.disk.create_dir_all(&self.unfinished.snap).inspect_err(|_| self.discard())
+    }
+
+    /// Whether this entry of the data directory has only the state and the retired data of a former
+    /// member. It must have no `staged/member`, which would replace the new data at the next start.
+    fn is_left_by_auto(&self, name: &str) -> bool {
+        let auto = self.data_dir.join(AUTO);
+        name == AUTO
+            && self.disk.list(&auto).is_ok()
+            && self.disk.exists(&auto.join("staged/member")).is_ok_and(|exists| !exists)
+    }
+
+    /// Removes the former member's state, which would apply its conflict or its unfinished recovery
+    /// to the new data. Its retired data stays.
+    fn remove_auto_state(&self) -> Result<(), BackupError> {
+        let auto = self.data_dir.join(AUTO);
+        let state = auto.join("state");
+        if self.disk.exists(&state).unwrap_or(false) {
+            self.disk.remove_file(&state).map_err(BackupError::io("remove", &state))?;
+            self.disk.sync_dir(&auto).map_err(BackupError::io("fsync", &auto))?;
+        }
+        Ok(())
     }
 
     fn is_empty(&self, dir: &Path) -> bool {
@@ -129,7 +154,9 @@ impl StagedDirectory {
     /// Gives everything its final name.
     pub(crate) fn finish(&self) -> Result<(), BackupError> {
         let mut named = Vec::new();
-        let finished = self.parts.iter().try_for_each(|part| self.finish_part(part, &mut named));
+        let finished = self.remove_auto_state().and_then(|()| {
+            self.parts.iter().try_for_each(|part| self.finish_part(part, &mut named))
+        });
         if finished.is_err() {
             for path in named.iter().rev() {
                 let _ = self.disk.remove_file(path).or_else(|_| self.disk.remove_dir_all(path));

@@ -136,6 +136,10 @@ impl BlockFile for OsFile {
         Ok(done)
     }
 
+    fn read_cached_at(&self, offset: u64, buf: &mut [u8]) -> usize {
+        platform::read_cached(&self.file, offset, buf)
+    }
+
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.file.write_all_at(data, offset)
     }

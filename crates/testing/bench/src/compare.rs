@@ -7,6 +7,7 @@
 //! Source:     docs/performance.md.
 
 mod balloon;
+mod beyond_memory;
 pub(crate) mod certificates;
 mod child;
 mod client;

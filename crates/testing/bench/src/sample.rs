@@ -116,6 +116,11 @@ impl Latencies {
         self.0.saturating_record(nanos(latency));
     }
 
+    /// Adds all latencies of another distribution.
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.0.add(&other.0).expect("all distributions have the same bounds");
+    }
+
     /// Returns the number of latencies.
     pub(crate) fn count(&self) -> u64 {
         self.0.len()

@@ -1,4 +1,4 @@
-//! Loopback addresses that no other test uses.
+//! Local addresses that no other test uses. In the default set-up, these are loopback addresses.
 //!
 //! Owns:       one socket per address. It reserves the address until the test ends.
 //! Never:      uses 127.0.0.1, or an address on which one of etcd's ports is in use.
@@ -7,6 +7,8 @@
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
+
+use crate::Setup;
 
 /// To reserve an address, a test listens on this port of the address. No tested server uses this
 /// port.
@@ -20,16 +22,29 @@ const ATTEMPTS_MAX: u32 = 20_000;
 static NEXT: AtomicU32 = AtomicU32::new(0);
 
 /// The addresses of one test. They stay reserved until this value is dropped.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Addresses {
+    setup: Setup,
     claims: Mutex<Vec<TcpListener>>,
 }
 
+impl Default for Addresses {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Addresses {
-    /// Creates an empty set of addresses.
+    /// Creates an empty set of addresses in the test's set-up.
     #[must_use]
     pub fn new() -> Self {
-        Self::default()
+        Self { setup: Setup::current(), claims: Mutex::default() }
+    }
+
+    /// The set-up to which the addresses belong.
+    #[must_use]
+    pub fn setup(&self) -> Setup {
+        self.setup
     }
 
     /// Reserves one more address. Nobody listens on its ports 2379 and 2380.
@@ -38,7 +53,7 @@ impl Addresses {
     /// If no address is free.
     pub fn claim(&self) -> Ipv4Addr {
         for _ in 0..ATTEMPTS_MAX {
-            let host = candidate();
+            let host = candidate(self.setup);
             if let Some(claim) = try_claim(host) {
                 self.claims.lock().expect("no holder panics").push(claim);
                 return host;
@@ -56,14 +71,20 @@ impl Addresses {
     }
 }
 
-/// Returns the next address to try, from 127.100.100.100 to 127.249.249.249. Each process starts
-/// its search at a different address. All addresses have the same length, so none is a prefix of
-/// another, and their order as text is that of their numbers.
-fn candidate() -> Ipv4Addr {
+/// Returns the next address to try, from 127.100.100.100 to 127.249.249.249, or from
+/// 192.168.100.100 to 192.168.249.249. Each process starts its search at a different address. All
+/// addresses have the same length, so none is a prefix of another, and their order as text is that
+/// of their numbers.
+fn candidate(setup: Setup) -> Ipv4Addr {
     let step = NEXT.fetch_add(1, Ordering::Relaxed);
     let position = std::process::id().wrapping_mul(509).wrapping_add(step);
     let octet = |value: u32| u8::try_from(100 + value % 150).unwrap_or(100);
-    Ipv4Addr::new(127, octet(position / (150 * 150)), octet(position / 150), octet(position))
+    let third = octet(position / 150);
+    let fourth = octet(position);
+    match setup {
+        Setup::Default => Ipv4Addr::new(127, octet(position / (150 * 150)), third, fourth),
+        Setup::Tutorial => Ipv4Addr::new(192, 168, third, fourth),
+    }
 }
 
 fn try_claim(host: Ipv4Addr) -> Option<TcpListener> {

@@ -9,10 +9,11 @@ use std::time::Duration;
 use crate::address::Addresses;
 use crate::etcd::{Etcd, START_TIMEOUT, Spec, StartStyle, client_url, peer_url};
 use crate::etcdctl::Etcdctl;
+use crate::machine::Machine;
 use crate::program::Program;
 use crate::tempdir::TempDir;
 use crate::v3::Client;
-use crate::{http, wait};
+use crate::{Setup, http, wait};
 
 /// Maximum time for a member to respond to a request for its metrics.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -25,6 +26,8 @@ pub struct Cluster {
     members: Vec<Etcd>,
     specs: Vec<Spec>,
     hosts: Vec<Ipv4Addr>,
+    /// Empty in the default set-up.
+    machines: Vec<Machine>,
     addresses: Addresses,
     directory: TempDir,
 }
@@ -85,10 +88,11 @@ impl Cluster {
                 .set("initial-cluster-token", label)
                 .set("initial-cluster-state", "new");
             let spec = if program.is_go_34() { spec.set("enable-v2", "true") } else { spec };
-            adjust(number, spec)
+            addresses.setup().adjust(adjust(number, spec), hosts[number])
         };
         let specs = programs.iter().enumerate().map(describe).collect();
-        Self { members: Vec::new(), specs, hosts, addresses, directory }
+        let machines = hosts.iter().filter_map(|host| machine(&addresses, *host)).collect();
+        Self { members: Vec::new(), specs, hosts, machines, addresses, directory }
     }
 
     /// Starts all described members without waiting until they are healthy.
@@ -134,7 +138,7 @@ impl Cluster {
         &self.addresses
     }
 
-    /// The loopback addresses of the members, in the order of the members' numbers.
+    /// The addresses of the members, in the order of the members' numbers.
     #[must_use]
     pub fn hosts(&self) -> &[Ipv4Addr] {
         &self.hosts
@@ -215,6 +219,8 @@ impl Cluster {
             .member(&name, host, self.directory.path())
             .set("initial-cluster", format!("{known},{name}={peer}"))
             .set("initial-cluster-state", "existing");
+        let spec = self.addresses.setup().adjust(spec, host);
+        self.machines.extend(machine(&self.addresses, host));
         self.hosts.push(host);
         self.specs.push(spec.clone());
         (peer, spec)
@@ -261,5 +267,13 @@ impl Cluster {
             metrics
                 .is_ok_and(|reply| reply.body.lines().any(|line| line == "etcd_server_is_leader 1"))
         })
+    }
+}
+
+/// Creates a machine for the member on `host`, if the set-up gives each member one.
+fn machine(addresses: &Addresses, host: Ipv4Addr) -> Option<Machine> {
+    match addresses.setup() {
+        Setup::Default => None,
+        Setup::Tutorial => Some(Machine::create(host)),
     }
 }

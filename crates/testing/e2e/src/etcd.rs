@@ -14,8 +14,10 @@ use nix::sys::signal::Signal;
 
 use crate::etcdctl::Etcdctl;
 use crate::http;
+use crate::machine;
 use crate::process::{Exit, Process};
 use crate::program::Program;
+use crate::setup;
 use crate::v3::Client;
 use crate::wait;
 
@@ -183,11 +185,18 @@ impl Spec {
     /// The command that starts the server, with its arguments and environment.
     #[must_use]
     pub fn command(&self) -> Command {
-        let mut command = Command::new(self.program.path());
+        let mut command = machine::command_on(self.host, self.program.path());
         for (name, _) in std::env::vars_os() {
             if name.as_encoded_bytes().starts_with(b"ETCD_") {
                 command.env_remove(name);
             }
+        }
+        let budget = "value-memory-bytes";
+        if setup::keeps_values_on_disk()
+            && self.runs(Program::Ours)
+            && self.setting(budget).is_none()
+        {
+            command.env(variable_of(budget), "1");
         }
         for (option, value) in &self.settings {
             match self.style {

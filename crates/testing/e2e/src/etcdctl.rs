@@ -11,7 +11,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
 use crate::program::Program;
-use crate::{process::Exit, wait};
+use crate::{machine, process::Exit, wait};
 
 /// Maximum time for a command.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -121,7 +121,8 @@ impl Etcdctl {
     /// Returns the command without running it, for callers that run it in the background.
     #[must_use]
     pub fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(self.program.path());
+        let address = machine::first_address(&self.endpoints.join(","));
+        let mut command = machine::command_on(address, self.program.path());
         let api = match self.api {
             Api::V2 => "2",
             Api::V3 => "3",

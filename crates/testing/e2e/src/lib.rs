@@ -3,8 +3,8 @@
 //! Owns:       the processes that it starts, with their addresses, directories and logs.
 //! Uses:       the standard library, signals and a gRPC client. It starts the tested binaries and
 //!             talks to them, but does not call their code.
-//! Never:      has an asynchronous interface; uses fixed addresses, 127.0.0.1, or code of the
-//!             server other than its messages and its table of methods.
+//! Never:      has an asynchronous interface; uses fixed addresses or the host's 127.0.0.1; uses
+//!             code of the server other than its messages and its table of methods.
 //! Invariants: a process is killed when the value that represents it is dropped. The log of a
 //!             process is printed if the test fails. Every wait has a timeout.
 //! Source:     CONTRIBUTING.md.
@@ -20,6 +20,7 @@ pub mod http;
 pub mod http_connection;
 pub mod http_stream;
 pub mod logs;
+pub mod machine;
 pub mod mask;
 pub mod membership;
 pub mod metrics;
@@ -32,6 +33,7 @@ pub mod proxy;
 mod rebuild;
 pub mod sandbox;
 pub mod scripts;
+pub mod setup;
 pub mod shared;
 pub mod shell;
 pub mod slow_syncs;
@@ -54,6 +56,7 @@ pub use process::{Exit, Process};
 pub use program::Program;
 pub use proxy::Proxy;
 pub use sandbox::Sandbox;
+pub use setup::Setup;
 pub use shared::Shared;
 pub use shell::Shell;
 pub use tempdir::TempDir;

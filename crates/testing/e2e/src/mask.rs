@@ -17,10 +17,11 @@ pub fn after(text: String, keys: &[&str], belongs: impl Fn(char) -> bool) -> Str
     })
 }
 
-/// Removes the hints that our tools add to Go's error messages.
+/// Removes the hints and warnings that our tools add to Go's output.
 #[must_use]
 pub fn without_hints(text: &str) -> String {
-    text.split_inclusive('\n').filter(|line| !line.starts_with("hint: ")).collect()
+    let is_added = |line: &str| line.starts_with("hint: ") || line.starts_with("warning: ");
+    text.split_inclusive('\n').filter(|line| !is_added(line)).collect()
 }
 
 #[cfg(test)]

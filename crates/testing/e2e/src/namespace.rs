@@ -37,9 +37,14 @@ impl Namespace {
     /// Runs `work` in the namespace. Processes that it starts stay there.
     pub fn enter<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         on_new_thread(|| {
-            setns(&self.0, CloneFlags::CLONE_NEWNET).expect("enter the namespace");
+            self.join();
             work()
         })
+    }
+
+    /// Moves the calling thread into the namespace.
+    pub(crate) fn join(&self) {
+        setns(&self.0, CloneFlags::CLONE_NEWNET).expect("enter the namespace");
     }
 }
 

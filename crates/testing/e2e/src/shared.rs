@@ -25,6 +25,9 @@ impl<T> Shared<T> {
     /// Returns the shared object if other tests are using it. Otherwise, creates a new one with
     /// `make`.
     pub fn get(&self, make: impl FnOnce() -> T) -> Arc<T> {
+        // Another test may have made the object, in the network of the set-up.
+        crate::Setup::current();
+
         let mut slot = self.slot.lock();
         if let Some(found) = slot.upgrade() {
             return found;

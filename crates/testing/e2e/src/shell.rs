@@ -2,13 +2,14 @@
 //!
 //! Owns:       a directory with the shell's files and a link to the tested client.
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::process::Process;
 use crate::program::Program;
-use crate::{Finished, TIMEOUT, etcdctl};
+use crate::{Finished, TIMEOUT, etcdctl, machine};
 
 /// The directory for files of this module, inside the shell's working directory. Because of the
 /// dot, `ls` does not show it.
@@ -18,6 +19,8 @@ const HIDDEN: &str = ".shell";
 #[derive(Debug)]
 pub struct Shell {
     home: PathBuf,
+    /// The address of the first endpoint. If it has a machine of its own, the shell runs there.
+    address: Option<Ipv4Addr>,
     variables: Vec<(String, String)>,
     started: AtomicU32,
 }
@@ -38,7 +41,12 @@ impl Shell {
             ("PATH".to_owned(), format!("{}:{search}", programs.display())),
             ("ETCDCTL_ENDPOINTS".to_owned(), endpoints.to_owned()),
         ];
-        Self { home, variables, started: AtomicU32::new(0) }
+        Self {
+            home,
+            address: machine::first_address(endpoints),
+            variables,
+            started: AtomicU32::new(0),
+        }
     }
 
     /// Sets an environment variable for all later command lines, like `export`.
@@ -55,7 +63,7 @@ impl Shell {
     /// Returns the command that runs `line` in a shell.
     #[must_use]
     pub fn command(&self, line: &str) -> Command {
-        let mut command = Command::new("sh");
+        let mut command = machine::command_on(self.address, "sh");
         command.arg("-c").arg(line).current_dir(&self.home);
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         command

@@ -266,7 +266,7 @@ pub(crate) fn respond(
     while cursor.step(store, limits::RANGE_CHUNK_KEYS).expect("nothing is compacted")
         == CursorStep::More
     {}
-    let reply = cursor.into_reply(history).expect("memory does not fail");
+    let reply = cursor.into_reply(history, &mvcc::Unlimited).expect("memory does not fail");
     let reply = reply.expect("nothing is compacted");
     let header = ResponseHeader { revision: reply.revision.0, ..header };
     let kvs = reply.kvs.into_iter().map(StoredKeyValue).collect();

@@ -13,7 +13,7 @@ use planted::Bug;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use crate::known_bugs;
+use crate::{known_bugs, policies};
 
 /// The kind of cluster that a run simulates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -309,6 +309,12 @@ impl Config {
     /// Returns the election timeout in microseconds.
     pub(crate) fn election_us(&self) -> u64 {
         self.tick_us * self.election_ticks as u64
+    }
+
+    /// Whether the members of this run have small quotas, and compact to stay under them.
+    #[must_use]
+    pub fn compacts_before_quota(&self) -> bool {
+        policies::of(self).compacts_before_quota
     }
 
     /// Returns the same configuration with an intentional bug added.

@@ -101,7 +101,7 @@ impl Host for SimHost {
                 let count = record.writes.partition_point(|(number, _)| *number <= last);
                 notes.extend(record.writes.drain(..count).map(|(_, write)| Note::Synced(write)));
             }
-            Observed::Applied(entry, applied, machine) => {
+            Observed::Applied(entry, applied, machine, rows) => {
                 for (event, removed) in applied.v2_events.iter().zip(&applied.v2_removed) {
                     notes.push(Note::V2Event(Arc::clone(event), removed.clone()));
                 }
@@ -115,7 +115,7 @@ impl Host for SimHost {
                         .reply
                         .as_ref()
                         .filter(|_| !is_over_quota)
-                        .map(requests::response_of),
+                        .map(|reply| requests::response_of(reply, machine.store(), rows)),
                     state_hash: StateNote::of(machine).hash,
                     voters: machine.conf_state().voters.clone(),
                 })));

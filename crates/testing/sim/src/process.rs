@@ -174,6 +174,7 @@ impl Process {
         self.service.host.take_log_jobs().into_iter().for_each(|job| steps.log.receive(job));
         while steps.log.run(host)? == Next::Again {}
         steps.archive.as_mut().map_or(Ok(()), |it| it.0.finish(host))?;
+        steps.apply.finish(host)?;
         steps.flush.finish(host)
     }
 

@@ -10,8 +10,8 @@ mod users;
 
 use apply::{Reply, Response};
 use bytes::Bytes;
-use mvcc::OpReply;
 use mvcc::kv::{KvView, Pair};
+use mvcc::{History, OpReply, Store};
 use prost::Message as _;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request as OpRequest;
@@ -348,9 +348,14 @@ pub(crate) fn text_of(node: &v2store::NodeView) -> Option<String> {
     node.value.as_deref().map(str::to_owned)
 }
 
-/// Converts the reply of a member to a response for a client.
-pub(crate) fn response_of(reply: &Reply) -> ClientResponse {
+/// Converts the reply of a member to a response for a client, with the pairs that it has left unread.
+pub(crate) fn response_of(reply: &Reply, store: &Store, rows: &dyn History) -> ClientResponse {
     match reply {
+        Reply::V3(Ok(Response::Unread(unread))) => match unread.clone().read_at_once(store, rows) {
+            Ok(Ok(reply)) => v3_response(&reply.into()),
+            // A snapshot has replaced the rows, or the disk has failed.
+            Ok(Err(_)) | Err(_) => ClientResponse::Failed(EtcdError::Timeout),
+        },
         Reply::V3(Ok(response)) => v3_response(response),
         Reply::V3(Err(error)) => ClientResponse::Failed(*error),
         Reply::V2(Ok(event)) => ClientResponse::V2 {

@@ -6,7 +6,7 @@ mod user;
 use std::path::Path;
 use std::sync::Arc;
 
-use apply::{Reply, Source as _};
+use apply::Source as _;
 use backend::{BoltEngine, Engine as _, View};
 use bytes::Bytes;
 use consensus::Input;
@@ -75,7 +75,7 @@ impl Service {
             Request::Defragment => {
                 let (done, finished) = oneshot::channel();
                 self.host.send(Message::Flush(ToFlush::Defragment(done)));
-                finished.await.map(|()| ClientResponse::Done).map_err(fault)
+                finished.await.map(|_| ClientResponse::Done).map_err(fault)
             }
             _ => {
                 let mut data = Vec::from(request.encode(id));
@@ -84,13 +84,16 @@ impl Service {
                     &Author { name: &format!("c{}", id.0 % 3), ..Author::default() },
                 );
                 let data = Bytes::from(data);
-                let mut reply = self.propose(id, data.clone()).await;
-                if Bug::RepeatedProposal.is_on() && reply.is_err() {
-                    reply = self.propose(id, data).await;
+                let mut response = self.propose(id, data.clone()).await;
+                if Bug::RepeatedProposal.is_on() && response.is_err() {
+                    response = self.propose(id, data).await;
                 }
-                match requests::response_of(&reply?) {
-                    // The write has taken effect if it is the one that reached the quota.
-                    ClientResponse::Failed(error @ EtcdError::NoSpace) => Err(error.into()),
+                match response? {
+                    // The write has taken effect if it is the one that reached the quota, or if its
+                    // reply could not be completed.
+                    ClientResponse::Failed(error @ (EtcdError::NoSpace | EtcdError::Timeout)) => {
+                        Err(error.into())
+                    }
                     response => Ok(response),
                 }
             }
@@ -134,14 +137,20 @@ impl Service {
         }
     }
 
-    async fn propose(&self, id: RequestId, data: Bytes) -> Result<Reply, EtcdError> {
+    async fn propose(&self, id: RequestId, data: Bytes) -> Result<ClientResponse, EtcdError> {
         drop(self.shared.raft.subscribe().wait_for(|view| view.leader.is_some()).await);
         let (sender, outcome) = oneshot::channel();
         let proposal = Proposal { id, leader: self.shared.raft.view().leader, data, sender };
         let proposals =
             register(&self.shared.raft, &self.shared.waiters, std::iter::once(proposal));
         self.host.send(Input::Propose(proposals).into());
-        outcome.await.map_err(|_| EtcdError::Stopped)?.reply
+        let outcome = outcome.await.map_err(|_| EtcdError::Stopped)?;
+
+        // Other steps may have run since the entry was applied. The outcome protects the rows.
+        let (state, view) = (self.shared.state.blocking_read(), &self.shared.state.view());
+        let rows = OverlayHistory { overlay: &state.overlay, view };
+        let reply = outcome.reply.as_ref().map_err(|error| *error)?;
+        Ok(requests::response_of(reply, state.machine.store(), &rows))
     }
 
     pub(crate) async fn linearize(&self) -> Result<(), EtcdError> {

@@ -95,7 +95,9 @@ impl World {
             WatchItem::Created { revision, .. } if *next == 0 => *next = revision.0 + 1,
             WatchItem::Created { .. } | WatchItem::Progress { .. } => {}
             WatchItem::Events { events, .. } => {
-                let events: Vec<_> = events.iter().map(|it| WatchedEvent::of(it, false)).collect();
+                let read =
+                    |event| WatchedEvent::of(event, &mvcc::NoHistory).expect("nothing is read");
+                let events: Vec<_> = events.iter().map(read).collect();
                 let keys = *key..*key + 1;
                 let interest = Interest { keys, no_put: false, no_delete: false, prev_kv: false };
                 *next = self.oracles.watched(&interest, *next, &events)?;
@@ -108,7 +110,7 @@ impl World {
                 self.stats.add(if is_refused { "watchers denied" } else { "watchers revoked" }, 1);
                 return Ok(false);
             }
-            WatchItem::Compacted { .. } => return Ok(false),
+            WatchItem::Compacted { .. } | WatchItem::TooLarge { .. } => return Ok(false),
         }
         Ok(true)
     }

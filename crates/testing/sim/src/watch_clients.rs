@@ -10,8 +10,10 @@
 //! Source:     etcd's v3 API.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use member::shared::state::State;
 use member::{WatchItem, WatchStream};
 use mvcc::watch::WatchSpec;
 use rand::rngs::StdRng;
@@ -53,6 +55,10 @@ struct Watcher {
 struct Stream {
     process: ProcessRun,
     server: Rc<WatchStream>,
+    /// The member's state, which has the previous values that are on disk.
+    state: Arc<State>,
+    /// Whether such a value could not be read, which ends the stream.
+    is_broken: bool,
     last_id: i64,
     /// The progress request that the member has not answered yet.
     progress: Option<Pending<()>>,
@@ -162,7 +168,9 @@ impl World {
         let Client { stream, watchers } = client;
         let hangs_up = self.faults_last && self.watch_clients.rng.random_bool(0.02);
         // The responses that the client has not read yet are lost.
-        stream.take_if(|stream| hangs_up || !self.is_worth_watching(stream.process.id));
+        stream.take_if(|stream| {
+            hangs_up || stream.is_broken || !self.is_worth_watching(stream.process.id)
+        });
         if stream.is_none() {
             *stream = self.watch_connect(watchers);
         }
@@ -186,8 +194,10 @@ impl World {
     fn watch_connect(&mut self, watchers: &mut [Watcher]) -> Option<Stream> {
         let id = *self.ids_worth_watching().choose(&mut self.watch_clients.rng)?;
         let process = self.members[&id].process();
-        let server = Rc::new(self.running(process)?.service.watch_stream());
-        let mut stream = Stream { process, server, last_id: 0, progress: None };
+        let service = &self.running(process)?.service;
+        let (server, state) = (Rc::new(service.watch_stream()), Arc::clone(&service.shared.state));
+        let mut stream =
+            Stream { process, server, state, is_broken: false, last_id: 0, progress: None };
         watchers.iter_mut().for_each(|watcher| stream.create(watcher));
         self.stats.add("watch streams", 1);
         self.trace.line(self.schedule.now_us(), || {
@@ -214,10 +224,13 @@ impl World {
                 WatchItem::Created { id, .. }
                 | WatchItem::Canceled { id, .. }
                 | WatchItem::Compacted { id, .. }
+                | WatchItem::TooLarge { id, .. }
                 | WatchItem::Events { id, .. } => Some(id),
             };
             for watcher in watchers.iter_mut().filter(|it| of.is_none_or(|of| it.id == of)) {
-                self.watcher_item(stream, watcher, &item)?;
+                if !stream.is_broken {
+                    self.watcher_item(stream, watcher, &item)?;
+                }
             }
         }
         Ok(())
@@ -237,10 +250,13 @@ impl World {
                 }
                 self.trace.number(revision.0.unsigned_abs());
             }
-            WatchItem::Events { events, prev_kv, .. } => {
-                let events: &Vec<_> =
-                    &events.iter().map(|it| WatchedEvent::of(it, *prev_kv)).collect();
-                watcher.next = self.oracles.watched(&watcher.interest, watcher.next, events)?;
+            WatchItem::Events { events, .. } => {
+                let read = events.iter().map(|it| WatchedEvent::of(it, &*stream.state));
+                let Ok(events) = read.collect::<Result<Vec<_>, _>>() else {
+                    stream.is_broken = true;
+                    return Ok(());
+                };
+                watcher.next = self.oracles.watched(&watcher.interest, watcher.next, &events)?;
                 self.stats.add("watch events", events.len() as u64);
                 self.trace.number(watcher.next.unsigned_abs());
             }
@@ -261,7 +277,7 @@ impl World {
                 stream.server.cancel(*id);
                 stream.create(watcher);
             }
-            WatchItem::Refused { .. } | WatchItem::Canceled { .. } => {
+            WatchItem::Refused { .. } | WatchItem::Canceled { .. } | WatchItem::TooLarge { .. } => {
                 return Err(Violation::new("watch", format!("unexpected {item:?}")));
             }
         }

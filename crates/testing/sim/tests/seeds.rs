@@ -7,7 +7,7 @@ use sim::{Config, Shape, Stats, run};
 
 /// Runs a simulation for each seed, and returns the combined results. Panics at the first failure,
 /// with the command that repeats the run.
-fn check(shape: Shape, seeds: std::ops::Range<u64>) -> Stats {
+fn check(shape: Shape, seeds: impl IntoIterator<Item = u64>) -> Stats {
     let mut total = Stats::default();
     for seed in seeds {
         let outcome = run(&Config::new(seed, shape)).unwrap_or_else(|failure| panic!("{failure}"));
@@ -30,7 +30,6 @@ fn random_clusters_pass_all_checks_under_faults() {
         ("snapshots", 500),
         ("clusters restored", 20),
         ("clusters restored from the archive", 15),
-        ("compactions before the quota", 3),
         ("defragmentations", 30),
         ("fault: all down at once", 20),
         ("fault: clock jumped", 30),
@@ -110,6 +109,14 @@ fn invariants_hold_with_values_on_disk_and_incremental_deletes() {
     check(Shape::Tight, 9_000..9_030);
 }
 
+/// Few random clusters have this policy, so the test picks seeds that do.
+#[test]
+fn compactions_before_the_quota_give_up_no_more_history_than_they_must() {
+    let seeds = (0..).filter(|seed| Config::new(*seed, Shape::Three).compacts_before_quota());
+    let total = check(Shape::Three, seeds.take(16));
+    assert!(total.get("compactions before the quota") >= 10, "{total}");
+}
+
 #[test]
 fn two_member_clusters_keep_working_when_the_leader_is_removed() {
     check(Shape::Pair, 4_000..4_040);
@@ -161,7 +168,8 @@ fn only_abandoned_leases_expire_during_repeated_elections() {
 
 #[test]
 fn thousands_of_renewed_leases_survive_slow_syncs_and_slow_applies() {
-    let total = check(Shape::Renewals, 0..3);
+    // The clients' random pauses decide how many renewals a run has. Three runs can have too few.
+    let total = check(Shape::Renewals, 0..4);
     for (name, least) in [
         ("fault: long entry", 3),
         ("renewals on streams", 30_000),

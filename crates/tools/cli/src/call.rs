@@ -97,6 +97,11 @@ impl Flags {
         self.given.push((flag.names[0], value));
     }
 
+    /// Gives a text flag a value, as if it were last on the command line.
+    pub fn set_text(&mut self, name: &'static str, text: impl Into<OsString>) {
+        self.given.push((name, Value::Text(text.into())));
+    }
+
     /// Whether the flag was given, even with an empty value.
     #[must_use]
     pub fn is_given(&self, name: &str) -> bool {

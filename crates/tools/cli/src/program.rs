@@ -79,10 +79,17 @@ impl Program {
         }
     }
 
-    /// Whether the program has a command with exactly this name.
+    /// Returns how many of the first arguments are the exact names of a command and its groups: 2
+    /// for `member add m1`, 1 for `member bogus`, and 0 for `bogus`.
     #[must_use]
-    pub fn has(&self, name: &OsStr) -> bool {
-        find(self.commands, name).is_some()
+    pub fn known_names(&self, args: &[OsString]) -> usize {
+        let mut commands = self.commands;
+        let mut count = 0;
+        while let Some(command) = args.get(count).and_then(|name| find(commands, name)) {
+            commands = command.members();
+            count += 1;
+        }
+        count
     }
 
     /// Returns a hint that lists the commands similar to the first argument.

@@ -8,8 +8,8 @@
 //! Invariants: every key that is written has a lease or a TTL, except the marker of a service.
 //! Source:     discovery.md.
 //!
-//! Reading order: `listing`, `changes` (reading); `entry`, `registrar` (writing); `address`, `check`,
-//! `health`, `roster` (what to register, and when).
+//! Reading order: `listing`, `changes`, `v2_keys`, `unread_v2` (reading); `entry`, `registrar`
+//! (writing); `address`, `check`, `health`, `roster` (what to register, and when).
 
 mod address;
 mod changes;
@@ -20,6 +20,8 @@ mod listing;
 mod outage;
 mod registrar;
 mod roster;
+mod unread_v2;
+mod v2_keys;
 
 pub use address::{OwnAddress, own_address};
 pub use changes::Changes;
@@ -29,3 +31,4 @@ pub use health::{Checks, Thresholds};
 pub use listing::{Change, Follower, Listing, Overview};
 pub use registrar::{LimitError, RefusedError, Registrar, Timing};
 pub use roster::{Candidate, Notice, Roster};
+pub use unread_v2::UnreadV2;

@@ -12,6 +12,7 @@ use tonic::Code;
 
 use crate::changes::Changes;
 use crate::outage::{PAUSE, is_outage};
+use crate::v2_keys::{V2Keys, V2Pairs};
 
 /// Maximum number of keys in one response. A page that is too large is halved.
 const PAGE_MAX_KEYS: i64 = 2000;
@@ -30,28 +31,42 @@ pub struct Listing {
     pub revision: i64,
     /// The instances, in the order of their keys.
     pub instances: Vec<Instance>,
+    /// Why v2 was not read, if it may have further instances.
+    pub unread_v2: Option<String>,
 }
 
 impl Listing {
     /// Reads the instances of a service; for the empty name, those of all services. As in DNS,
-    /// `web` includes `eu.web`. Values that [`Layout::read`] rejects are left out.
+    /// `web` includes `eu.web`. Values that [`Layout::read`] rejects are left out. Registrator's
+    /// layout is read from both stores; for a key in both, v2 wins.
     ///
     /// # Errors
     /// The cluster rejects the read or does not respond, or the instances exceed 128 MiB.
     pub async fn read(client: &Client, layout: &Layout, service: &str) -> Result<Self, Error> {
-        Ok(Self::read_permitted(client, layout, service).await?.0)
+        let mut v2 = V2Keys::new(client, layout, service);
+        Ok(Self::read_permitted(client, v2.as_mut(), layout, service).await?.0)
     }
 
-    /// Also returns the first key of the range that was read.
+    /// Also returns the first key of the v3 range that was read.
     async fn read_permitted(
         client: &Client,
+        v2: Option<&mut V2Keys>,
         layout: &Layout,
         service: &str,
     ) -> Result<(Self, String), Error> {
         let Pairs { revision, first, pairs } =
             Pairs::read(client, layout.range(service), 0).await?;
-        let instances = pairs.iter().flat_map(|pair| layout.read(service, &pair.key, &pair.value));
-        Ok((Self { revision, instances: instances.collect() }, first))
+        let in_v2 = match v2 {
+            Some(v2) => v2.read(client).await?,
+            None => V2Pairs::default(),
+        };
+
+        let mut values: BTreeMap<&[u8], &[u8]> =
+            pairs.iter().map(|pair| (&pair.key[..], &pair.value[..])).collect();
+        values.extend(in_v2.values.iter().map(|(key, value)| (key.as_bytes(), value.as_bytes())));
+
+        let instances = values.iter().flat_map(|(key, value)| layout.read(service, key, value));
+        Ok((Self { revision, instances: instances.collect(), unread_v2: in_v2.unread }, first))
     }
 }
 
@@ -194,6 +209,9 @@ pub struct Follower {
     tags: Vec<String>,
     known: Listing,
     changes: Option<Changes>,
+    /// `None` for a layout that is only in v3.
+    v2: Option<V2Keys>,
+    report_unread_v2: fn(&str),
     /// The earliest time for the next read.
     read_at: Instant,
 }
@@ -204,6 +222,8 @@ impl Follower {
     pub fn new(client: &Client, layout: Layout, service: String) -> Self {
         let (client, known) = (client.with_time_limit(None), Listing::default());
         Self {
+            v2: V2Keys::new(&client, &layout, &service),
+            report_unread_v2: |_| {},
             client,
             layout,
             service,
@@ -220,6 +240,12 @@ impl Follower {
         Self { tags, ..self }
     }
 
+    /// Passes [`Listing::unread_v2`] to `report` whenever v2 becomes unreadable.
+    #[must_use]
+    pub fn with_unread_v2_report(self, report: fn(&str)) -> Self {
+        Self { report_unread_v2: report, ..self }
+    }
+
     /// Waits until the instances differ from the previous call's (initially none). An instance that
     /// appears and disappears between two reads is not seen.
     ///
@@ -227,10 +253,12 @@ impl Follower {
     /// The cluster refuses the read or the watch.
     pub async fn next(&mut self) -> Result<Vec<Change>, Error> {
         loop {
-            if let Some(changes) = &mut self.changes {
-                while changes.next().await?.is_some_and(|seen| seen <= self.known.revision) {}
-            }
+            self.wait_for_change().await?;
             let (mut listing, first) = self.read().await?;
+            if let (Some(cause), None) = (&listing.unread_v2, &self.known.unread_v2) {
+                (self.report_unread_v2)(cause);
+            }
+
             listing.instances.retain(|instance| instance.has_tags(&self.tags));
             self.changes.get_or_insert_with(|| {
                 let (_, end) = self.layout.range(&self.service);
@@ -244,6 +272,21 @@ impl Follower {
         }
     }
 
+    /// Returns at once before the first read.
+    async fn wait_for_change(&mut self) -> Result<(), Error> {
+        let Some(changes) = &mut self.changes else { return Ok(()) };
+        let in_v3 = async {
+            while changes.next().await?.is_some_and(|seen| seen <= self.known.revision) {}
+            Ok(())
+        };
+
+        let Some(v2) = &self.v2 else { return in_v3.await };
+        tokio::select! {
+            result = in_v3 => result,
+            () = v2.wait_for_change() => Ok(()),
+        }
+    }
+
     async fn read(&mut self) -> Result<(Listing, String), Error> {
         loop {
             tokio::time::sleep_until(self.read_at).await;
@@ -251,7 +294,9 @@ impl Follower {
             // Without a timeout, the client also reports a cluster that is unreachable at startup.
             let client =
                 self.client.with_time_limit(self.changes.as_ref().map(|_| RESPONSE_TIMEOUT));
-            let listing = Listing::read_permitted(&client, &self.layout, &self.service).await;
+            let listing =
+                Listing::read_permitted(&client, self.v2.as_mut(), &self.layout, &self.service)
+                    .await;
             match listing {
                 Err(error) if is_outage(&error) => self.read_at = Instant::now() + PAUSE,
                 // Pauses for as long as the read took, which limits the load while many instances

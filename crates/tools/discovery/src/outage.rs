@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use etch_client::Error;
+use etch_client::{Error, ErrorKind};
 use tonic::Code;
 
 /// Delay before a request is repeated after an outage.
@@ -19,6 +19,15 @@ pub(crate) fn is_outage(error: &Error) -> bool {
         || error.is_passing()
         || error.is_text("etcdserver: too many requests")
         || matches!(error, Error::DeadlineExceeded { .. })
+}
+
+/// Describes an outage for the user. Requests also time out while a login waits for a new password.
+pub(crate) fn describe(error: &Error) -> String {
+    let cause = cause(error);
+    if error.kind() == ErrorKind::Unauthenticated {
+        return format!("the cluster rejects the password; update --password-file: {cause}");
+    }
+    format!("the cluster is not responding: {cause}")
 }
 
 /// The error message; after a timeout, that of the last attempt.

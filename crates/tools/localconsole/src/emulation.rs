@@ -152,9 +152,9 @@ async fn make_leader(
         client.clone()
     } else {
         let members = client.member_list(MemberListRequest::default()).await?.members;
-        let leader = members.into_iter().find(|it| it.id == status.leader);
+        let leader = members.iter().find(|it| it.id == status.leader);
         let leader = leader.ok_or_else(|| Status::unavailable("etcdserver: no leader"))?;
-        client.with_members(leader.client_urls)?
+        client.reach_member(leader, &members).await?
     };
     leader.move_leader(MoveLeaderRequest { target_id: request.id }).await?;
     Ok(pb::MakeLeaderResponse {})

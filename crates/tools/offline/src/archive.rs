@@ -104,15 +104,9 @@ impl Archive {
             .collect()
     }
 
-    /// Returns the histories whose newest writes cannot be restored, even from a later history.
-    #[must_use]
-    pub fn broken(&self) -> Vec<&History> {
-        archive::broken(&self.histories)
-    }
-
     /// Warns if the newest writes cannot be restored.
     pub fn warn_of_gap(&self) {
-        for History { id, end, .. } in self.broken() {
+        for History { id, end, .. } in archive::broken(&self.histories) {
             let revision = end.revision;
             note(&format!(
                 "warning: the archive has writes up to revision {revision} that cannot be restored, because history {id} lacks an object or a base; `etcdutl archive verify` names it"

@@ -128,12 +128,13 @@ impl Engine {
         let mut all = Needs::default();
         self.routes = Routes::default();
         for (id, file) in &self.files {
-            let Needs { keys, services, .. } = file.needs(&self.settings);
-            keys.iter().chain(&services).for_each(|span| self.routes.add(span, *id));
-            all.keys.extend(keys);
-            all.services.extend(services);
+            let needs = file.needs(&self.settings);
+            needs.all().for_each(|span| self.routes.add(span, *id));
+            all.keys.extend(needs.keys);
+            all.v3_services.extend(needs.v3_services);
+            all.merged_services.extend(needs.merged_services);
         }
-        watches.follow(all);
+        watches.follow(&all);
     }
 
     fn watched(&mut self, news: News) {
@@ -238,7 +239,7 @@ impl Engine {
     ) -> Result<(), Stop> {
         self.tasks.shutdown().await;
         if let Some(watches) = &mut self.watches {
-            watches.follow(Needs::default());
+            watches.follow(&Needs::default());
         }
         self.watches = None;
         // Dropping the sender of its orders stops the child.

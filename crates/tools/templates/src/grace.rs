@@ -42,7 +42,7 @@ impl Grace {
     /// Starts a task, which sends nothing while no file has an expiring key.
     pub(crate) fn start(store: &Store, period: Duration) -> Arc<Self> {
         let grace = Arc::new(Self { began: Instant::now(), machine: Machine::new(period).into() });
-        let client = store.v3.with_time_limit(Some(PROBE_TIMEOUT));
+        let client = store.v3.client.with_time_limit(Some(PROBE_TIMEOUT));
         let probes = probe(Arc::downgrade(&grace), client.clone(), store.v2.keys.clone());
         // Concurrent, because a probe that waits for many TTLs would look like an outage.
         tokio::spawn(join(probes, request_ttls(Arc::downgrade(&grace), client)));
@@ -58,7 +58,7 @@ impl Grace {
         let mut machine = self.machine.lock();
         let now = self.began.elapsed();
         // A template without keys is rendered without a request.
-        if !needs.keys.is_empty() || !needs.services.is_empty() {
+        if needs.all().next().is_some() {
             machine.handle(now, Input::Contact);
         }
         machine.read(now, file, found)
@@ -94,7 +94,11 @@ pub(crate) async fn drop_out_of_service(file: &mut Expiring, client: &etch_clien
 async fn probe(grace: Weak<Grace>, v3: etch_client::Client, v2: etch_client::v2::Keys) {
     while let Some(grace) = grace.upgrade() {
         sleep(PROBE_INTERVAL).await;
-        let Some((expiry, key)) = grace.machine.lock().next_probe() else { continue };
+        let next = grace.machine.lock().next_probe();
+        let Some((expiry, key)) = next else {
+            grace.handle(Input::Idle);
+            continue;
+        };
         let has_responded = match expiry {
             Expiry::Lease(_) => v3
                 .range(RangeRequest { key, count_only: true, ..RangeRequest::default() })

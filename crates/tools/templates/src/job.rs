@@ -1,19 +1,20 @@
 //! One attempt to bring a destination up to date: read, render, compare, check, replace.
 
+mod rounds;
+
 use std::collections::BTreeSet;
 use std::io;
-use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use cli::io_text;
-use gotemplate::{Data, Instance, Keys, Services, Wanted};
+use gotemplate::{Instance, Keys, Services, Wanted};
 use registry::{Layout, Zone};
 use supervisor::Leftovers;
 
 use crate::catalog::Plan;
 use crate::destination::{Destination, Staged};
-use crate::grace::{Expiring, Grace, drop_out_of_service};
+use crate::grace::{Expiring, Grace};
 use crate::mark::Mark;
 use crate::resource::Resource;
 use crate::settings::{Output, Settings};
@@ -27,7 +28,7 @@ pub(crate) struct Job {
     pub(crate) store: Arc<Store>,
     pub(crate) grace: Option<Arc<Grace>>,
     pub(crate) plan: Arc<Plan>,
-    /// What the template has asked for so far. The watches cover it before the job reads it.
+    /// What the template has asked for at its last render. The watches cover it.
     pub(crate) wanted: BTreeSet<Wanted>,
     /// The digest of the keys at the last render; `None` forces a render.
     pub(crate) digest: Option<u64>,
@@ -38,7 +39,7 @@ pub(crate) struct Job {
 /// How a job has ended.
 pub(crate) struct Report {
     pub(crate) result: Result<Done, JobError>,
-    /// What the template has asked for, if it was rendered.
+    /// What the template has asked for in its last round, if it was rendered.
     pub(crate) wanted: Option<BTreeSet<Wanted>>,
     pub(crate) digest: Option<u64>,
     pub(crate) expiring: Expiring,
@@ -51,8 +52,6 @@ pub(crate) enum Done {
     Written(Option<Mark>),
     /// The file of an earlier run stays for now, because instances may be missing after an outage.
     Deferred,
-    /// The template has asked for something that was not read.
-    Incomplete,
 }
 
 /// Why a job has failed.
@@ -74,18 +73,26 @@ enum Step {
 
 /// The parts of the store that a resource reads.
 pub(crate) fn needs(resource: &Resource, wanted: &BTreeSet<Wanted>, settings: &Settings) -> Needs {
-    let service = |wanted: &Wanted| match wanted {
-        Wanted::Service(query) => {
-            source(query, &settings.zone).map(|(layout, name)| Subtree::tree(&layout.key_of(name)))
-        }
-        Wanted::AllServices => Some(Subtree::tree(&settings.zone.key_of(""))),
-        Wanted::Key(_) | Wanted::Prefix(_) | Wanted::Addresses => None,
-    };
-    Needs {
+    let mut needs = Needs {
         keys: named_spans(resource, wanted).map(|(_, span)| span).collect(),
-        services: wanted.iter().filter_map(service).collect(),
         are_keys_required: !resource.is_from_flag(),
+        ..Needs::default()
+    };
+
+    let services = wanted.iter().filter_map(|wanted| match wanted {
+        Wanted::Service(query) => source(query, &settings.zone),
+        Wanted::AllServices => Some((Layout::SkyDns(settings.zone.clone()), "")),
+        Wanted::Key(_) | Wanted::Prefix(_) | Wanted::Addresses => None,
+    });
+    for (layout, name) in services {
+        let span = Subtree::tree(&layout.key_of(name));
+        if layout.is_also_in_v2() {
+            needs.merged_services.insert(span);
+        } else {
+            needs.v3_services.insert(span);
+        }
     }
+    needs
 }
 
 /// Splits the `NAME` or `NAME@LAYOUT` of [`Wanted::Service`].
@@ -111,13 +118,6 @@ fn named_spans<'a>(
     })
 }
 
-/// The keys of one span.
-fn inside<'a>(found: &'a Found, span: &'a Subtree) -> impl Iterator<Item = (&'a Bytes, &'a Bytes)> {
-    let start = span.key.as_bytes();
-    let from = found.values.range::<[u8], _>((Included(start), Unbounded));
-    from.take_while(move |(key, _)| key.starts_with(start)).filter(|(key, _)| span.has(key))
-}
-
 impl Job {
     pub(crate) async fn run(self, expiring: Expiring) -> Report {
         let job = Arc::new(self);
@@ -129,25 +129,11 @@ impl Job {
 
     async fn attempt(self: &Arc<Self>, report: &mut Report) -> Result<Done, JobError> {
         let resource = &self.plan.resource;
-        let needs = needs(resource, &self.wanted, &self.settings);
-        let mut found = self.store.read(&needs).await.map_err(JobError::Read)?;
-        if let Some(grace) = &self.grace {
-            drop_out_of_service(&mut report.expiring, &self.store.v3).await;
-            let count = grace.restore(&mut report.expiring, &needs, &mut found);
-            if count > 0 {
-                let time = self.settings.outage_grace;
-                self.settings.log.warning(format_args!(
-                    "Keeping {count} expired key(s) in {} for up to {time:?} after an outage (-outage-grace)",
-                    resource.dest.display()
-                ));
-            }
-        }
-        report.digest = Some(found.digest());
-        if report.digest == self.digest {
-            return Ok(Done::Unchanged);
-        }
-        let (wanted, step) = self.blocking(move |job| job.render(&found)).await?;
-        report.wanted = Some(wanted);
+        let Some(text) = self.render(report).await? else { return Ok(Done::Unchanged) };
+
+        let is_service = |it: &Wanted| matches!(it, Wanted::Service(_) | Wanted::AllServices);
+        let has_services = report.wanted.iter().flatten().any(is_service);
+        let step = self.blocking(move |job| job.compare(text, has_services)).await?;
         let (destination, staged) = match step? {
             Step::Done(done) => return Ok(done),
             Step::Replace(destination, staged) => (destination, staged),
@@ -187,26 +173,10 @@ impl Job {
         done.map(|(result, _)| result).map_err(|error| JobError::File(error.to_string()))
     }
 
-    fn render(&self, found: &Found) -> (BTreeSet<Wanted>, Result<Step, JobError>) {
-        let data =
-            Data { keys: Arc::new(self.keys(found)), services: Arc::new(self.services(found)) };
-        let rendered = self.plan.template.render(&data);
-        let step = match rendered.output {
-            _ if !rendered.wanted.is_subset(&self.wanted) => Ok(Step::Done(Done::Incomplete)),
-            Ok(text) => self.compare(text),
-            Err(error) if error.absent_key().is_some() => {
-                Err(JobError::AbsentKey(error.to_string()))
-            }
-            Err(error) if rendered.has_lookup_failed => Err(JobError::Lookup(error.to_string())),
-            Err(error) => Err(JobError::Template(error.to_string())),
-        };
-        (rendered.wanted, step)
-    }
-
-    fn keys(&self, found: &Found) -> Keys {
+    fn keys(&self, found: &Found, available: &BTreeSet<Wanted>) -> Keys {
         let mut keys = Keys::new();
-        for (name, span) in named_spans(&self.plan.resource, &self.wanted) {
-            keys.extend(inside(found, &span).map(|(key, value)| {
+        for (name, span) in named_spans(&self.plan.resource, available) {
+            keys.extend(found.inside(&span).map(|(key, value)| {
                 let mut name = [name.as_bytes(), &key[span.key.len()..]].concat();
                 // Some v3 key editors represent a directory as the key `/app/`. confd treats that
                 // as `/app`, so it does not match `/app/*`.
@@ -220,11 +190,12 @@ impl Job {
         keys
     }
 
-    fn services(&self, found: &Found) -> Services {
+    fn services(&self, found: &Found, available: &BTreeSet<Wanted>) -> Services {
         let (zone, mut services) = (&self.settings.zone, Services::new());
         let instances = |layout: &Layout, name: &str| {
             let span = Subtree::tree(&layout.key_of(name));
-            inside(found, &span)
+            found
+                .inside(&span)
                 .flat_map(|(key, value)| layout.read(name, key, value))
                 .collect::<Vec<_>>()
         };
@@ -232,13 +203,13 @@ impl Job {
             id: it.id_among(name),
             record: it.record,
         };
-        if self.wanted.contains(&Wanted::AllServices) {
+        if available.contains(&Wanted::AllServices) {
             for instance in instances(&Layout::SkyDns(zone.clone()), "") {
                 let name = instance.service.clone();
                 services.entry(name.clone()).or_default().push(among(&name, instance));
             }
         }
-        for wanted in &self.wanted {
+        for wanted in available {
             // As in DNS, `db` also has the instances of `eu.db`.
             if let Wanted::Service(query) = wanted
                 && let Some((layout, name)) = source(query, zone)
@@ -251,7 +222,7 @@ impl Job {
         services
     }
 
-    fn compare(&self, text: Vec<u8>) -> Result<Step, JobError> {
+    fn compare(&self, text: Vec<u8>, has_services: bool) -> Result<Step, JobError> {
         let (resource, log, output) =
             (&self.plan.resource, &self.settings.log, self.settings.output);
         let (dest, name) = (&resource.dest, resource.dest.display());
@@ -285,7 +256,7 @@ impl Job {
             }
             return Ok(Step::Done(Done::Unchanged));
         }
-        if self.would_lose_instances(&destination) {
+        if has_services && self.would_lose_instances(&destination) {
             return Ok(Step::Done(Done::Deferred));
         }
         destination.wrong_attributes().iter().for_each(|it| log.info(format_args!("{name} {it}")));
@@ -312,7 +283,6 @@ impl Job {
         let (old, new) = destination.texts();
         self.is_first
             && old.is_some_and(|old| new.len() < old.len())
-            && self.wanted.iter().any(|it| matches!(it, Wanted::Service(_) | Wanted::AllServices))
             && self.grace.as_ref().is_some_and(|grace| grace.may_lack_unseen_keys())
     }
 

@@ -1,8 +1,8 @@
 //! Renders files from keys and keeps them up to date, like confd and consul-template.
 //!
 //! Owns:       the destinations, their staged files and marks; the commands and the child that it starts.
-//! Uses:       `gotemplate` for the language, `etch-client` for keys, `registry` for services, `cli` for
-//!             flags, `supervisor` for processes.
+//! Uses:       `gotemplate` for the language, `etch-client` for keys, `registry` and `discovery` for
+//!             services, `cli` for flags, `supervisor` for processes.
 //! Never:      writes a key; puts a value into a command.
 //! Invariants: a destination changes only to a text that was rendered completely and has passed its
 //!             check. A reload that a destination needs is repeated until it succeeds.

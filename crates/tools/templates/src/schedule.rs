@@ -70,8 +70,6 @@ pub(crate) enum Outcome {
     Unchanged,
     /// The file was written, or an earlier run has written it without a reload.
     Written,
-    /// The template needs keys or services that the job had not read.
-    Incomplete,
     Failed,
 }
 
@@ -200,11 +198,7 @@ impl Schedule {
 
     pub(crate) fn finished(&mut self, id: FileId, outcome: Outcome, now: Duration) {
         let Some(file) = self.files.get_mut(&id) else { return };
-        let Some(Running { since, started }) = file.running.take() else { return };
-        if outcome == Outcome::Incomplete {
-            file.next = Some(Next { since, due: Duration::ZERO });
-            return;
-        }
+        let Some(Running { started, .. }) = file.running.take() else { return };
         if file.changes > 1 {
             file.rests_until = now + (now - started).min(SLOW);
         }

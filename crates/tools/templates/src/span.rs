@@ -25,6 +25,25 @@ impl Subtree {
         Self { key: key.to_owned(), is_tree: true }
     }
 
+    /// The key as users write it, with `/` for the root.
+    pub(crate) fn path(&self) -> &str {
+        if self.key.is_empty() { "/" } else { &self.key }
+    }
+
+    /// This span, and then the trees that contain it, innermost first.
+    pub(crate) fn enclosing(&self) -> impl Iterator<Item = Self> {
+        // A v2 read of a tree leaves out the keys under a name that begins with `_`.
+        let parents =
+            parents(&self.key).rev().take_while(|it| !self.key[it.len()..].contains("/_"));
+        let own_tree = (!self.is_tree).then_some(&*self.key);
+        std::iter::once(self.clone()).chain(own_tree.into_iter().chain(parents).map(Self::tree))
+    }
+
+    /// Returns the entry of the innermost span that contains this one.
+    pub(crate) fn find_in<'a, T>(&self, map: &'a BTreeMap<Self, T>) -> Option<&'a T> {
+        self.enclosing().find_map(|span| map.get(&span))
+    }
+
     pub(crate) fn has(&self, key: &[u8]) -> bool {
         key.strip_prefix(self.key.as_bytes())
             .is_some_and(|rest| rest.is_empty() || (self.is_tree && rest[0] == b'/'))
@@ -67,7 +86,7 @@ impl Subtree {
 }
 
 /// The ancestors of a key: for `/a/b`, the root and `/a`.
-fn parents(key: &str) -> impl Iterator<Item = &str> {
+fn parents(key: &str) -> impl DoubleEndedIterator<Item = &str> {
     key.match_indices('/').map(|(end, _)| &key[..end])
 }
 

@@ -13,14 +13,14 @@ use etch_client::mvccpb::event::EventType;
 use etch_client::v2::{Error, Watch};
 use tokio::sync::mpsc::Sender;
 use tokio::task::AbortHandle;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::engine::Message;
 use crate::grace::{Grace, Input};
 use crate::log::Log;
 use crate::schedule::retry_backoff;
 use crate::span::{Subtree, cover};
-use crate::store::{Backend, Needs, Store, V2, is_denial};
+use crate::store::{Needs, Store, V2, is_denial};
 
 /// Backoff before a v2 watch reconnects.
 const OUTAGE_BACKOFF: Duration = Duration::from_millis(500);
@@ -85,12 +85,10 @@ impl Watches {
     }
 
     /// Starts and ends watches, so that they cover `needs`.
-    pub(crate) fn follow(&mut self, needs: Needs) {
+    pub(crate) fn follow(&mut self, needs: &Needs) {
         let backend = self.reporter.store.backend;
-        let Needs { keys, services: mut for_v3, .. } = needs;
-        let for_v2 =
-            keys.iter().filter(|span| span.fits_v2() && backend != Backend::V3).cloned().collect();
-        for_v3.extend(keys.into_iter().filter(|_| backend != Backend::V2));
+        let for_v2 = needs.in_v2(backend);
+        let for_v3 = &needs.merged_with_v3(backend) | &needs.v3_services;
         let mut wanted = BTreeSet::new();
         for (api, spans) in [(Api::V2, for_v2), (Api::V3, for_v3)] {
             wanted.extend(
@@ -132,7 +130,7 @@ impl Reporter {
     /// After a reconnect it replays the missed events, because [`Grace`] needs the puts among them.
     async fn follow_v3(&self, span: &Subtree, (key, end): (String, String)) -> Result<(), String> {
         let watch = || {
-            self.store.v3.watch(WatchCreateRequest {
+            self.store.v3.client.watch(WatchCreateRequest {
                 key: key.clone().into(),
                 range_end: end.clone().into(),
                 fragment: true,
@@ -171,12 +169,13 @@ impl Reporter {
             match self.follow_v2(&span).await {
                 error if error.is_code(HISTORY_CLEARED) => failures = 0,
                 Error::Unavailable(_) => sleep(OUTAGE_BACKOFF).await,
-                error if V2::is_closed(&error) && self.store.backend == Backend::Either => {
-                    sleep(SILENCE_MAX).await
+                // Users of v3 need no v2. If a file does, its job reports the refusal and retries.
+                error if V2::is_closed(&error) && !self.store.v2.is_used() => {
+                    let _ = timeout(SILENCE_MAX, self.store.v2.wait_until_used()).await;
                 }
                 error => {
                     let is_denial = V2::is_denial(&error);
-                    self.refused(Api::V2, &span, &error.to_string(), is_denial, &mut failures)
+                    self.refused(Api::V2, &span, &V2::cause(&error), is_denial, &mut failures)
                         .await;
                 }
             }
@@ -195,8 +194,8 @@ impl Reporter {
             if index.replace(after_index) != Some(after_index) {
                 self.report(News::Began(span.key.clone())).await;
             }
-            let key = if span.key.is_empty() { "/" } else { &span.key };
-            let mut watcher = v2.keys.watch(key, Watch { after_index, recursive: span.is_tree });
+            let mut watcher =
+                v2.keys.watch(span.path(), Watch { after_index, recursive: span.is_tree });
             loop {
                 let event = tokio::select! {
                     event = watcher.next() => event,

@@ -48,6 +48,7 @@ func settings(arguments []string) *embed.Config {
 	config.ListenPeerUrls = flags.UniqueURLsFromFlag(set, "listen-peer-urls")
 	config.AdvertisePeerUrls = flags.UniqueURLsFromFlag(set, "initial-advertise-peer-urls")
 	config.ListenClientUrls = flags.UniqueURLsFromFlag(set, "listen-client-urls")
+	config.ListenClientHttpUrls = flags.UniqueURLsFromFlag(set, "listen-client-http-urls")
 	config.AdvertiseClientUrls = flags.UniqueURLsFromFlag(set, "advertise-client-urls")
 	config.ListenMetricsUrls = flags.UniqueURLsFromFlag(set, "listen-metrics-urls")
 	config.WarningUnaryRequestDuration = embed.DefaultWarningUnaryRequestDuration

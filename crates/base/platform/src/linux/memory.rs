@@ -1,16 +1,17 @@
 //! How much memory the process may use: that of the machine, or less in a container.
 
 use std::fs::File;
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::LazyLock;
 
 use nix::unistd::{SysconfVar, sysconf};
 
-/// Returns the bytes that the process may use, or `None` if no limit can be read.
+/// Returns the bytes that the process may use now, or `None` if the limits cannot be read.
 #[must_use]
 pub fn memory_limit() -> Option<u64> {
-    available(&|path| std::fs::read_to_string(path).ok())
+    available(&|path| std::fs::read_to_string(path))
 }
 
 /// Returns the bytes that the process has in RAM, or `None` without `/proc`. Takes microseconds.
@@ -25,24 +26,39 @@ pub fn resident_bytes() -> Option<usize> {
 }
 
 /// Returns the lowest limit among the machine, the process's control group and those above it.
-fn available(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
-    let machine = read(Path::new("/proc/meminfo")).and_then(|text| {
-        let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-        total.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
-    });
-    let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
-    let limit_of = |line: &str| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
-        let (root, file) = match controllers {
-            "" => ("/sys/fs/cgroup", "memory.max"),
-            "memory" => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
-            _ => return None,
+fn available(read: &dyn Fn(&Path) -> io::Result<String>) -> Option<u64> {
+    // A missing file sets no limit. After any other error, such as a lack of file descriptors, the
+    // remaining files could only tell a limit that is too high.
+    let read = |path: &Path| match read(path) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {
+            Some(String::new())
+        }
+        other => other.ok(),
+    };
+
+    let machine = read(Path::new("/proc/meminfo"))?;
+    let total = machine.lines().find_map(|line| line.strip_prefix("MemTotal:"));
+    let kib = total.and_then(|total| total.split_whitespace().next()?.parse::<u64>().ok());
+    let mut limits = Vec::from_iter(kib.and_then(|kib| kib.checked_mul(1024)));
+
+    for line in read(Path::new("/proc/self/cgroup"))?.lines() {
+        let (root, files, group): (_, &[&str], _) = match line
+            .split_once(':')
+            .and_then(|(_, rest)| rest.split_once(":/"))
+        {
+            // Above `memory.high`, the kernel slows the process down until it is useless.
+            Some(("", group)) => ("/sys/fs/cgroup", &["memory.max", "memory.high"], group),
+            Some(("memory", group)) => ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"], group),
+            _ => continue,
         };
         // A container sees its own group at the root, whatever path the kernel names.
-        let files = Path::new(group).ancestors().map(|up| Path::new(root).join(up).join(file));
-        files.filter_map(|file| read(&file)?.trim().parse::<u64>().ok()).min()
-    };
-    groups.lines().filter_map(limit_of).chain(machine).min()
+        for directory in Path::new(group).ancestors().map(|up| Path::new(root).join(up)) {
+            for file in files {
+                limits.extend(read(&directory.join(file))?.trim().parse::<u64>().ok());
+            }
+        }
+    }
+    limits.into_iter().min()
 }
 
 #[cfg(test)]
@@ -54,23 +70,32 @@ mod tests {
         const MACHINE: (&str, &str) = ("/proc/meminfo", "MemTotal:   1000 kB\nMemFree: 7 kB\n");
         const UNIT: (&str, &str) = ("/proc/self/cgroup", "0::/system.slice/etcd.service\n");
         const OWN: &str = "/sys/fs/cgroup/system.slice/etcd.service/memory.max";
+        const HIGH: &str = "/sys/fs/cgroup/system.slice/etcd.service/memory.high";
         const DOCKER: (&str, &str) = ("/proc/self/cgroup", "5:cpu:/\n4:memory:/docker/1f\n0::/\n");
         const V1: &str = "/sys/fs/cgroup/memory/memory.limit_in_bytes";
-        let table: [(&[(&str, &str)], u64); 6] = [
+        let table: [(&[(&str, &str)], u64); 8] = [
             (&[MACHINE], 1_024_000),
             (&[MACHINE, UNIT, (OWN, "max\n")], 1_024_000),
             (&[MACHINE, UNIT, (OWN, "5000\n")], 5000),
             (&[UNIT, (OWN, "5000\n"), ("/sys/fs/cgroup/system.slice/memory.max", "400\n")], 400),
+            (&[MACHINE, UNIT, (OWN, "max\n"), (HIGH, "4000\n")], 4000),
+            (&[MACHINE, UNIT, (OWN, "5000\n"), (HIGH, "max\n")], 5000),
             (&[MACHINE, DOCKER, (V1, "300\n")], 300),
             (&[MACHINE, DOCKER, (V1, "9223372036854771712\n")], 1_024_000),
         ];
-        assert_eq!(available(&|_| None), None);
+        assert_eq!(available(&|_| Err(ErrorKind::NotFound.into())), None);
         for (files, expected) in table {
             let read = |path: &Path| {
                 let found = files.iter().find(|(name, _)| Path::new(name) == path);
-                found.map(|(_, text)| (*text).to_owned())
+                found.map(|(_, text)| (*text).to_owned()).ok_or(ErrorKind::NotFound.into())
             };
             assert_eq!(available(&read), Some(expected), "{files:?}");
+
+            let groups_fail = |path: &Path| match path.starts_with("/sys") {
+                true => Err(io::Error::from(nix::errno::Errno::EMFILE)),
+                false => read(path),
+            };
+            assert_eq!(available(&groups_fail).is_some(), files.len() == 1, "{files:?}");
         }
     }
 }

@@ -162,6 +162,14 @@ pub struct SummaryRequest {
     /// The field `next` of the previous response.
     #[prost(bytes = "bytes", tag = "3")]
     pub from: ::prost::bytes::Bytes,
+    /// For v2, with a prefix that ends with a slash: sets only `keys`, to 1 if there is a key at or under
+    /// that name. This also works for a name that the user may read only in v3, and while v2 is off.
+    #[prost(bool, tag = "4")]
+    pub checks_name: bool,
+    /// With `checks_name`: the keys count only if v2 is on, v3 has a copy of none, and one of their
+    /// directories is empty in v3.
+    #[prost(bool, tag = "5")]
+    pub compares_with_v3: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SummaryResponse {

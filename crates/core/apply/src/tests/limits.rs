@@ -1,11 +1,11 @@
 //! Applies the same entries to two members and compares them. One has no limits; the other keeps
-//! values only in the database and deletes in steps.
+//! values only in the database, deletes in steps, and completes its replies while later entries are
+//! applied.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use mvcc::{Event, History, HistoryError, Limits, Metered};
+use mvcc::{CursorStep, Event, Limits, PairRef, Unlimited, UnreadReply};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -16,10 +16,10 @@ use proto::etcdserverpb::{
     LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use proto::raftpb::Entry;
-use types::{EtcdError, LeaseId, RevKey, Revision};
+use types::{LeaseId, RevKey, Revision};
 
 use super::harness::{Peer, put, settings, v3, with_header};
-use crate::{Applied, Continued, Reply, Settings, SnapshotBase};
+use crate::{Applied, Continued, Reply, Response, Settings, SnapshotBase};
 
 const KEYS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 const LONG_VALUE: &str = "longer than the head of a stub";
@@ -59,13 +59,17 @@ fn delete_request() -> impl Strategy<Value = DeleteRangeRequest> {
 }
 
 fn range_request() -> impl Strategy<Value = RangeRequest> {
-    (span(), 0..3_i64, 0..5, prop_oneof![Just(0), 1..30_i64]).prop_map(
-        |((key, range_end), limit, sort_target, revision)| RangeRequest {
+    let (revision, shape) = (prop_oneof![3 => Just(0), 1 => 1..30_i64], 0..5);
+    (span(), 0..3_i64, (0..5, 0..3), revision, shape).prop_map(
+        |((key, range_end), limit, (sort_target, sort_order), revision, shape)| RangeRequest {
             key,
             range_end,
             limit,
             sort_target,
+            sort_order,
             revision,
+            keys_only: shape == 0,
+            count_only: shape == 1,
             ..RangeRequest::default()
         },
     )
@@ -119,6 +123,8 @@ struct Member {
     peer: Peer,
     /// By the index of the entry.
     replies: BTreeMap<u64, String>,
+    /// The replies that are not complete yet, with the index and the revision of their entries.
+    unread: Vec<(u64, Revision, UnreadReply)>,
     events: BTreeMap<RevKey, Event>,
 }
 
@@ -130,7 +136,7 @@ fn changes(applied: &Applied) -> impl Iterator<Item = RevKey> {
 impl Member {
     fn new(store: Limits) -> Self {
         let peer = Peer::with(Settings { store, ..settings() });
-        Self { peer, replies: BTreeMap::new(), events: BTreeMap::new() }
+        Self { peer, replies: BTreeMap::new(), unread: Vec::new(), events: BTreeMap::new() }
     }
 
     fn apply(&mut self, entry: &Entry) {
@@ -144,7 +150,7 @@ impl Member {
     /// Runs one step of an unfinished delete; returns whether there was one.
     fn step(&mut self, key: Option<&Bytes>) -> bool {
         let Peer { machine, rows, .. } = &mut self.peer;
-        let Some(Continued { applied, position }) = machine.delete_step(key, rows).unwrap() else {
+        let Some(Continued { applied, position }) = machine.delete_step(key) else {
             return false;
         };
         rows.write(&applied.ops);
@@ -156,13 +162,34 @@ impl Member {
 
     fn record(&mut self, applied: Applied) {
         self.events.extend(changes(&applied).zip(applied.events.iter().cloned()));
-        if let Some(reply) = applied.reply {
-            self.replies.insert(applied.index.0, format!("{reply:?} at {}", applied.revision));
+        match applied.reply {
+            Some(Reply::V3(Ok(Response::Unread(unread)))) => {
+                self.unread.push((applied.index.0, applied.revision, *unread));
+            }
+            Some(reply) => self.add_reply(applied.index.0, applied.revision, &reply),
+            None => {}
+        }
+    }
+
+    fn add_reply(&mut self, index: u64, revision: Revision, reply: &Reply) {
+        self.replies.insert(index, format!("{reply:?} at {revision}"));
+    }
+
+    /// Visits at most `keys_max` keys for each unread reply, and completes those that need no more.
+    fn read_replies(&mut self, keys_max: usize) {
+        for (index, revision, mut unread) in std::mem::take(&mut self.unread) {
+            if unread.step(self.peer.machine.store(), keys_max) == Ok(CursorStep::More) {
+                self.unread.push((index, revision, unread));
+                continue;
+            }
+            let reply = unread.into_reply(&self.peer.rows, &Unlimited).unwrap();
+            self.add_reply(index, revision, &Reply::V3(reply.map(Response::from)));
         }
     }
 
     /// Loses what is not durable, and applies the log again.
     fn crash(&mut self, log: &[Entry]) {
+        self.read_replies(usize::MAX);
         let (durable, settings) = (self.peer.durable.clone(), self.peer.machine.settings().clone());
         self.peer = Peer::restored(durable, settings, SnapshotBase::default());
         let revision = self.peer.machine.store().current_revision();
@@ -185,15 +212,16 @@ proptest! {
     #[test]
     fn memory_and_delete_batch_limits_change_no_reply_row_or_event(
         memory_bytes in select(&[0, 150, usize::MAX][..]),
-        delete_at_once_keys in 0..3_usize,
+        keys_at_once in 0..3_usize,
         script in vec((request(), range_request(), 0..20_u8), 1..80),
     ) {
         let mut free = Member::new(Limits::NONE);
-        let mut tight = Member::new(Limits { memory_bytes, delete_at_once_keys });
+        let mut tight = Member::new(Limits { memory_bytes, keys_at_once });
         let mut log = Vec::new();
         for (request, range, then) in script {
             let entry = free.peer.next(v3(&request));
             free.apply(&entry);
+            free.read_replies(usize::MAX);
             tight.apply(&entry);
             log.push(entry);
             let is_complete = tight.peer.machine.store().unfinished_delete().is_none();
@@ -201,11 +229,13 @@ proptest! {
                 0 => tight.crash(&log),
                 1..4 if is_complete => tight.peer.flush(),
                 1..8 => drop(tight.step(None)),
+                8..14 => tight.read_replies(usize::from(then - 7)),
                 _ => {}
             }
             prop_assert_eq!(tight.reads(&range), free.reads(&range));
         }
         while tight.step(None) {}
+        tight.read_replies(usize::MAX);
         let [free_state, tight_state] = [&mut free.peer, &mut tight.peer].map(|peer| {
             peer.flush();
             let hash = peer.machine.store().hash_kv(Revision::ZERO, &peer.rows);
@@ -213,11 +243,10 @@ proptest! {
         });
         prop_assert_eq!(tight_state, free_state);
         prop_assert_eq!(tight.replies, free.replies);
-        let events = tight.events.values_mut();
-        for (event, expected) in events.zip(free.events.values()) {
-            if std::mem::take(&mut event.lacks_prev) {
-                event.prev = Some(expected.prev.clone().expect("there was a pair before"));
-            }
+        for previous in tight.events.values_mut().filter_map(|event| event.prev.as_mut()) {
+            let pair = previous.load(&tight.peer.rows).unwrap().expect("the row exists");
+            prop_assert_eq!(previous.size(), pair.len());
+            *previous = PairRef::InMemory(pair);
         }
         prop_assert_eq!(tight.events, free.events);
     }
@@ -229,13 +258,13 @@ fn large_deletes_run_in_steps_without_blocking_later_entries() {
     let success = vec![RequestOp { request: Some(Request::RequestDeleteRange(delete(true))) }];
     let txn = Some(TxnRequest { success, ..TxnRequest::default() });
     let revoke = Some(LeaseRevokeRequest { id: 1 });
-    for (request, is_completed_at_once) in [
-        (InternalRaftRequest { delete_range: Some(delete(false)), ..with_header(1) }, true),
-        (InternalRaftRequest { delete_range: Some(delete(true)), ..with_header(1) }, false),
-        (InternalRaftRequest { txn, ..with_header(1) }, false),
-        (InternalRaftRequest { lease_revoke: revoke, ..with_header(1) }, true),
+    for request in [
+        InternalRaftRequest { delete_range: Some(delete(false)), ..with_header(1) },
+        InternalRaftRequest { delete_range: Some(delete(true)), ..with_header(1) },
+        InternalRaftRequest { txn, ..with_header(1) },
+        InternalRaftRequest { lease_revoke: revoke, ..with_header(1) },
     ] {
-        let mut member = Member::new(Limits { delete_at_once_keys: 2, ..Limits::NONE });
+        let mut member = Member::new(Limits { keys_at_once: 2, ..Limits::NONE });
         let (peer, lease_grant) = (&mut member.peer, Some(LeaseGrantRequest { id: 1, ttl: 9 }));
         drop(peer.request(&InternalRaftRequest { lease_grant, ..with_header(1) }));
         for key in KEYS {
@@ -243,7 +272,7 @@ fn large_deletes_run_in_steps_without_blocking_later_entries() {
             drop(peer.request(&InternalRaftRequest { put, ..with_header(1) }));
         }
         let applied = peer.request(&request);
-        assert_eq!((applied.events.len(), applied.reply.is_some()), (0, is_completed_at_once));
+        assert_eq!((applied.events.len(), applied.reply.is_some()), (0, true));
         let can_put = |key| peer.machine.can_apply(&peer.next(v3(&put(key, ""))));
         assert!(can_put("zz") && !can_put("h"));
         let compaction = Some(CompactionRequest { revision: 10, physical: false });
@@ -253,7 +282,6 @@ fn large_deletes_run_in_steps_without_blocking_later_entries() {
         assert!(member.step(Some(&"h".into())));
         assert!(member.peer.machine.can_apply(&member.peer.next(v3(&put("h", "")))));
         assert_eq!(std::iter::from_fn(|| member.step(None).then_some(())).count(), KEYS.len() / 2);
-        assert_eq!(member.replies.len(), usize::from(!is_completed_at_once));
     }
 }
 
@@ -273,62 +301,5 @@ fn the_value_cache_stays_within_its_limit_and_still_admits_small_values() {
     assert!(is_held(&restarted, b"large/99") && !is_held(&restarted, b"large/0"), "newest first");
     for peer in [peer, restarted] {
         assert!((LIMIT / 2..LIMIT).contains(&peer.machine.store().held_bytes()));
-    }
-}
-
-#[test]
-fn a_range_over_the_read_limit_fails_with_response_too_large() {
-    let mut peer =
-        Peer::with(Settings { store: Limits { memory_bytes: 0, ..Limits::NONE }, ..settings() });
-    for key in KEYS {
-        drop(peer.request(&put(key, &"v".repeat(100))));
-    }
-    let all = RangeRequest { key: "a".into(), range_end: "z".into(), ..RangeRequest::default() };
-    for (bytes_max, verdict) in [(1000, Ok(())), (500, Err(EtcdError::ResponseTooLarge))] {
-        let history = Metered::new(&peer.rows, bytes_max);
-        let reply = peer.machine.store().range(&all, &history).unwrap().unwrap();
-        assert_eq!(history.check(), verdict);
-        assert!(reply.kvs.iter().map(|pair| pair.len()).sum::<usize>() < bytes_max + 200);
-    }
-}
-
-/// A database whose rows exceed the reply size limit. They are zero-filled, and so take no memory
-/// until they are read.
-struct HugeRows(Bytes);
-
-impl History for HugeRows {
-    fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryError> {
-        Ok(Some(self.0.clone()))
-    }
-
-    fn scan(
-        &self,
-        _: RevKey,
-        _: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryError> {
-        Ok(())
-    }
-}
-
-#[test]
-fn a_write_whose_reply_is_too_large_still_happens() {
-    let rows = HugeRows(vec![0; types::limits::REPLY_READ_BYTES_MAX + 1].into());
-    let delete = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: true };
-    let success = vec![RequestOp { request: Some(Request::RequestDeleteRange(delete.clone())) }];
-    let txn = Some(TxnRequest { success, ..TxnRequest::default() });
-    let requests = [
-        InternalRaftRequest { delete_range: Some(delete), ..with_header(1) },
-        InternalRaftRequest { txn, ..with_header(1) },
-    ];
-    for (request, delete_at_once_keys) in requests.iter().flat_map(|it| [(it, 0), (it, 1)]) {
-        let store = Limits { memory_bytes: 0, delete_at_once_keys };
-        let mut peer = Peer::with(Settings { store, ..settings() });
-        drop(peer.request(&put("a", LONG_VALUE)));
-        let mut applied = peer.machine.apply(&peer.next(v3(request)), &rows).unwrap();
-        if delete_at_once_keys == 0 {
-            applied = peer.machine.delete_step(None, &rows).unwrap().unwrap().applied;
-        }
-        assert!(matches!(applied.reply, Some(Reply::V3(Err(EtcdError::ResponseTooLarge)))));
-        assert_eq!((applied.events.len(), peer.machine.store().key_count()), (1, 0));
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use bytes::Bytes;
-use types::{KeyRange, RevKey, Revision, limits};
+use types::{KeyRange, RevKey, Revision};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deletions {
@@ -17,8 +17,6 @@ pub(crate) struct Deletions {
     spans: BTreeMap<Bytes, RevKey>,
     /// The parts with a list.
     lists: BTreeSet<RevKey>,
-    /// How many more bytes each request may read for its reply; see [`crate::Metered`].
-    read_budgets: BTreeMap<Revision, Option<usize>>,
 }
 
 /// Keys whose tombstones get consecutive sub revisions.
@@ -29,16 +27,6 @@ pub(super) struct Part {
     pub(super) next: RevKey,
     /// The number of tombstones to write.
     pub(super) count: usize,
-    pub(super) reply: Option<ReplySlot>,
-}
-
-/// Where a reply needs the deleted pairs.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct ReplySlot {
-    /// The position of the delete in its request.
-    pub(super) delete: usize,
-    /// The sub revision of that delete's first tombstone.
-    pub(super) first_sub: i64,
 }
 
 #[derive(Clone, Debug)]
@@ -136,17 +124,6 @@ impl Deletions {
     pub(super) fn listed(&self, from: &[u8], until: Option<&[u8]>, through: Revision) -> usize {
         let lists = self.lists().take_while(|(id, _)| id.main <= through);
         lists.map(|(_, list)| list.count(from, until)).sum()
-    }
-
-    pub(super) fn take_read_budget(&mut self, revision: Revision) -> Option<usize> {
-        self.read_budgets.remove(&revision).unwrap_or(Some(limits::REPLY_READ_BYTES_MAX))
-    }
-
-    /// Remembers how many bytes a delete may still read for its reply, unless it has finished.
-    pub(super) fn keep_read_budget(&mut self, revision: Revision, bytes_left: Option<usize>) {
-        if self.of(revision).next().is_some() {
-            self.read_budgets.insert(revision, bytes_left);
-        }
     }
 
     pub(super) fn span_around(&self, key: &[u8]) -> Option<(&Part, &Span)> {

@@ -1,11 +1,12 @@
 //! Selects the items that a sorted range with a limit can still return, while the range is read.
 
-use std::cmp::Ordering;
+use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 
 use types::RevKey;
 
-use super::{Item, Pair, SortTarget, Source};
+use super::load::{Interrupted, Loader, Room, allocated};
+use super::{Item, PairRef, SortTarget};
 
 /// The first items in sort order among those offered so far.
 #[derive(Clone, Debug)]
@@ -16,9 +17,9 @@ pub(super) struct Selection {
     offered: usize,
     /// At most `limit + 1` items; the extra one sets `more`. The last in sort order is on top.
     kept: BinaryHeap<Candidate>,
-    /// In a sort by value: the position and row of each value that is not in memory. These cannot
+    /// In a sort by value: the row and position of each value that is not in memory. These cannot
     /// be compared yet, because a step never reads the database.
-    unread: Vec<(usize, RevKey)>,
+    unread: Vec<(RevKey, usize)>,
 }
 
 #[derive(Clone, Debug)]
@@ -38,8 +39,10 @@ impl Selection {
     /// Considers the next item in key order.
     pub(super) fn offer(&mut self, item: Item) {
         self.offered += 1;
-        match (self.target, &item.source) {
-            (SortTarget::Value, Source::Stored(at)) => self.unread.push((self.offered, *at)),
+        match (self.target, &item.pair) {
+            (SortTarget::Value, PairRef::OnDisk { revision, .. }) => {
+                self.unread.push((*revision, self.offered));
+            }
             _ => self.insert(self.offered, item),
         }
     }
@@ -53,12 +56,28 @@ impl Selection {
     }
 
     /// Compares the unread values one at a time, and returns the selected items in sort order.
-    pub(super) fn finish<E>(
-        mut self,
-        read: impl Fn(RevKey) -> Result<Pair, E>,
-    ) -> Result<Vec<Item>, E> {
-        for (position, at) in std::mem::take(&mut self.unread) {
-            self.insert(position, Item { source: Source::Ready(read(at)?), rank: 0 });
+    pub(super) fn finish(mut self, loader: &Loader<'_>) -> Result<Vec<Item>, Interrupted> {
+        let mut unread = std::mem::take(&mut self.unread);
+        unread.sort_unstable();
+
+        // At worst, the selection holds the largest values at the same time.
+        let (mut largest, mut room) = (BinaryHeap::new(), Room::Now);
+        for (revision, position) in unread {
+            let pair = loader.read(revision)?;
+            let bytes = allocated(pair.len());
+            largest.push(Reverse(bytes));
+            let is_over = largest.len() > self.limit.saturating_add(1);
+            let dropped = is_over.then(|| largest.pop()).flatten().map_or(0, |it| it.0);
+
+            room = loader.memory.reserve(bytes - dropped);
+            match room {
+                Room::Now => self.insert(position, Item { pair: PairRef::InMemory(pair), rank: 0 }),
+                Room::Later => {}
+                Room::Never => break,
+            }
+        }
+        if room != Room::Now {
+            return Err(Interrupted::NoRoom);
         }
         Ok(self.kept.into_sorted_vec().into_iter().map(|it| it.item).collect())
     }

@@ -12,7 +12,7 @@ impl Watchers {
     /// # Panics
     /// If an invariant does not hold.
     pub fn check_invariants(&self) {
-        self.intervals.check_invariants();
+        self.index.intervals.check_invariants();
         let mut waiting = BTreeSet::new();
         for (key, watcher) in &self.watchers {
             let of_stream = self.streams.get(&key.stream);
@@ -29,7 +29,7 @@ impl Watchers {
                 State::Synced | State::Ended => {}
             }
             if let KeyRange::One(one) = &watcher.spec.range {
-                let indexed = self.keys.contains(one, *key);
+                let indexed = self.index.keys.contains(one, *key);
                 assert_eq!(indexed, watcher.state == State::Synced, "index of {key:?}");
             }
         }

@@ -1,42 +1,59 @@
-//! A chunk of history, converted to events.
+//! A chunk of history, converted to the events that a group of watchers needs.
 //!
 //! It is built in three steps, and only the second needs a lock on the store. [`Chunk::read`] reads
 //! rows from a read view of the database, which the caller must open at the moment when it reads
-//! the compacted revision. [`Chunk::look_up`] finds the revisions of the previous pairs.
+//! the compacted revision. [`Chunk::look_up`] finds the rows of the previous pairs.
 //! [`Chunk::fetch`] reads those pairs.
 //!
 //! Owns:       nothing.
-//! Uses:       `history`, `kv`, the store's index.
-//! Never:      contains only some of the changes of a revision.
-//! Invariants: `revisions` ascend and contain every change from `from` to `through`.
+//! Uses:       `history`, `kv`, `index`, the store's index.
+//! Never:      builds an event, or reads a previous pair, that none of the watchers gets.
+//! Invariants: the events ascend, and include every change up to `backlog.to` that one of the
+//!             watchers needs.
 //! Source:     etcd's v3 API; internals/disk-formats.md.
 
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use types::{RevKey, Revision};
+use types::{RevKey, Revision, limits};
 
-use super::{Backlog, ChunkSize, Horizon};
+use super::event_list::EventList;
+use super::index::Index;
+use super::{Backlog, Horizon};
 use crate::history::{History, HistoryError};
 use crate::kv::{KvView, Pair};
-use crate::latest::Latest;
+use crate::pair_ref::PairRef;
 use crate::store::Store;
 use crate::txn::{Event, EventKind};
 
-/// The events of some consecutive revisions.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A chunk also ends after this many rows or bytes of any keys, so that other watchers get a turn.
+const SCANNED_ROWS_MAX: usize = 65_536;
+const SCANNED_BYTES_MAX: usize = 16 << 20;
+
+/// The events of some consecutive revisions, while they are being read.
+#[derive(Debug)]
 pub struct Chunk {
-    pub(super) from: Revision,
-    pub(super) through: Revision,
+    backlog: Backlog,
+    horizon: Horizon,
+    bytes_max: usize,
+    events: Vec<(Revision, Event)>,
+    /// The positions of the events whose previous pairs [`Chunk::look_up`] has yet to find.
+    without_previous: Vec<usize>,
+}
+
+/// A complete chunk, for [`Watchers::catch_up`](super::Watchers::catch_up).
+#[derive(Debug)]
+pub struct FetchedChunk {
+    pub(super) backlog: Backlog,
     pub(super) horizon: Horizon,
-    pub(super) has_kept_up: bool,
-    pub(super) revisions: Vec<(Revision, Vec<Event>)>,
-    pub(super) has_previous: bool,
-    /// The positions of the next revision and event for [`Chunk::look_up`].
-    next_lookup: (usize, usize),
-    /// The previous pairs that are still missing: the position of the revision in `revisions`, the
-    /// position of the event in it, and the row that holds the previous pair.
-    wanted: Vec<(usize, usize, RevKey)>,
+    pub(super) events: EventList<Event>,
+}
+
+/// The size of a chunk. It is full when another revision would exceed a limit.
+pub(super) struct ChunkSize {
+    events: usize,
+    bytes: usize,
+    bytes_max: usize,
 }
 
 impl Store {
@@ -48,8 +65,8 @@ impl Store {
 }
 
 impl Chunk {
-    /// Reads complete revisions from `from` to at most `to`, about as many as fit into one
-    /// response. The chunk ends with the revision that takes it over `bytes_max`.
+    /// Reads complete revisions of the backlog, about as many as fit into one response. The chunk
+    /// ends with the revision that takes it over `bytes_max`.
     ///
     /// Read `horizon` from the store under the same lock that opens `history`. Watchers that need
     /// older revisions are ended.
@@ -58,118 +75,163 @@ impl Chunk {
     /// If the rows cannot be read.
     pub fn read(
         history: &dyn History,
-        Backlog { from, to, has_kept_up }: Backlog,
+        backlog: Backlog,
         horizon: Horizon,
         bytes_max: usize,
     ) -> Result<Self, HistoryError> {
-        let mut chunk = Self {
-            from,
-            through: to,
-            horizon,
-            has_kept_up,
-            revisions: Vec::new(),
-            has_previous: false,
-            next_lookup: (0, 0),
-            wanted: Vec::new(),
-        };
-        let first = from.max(horizon.oldest(has_kept_up));
-        let mut size = ChunkSize::new(bytes_max);
-        let (mut rows, mut bytes) = (0, 0);
-        let mut malformed = None;
-        history.scan(RevKey::new(first, 0), &mut |revision, tombstone, row| {
-            if revision.main > to {
-                return ControlFlow::Break(());
-            }
-            let last = chunk.revisions.last().map(|(last, _)| *last);
-            if last.is_some_and(|last| last != revision.main) {
-                size.add(std::mem::take(&mut rows), std::mem::take(&mut bytes));
-                if size.is_full() {
-                    chunk.through = revision.main - 1;
-                    return ControlFlow::Break(());
-                }
-            }
-            // A restore that raises the revision (`--bump-revision`) adds a row with an empty value
-            // (internals/disk-formats.md).
-            if row.is_empty() {
-                return ControlFlow::Continue(());
-            }
-            match event(revision.main, tombstone, row) {
-                Ok(event) => chunk.push(revision.main, event),
-                Err(fault) => {
-                    malformed = Some(fault);
-                    return ControlFlow::Break(());
-                }
-            }
-            rows += 1;
-            bytes += row.len();
-            ControlFlow::Continue(())
-        })?;
-        malformed.map_or(Ok(chunk), Err)
-    }
-
-    /// Finds the revisions of the previous pairs for the next `events_max` events, and returns
-    /// whether more follow. Pairs that were compacted after [`Chunk::read`] are omitted.
-    pub fn look_up(&mut self, store: &Store, events_max: usize) -> bool {
-        let (first, mut skipped) = self.next_lookup;
-        let mut budget = 0..events_max;
-        for (place, (revision, events)) in self.revisions.iter_mut().enumerate().skip(first) {
-            let (before, skipped) = (*revision - 1, std::mem::take(&mut skipped));
-            if before < store.horizon().oldest(self.has_kept_up) {
-                continue;
-            }
-            for (position, event) in events.iter_mut().enumerate().skip(skipped) {
-                if budget.next().is_none() {
-                    self.next_lookup = (place, position);
-                    return true;
-                }
-                let Some(entry) = store.index.get(&event.key) else { continue };
-                let Some(at) = entry.visible_at(before) else { continue };
-                match entry.latest_at(at).and_then(Latest::whole) {
-                    Some(pair) => event.prev = Some(pair.clone()),
-                    None => self.wanted.push((place, position, entry.change(at).revision())),
-                }
+        let oldest = horizon.oldest(backlog.has_kept_up);
+        let (mut index, mut first) = (Index::new(), backlog.to + 1);
+        for (position, watcher) in backlog.watchers.iter().enumerate() {
+            if watcher.next >= oldest {
+                index.insert(&watcher.spec.range, position);
+                first = first.min(watcher.next);
             }
         }
-        self.has_previous = true;
-        false
+
+        let (events, without_previous) = Default::default();
+        let mut chunk = Self { backlog, horizon, bytes_max, events, without_previous };
+        let mut size = ChunkSize::new(bytes_max);
+        let (mut scanned_rows, mut scanned_bytes, mut last) = (0, 0, first);
+        let mut outcome = Ok(());
+        history.scan(RevKey::new(first, 0), &mut |RevKey { main, .. }, tombstone, row| {
+            let is_full = size.is_full()
+                || scanned_rows >= SCANNED_ROWS_MAX
+                || scanned_bytes >= SCANNED_BYTES_MAX;
+            if main > chunk.backlog.to || (is_full && main > last) {
+                chunk.backlog.to = chunk.backlog.to.min(main - 1);
+                return ControlFlow::Break(());
+            }
+            (scanned_rows, scanned_bytes, last) =
+                (scanned_rows + 1, scanned_bytes + row.len(), main);
+
+            let kind = if tombstone { EventKind::Delete } else { EventKind::Put };
+            match chunk.add_if_watched(&index, main, kind, row) {
+                Ok(true) => size.add(1, row.len()),
+                Ok(false) => {}
+                Err(fault) => {
+                    outcome = Err(fault);
+                    return ControlFlow::Break(());
+                }
+            }
+            ControlFlow::Continue(())
+        })?;
+        outcome.map(|()| chunk)
     }
 
-    /// Reads the previous pairs. `history` must be the view of the database that [`Chunk::read`]
-    /// used.
+    /// Adds the event for a row and returns true, if one of the watchers needs it.
+    fn add_if_watched(
+        &mut self,
+        index: &Index<usize>,
+        revision: Revision,
+        kind: EventKind,
+        row: &[u8],
+    ) -> Result<bool, HistoryError> {
+        // A restore that raises the revision (`--bump-revision`) adds a row with an empty value
+        // (internals/disk-formats.md).
+        if row.is_empty() {
+            return Ok(false);
+        }
+
+        let key = KvView::parse(row).map_err(|error| HistoryError(error.to_string()))?.key;
+        let (mut is_watched, mut needs_previous) = (false, false);
+        index.visit(key, |position| {
+            let watcher = &self.backlog.watchers[position];
+            if watcher.next <= revision && watcher.spec.wants(kind) {
+                is_watched = true;
+                needs_previous |= watcher.spec.prev_kv;
+            }
+        });
+        if !is_watched {
+            return Ok(false);
+        }
+
+        let kv = match kind {
+            EventKind::Put => Pair::from(row),
+            EventKind::Delete => {
+                KvView { key, mod_revision: revision, ..KvView::default() }.encode_pair()
+            }
+        };
+        if needs_previous {
+            self.without_previous.push(self.events.len());
+        }
+        let event = Event { kind, key: Bytes::copy_from_slice(key), kv, prev: None };
+        self.events.push((revision, event));
+        Ok(true)
+    }
+
+    /// Whether [`Chunk::look_up`] must be called, or called again.
+    #[must_use]
+    pub fn needs_look_up(&self) -> bool {
+        !self.without_previous.is_empty()
+    }
+
+    /// Finds the rows of the previous pairs for at most `events_max` further events. Pairs that were
+    /// compacted after [`Chunk::read`] are omitted.
+    pub fn look_up(&mut self, store: &Store, events_max: usize) {
+        let oldest = store.horizon().oldest(self.backlog.has_kept_up);
+        let first = self.without_previous.len().saturating_sub(events_max);
+        for position in self.without_previous.drain(first..) {
+            let (revision, event) = &mut self.events[position];
+            let before = *revision - 1;
+            let entry = store.index.get(&event.key).filter(|_| before >= oldest);
+            let row = entry.and_then(|it| Some(it.change(it.visible_at(before)?).revision()));
+            event.prev = row.map(|revision| PairRef::OnDisk { revision, bytes: None });
+        }
+    }
+
+    /// Reads the previous pairs, which count towards the size of the chunk and may shorten it. Of
+    /// those that do not fit, only the size is kept, because one revision can have any number.
     ///
     /// # Errors
     /// If the rows cannot be read.
-    pub fn fetch(&mut self, history: &dyn History) -> Result<(), HistoryError> {
-        for (place, position, revision) in std::mem::take(&mut self.wanted) {
-            self.revisions[place].1[position].prev =
-                history.value(revision)?.map(|row| Pair::from(&row[..]));
-        }
-        Ok(())
-    }
+    pub fn fetch(self, history: &dyn History) -> Result<FetchedChunk, HistoryError> {
+        assert!(!self.needs_look_up(), "previous pairs would be missing");
+        let Self { mut backlog, horizon, bytes_max, mut events, .. } = self;
 
-    fn push(&mut self, revision: Revision, event: Event) {
-        match self.revisions.last_mut() {
-            Some((last, events)) if *last == revision => events.push(event),
-            _ => self.revisions.push((revision, vec![event])),
+        let (mut bytes, mut last) = (0, None);
+        for (revision, event) in &mut events {
+            if bytes >= bytes_max && last.is_some_and(|last| last < *revision) {
+                backlog.to = *revision - 1;
+                break;
+            }
+            last = Some(*revision);
+
+            if let Some(PairRef::OnDisk { revision: row, .. }) = event.prev {
+                event.prev = history.value(row)?.map(|pair| match bytes < bytes_max {
+                    true => PairRef::InMemory(Pair::from(&pair[..])),
+                    false => PairRef::on_disk(row, pair.len()),
+                });
+            }
+            bytes += event.kv.len() + event.prev.as_ref().map_or(0, PairRef::size);
         }
+
+        events.truncate(events.partition_point(|(revision, _)| *revision <= backlog.to));
+        Ok(FetchedChunk { backlog, horizon, events: EventList::new(events) })
     }
 }
 
-fn event(revision: Revision, tombstone: bool, row: &Bytes) -> Result<Event, HistoryError> {
-    let view = KvView::parse(row).map_err(|error| HistoryError(error.to_string()))?;
-    // A slice would keep a second copy of the value alive.
-    let key = Bytes::copy_from_slice(view.key);
-    Ok(if tombstone {
-        let kv = KvView { key: &key, mod_revision: revision, ..KvView::default() }.encode_pair();
-        Event { kind: EventKind::Delete, key, kv, prev: None, lacks_prev: false }
-    } else {
-        Event { kind: EventKind::Put, key, kv: Pair::from(&row[..]), prev: None, lacks_prev: false }
-    })
+impl ChunkSize {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self { events: 0, bytes: 0, bytes_max }
+    }
+
+    pub(super) fn add(&mut self, events: usize, bytes: usize) {
+        self.events += events;
+        self.bytes += bytes;
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.events >= limits::WATCH_CATCH_UP_REVISIONS || self.bytes >= self.bytes_max
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use types::KeyRange;
+
     use super::*;
+    use crate::watch::contract::Lagging;
+    use crate::watch::{WatchSpec, WatcherKey};
 
     struct RaisedRevision;
 
@@ -190,12 +252,18 @@ mod tests {
 
     #[test]
     fn a_revision_bump_produces_no_event() {
-        let backlog = Backlog { from: Revision(9), to: Revision(9), has_kept_up: false };
-        assert!(
-            Chunk::read(&RaisedRevision, backlog, Store::new().horizon(), 1000)
-                .unwrap()
-                .revisions
-                .is_empty()
-        );
+        let spec = WatchSpec {
+            range: KeyRange::From(Bytes::new()),
+            no_put: false,
+            no_delete: false,
+            prev_kv: false,
+            progress_notify: false,
+        };
+        let at = Revision(9);
+        let watchers = [Lagging { key: WatcherKey { stream: 0, id: 0 }, next: at, spec }].into();
+        let backlog = Backlog { from: at, to: at, has_kept_up: false, watchers };
+
+        let chunk = Chunk::read(&RaisedRevision, backlog, Store::new().horizon(), 1000).unwrap();
+        assert!(chunk.events.is_empty());
     }
 }

@@ -6,6 +6,8 @@
 //! Invariants: a watcher receives nothing except through its sink.
 //! Source:     etcd's v3 API.
 
+use std::collections::VecDeque;
+
 use types::{KeyRange, Revision};
 
 use crate::txn::{Event, EventKind};
@@ -35,8 +37,8 @@ pub struct WatchSpec {
 }
 
 impl WatchSpec {
-    pub(super) fn wants(&self, event: &Event) -> bool {
-        match event.kind {
+    pub(super) fn wants(&self, kind: EventKind) -> bool {
+        match kind {
             EventKind::Put => !self.no_put,
             EventKind::Delete => !self.no_delete,
         }
@@ -54,16 +56,26 @@ pub struct Start {
     pub compacted: Revision,
 }
 
-/// The revisions that the next watcher needs from history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The revisions that a group of watchers needs from history.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backlog {
     /// The first revision.
     pub from: Revision,
     /// The last revision.
     pub to: Revision,
-    /// Whether the watcher is behind only because the member had not kept its events in memory. In
-    /// etcd it would have them already, so a later compaction must not take them away.
+    /// Whether the watchers are behind only because the member had not kept their events in memory.
+    /// etcd would have sent those events already, so a later compaction must not delete them.
     pub has_kept_up: bool,
+    /// The watchers that have not been served yet, starting with the next.
+    pub(super) watchers: VecDeque<Lagging>,
+}
+
+/// A watcher as it was when its [`Backlog`] was planned.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Lagging {
+    pub(super) key: WatcherKey,
+    pub(super) next: Revision,
+    pub(super) spec: WatchSpec,
 }
 
 /// How far back the history of a store goes.
@@ -111,7 +123,7 @@ pub struct Created {
 pub trait Sink {
     /// Delivers events of one or more complete revisions to a watcher; `header_revision` is the
     /// revision in the response header. Returns `false` if the stream has no room; it has then
-    /// accepted none of the events.
+    /// accepted none of the events. Previous pairs may still be on disk, but their size is known.
     fn events(
         &mut self,
         watcher: WatcherKey,

@@ -1,6 +1,6 @@
 //! Finds the watchers whose range contains a key: a balanced interval tree.
 //!
-//! Owns:       the ranges of synced watchers with more than one key.
+//! Owns:       the ranges of watchers with more than one key.
 //! Uses:       the standard library.
 //! Never:      contains empty intervals, or intervals without watchers.
 //! Invariants: [`Intervals::check_invariants`]: nodes are sorted by start, then end; the heights of
@@ -11,8 +11,6 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-
-use super::WatcherKey;
 
 /// The end of an interval; `Never` is greater than every key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,37 +28,41 @@ impl End {
     }
 }
 
-type Link = Option<Box<Node>>;
+type Link<W> = Option<Box<Node<W>>>;
 
 #[derive(Clone, Debug)]
-struct Node {
+struct Node<W> {
     start: Bytes,
     end: End,
-    watchers: BTreeSet<WatcherKey>,
+    watchers: BTreeSet<W>,
     /// The largest end in this subtree.
     reach: End,
     height: u32,
-    left: Link,
-    right: Link,
+    left: Link<W>,
+    right: Link<W>,
 }
 
 /// Key intervals with their watchers.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Intervals {
-    root: Link,
+#[derive(Clone, Debug)]
+pub(super) struct Intervals<W> {
+    root: Link<W>,
 }
 
-impl Intervals {
-    pub(super) fn insert(&mut self, start: &Bytes, end: &End, watcher: WatcherKey) {
+impl<W: Copy + Ord> Intervals<W> {
+    pub(super) fn new() -> Self {
+        Self { root: None }
+    }
+
+    pub(super) fn insert(&mut self, start: &Bytes, end: &End, watcher: W) {
         self.root = Some(insert(self.root.take(), start, end, watcher));
     }
 
-    pub(super) fn remove(&mut self, start: &Bytes, end: &End, watcher: WatcherKey) {
+    pub(super) fn remove(&mut self, start: &Bytes, end: &End, watcher: W) {
         self.root = remove(self.root.take(), start, end, watcher);
     }
 
     /// Visits the watchers of all intervals that contain a key.
-    pub(super) fn stab(&self, key: &[u8], visit: &mut dyn FnMut(WatcherKey)) {
+    pub(super) fn stab(&self, key: &[u8], visit: &mut dyn FnMut(W)) {
         stab(&self.root, key, visit);
     }
 
@@ -73,8 +75,8 @@ impl Intervals {
     }
 }
 
-impl Node {
-    fn new(start: &Bytes, end: &End, watcher: WatcherKey) -> Box<Self> {
+impl<W: Copy + Ord> Node<W> {
+    fn new(start: &Bytes, end: &End, watcher: W) -> Box<Self> {
         Box::new(Self {
             start: start.clone(),
             end: end.clone(),
@@ -98,11 +100,11 @@ impl Node {
     }
 }
 
-fn height(link: &Link) -> u32 {
+fn height<W: Copy + Ord>(link: &Link<W>) -> u32 {
     link.as_ref().map_or(0, |node| node.height)
 }
 
-fn insert(link: Link, start: &Bytes, end: &End, watcher: WatcherKey) -> Box<Node> {
+fn insert<W: Copy + Ord>(link: Link<W>, start: &Bytes, end: &End, watcher: W) -> Box<Node<W>> {
     let Some(mut node) = link else { return Node::new(start, end, watcher) };
     match node.order(start, end) {
         Ordering::Less => node.left = Some(insert(node.left.take(), start, end, watcher)),
@@ -115,7 +117,7 @@ fn insert(link: Link, start: &Bytes, end: &End, watcher: WatcherKey) -> Box<Node
     balance(node)
 }
 
-fn remove(link: Link, start: &Bytes, end: &End, watcher: WatcherKey) -> Link {
+fn remove<W: Copy + Ord>(link: Link<W>, start: &Bytes, end: &End, watcher: W) -> Link<W> {
     let mut node = link?;
     match node.order(start, end) {
         Ordering::Less => node.left = remove(node.left.take(), start, end, watcher),
@@ -131,7 +133,7 @@ fn remove(link: Link, start: &Bytes, end: &End, watcher: WatcherKey) -> Link {
 }
 
 /// Joins the two children of a removed node.
-fn join(left: Link, right: Link) -> Link {
+fn join<W: Copy + Ord>(left: Link<W>, right: Link<W>) -> Link<W> {
     let Some(right) = right else { return left };
     let (rest, mut first) = take_first(right);
     first.left = left;
@@ -139,7 +141,7 @@ fn join(left: Link, right: Link) -> Link {
     Some(balance(first))
 }
 
-fn take_first(mut node: Box<Node>) -> (Link, Box<Node>) {
+fn take_first<W: Copy + Ord>(mut node: Box<Node<W>>) -> (Link<W>, Box<Node<W>>) {
     match node.left.take() {
         None => {
             let rest = node.right.take();
@@ -153,7 +155,7 @@ fn take_first(mut node: Box<Node>) -> (Link, Box<Node>) {
     }
 }
 
-fn balance(mut node: Box<Node>) -> Box<Node> {
+fn balance<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
     node.refresh();
     let (left, right) = (height(&node.left), height(&node.right));
     if left > right + 1 {
@@ -174,7 +176,7 @@ fn balance(mut node: Box<Node>) -> Box<Node> {
 }
 
 /// Rotates right: the left child replaces its parent.
-fn lift_left(mut node: Box<Node>) -> Box<Node> {
+fn lift_left<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
     let Some(mut child) = node.left.take() else { return node };
     node.left = child.right.take();
     node.refresh();
@@ -184,7 +186,7 @@ fn lift_left(mut node: Box<Node>) -> Box<Node> {
 }
 
 /// Rotates left: the right child replaces its parent.
-fn lift_right(mut node: Box<Node>) -> Box<Node> {
+fn lift_right<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
     let Some(mut child) = node.right.take() else { return node };
     node.right = child.left.take();
     node.refresh();
@@ -193,7 +195,7 @@ fn lift_right(mut node: Box<Node>) -> Box<Node> {
     child
 }
 
-fn stab(link: &Link, key: &[u8], visit: &mut dyn FnMut(WatcherKey)) {
+fn stab<W: Copy + Ord>(link: &Link<W>, key: &[u8], visit: &mut dyn FnMut(W)) {
     let Some(node) = link else { return };
     if !node.reach.is_behind(key) {
         return;
@@ -207,7 +209,7 @@ fn stab(link: &Link, key: &[u8], visit: &mut dyn FnMut(WatcherKey)) {
     }
 }
 
-fn check(link: &Link) -> u32 {
+fn check<W: Copy + Ord>(link: &Link<W>) -> u32 {
     let Some(node) = link else { return 0 };
     let (left, right) = (check(&node.left), check(&node.right));
     assert!(left.abs_diff(right) <= 1, "heights {left} and {right}");
@@ -226,6 +228,7 @@ fn check(link: &Link) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::watch::WatcherKey;
     use proptest::prelude::*;
 
     fn key(number: i64) -> WatcherKey {
@@ -244,7 +247,7 @@ mod tests {
         fn the_interval_tree_finds_the_same_watchers_as_a_linear_search(
             steps in proptest::collection::vec((interval(), 0_i64..8, any::<bool>()), 0..120),
         ) {
-            let mut tree = Intervals::default();
+            let mut tree = Intervals::new();
             let mut list = BTreeSet::new();
             for ((start, end), number, is_insert) in steps {
                 if is_insert {

@@ -60,8 +60,7 @@ impl Replayer {
                 show_put(&outcome.reply)
             }
             "del" => {
-                let outcome =
-                    self.fixture.store.delete_range(&delete(body), &self.fixture.rows).unwrap();
+                let outcome = self.fixture.store.delete_range(&delete(body));
                 self.took(&outcome.ops, &outcome.attach);
                 show_delete(&outcome.reply)
             }
@@ -88,7 +87,7 @@ impl Replayer {
         let Fixture { store, rows } = &mut self.fixture;
         let outcome = store.txn(request, &|id| self.leases.contains(&id), rows).unwrap()?;
         self.took(&outcome.ops, &outcome.attach);
-        Ok(show_txn(&outcome.reply))
+        Ok(show_txn(&self.fixture.completed(outcome).reply))
     }
 
     fn grant(&mut self, id: LeaseId) -> Result<Value, EtcdError> {

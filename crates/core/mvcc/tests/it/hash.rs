@@ -148,9 +148,8 @@ fn the_hash_computed_during_compaction_equals_the_hash_before_compaction() {
         fixture.compact(at).unwrap();
         let mut computed = CompactionHash::new(Revision(at), Revision(previous));
         for row in fixture.rows.batch(RevKey::default(), at, usize::MAX) {
-            if computed.covers(&fixture.store, row.0, row.1, &row.2) {
-                computed.add(row.0, row.1, &fixture.rows.key[&row.0].1);
-            }
+            let is_kept = fixture.store.compaction_keeps(&row.2, row.0, Revision(at));
+            computed.add(row.0, row.1, &fixture.rows.key[&row.0].1, is_kept);
             fixture.rows.write(&fixture.store.compact_step(&[row], Revision(at)));
         }
         assert_eq!(computed.reply(), before, "at {at} after {previous}");

@@ -17,6 +17,8 @@ mod kv;
 #[cfg(test)]
 mod model;
 #[cfg(test)]
+mod on_disk;
+#[cfg(test)]
 mod range;
 #[cfg(test)]
 mod read_txn;

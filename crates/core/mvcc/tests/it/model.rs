@@ -342,7 +342,7 @@ impl Comparison {
             assert_eq!(event.kv, kv);
             let prev = self.model.visible(&key, main - 1);
             let prev = prev.map(|(revision, pair)| Model::encode(&key, revision, pair));
-            assert_eq!(event.prev, prev, "{key} at {at:?}");
+            assert_eq!(event.prev, prev.map(mvcc::PairRef::InMemory), "{key} at {at:?}");
         }
     }
 
@@ -380,7 +380,7 @@ impl Comparison {
             }
             self.compact(255);
         }
-        let reply = cursor.into_reply(&self.fixture.rows).unwrap().unwrap();
+        let reply = cursor.into_reply(&self.fixture.rows, &mvcc::Unlimited).unwrap().unwrap();
         assert_eq!((reply.kvs, reply.more, reply.count), expected);
         assert_eq!(reply.revision, Revision(revision));
     }
@@ -406,7 +406,7 @@ impl Comparison {
         }
         self.compact(255);
         while self.step(3) {}
-        match cursor.into_reply(&self.fixture.rows).unwrap() {
+        match cursor.into_reply(&self.fixture.rows, &mvcc::Unlimited).unwrap() {
             Ok(reply) => assert_eq!((reply.kvs, reply.more, reply.count), expected),
             Err(error) => assert_eq!(error, EtcdError::Compacted),
         }

@@ -145,7 +145,7 @@ fn a_cursor_reads_one_revision_while_the_store_changes() {
     fixture.put("aa", "new");
     fixture.put("d", "new");
     while cursor.step(&fixture.store, 1) == Ok(CursorStep::More) {}
-    assert_eq!(cursor.into_reply(&fixture.rows), Ok(Ok(expected)));
+    assert_eq!(cursor.into_reply(&fixture.rows, &mvcc::Unlimited), Ok(Ok(expected)));
 }
 
 #[test]
@@ -158,7 +158,10 @@ fn a_cursor_fails_when_its_revision_is_compacted() {
     assert_eq!(collected.step(&fixture.store, 9), Ok(CursorStep::Done));
     fixture.compact_fully(7);
     assert_eq!(stepped.step(&fixture.store, 1), Err(EtcdError::Compacted));
-    assert_eq!(collected.into_reply(&fixture.rows), Ok(Err(EtcdError::Compacted)));
+    assert_eq!(
+        collected.into_reply(&fixture.rows, &mvcc::Unlimited),
+        Ok(Err(EtcdError::Compacted))
+    );
     let at_compacted = RangeRequest { revision: 7, ..range("a", "\0") };
     assert!(fixture.store.cursor(&at_compacted).is_ok());
 }
@@ -250,11 +253,11 @@ fn a_page_visits_only_its_keys_and_the_neighbours_of_later_changes() {
     };
     let delete = |store: &mut Store, from, until| {
         let request = crate::rows::delete(&key(from), &key(until));
-        drop(store.delete_range(&request, &mvcc::NoHistory));
+        drop(store.delete_range(&request));
     };
     (0..20_000).for_each(|number| write(&mut store, &key(number)));
     delete(&mut store, 0, 2_500);
-    store.set_limits(mvcc::Limits { delete_at_once_keys: 1_000, ..mvcc::Limits::NONE });
+    store.set_limits(mvcc::Limits { keys_at_once: 1_000, ..mvcc::Limits::NONE });
     delete(&mut store, 2_500, 5_000);
     let old = store.current_revision().0;
     (6_000..20_000).step_by(10).for_each(|number| write(&mut store, &key(number)));
@@ -263,15 +266,13 @@ fn a_page_visits_only_its_keys_and_the_neighbours_of_later_changes() {
     for (revision, sort_order, first, count) in
         [(old, NONE, 5_000, 15_000), (0, NONE, 5_000, 14_998), (0, DESCEND, 19_999, 14_998)]
     {
-        while sort_order == DESCEND && store.delete_step(None, &mvcc::NoHistory).unwrap().is_some()
-        {
-        }
+        while sort_order == DESCEND && store.delete_step(None).is_some() {}
         let request = RangeRequest { revision, sort_order, limit: 10, ..range("k", "l") };
         for keys_max in [1, 7, 600] {
             let mut cursor = store.cursor(&request).unwrap();
             let is_done = |_| cursor.step(&store, keys_max).unwrap() == CursorStep::Done;
             assert!((0..600 / keys_max).any(is_done), "{request:?}");
-            let reply = cursor.into_reply(&mvcc::NoHistory).unwrap().unwrap();
+            let reply = cursor.into_reply(&mvcc::NoHistory, &mvcc::Unlimited).unwrap().unwrap();
             assert_eq!((reply.count, reply.more, reply.kvs.len()), (count, true, 10));
             assert!(show_all(&reply.kvs)[0].starts_with(&key(first)));
         }

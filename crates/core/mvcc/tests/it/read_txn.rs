@@ -28,7 +28,7 @@ fn run(
         between(fixture);
     }
     between(fixture);
-    branch.into_reply(&fixture.rows).unwrap()
+    branch.into_reply(&fixture.rows, &mvcc::Unlimited).unwrap()
 }
 
 fn fixture() -> Fixture {

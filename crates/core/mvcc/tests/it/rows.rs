@@ -1,11 +1,14 @@
 //! An in-memory copy of the rows that a store writes, and short functions to build requests.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use mvcc::kv::{KvView, Pair, key_of};
-use mvcc::{History, HistoryError, Outcome, RangeReply, Restored, Restorer, Run, Store, TxnReply};
+use mvcc::{
+    History, HistoryError, OpReply, Outcome, RangeReply, Restored, Restorer, Run, Store, TxnReply,
+};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use types::{Bucket, EtcdError, LeaseId, Op, RevKey, Revision};
@@ -99,6 +102,37 @@ impl History for Rows {
     }
 }
 
+/// How many rows were read.
+#[derive(Debug, Default)]
+pub(crate) struct Reads {
+    pub(crate) values: Cell<usize>,
+    pub(crate) scanned: Cell<usize>,
+}
+
+/// Rows whose reads are counted.
+pub(crate) struct Counted<'a> {
+    pub(crate) rows: &'a Rows,
+    pub(crate) reads: &'a Reads,
+}
+
+impl History for Counted<'_> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
+        self.reads.values.update(|count| count + 1);
+        self.rows.value(revision)
+    }
+
+    fn scan(
+        &self,
+        from: RevKey,
+        visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+    ) -> Result<(), HistoryError> {
+        self.rows.scan(from, &mut |revision, is_tombstone, row| {
+            self.reads.scanned.update(|count| count + 1);
+            visit(revision, is_tombstone, row)
+        })
+    }
+}
+
 /// A store and its rows. Every lease exists except number 99.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fixture {
@@ -138,7 +172,7 @@ impl Fixture {
         &mut self,
         request: &DeleteRangeRequest,
     ) -> Outcome<mvcc::DeleteReply> {
-        let outcome = self.store.delete_range(request, &self.rows).unwrap();
+        let outcome = self.store.delete_range(request);
         self.took(outcome)
     }
 
@@ -150,12 +184,25 @@ impl Fixture {
     pub(crate) fn txn(&mut self, request: &TxnRequest) -> Result<Outcome<TxnReply>, EtcdError> {
         let before = self.store.clone();
         match self.store.txn(request, &any_lease, &self.rows).unwrap() {
-            Ok(outcome) => Ok(self.took(outcome)),
+            Ok(outcome) => {
+                let outcome = self.took(outcome);
+                Ok(self.completed(outcome))
+            }
             Err(error) => {
                 assert_eq!(self.store, before, "a failed transaction changes nothing");
                 Err(error)
             }
         }
+    }
+
+    /// Adds the unread pairs to the reply of a transaction.
+    pub(crate) fn completed(&self, mut outcome: Outcome<TxnReply>) -> Outcome<TxnReply> {
+        if let Some(unread) = outcome.unread.take() {
+            let read = unread.of(OpReply::Txn(outcome.reply)).read_at_once(&self.store, &self.rows);
+            let Ok(Ok(OpReply::Txn(reply))) = read else { panic!("{read:?}") };
+            outcome.reply = reply;
+        }
+        outcome
     }
 
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeReply, EtcdError> {

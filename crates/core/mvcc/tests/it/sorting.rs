@@ -61,7 +61,7 @@ proptest! {
             while cursor.step(&fixture.store, keys_max).unwrap() == CursorStep::More {}
             prop_assert_eq!(cursor.pending(), expected.kvs.len());
             let rows = if cursor.needs_history() { &fixture.rows } else { &Rows::default() };
-            prop_assert_eq!(cursor.into_reply(rows).unwrap(), Ok(expected));
+            prop_assert_eq!(cursor.into_reply(rows, &mvcc::Unlimited).unwrap(), Ok(expected));
         }
     }
 }

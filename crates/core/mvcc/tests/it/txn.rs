@@ -21,7 +21,7 @@ fn each_put_increments_the_store_revision_and_the_key_version() {
     let replaced = fixture.put_request(&PutRequest { prev_kv: true, ..put("a", "4") }).unwrap();
     assert_eq!(replaced.reply.prev_kv.as_ref().map(show).as_deref(), Some("a=3 5/5/1"));
     assert_eq!(show(&replaced.events[0].kv), "a=4 5/6/2");
-    assert_eq!(replaced.events[0].prev, replaced.reply.prev_kv);
+    assert_eq!(replaced.events[0].prev, replaced.reply.prev_kv.map(mvcc::PairRef::InMemory));
     let first = fixture.put_request(&PutRequest { prev_kv: true, ..put("b", "") }).unwrap();
     assert_eq!((first.reply.prev_kv, first.events[0].prev.clone()), (None, None));
 }
@@ -322,12 +322,15 @@ fn a_txn_that_fails_midway_rolls_back_its_writes() {
 }
 
 #[test]
-fn an_error_while_reading_history_undoes_writes() {
-    let mut fixture = compare_fixture();
+fn an_error_while_reading_a_value_undoes_writes() {
+    let mut fixture = Fixture::default();
+    fixture.store.set_limits(mvcc::Limits { memory_bytes: 0, keys_at_once: 1000 });
+    fixture.put("a", "on disk");
     fixture.rows.key.clear();
     let before = fixture.store.clone();
-    let old = op(Request::RequestRange(RangeRequest { revision: 2, ..range("a", "") }));
-    let txn = success(vec![put_op("a", "1"), put_op("z", "1"), old]);
+
+    let keeps_value = PutRequest { ignore_value: true, ..put("a", "") };
+    let txn = success(vec![put_op("z", "1"), op(Request::RequestPut(keeps_value))]);
     assert!(fixture.store.txn(&txn, &|_| true, &fixture.rows).is_err());
     assert_eq!(fixture.store, before);
 }

@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mvcc::kv::{KvView, Pair};
-use mvcc::watch::{Chunk, Created, Refusal, Sink, Start, WatchSpec, WatcherKey, Watchers};
-use mvcc::{Event, EventKind};
+use mvcc::watch::{
+    Chunk, Created, FetchedChunk, Refusal, Sink, Start, WatchSpec, WatcherKey, Watchers,
+};
+use mvcc::{Event, EventKind, Limits};
 use proptest::prelude::*;
 use types::{KeyRange, Revision};
 
-use crate::rows::{Fixture, put};
+use crate::rows::{Counted, Fixture, Reads, Rows, put};
 
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -27,6 +29,8 @@ enum Message {
 struct Recorder {
     messages: BTreeMap<WatcherKey, Vec<Message>>,
     room: BTreeMap<u64, usize>,
+    /// Has the previous pairs that are on disk.
+    rows: Rows,
 }
 
 impl Sink for Recorder {
@@ -44,7 +48,8 @@ impl Sink for Recorder {
         *room = room.saturating_sub(1);
         let view = |event: &&Event| {
             let pair = KvView::parse(&event.kv).unwrap();
-            let prev = event.previous().filter(|_| prev_kv).cloned();
+            let prev = event.previous().filter(|_| prev_kv);
+            let prev = prev.and_then(|pair| pair.load(&self.rows).unwrap());
             (event.kind, event.key.clone(), pair.mod_revision.0, prev)
         };
         let events = events.iter().map(view).collect();
@@ -82,6 +87,8 @@ struct Bench {
     watchers: Watchers,
     recorder: Recorder,
     log: Vec<(i64, Vec<Event>)>,
+    /// What catching up has read.
+    reads: Reads,
 }
 
 impl Bench {
@@ -91,6 +98,7 @@ impl Bench {
             watchers: Watchers::new(Revision(1)),
             recorder: Recorder::default(),
             log: Vec::new(),
+            reads: Reads::default(),
         }
     }
 
@@ -105,6 +113,13 @@ impl Bench {
         self.take(events);
     }
 
+    /// Like [`Bench::put`], but does not check the whole store.
+    fn put_unchecked(&mut self, key: &str) {
+        let Fixture { store, rows } = &mut self.fixture;
+        let outcome = store.put(&put(key, "v"), &|_| true, rows).unwrap().unwrap();
+        rows.write(&outcome.ops);
+    }
+
     fn delete(&mut self, key: &str, end: &str) {
         let events = self.fixture.delete(key, end).events;
         self.take(events);
@@ -112,6 +127,7 @@ impl Bench {
 
     /// Publishes the revisions that are not published yet.
     fn publish(&mut self) {
+        self.recorder.rows = self.fixture.rows.clone();
         let published = self.watchers.published();
         for (revision, events) in self.log.iter().filter(|(revision, _)| *revision > published.0) {
             self.watchers.publish(
@@ -141,22 +157,40 @@ impl Bench {
 
     /// Runs one step of catching up; returns `false` if no watcher needs it.
     fn catch_up(&mut self) -> bool {
+        self.catch_up_by(CHUNK_BYTES)
+    }
+
+    fn catch_up_by(&mut self, bytes_max: usize) -> bool {
         let compacted = self.fixture.store.compacted_revision();
-        if self.watchers.catch_up_recent(compacted, CHUNK_BYTES, &mut self.recorder) {
+        self.recorder.rows = self.fixture.rows.clone();
+        if self.watchers.catch_up_recent(compacted, bytes_max, &mut self.recorder) {
             self.watchers.check_invariants();
             return true;
         }
-        let Some(backlog) = self.watchers.wanted_history() else { return false };
-        let store = &self.fixture.store;
-        let rows = &self.fixture.rows;
-        let mut chunk = Chunk::read(rows, backlog, store.horizon(), CHUNK_BYTES).unwrap();
-        if self.watchers.wants_previous() {
-            while chunk.look_up(store, 2) {}
-            chunk.fetch(rows).unwrap();
-        }
-        self.watchers.catch_up(chunk, &mut self.recorder);
-        self.watchers.check_invariants();
+        let Some(chunk) = self.read_chunk(bytes_max) else { return false };
+        self.send(chunk);
         true
+    }
+
+    fn read_chunk(&mut self, bytes_max: usize) -> Option<FetchedChunk> {
+        let Fixture { store, rows } = &self.fixture;
+        let history = Counted { rows, reads: &self.reads };
+        let backlog = self.watchers.plan_backlog()?;
+        let mut chunk = Chunk::read(&history, backlog, store.horizon(), bytes_max).unwrap();
+        while chunk.needs_look_up() {
+            chunk.look_up(store, 2);
+        }
+        Some(chunk.fetch(&history).unwrap())
+    }
+
+    fn send(&mut self, mut chunk: FetchedChunk) {
+        while self.watchers.catch_up(&mut chunk, &mut self.recorder) {}
+        self.watchers.check_invariants();
+    }
+
+    /// Removes all watchers, and the revisions in memory.
+    fn restart(&mut self) {
+        self.watchers = Watchers::new(self.fixture.store.current_revision());
     }
 
     fn catch_up_all(&mut self) {
@@ -204,7 +238,7 @@ fn a_watcher_at_a_past_revision_gets_old_events_then_new_ones() {
         bench.put("a", "2");
         bench.publish();
         if !is_recent {
-            bench.watchers = Watchers::new(bench.watchers.published());
+            bench.restart();
         }
         let watcher = bench.create(1, one("a"), 2);
         assert_eq!(bench.watchers.progress_of(1), None);
@@ -329,7 +363,7 @@ fn filters_and_prev_kv_apply_to_both_live_and_past_events() {
         bench.put("a", "3");
         bench.publish();
         if !is_live {
-            bench.watchers = Watchers::new(bench.watchers.published());
+            bench.restart();
             keys = specs.map(|spec| bench.create(1, spec, 1)).to_vec();
             bench.catch_up_all();
         }
@@ -361,7 +395,7 @@ fn prev_kv_is_omitted_if_the_previous_value_was_compacted() {
         bench.publish();
         bench.fixture.compact_fully(3);
         if !is_recent {
-            bench.watchers = Watchers::new(bench.watchers.published());
+            bench.restart();
         }
         let watcher = bench.create(1, WatchSpec { prev_kv: true, ..all() }, 3);
         bench.catch_up_all();
@@ -380,20 +414,12 @@ fn a_watcher_created_during_a_history_read_still_gets_prev_kv() {
     bench.put("a", "1");
     bench.put("a", "2");
     bench.publish();
-    bench.watchers = Watchers::new(bench.watchers.published());
+    bench.restart();
     let plain = bench.create(1, all(), 2);
-    assert!(!bench.watchers.wants_previous());
-    let chunk = Chunk::read(
-        &bench.fixture.rows,
-        bench.watchers.wanted_history().unwrap(),
-        bench.fixture.store.horizon(),
-        CHUNK_BYTES,
-    )
-    .unwrap();
+    let chunk = bench.read_chunk(CHUNK_BYTES).unwrap();
     // While the chunk was read, a watcher was created that wants previous pairs.
     let late = bench.create(2, WatchSpec { prev_kv: true, ..all() }, 3);
-    bench.watchers.catch_up(chunk, &mut bench.recorder);
-    bench.watchers.check_invariants();
+    bench.send(chunk);
     assert_eq!(bench.recorder.seen(plain), pairs(&[("a", 2), ("a", 3)]));
     assert_eq!(bench.recorder.seen(late), []);
     bench.catch_up_all();
@@ -412,19 +438,11 @@ fn a_history_chunk_ends_at_the_revision_that_reaches_the_byte_limit() {
         }
         bench.publish();
         if !is_recent {
-            bench.watchers = Watchers::new(bench.watchers.published());
+            bench.restart();
         }
         let watcher = bench.create(1, all(), 2);
         for revision in 2..=4 {
-            if is_recent {
-                assert!(bench.watchers.catch_up_recent(Revision(-1), 10, &mut bench.recorder));
-            } else {
-                let backlog = bench.watchers.wanted_history().unwrap();
-                let chunk =
-                    Chunk::read(&bench.fixture.rows, backlog, bench.fixture.store.horizon(), 10)
-                        .unwrap();
-                bench.watchers.catch_up(chunk, &mut bench.recorder);
-            }
+            assert!(bench.catch_up_by(10));
             assert_eq!(bench.recorder.seen(watcher).last().unwrap().1, revision);
         }
     }
@@ -496,7 +514,7 @@ fn a_response_covers_at_most_a_thousand_complete_revisions() {
     }
     bench.delete("a", "z");
     bench.publish();
-    bench.watchers = Watchers::new(bench.watchers.published());
+    bench.restart();
     let watcher = bench.create(1, all(), 1);
     bench.catch_up_all();
     let messages = &bench.recorder.messages[&watcher];
@@ -616,29 +634,103 @@ proptest! {
 }
 
 #[test]
-fn a_compaction_takes_nothing_from_a_watcher_whose_previous_values_are_on_disk() {
-    let run = |is_on_disk: bool| {
+fn a_watcher_whose_previous_values_are_on_disk_stays_synced() {
+    let run = |memory_bytes| {
         let mut bench = Bench::new();
-        bench.put("k", "first");
+        bench.fixture.store.set_limits(Limits { memory_bytes, ..Limits::NONE });
+        bench.put("k", &"first".repeat(9));
         let watcher = bench.create(0, WatchSpec { prev_kv: true, ..all() }, 0);
-        bench.put("k", "second");
-        bench.put("k", "third");
-        for event in bench.log.iter_mut().flat_map(|(_, events)| events).filter(|_| is_on_disk) {
-            event.lacks_prev = event.prev.take().is_some();
-        }
-        bench.fixture.compact(4).unwrap();
-        assert!(bench.watchers.hold_back(Revision(4)));
+        bench.put("k", &"second".repeat(9));
+        bench.delete("k", "");
         bench.publish();
-        assert_eq!(bench.watchers.hold_back(Revision(4)), is_on_disk);
-        bench.catch_up_all();
-        assert!(!bench.watchers.hold_back(Revision(4)));
-        let events = |message| match message {
-            Message::Events { events, .. } => events,
-            other => panic!("{other:?}"),
-        };
-        Vec::from_iter(bench.recorder.messages[&watcher].iter().cloned().flat_map(events))
+
+        assert_eq!(bench.watchers.progress_of(0), Some(Revision(4)));
+        let previous = bench.log[1..].iter().map(|(_, events)| events[0].prev.clone().unwrap());
+        let sizes = Vec::from_iter(previous.map(|pair| pair.size()));
+        (bench.recorder.messages.remove(&watcher), sizes)
     };
-    assert_eq!(run(true), run(false));
+    assert_eq!(run(0), run(usize::MAX));
+}
+
+#[test]
+fn watchers_that_resume_together_share_the_reads_and_get_only_their_previous_values() {
+    const QUIET: usize = 600;
+    const DELETED: usize = 2000;
+    let mut bench = Bench::new();
+    for number in 0..DELETED {
+        bench.put_unchecked(&format!("d{number:04}"));
+    }
+    bench.delete("d", "e");
+    bench.restart();
+
+    // Each starts earlier than the one before, and before the delete.
+    let with_previous = |range| WatchSpec { prev_kv: true, ..spec(range) };
+    for (start, number) in (2..2000).rev().zip(0..QUIET) {
+        let (spec, start) =
+            (with_previous(KeyRange::One(format!("q{number}").into())), bench.start(start));
+        bench.watchers.create(1, 0, spec, start).unwrap();
+    }
+    let now = bench.fixture.store.current_revision().0;
+    let puts = WatchSpec { no_delete: true, ..with_previous(KeyRange::From("d".into())) };
+    let [no_deletes, one_key] =
+        [puts, with_previous(KeyRange::One("d0007".into()))].map(|it| bench.create(2, it, now));
+    bench.catch_up_all();
+
+    assert_eq!(bench.watchers.behind(), 0);
+    assert_eq!(bench.recorder.seen(no_deletes), []);
+    assert_eq!(bench.recorder.seen(one_key), pairs(&[("d0007", now)]));
+    assert_eq!(bench.reads.values.get(), 1);
+    assert!(bench.reads.scanned.get() <= 2 * (DELETED + QUIET), "{:?}", bench.reads);
+}
+
+#[test]
+fn previous_values_count_towards_a_chunk_and_those_beyond_it_stay_on_disk() {
+    /// Notes the revisions of each response, and how many previous pairs it has in memory.
+    struct Sizes(Vec<(i64, usize, usize)>);
+
+    impl Sink for Sizes {
+        fn events(&mut self, _: WatcherKey, _: bool, header: Revision, events: &[&Event]) -> bool {
+            let previous = Vec::from_iter(events.iter().map(|event| event.prev.as_ref().unwrap()));
+            assert!(previous.iter().all(|pair| pair.size() > 1000), "the size is known");
+            let in_memory = previous.iter().filter_map(|pair| pair.in_memory()).count();
+            self.0.push((header.0, events.len(), in_memory));
+            true
+        }
+
+        fn compacted(&mut self, _: WatcherKey, _: Revision) {}
+
+        fn progress(&mut self, _: WatcherKey, _: Revision) {}
+    }
+
+    let mut bench = Bench::new();
+    (0..10).for_each(|number| bench.put(&name(number), &"v".repeat(1000)));
+    (0..4).for_each(|number| bench.delete(&name(number), ""));
+    bench.delete("k", "l");
+    bench.restart();
+    bench.create(0, WatchSpec { prev_kv: true, ..all() }, 12);
+
+    let mut sizes = Sizes(Vec::new());
+    while let Some(mut chunk) = bench.read_chunk(2500) {
+        assert!(!bench.watchers.catch_up(&mut chunk, &mut sizes));
+    }
+    assert_eq!(sizes.0, [(14, 3, 3), (16, 7, 3)]);
+}
+
+#[test]
+fn a_chunk_is_not_delivered_to_a_watcher_that_has_taken_over_the_id() {
+    let mut bench = Bench::new();
+    bench.put("a", "");
+    bench.put("b", "");
+    bench.restart();
+    let (watcher, start) = (WatcherKey { stream: 0, id: 7 }, bench.start(2));
+    bench.watchers.create(0, 7, one("a"), start).unwrap();
+    let chunk = bench.read_chunk(CHUNK_BYTES).unwrap();
+
+    bench.watchers.cancel(watcher);
+    bench.watchers.create(0, 7, one("b"), start).unwrap();
+    bench.send(chunk);
+    bench.catch_up_all();
+    assert_eq!(bench.recorder.seen(watcher), pairs(&[("b", 3)]));
 }
 
 #[test]

@@ -43,6 +43,11 @@ fn run(call: &Call) -> Result<(), Stop> {
                 Err(Stop::error(FAILED, "the archive cannot restore the newest state"))
             }
             Some(behind_ms) if behind_ms <= status.newest.lag_max_ms.max(BEHIND_MAX_MS) => Ok(()),
+            _ if status.may_lack_writer => Err(Stop::error(
+                FAILED,
+                "the state of the archive is unknown, because its writer may be a member that did not respond",
+            )
+            .with_hint("if that member is running, add an endpoint that leads to it to --endpoints")),
             Some(_) => Err(Stop::error(FAILED, "the archive is more than a minute behind")),
             None => {
                 Err(Stop::error(FAILED, "no member reports anything restorable in the archive yet"))
@@ -55,6 +60,9 @@ struct Status<'a> {
     /// The most up-to-date response.
     newest: &'a ArchiveStatusResponse,
     writer: Option<(&'a str, &'a ArchiveStatusResponse)>,
+    /// Whether no writer has responded, and some member has not responded at all. The other members
+    /// may know nothing about the writer's progress.
+    may_lack_writer: bool,
     problems: Vec<String>,
     clock: Clock,
 }
@@ -88,7 +96,9 @@ impl<'a> Status<'a> {
         let writer = archiving
             .filter(|(_, response)| response.is_writer)
             .max_by_key(|(_, response)| rank(response));
-        Ok(Self { newest, writer, problems, clock: Clock::local() })
+        let may_lack_writer =
+            writer.is_none() && responses.iter().any(|(_, response)| response.is_err());
+        Ok(Self { newest, writer, may_lack_writer, problems, clock: Clock::local() })
     }
 
     fn behind_ms(&self) -> Option<i64> {
@@ -134,8 +144,9 @@ impl Show for Status<'_> {
         let lines = lines
             .into_iter()
             .chain(self.problems.iter().map(|problem| ("problem", Some(problem.clone()))));
+        let missing = if self.may_lack_writer { "unknown" } else { "none" };
         let line = |(name, text): (&str, Option<String>)| {
-            format!("{name:12} {}\n", cli::escape(text.as_deref().unwrap_or("none").as_bytes()))
+            format!("{name:12} {}\n", cli::escape(text.as_deref().unwrap_or(missing).as_bytes()))
         };
         lines.map(line).collect::<String>().into()
     }

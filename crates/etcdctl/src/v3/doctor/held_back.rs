@@ -4,15 +4,13 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use etch_client::Client;
 use etch_client::history::{HeldBackClient, TopRequest};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-/// A member may take as long as the examination did, within these bounds. So a distant one has
-/// time to respond, and an unreachable one costs little.
-const TIMEOUT_MIN: Duration = Duration::from_millis(250);
-const TIMEOUT_MAX: Duration = Duration::from_secs(2);
+use super::NOTES_TIMEOUT_MIN;
+use super::route::Route;
+
 /// Further clients of a member are listed only in JSON.
 const PRINTED_MAX: usize = 5;
 
@@ -24,9 +22,13 @@ pub(super) struct HeldBack {
 }
 
 impl HeldBack {
-    pub(super) async fn collect(members: &[Client], examination_time: Duration) -> Vec<Self> {
-        let timeout = examination_time.clamp(TIMEOUT_MIN, TIMEOUT_MAX);
-        let ask = async |member: &Client| {
+    pub(super) async fn collect(members: &[Route], timeout: Duration) -> Vec<Self> {
+        let ask = async |route: &Route| {
+            let reached = tokio::time::timeout(timeout + NOTES_TIMEOUT_MIN, route.reach()).await;
+            let Ok(Ok(member)) = reached else {
+                return Self { endpoint: route.address(), clients: None };
+            };
+
             let response = tokio::time::timeout(timeout, member.held_back(TopRequest::default()));
             let mut clients = response.await.ok().and_then(|it| Some(it.ok()??.clients));
             if let Some(clients) = &mut clients {

@@ -10,6 +10,7 @@ use etch_client::{Client, Code, Error};
 use serde_json::Value;
 
 use super::metrics::Metrics;
+use super::route::Route;
 
 /// Parts of error messages, with the value of [`MemberState::failure`] for each.
 const FAILURES: [(&str, &str); 8] = [
@@ -23,9 +24,13 @@ const FAILURES: [(&str, &str); 8] = [
     ("deadline exceeded", "timeout"),
 ];
 
-/// The way to one member.
+/// Observes one member, in rounds.
 pub(super) struct Probe {
-    client: Result<Client, Error>,
+    route: Route,
+    /// `None` until the member has responded with its ID.
+    client: Option<Client>,
+    /// Whether v3 auth is on.
+    has_auth: bool,
     first_syncs: Option<Syncs>,
 }
 
@@ -38,23 +43,37 @@ pub(super) struct Reading {
     asked_ms: (i64, i64),
     followers: Vec<Follower>,
     sync_ms: Option<u64>,
+    has_open_v2: bool,
 }
 
 impl Probe {
-    pub(super) fn new(client: Result<Client, Error>) -> Self {
-        Self { client, first_syncs: None }
+    pub(super) fn new(route: Route, has_auth: bool) -> Self {
+        Self { route, client: None, has_auth, first_syncs: None }
+    }
+
+    /// Returns a client for the member, or else for the server that has taken its place.
+    async fn client(&mut self) -> Result<Client, Error> {
+        if let Some(client) = &self.client {
+            return Ok(client.clone());
+        }
+        match self.route.reach().await {
+            Ok(client) => Ok(self.client.insert(client).clone()),
+            Err(error) => self.route.stranger(&error).ok_or(error),
+        }
     }
 
     pub(super) async fn take(&mut self) -> Reading {
-        let client = self.client.as_ref();
+        let client = self.client().await;
+        let client = client.as_ref();
         let status = async { client.map_err(Clone::clone)?.status(StatusRequest {}).await }.await;
         let mut reading = Reading {
-            endpoint: client.map(|it| it.endpoints().join(", ")).unwrap_or_default(),
+            endpoint: client.map_or_else(|_| self.route.address(), |it| it.endpoints().join(", ")),
             status,
             metrics: Err(String::new()),
             asked_ms: (unix_ms(SystemTime::now()), 0),
             followers: Vec::new(),
             sync_ms: None,
+            has_open_v2: false,
         };
         let (Ok(client), Ok(status)) = (client, &reading.status) else { return reading };
         let id = status.header.unwrap_or_default().member_id;
@@ -72,8 +91,9 @@ impl Probe {
         if status.leader == id
             && let Ok(vars) = read(client, "/debug/vars").await
         {
-            reading.followers = followers(&vars.text).unwrap_or_default();
+            reading.followers = followers(&vars.text, id).unwrap_or_default();
         }
+        reading.has_open_v2 = self.has_auth && lacks_v2_auth(client).await;
         reading
     }
 }
@@ -119,7 +139,8 @@ impl Reading {
         member.silent_since_ms = 0;
         member.version.clone_from(&status.version);
         member.database_bytes = status.db_size.unsigned_abs();
-        member.used_bytes = status.db_size_in_use.unsigned_abs();
+        let used_bytes = self.metrics().whole("etcd_server_quota_used_bytes");
+        member.used_bytes = used_bytes.unwrap_or(status.db_size_in_use).unsigned_abs();
         let (Ok(document), Some(quota)) = (&self.metrics, quota) else { return };
         member.has_figures = true;
         member.quota_bytes = quota;
@@ -155,6 +176,8 @@ impl Reading {
             sync_ms: self.sync_ms,
             elections: metrics.elections(date_ms.unwrap_or(sent_ms)).unwrap_or_default(),
             is_damaged: metrics.whole("etcd_disk_damaged") == Some(1),
+            panics: metrics.whole("etcd_server_panics_total").map_or(0, i64::unsigned_abs),
+            has_open_v2: self.has_open_v2,
             ..Report::default()
         };
         Observation {
@@ -201,8 +224,19 @@ fn record_alarm(members: &mut [MemberState], error: &str) {
     }
 }
 
-fn followers(vars: &str) -> Option<Vec<Follower>> {
+/// Whether the member serves the v2 API without a login, and has v2 auth off.
+async fn lacks_v2_auth(client: &Client) -> bool {
+    let Ok(document) = read(client, "/v2/auth/enable").await else { return false };
+    serde_json::from_str::<Value>(&document.text).is_ok_and(|status| status["enabled"] == false)
+}
+
+/// Reads the progress of replication from `/debug/vars`, if the response is from the member `leader`.
+fn followers(vars: &str, leader: u64) -> Option<Vec<Follower>> {
     let vars: Value = serde_json::from_str(vars).ok()?;
+    if vars["raft.status"]["id"] != format!("{leader:x}") {
+        return None;
+    }
+
     let follower = |(id, progress): (&String, &Value)| {
         let id = u64::from_str_radix(id, 16).ok()?;
         Some(Follower { id, matched: progress["match"].as_u64()?.into(), is_silent: false })

@@ -6,16 +6,20 @@ use std::time::{Duration, Instant, SystemTime};
 use diagnosis::Examination;
 use etch_client::etcdserverpb::{LeaseRevokeRequest, MemberListRequest, RangeRequest};
 use etch_client::proto::etch::{MemberState, MembersResponse};
-use etch_client::{Client, Code, Error};
+use etch_client::{Client, Code, Error, Status, User};
 use futures_util::future::{join_all, select_ok};
 
-use super::metrics::Metrics;
-use super::probe::{Probe, error_text, read, unix_ms};
+use super::probe::{Probe, error_text, unix_ms};
+use super::route::Route;
+use super::waiting;
 
 /// An etch member examines the cluster for up to about 4 s.
 const EXAMINATION_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long the log syncs of Go's etcd are measured.
 const MEASURING_TIME: Duration = Duration::from_secs(2);
+
+const HIDDEN_MEMBERS: &str =
+    "the endpoint is a gRPC proxy, which hides the members; pass their client URLs in --endpoints";
 
 /// How much an examination may cost.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,11 +39,11 @@ pub(crate) async fn examine(client: &Client, depth: Depth) -> Result<MembersResp
 }
 
 /// Like [`survey`], but also makes the archive's writer check its store.
-pub(super) async fn thorough(client: &Client) -> Result<(MembersResponse, Vec<Client>), Error> {
+pub(super) async fn thorough(client: &Client) -> Result<(MembersResponse, Vec<Route>), Error> {
     let (cluster, members) = survey(client, Depth::Thorough).await?;
     if let Some(reported) = cluster.members.iter().find_map(|it| it.archive.as_ref()) {
-        let ask = async |it: &Client| {
-            it.with_time_limit(Some(EXAMINATION_TIMEOUT)).archive_status().await
+        let ask = async |route: &Route| {
+            route.reach().await?.with_time_limit(Some(EXAMINATION_TIMEOUT)).archive_status().await
         };
         let statuses = join_all(members.iter().map(ask)).await;
         match statuses.iter().flatten().flatten().find(|it| it.is_writer) {
@@ -55,8 +59,8 @@ pub(super) async fn thorough(client: &Client) -> Result<(MembersResponse, Vec<Cl
     Ok((cluster, members))
 }
 
-/// Like [`examine`], but also returns a client for each etch member that has responded.
-async fn survey(client: &Client, depth: Depth) -> Result<(MembersResponse, Vec<Client>), Error> {
+/// Like [`examine`], but also returns the route to each etch member that has responded.
+async fn survey(client: &Client, depth: Depth) -> Result<(MembersResponse, Vec<Route>), Error> {
     client.authenticate().await?;
     let client = &client.with_time_limit(Some(client.dial_timeout()));
     let has_timed_out = times_out(client, depth).await;
@@ -68,7 +72,9 @@ async fn survey(client: &Client, depth: Depth) -> Result<(MembersResponse, Vec<C
         match outcome {
             Ok(view) => views.push((endpoint, view)),
             Err(error) => {
-                if !error.is_text("etcdserver: rpc not supported for learner") {
+                let works = error.is_text("etcdserver: rpc not supported for learner")
+                    || error.is_text(HIDDEN_MEMBERS);
+                if !works {
                     checks.push((endpoint, Err(error_text(&error))));
                 }
                 // A rejection says more than an endpoint that is down.
@@ -89,18 +95,21 @@ async fn survey(client: &Client, depth: Depth) -> Result<(MembersResponse, Vec<C
     });
     let best = views.iter().max_by_key(|(_, view)| view.quorum.map(|it| it.active));
     let mut cluster = best.ok_or(failure)?.1.clone();
-    // The user's endpoint goes before the advertised URLs, which may not be reachable from here.
-    let reach = |member: &MemberState| match views.iter().find(|(_, it)| it.local == member.id) {
-        Some((endpoint, _)) => Ok(client.only(endpoint)),
-        None => client.with_members(member.client_urls.clone()),
-    };
     if diagnosis::is_partial(&cluster) {
-        let probes = cluster.members.iter().map(reach).map(Probe::new).collect();
+        // A token from a login with a password shows that auth is on. Asking Go's `AuthStatus`
+        // instead would add a log entry, and would need a quorum.
+        let has_auth = client.has_token() && matches!(client.user(), Some(User::Password { .. }));
+        let probe = |member| Probe::new(Route::new(client, &cluster, member), has_auth);
+        let probes = cluster.members.iter().map(probe).collect();
         let measuring_time = if depth == Depth::Thorough { MEASURING_TIME } else { Duration::ZERO };
         let outside = examine_from_outside(cluster.clone(), probes, measuring_time).await;
         cluster = diagnosis::best_view(cluster, outside);
     }
     diagnosis::add_endpoint_findings(&mut cluster, &checks);
+    let failed = checks.into_iter().filter(|(_, outcome)| outcome.is_err());
+    let failed = Vec::from_iter(failed.map(|(endpoint, _)| endpoint));
+    waiting::add_reasons(client, &mut cluster, &failed).await;
+
     // While their disks hang, Go's members report nothing unusual, or do not report at all.
     let asked = Vec::from_iter(views.iter().map(|(_, view)| view.local));
     let may_be_stalled = has_timed_out && diagnosis::timeouts_show_stall(&cluster, &asked);
@@ -108,8 +117,14 @@ async fn survey(client: &Client, depth: Depth) -> Result<(MembersResponse, Vec<C
         diagnosis::add_stall(&mut cluster);
     }
     let members = cluster.members.iter().filter(|it| it.has_figures && !it.is_go);
-    let members = members.flat_map(reach).collect();
-    Ok((cluster, members))
+    let route = |member: &MemberState| {
+        let mut route = Route::new(client, &cluster, member);
+        let view = views.iter().find(|(_, view)| view.local == member.id);
+        route.endpoint = view.map(|(endpoint, _)| endpoint.clone());
+        route
+    };
+    let routes = members.map(route).collect();
+    Ok((cluster, routes))
 }
 
 /// Whether a request that needs a quorum gets no response from any endpoint. Revoking lease 0
@@ -148,6 +163,12 @@ async fn view_from(client: Client) -> Result<MembersResponse, Error> {
         let cluster_id = if view.quorum.is_some() { view.cluster_id } else { header.cluster_id };
         return Ok(MembersResponse { cluster_id, ..view });
     }
+
+    // A gRPC proxy lists only proxies, without IDs.
+    if listed.members.iter().all(|member| member.id == 0) {
+        return Err(Status::failed_precondition(HIDDEN_MEMBERS).into());
+    }
+
     let members = listed.members.into_iter().map(|member| MemberState {
         id: member.id,
         name: member.name,
@@ -184,22 +205,4 @@ async fn examine_from_outside(
             None => return cluster,
         }
     }
-}
-
-/// Returns findings if the metrics, which need no login, show that no endpoint has a leader.
-pub(super) async fn leaderless(client: &Client) -> Option<MembersResponse> {
-    let ask = async |endpoint: String| (read(&client.only(&endpoint), "/metrics").await, endpoint);
-    let (mut has_leader, mut silent) = (None, Vec::new());
-    for (outcome, endpoint) in join_all(client.endpoints().into_iter().map(ask)).await {
-        match outcome {
-            Ok(it) => {
-                has_leader = has_leader.max(Metrics(&it.text).whole("etcd_server_has_leader"))
-            }
-            Err(error) => silent.push((endpoint, Err(error))),
-        }
-    }
-    let findings = vec![diagnosis::login_blocked()];
-    let mut cluster = MembersResponse { findings, ..MembersResponse::default() };
-    diagnosis::add_endpoint_findings(&mut cluster, &silent);
-    (has_leader == Some(0)).then_some(cluster)
 }

@@ -5,17 +5,23 @@ use etch_client::proto::etch::{Finding, MemberState, MembersResponse, Quorum};
 use serde_json::{Value, json};
 
 use super::held_back::HeldBack;
+use super::short_history::ShortHistory;
 use crate::v3::show::Show;
 
 pub(super) struct Verdict {
     cluster: MembersResponse,
     held_back: Vec<HeldBack>,
+    short_history: Option<ShortHistory>,
 }
 
 impl Verdict {
-    pub(super) fn new(mut cluster: MembersResponse, held_back: Vec<HeldBack>) -> Self {
+    pub(super) fn new(
+        mut cluster: MembersResponse,
+        held_back: Vec<HeldBack>,
+        short_history: Option<ShortHistory>,
+    ) -> Self {
         cluster.members.sort_by_key(name_of);
-        Self { cluster, held_back }
+        Self { cluster, held_back, short_history }
     }
 
     /// Returns the worst severity; `None` for a healthy cluster.
@@ -78,6 +84,7 @@ impl Show for Verdict {
             lines.push(format!("  remedy: {remedy}"));
         }
         lines.extend(self.held_back.iter().flat_map(HeldBack::lines));
+        lines.extend(self.short_history.iter().flat_map(ShortHistory::lines));
         lines
             .iter()
             .map(|line| cli::escape(line.trim_end().as_bytes()) + "\n")
@@ -105,6 +112,7 @@ impl Show for Verdict {
             "members": Vec::from_iter(members),
             "findings": Vec::from_iter(findings),
             "held_back": Vec::from_iter(self.held_back.iter().map(HeldBack::json)),
+            "short_history": self.short_history.as_ref().map(ShortHistory::json),
         });
         verdict.to_string()
     }

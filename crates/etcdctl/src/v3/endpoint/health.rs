@@ -8,7 +8,7 @@ use etch_client::etcdserverpb::{AlarmRequest, RangeRequest};
 use etch_client::{Client, Error};
 use tokio::task::JoinSet;
 
-use super::CLUSTER;
+use super::{CLUSTER, targets};
 use crate::v3::session::{self, FAILED, Session};
 use crate::v3::show::{Health, Healths, alarm_name};
 
@@ -22,8 +22,7 @@ pub(super) const COMMAND: Command =
 fn run(call: &Call) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
         let mut asked = JoinSet::new();
-        for endpoint in session.endpoints().await? {
-            let client = session.at(&endpoint);
+        for (endpoint, client) in targets(&session).await? {
             asked.spawn(async move { ask(client, endpoint).await });
         }
         let mut found = Vec::new();

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cli::{Call, Command, Stop, note, print};
-use etch_client::etcdserverpb::{Member, MemberAddRequest, MemberListRequest, MemberRemoveRequest};
+use etch_client::etcdserverpb::{Member, MemberAddRequest, MemberRemoveRequest};
 
 use super::selection::select;
 use super::{PEER_URLS, peer_urls, settings};
@@ -57,7 +57,7 @@ fn run(call: &Call) -> Result<(), Stop> {
 }
 
 async fn find(session: &Session, wanted: &str) -> Result<Member, Stop> {
-    let listed = session.client.member_list(MemberListRequest { linearizable: true }).await;
-    let found = select(&listed.map_err(failed)?.members, wanted)?.cloned();
+    let members = session.client.cluster_members(true).await.map_err(failed)?;
+    let found = select(&members, wanted)?.cloned();
     found.ok_or_else(|| Stop::error(FAILED, format!("0 members have the name or ID {wanted:?}")))
 }

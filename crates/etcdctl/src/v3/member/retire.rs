@@ -25,9 +25,8 @@ pub(super) const COMMAND: Command = Command::new(
     run,
 )
 .with_details(
-    "Transfers leadership to a remaining member. Fails unless a majority of those are healthy at\n\
-     their advertised client URLs. Names that are not members are skipped, so the command can be\n\
-     repeated.",
+    "Transfers leadership to a remaining member. Fails unless a majority of those are reachable\n\
+     and healthy. Names that are not members are skipped, so the command can be repeated.",
 );
 
 /// A voter that has served a linearizable request.
@@ -48,8 +47,7 @@ fn run(call: &Call) -> Result<(), Stop> {
             session.call.globals.time("command-timeout").unwrap_or_default().max(TIMEOUT_MIN);
         let (mut client, mut began) = (session.client.clone(), Instant::now());
         loop {
-            let listed = client.member_list(MemberListRequest { linearizable: true }).await;
-            let members = listed.map_err(failed)?.members;
+            let members = client.cluster_members(true).await.map_err(failed)?;
             let mut ids = Vec::new();
             for name in &names {
                 ids.extend(select(&members, name)?.map(|it| it.id));
@@ -85,7 +83,9 @@ async fn remove_one<'a>(
     leaving: &'a [Member],
     staying: &[Member],
 ) -> Result<(&'a Member, Client), Stop> {
-    let (going, kept) = tokio::join!(healthy(session, leaving), healthy(session, staying));
+    let members = [leaving, staying].concat();
+    let (going, kept) =
+        tokio::join!(healthy(session, leaving, &members), healthy(session, staying, &members));
     let voters = staying.iter().filter(|it| !it.is_learner).count();
     if 2 * kept.len() <= voters {
         let text =
@@ -110,21 +110,21 @@ async fn remove_one<'a>(
     Ok((next, leader.client.clone()))
 }
 
-async fn healthy(session: &Session, members: &[Member]) -> Vec<Healthy> {
+/// Returns the voters among `candidates` that are healthy. `members` is the whole member list.
+async fn healthy(session: &Session, candidates: &[Member], members: &[Member]) -> Vec<Healthy> {
     let check = async |member: &Member| {
-        let client = session.client.with_endpoints(member.client_urls.clone())?;
+        let reached = session.client.reach_member(member, members).await?;
+        // The member must authenticate the user itself, because the user's endpoints may be removed.
+        let client = session.client.with_endpoints(reached.endpoints())?;
         client.member_list(MemberListRequest { linearizable: true }).await?;
+
         let status = client.status(StatusRequest {}).await?;
+        // This is a new connection, which a load balancer may have passed to another member.
         let id = status.header.unwrap_or_default().member_id;
-        Ok::<_, Error>((id == member.id).then_some(Healthy {
-            id,
-            leads: status.leader == id,
-            client,
-        }))
+        let healthy = Healthy { id, leads: status.leader == id, client };
+        Ok::<_, Error>((id == member.id).then_some(healthy))
     };
-    let checks = members
-        .iter()
-        .filter(|it| !it.is_learner)
-        .map(|it| tokio::time::timeout(CHECK_TIMEOUT, check(it)));
-    join_all(checks).await.into_iter().filter_map(|it| it.ok()?.ok()?).collect()
+    let voters = candidates.iter().filter(|member| !member.is_learner);
+    let checks = voters.map(|member| tokio::time::timeout(CHECK_TIMEOUT, check(member)));
+    join_all(checks).await.into_iter().filter_map(|outcome| outcome.ok()?.ok()?).collect()
 }

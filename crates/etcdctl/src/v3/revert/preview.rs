@@ -1,5 +1,7 @@
 //! Prints a plan while it is made.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use cli::{Stop, escape, hint, print};
 use gojson::{Object, replace_broken};
 
@@ -7,7 +9,7 @@ use super::Revisions;
 use super::plan::{Skip, Step};
 use crate::v3::session::BAD_FEATURE;
 use crate::v3::show::{Format, Kind};
-use crate::v3::stored::glimpse;
+use crate::v3::stored::{difference, glimpse};
 
 /// The last two are skips: one for keys whose lease is gone, one for keys with a live lease.
 const ACTIONS: [&str; 5] = ["create", "change", "delete", "skip", "skip"];
@@ -48,7 +50,7 @@ impl Preview {
             (Some(current), Some(value)) if current == value => {
                 (1, "gets its earlier lease".to_owned())
             }
-            (Some(current), Some(value)) => (1, format!("{} -> {}", show(current), show(value))),
+            (Some(current), Some(value)) => (1, difference(current, value)),
             (Some(current), None) => (2, show(current)),
         };
         let is_first = self.counts == [0; 5];
@@ -60,6 +62,9 @@ impl Preview {
         let mut object = Object::open(&mut out);
         object.string("action", ACTIONS[action]);
         object.string("key", &replace_broken(&step.key));
+        if str::from_utf8(&step.key).is_err() {
+            object.string("key_base64", &BASE64.encode(&step.key));
+        }
         if lease != 0 {
             object.signed("lease", lease);
         }

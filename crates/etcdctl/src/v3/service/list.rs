@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cli::{Call, Clock, Command, Flag, Stop, escape, print};
-use discovery::{Change, Follower, Listing, Overview};
+use discovery::{Change, Follower, Listing, Overview, UnreadV2};
 use registry::{Instance, Layout, State};
 use serde::Serialize;
 
@@ -111,10 +111,19 @@ fn list(call: &Call) -> Result<(), Stop> {
             };
             let mut overview =
                 Overview::read(&session.client, zone, &service).await.map_err(failed)?;
+            if overview.instances.is_empty() {
+                note_records_in_v2(&session, &layout, &service).await;
+            }
             overview.instances.retain(|_, (instance, ..)| instance.has_tags(&tags));
             return print(&all(&overview, session.format.kind, &service));
         }
         let listing = Listing::read(&session.client, &layout, &service).await.map_err(failed)?;
+        if let Some(cause) = &listing.unread_v2 {
+            note_unread_v2(cause);
+        } else if listing.instances.is_empty() {
+            note_records_in_v2(&session, &layout, &service).await;
+        }
+
         let instances = listing.instances.iter().filter(|it| it.has_tags(&tags));
         print(&match session.format.kind {
             Kind::Json => json(&instances.map(Shown::of).collect::<Vec<_>>()),
@@ -122,6 +131,26 @@ fn list(call: &Call) -> Result<(), Stop> {
             _ => instances.map(|instance| line(instance, &service)).collect(),
         })
     })
+}
+
+fn note_unread_v2(cause: &str) {
+    cli::note(&format!("Warning: v2 keys were not looked at: {cause}"));
+    cli::hint(
+        "registrator writes to v2; use a member that serves v2, and root or a user whom both APIs admit",
+    );
+}
+
+/// SkyDNS and registrator keep DNS records in v2, but DNS and these commands serve only those in v3.
+async fn note_records_in_v2(session: &Session, layout: &Layout, service: &str) {
+    if !matches!(layout, Layout::SkyDns(_)) {
+        return;
+    }
+
+    let key = layout.key_of(service);
+    if UnreadV2::under(&session.client, &key).await == UnreadV2::Keys {
+        cli::note(&format!("Warning: the v2 keys under {key} were not looked at"));
+        cli::hint("DNS and `service` read these records from v3; `etcdutl v2-to-v3` copies them");
+    }
 }
 
 fn all(overview: &Overview, format: Kind, wanted: &str) -> String {
@@ -165,7 +194,9 @@ fn watch(call: &Call) -> Result<(), Stop> {
     let Selection { layout, service, tags } = selection(call)?;
     session::run(call, async |session: Session| {
         check_format(&session, &[Kind::Simple, Kind::Json])?;
-        let mut follower = Follower::new(&session.client, layout, service.clone()).with_tags(tags);
+        let mut follower = Follower::new(&session.client, layout, service.clone())
+            .with_tags(tags)
+            .with_unread_v2_report(note_unread_v2);
         loop {
             let changes = Box::pin(follower.next()).await.map_err(failed)?;
             let lines = changes.iter().map(|change| {

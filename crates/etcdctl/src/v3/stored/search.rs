@@ -1,12 +1,14 @@
 //! `get --search`: lets the server search, if it is etch. Otherwise, etcdctl reads all keys and searches them itself.
 
 use cli::{Flag, Kind, Stop, note};
+use etch_client::browse::{FindRequest, PageEntry};
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::mvccpb::KeyValue;
 use etch_client::{Client, RangeResponse, SearchRequest, prefix_end};
 
 use super::Pages;
 use crate::v3::session::{BAD_ARGUMENTS, failed};
+use crate::v3::v2_keys;
 
 pub(in crate::v3) const SEARCH: Flag = Flag::new(
     &["search"],
@@ -23,17 +25,7 @@ pub(in crate::v3) async fn search(
     mut request: RangeRequest,
     found: &mut dyn FnMut(Vec<KeyValue>) -> Result<(), Stop>,
 ) -> Result<RangeResponse, Stop> {
-    let bounds = [
-        request.min_mod_revision,
-        request.max_mod_revision,
-        request.min_create_revision,
-        request.max_create_revision,
-    ];
-    if request.sort_order != 0 || request.count_only || bounds != [0; 4] {
-        let text = "`--search` cannot be combined with `--order`, `--sort-by`, `--count-only` or \
-                    the revision filters";
-        return Err(Stop::error(BAD_ARGUMENTS, text));
-    }
+    check(&request)?;
     if request.range_end.is_empty() {
         request.range_end = prefix_end(&request.key).into();
         // Keys cannot be empty, so the lowest possible key is a single zero byte.
@@ -63,6 +55,65 @@ pub(in crate::v3) async fn search(
         found(part.kvs)?;
     }
     Ok(response)
+}
+
+/// Like [`search`], for the v2 keys under the request's key. Indexes stand in for revisions.
+pub(in crate::v3) async fn search_v2(
+    client: &Client,
+    text: &[u8],
+    request: RangeRequest,
+    found: &mut dyn FnMut(Vec<KeyValue>) -> Result<(), Stop>,
+) -> Result<RangeResponse, Stop> {
+    check(&request)?;
+    let pattern = String::from_utf8(text.to_vec())
+        .map_err(|_| Stop::error(BAD_ARGUMENTS, "--search must be UTF-8 for v2 keys"))?;
+    let wanted = FindRequest {
+        pattern,
+        searches_values: true,
+        with_values: !request.keys_only,
+        ..FindRequest::default()
+    };
+
+    // An empty prefix has become the lowest possible key.
+    let prefix = request.key.strip_prefix(&[0]).unwrap_or(&request.key);
+    let mut pages = v2_keys::Pages::open(client, prefix, wanted).await?;
+    let mut response = RangeResponse::default();
+    while let Some(mut entries) = pages.next().await? {
+        if request.limit > 0 {
+            let room = usize::try_from(request.limit - response.count).unwrap_or(0);
+            response.more = entries.len() > room;
+            entries.truncate(room);
+        }
+        let pair = |PageEntry { key, value, mod_revision, .. }| KeyValue {
+            key,
+            value,
+            mod_revision,
+            ..KeyValue::default()
+        };
+        let kvs: Vec<KeyValue> = entries.into_iter().map(pair).collect();
+        response.count += count(&kvs);
+        found(kvs)?;
+        if response.more {
+            break;
+        }
+    }
+    Ok(response)
+}
+
+/// Refuses the options that a search does not support.
+fn check(request: &RangeRequest) -> Result<(), Stop> {
+    let bounds = [
+        request.min_mod_revision,
+        request.max_mod_revision,
+        request.min_create_revision,
+        request.max_create_revision,
+    ];
+    if request.sort_order != 0 || request.count_only || bounds != [0; 4] {
+        let text = "`--search` cannot be combined with `--order`, `--sort-by`, `--count-only` or \
+                    the revision filters";
+        return Err(Stop::error(BAD_ARGUMENTS, text));
+    }
+    Ok(())
 }
 
 async fn search_here(

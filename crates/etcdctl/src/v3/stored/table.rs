@@ -68,6 +68,39 @@ pub(in crate::v3) fn glimpse(start: &[u8], size: u64) -> String {
     }
 }
 
+/// Describes a change as `old -> new`. If the values begin alike, shows where they first differ.
+pub(in crate::v3) fn difference(old: &[u8], new: &[u8]) -> String {
+    let [old_start, new_start] = [old, new].map(|value| glimpse(value, value.len() as u64));
+    if old_start != new_start {
+        return format!("{old_start} -> {new_start}");
+    }
+
+    let same = old.iter().zip(new).take_while(|(old, new)| old == new).count();
+    let (Ok(old), Ok(new)) = (str::from_utf8(old), str::from_utf8(new)) else {
+        return format!("{old_start} -> {new_start}, different from byte {} on", same + 1);
+    };
+    // The first different byte may be inside a character.
+    let same = (0..=same).rfind(|end| old.is_char_boundary(*end)).unwrap_or(0);
+    let common = &old[..same];
+    let line = common.matches('\n').count() + 1;
+    let line_start = common.rfind('\n').map_or(0, |newline| newline + 1);
+
+    // The context is escaped first, so that it cannot crowd out the difference.
+    let context = escape(&common.as_bytes()[line_start..]);
+    let context = match context.char_indices().rev().nth(VALUE_CHARS / 2) {
+        Some((start, _)) => format!("...{}", &context[start..]),
+        None => context,
+    };
+    let [old, new] = [old, new].map(|value| {
+        let rest = &value[same..];
+        // A newline at the very start is the difference itself.
+        let end = rest.bytes().skip(1).position(|byte| byte == b'\n');
+        let shown = short(&rest.as_bytes()[..end.map_or(rest.len(), |end| end + 1)]);
+        if rest.is_empty() { format!("{context}(end)") } else { format!("{context}{shown}") }
+    });
+    format!("first in line {line}: {old} -> {new}")
+}
+
 fn short(value: &[u8]) -> String {
     // A character has at most four bytes in UTF-8, so the shown characters are within these first
     // bytes.
@@ -82,6 +115,30 @@ fn short(value: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_difference_is_visible_wherever_it_is() {
+        let head = "a line\n".repeat(29);
+        let long = "x".repeat(100);
+        let context = format!("...{}", &long[..21]);
+        for (old, new, expected) in [
+            ("old".into(), "new".into(), "old -> new".to_owned()),
+            (
+                format!("{head}port 80\nend"),
+                format!("{head}port 81\nend"),
+                "first in line 30: port 80 -> port 81".to_owned(),
+            ),
+            (head.clone(), format!("{head}\n"), r"first in line 30: (end) -> \n".to_owned()),
+            (
+                format!("{long}\u{e4}"),
+                format!("{long}\u{f6}"),
+                format!("first in line 1: {context}\u{e4} -> {context}\u{f6}"),
+            ),
+        ] {
+            assert_eq!(difference(old.as_bytes(), new.as_bytes()), expected);
+        }
+        assert_eq!(difference(b"\0\xff", b"\0\xfe"), "(2 B) -> (2 B), different from byte 2 on");
+    }
 
     #[test]
     fn kubernetes_objects_and_plain_values_are_printed_as_table_rows() {

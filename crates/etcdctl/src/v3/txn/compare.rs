@@ -1,6 +1,6 @@
 //! Parses a comparison, such as `mod("key") > "0"`.
 
-use cli::Stop;
+use cli::{Stop, note};
 use etch_client::etcdserverpb::Compare;
 use etch_client::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use gojson::{quote, unquote};
@@ -14,7 +14,7 @@ pub(super) fn parse(line: &str) -> Result<Compare, Stop> {
         |more: String| Stop::error(BAD_INPUT, format!("malformed comparison: {line}{more}"));
     let (target, rest) = line.split_once('(').ok_or_else(|| malformed(String::new()))?;
     let parts = Parts::read(rest);
-    let Parts { key, operator, operand } = &parts;
+    let Parts { key, operator, operand, ignored } = &parts;
     let Some(operand) = operand else {
         let (key, operator) = (quote(key.as_deref().unwrap_or_default()), operator.unwrap_or(""));
         return Err(malformed(format!("; got {target}({key}) {operator} \"\"")));
@@ -39,6 +39,9 @@ pub(super) fn parse(line: &str) -> Result<Compare, Stop> {
         "lease" => (CompareTarget::Lease, TargetUnion::Lease(number(16)?)),
         _ => return Err(malformed(format!(" (unknown target {target})"))),
     };
+    if !ignored.trim().is_empty() {
+        note("warning: a comparison ends with its quoted value; the rest of the line is ignored");
+    }
     Ok(Compare {
         result: result.into(),
         target: target.into(),
@@ -55,6 +58,8 @@ struct Parts<'a> {
     key: Option<Vec<u8>>,
     operator: Option<&'a str>,
     operand: Option<Vec<u8>>,
+    /// The text after the operand.
+    ignored: &'a str,
 }
 
 impl<'a> Parts<'a> {
@@ -66,7 +71,10 @@ impl<'a> Parts<'a> {
         let Some(rest) = rest.map(str::trim_start) else { return parts };
         let (operator, rest) = rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len()));
         parts.operator = Some(operator).filter(|operator| !operator.is_empty());
-        parts.operand = unquote(rest.trim_start()).map(|(operand, _)| operand);
+        if let Some((operand, rest)) = unquote(rest.trim_start()) {
+            parts.operand = Some(operand);
+            parts.ignored = rest;
+        }
         parts
     }
 }

@@ -15,6 +15,7 @@ mod leases;
 mod members;
 mod rights;
 mod samples;
+mod v2_names;
 mod values;
 mod worker;
 

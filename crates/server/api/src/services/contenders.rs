@@ -183,14 +183,14 @@ pub(super) fn watch_spec(range: KeyRange) -> WatchSpec {
     WatchSpec { range, no_put: false, no_delete: false, prev_kv: false, progress_notify: false }
 }
 
-/// Waits for events. Returns `None` if a compaction has removed some of them.
+/// Waits for events. Returns `None` if the watcher has ended without some of them.
 pub(super) async fn next_events(stream: &WatchStream) -> Result<Option<Vec<mvcc::Event>>> {
     let mut all = Vec::new();
     while all.is_empty() {
         for item in stream.next().await {
             match item {
                 WatchItem::Events { events, .. } => all.extend_from_slice(&events),
-                WatchItem::Compacted { .. } => return Ok(None),
+                WatchItem::Compacted { .. } | WatchItem::TooLarge { .. } => return Ok(None),
                 WatchItem::Refused { .. } => return Err(EtcdError::RequestTooManyRequests.into()),
                 WatchItem::Created { .. }
                 | WatchItem::Canceled { .. }

@@ -1,12 +1,12 @@
 //! The KV service.
 
+mod txn_memory;
+
 use std::time::Instant;
 
 use apply::Response as Applied;
 use proto::etcdserverpb as pb;
-use proto::etcdserverpb::request_op::Request;
-use shares::Resource;
-use types::{EtcdError, Revision, limits};
+use types::{EtcdError, Revision};
 
 use crate::call::Call;
 use crate::error::Result;
@@ -81,43 +81,14 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
     call.authorize(|may| may.txn(&request)).await?;
     check_size(call, &request)?;
     let _space = call.handle().check_txn_space(&request).await?;
-    let has_lists = listed_bytes(&request, &|_| 1) > 0;
-    if has_lists {
-        Box::pin(reserve_lists(call, &request)).await?;
+    if txn_memory::may_need_much(&request) {
+        Box::pin(txn_memory::reserve(call, &request)).await?;
     }
     let done = call.propose(|entry| entry.txn = Some(request)).await?;
     match (call.header_of(&done), done.response) {
         (header, Applied::Txn(txn)) => Ok(reply::txn(header, txn)),
         (_, other) => Err(reply::mismatch(&other)),
     }
-}
-
-/// Estimates the size of the lists that a transaction returns.
-fn listed_bytes(txn: &pb::TxnRequest, estimate: &impl Fn(&pb::RangeRequest) -> usize) -> usize {
-    let of = |op: &pb::RequestOp| match &op.request {
-        Some(Request::RequestRange(range))
-            if !range.range_end.is_empty() && range.limit != 1 && !range.count_only =>
-        {
-            estimate(range)
-        }
-        Some(Request::RequestTxn(txn)) => listed_bytes(txn, estimate),
-        _ => 0,
-    };
-    usize::max(txn.success.iter().map(of).sum(), txn.failure.iter().map(of).sum())
-}
-
-/// A write cannot wait for memory once it is applied, so it reserves an estimate first.
-async fn reserve_lists(call: &mut Call, txn: &pb::TxnRequest) -> Result<()> {
-    let estimate =
-        |it: &apply::Machine| listed_bytes(txn, &|range| it.store().estimate_bytes(range));
-    let bytes = call.handle().with_machine(estimate).await;
-    if bytes <= limits::RESPONSE_SMALL_BYTES {
-        return Ok(());
-    }
-    let bytes = call.handle().shares().cap_estimate(bytes);
-    let memory = call.handle().client().acquire(Resource::ResponseMemory, bytes).await?;
-    call.memory = Some(Box::new(memory));
-    Ok(())
 }
 
 /// Answers a read-only transaction without writing a log entry. If all ranges in the transaction

@@ -4,10 +4,12 @@ use apply::{Machine, Response as Applied};
 use membership::ClusterVersion;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::alarm_request::AlarmAction;
+use runtime::Defragmented;
+use types::error::GrpcCode;
 use types::{EtcdError, NodeId, Revision};
 
 use crate::call::Call;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::reply;
 
 pub(crate) async fn alarm(call: &mut Call, request: pb::AlarmRequest) -> Result<pb::AlarmResponse> {
@@ -59,8 +61,12 @@ pub(crate) async fn defragment(
     call: &mut Call,
     _: pb::DefragmentRequest,
 ) -> Result<pb::DefragmentResponse> {
-    call.handle().defragment().await?;
-    Ok(pb::DefragmentResponse { header: None })
+    match call.handle().defragment().await? {
+        Defragmented::Completely => Ok(pb::DefragmentResponse { header: None }),
+        Defragmented::WithoutErasing => {
+            Err(Error::new(GrpcCode::ResourceExhausted, Defragmented::NOT_ERASED))
+        }
+    }
 }
 
 pub(crate) async fn hash(call: &mut Call, _: pb::HashRequest) -> Result<pb::HashResponse> {

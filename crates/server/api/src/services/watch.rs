@@ -25,8 +25,8 @@ use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use runtime::access::{Delivery, WatchChecks};
-use runtime::{WatchItem, WatchStream};
-use shares::{Client, Grant, Outcome, Resource};
+use runtime::{LargeEvents, PinnedRows, WatchItem, WatchStream};
+use shares::{Client, Grant, Outcome, Rejection, Resource};
 use tokio::time::{sleep_until, timeout};
 use types::error::GrpcCode;
 use types::{EtcdError, KeyRange, Revision, limits};
@@ -63,6 +63,7 @@ pub(crate) fn open(call: Call, requests: Requests) -> impl Stream<Item = Result<
         client: call.handle().client(),
         memory: WatchMemory::default(),
         reserved: None,
+        too_large: None,
         call,
     };
     let client = session.client.clone();
@@ -90,6 +91,8 @@ struct Session {
     memory: WatchMemory,
     /// The memory for the next large response, and when it is returned unused.
     reserved: Option<(Grant, tokio::time::Instant)>,
+    /// The last revision whose events could not fit into memory, and the bytes that they needed.
+    too_large: Option<(Revision, usize)>,
 }
 
 impl Session {
@@ -135,7 +138,7 @@ impl Session {
                     in_a_row = 0;
                     let done = match next {
                         Ok((items, bytes)) => self.reply(items, bytes).await,
-                        Err(bytes) => Box::pin(self.reserve(bytes)).await,
+                        Err(response) => Box::pin(self.reserve(response)).await,
                     };
                     if let Err(error) = done {
                         return error;
@@ -193,14 +196,47 @@ impl Session {
         Ok(())
     }
 
-    async fn reserve(&mut self, bytes: usize) -> Result<(), Error> {
+    /// Waits for the memory of the next response, or ends its watcher if there can never be enough.
+    async fn reserve(&mut self, response: LargeEvents) -> Result<(), Error> {
         // Wait for the transport first: stall detection sees only responses that it has taken.
         self.replies.drained().await;
-        // On `Unavailable`, clients resume their watchers on a new stream.
-        let retry = |error: EtcdError| Error::new(GrpcCode::Unavailable, error.text());
-        let grant = self.client.acquire(Resource::EventMemory, bytes).await.map_err(retry)?;
-        self.reserved = Some((grant, tokio::time::Instant::now() + RESERVATION_TIMEOUT));
+
+        // Finding out that a response cannot fit may take seconds, in which the stream is silent. So
+        // the result also holds for the other watchers of that revision.
+        let needed = self.memory_for(response.id, response.bytes);
+        let outcome = match self.too_large {
+            Some((revision, bytes)) if revision == response.revision && needed >= bytes => {
+                Err(Rejection::TooLarge)
+            }
+            _ => self.client.acquire_or_explain(Resource::EventMemory, needed.into()).await,
+        };
+
+        match outcome {
+            Ok(grant) => {
+                self.reserved = Some((grant, tokio::time::Instant::now() + RESERVATION_TIMEOUT));
+            }
+            Err(Rejection::TooLarge) => {
+                tracing::warn!(
+                    revision = response.revision.0,
+                    bytes = needed,
+                    memory_limit_bytes = self.call.handle().memory_limit_bytes(),
+                    "ended a watcher, because the events of one revision do not fit into memory; \
+                     delete fewer keys at a time, or raise the memory limit"
+                );
+                self.too_large = Some((response.revision, needed));
+                self.stream.give_up(response);
+            }
+            Err(Rejection::Busy) => return Err(resume_later(EtcdError::RequestTooManyRequests)),
+        }
         Ok(())
+    }
+
+    /// Returns the memory that sending `bytes` of events to a watcher takes.
+    fn memory_for(&self, id: i64, bytes: usize) -> usize {
+        // The gateway holds a response as protobuf and as JSON, which is half as long again.
+        // Fragments are converted one at a time.
+        let is_converted_whole = self.call.caller.wants_json && !self.fragmented.contains(&id);
+        if is_converted_whole { 2 * bytes + bytes / 2 } else { bytes }
     }
 
     /// Releases the reserved memory, or renews the reservation while events are still being read
@@ -220,19 +256,35 @@ impl Session {
         if let Some((mut grant, _)) =
             self.reserved.take_if(|_| bytes > limits::RESPONSE_SMALL_BYTES)
         {
-            if bytes != grant.amount() {
-                grant = self.client.overdraw(Resource::EventMemory, bytes.into());
+            // A large response is always taken alone.
+            let needed = match items[..] {
+                [WatchItem::Events { id, .. }] => self.memory_for(id, bytes),
+                _ => bytes,
+            };
+            if needed != grant.amount() {
+                grant = self.client.overdraw(Resource::EventMemory, needed.into());
             }
             sent = Some(grant.dropped());
             memory = Some(grant.into_transfer());
         }
+
         // A large response allocates its exact size, because a buffer that has to grow is copied.
         let mut batch = Batch::with_capacity(if memory.is_some() { 0 } else { bytes });
-        batch.memory = memory;
+        let needs_rows = items.iter().any(|item| item.bytes_on_disk() > 0);
+        let rows = needs_rows.then(|| self.call.handle().pin_rows());
         for item in items {
             self.memory.follow(&item);
-            self.encode_permitted(item, &mut batch)?;
+            let Some(response) = self.encode_permitted(item, &mut batch)? else { continue };
+            match rows.as_ref().filter(|_| response.events.bytes_on_disk() > 0) {
+                Some(rows) => {
+                    batch.append(Box::pin(encode_from_disk(rows, &self.client, response)).await?)
+                }
+                None => self.encoder.push(&mut batch, &response)?,
+            }
         }
+        drop(rows);
+        batch.memory = memory;
+
         let is_long = batch.encoded_len() > AHEAD_MAX_BYTES;
         self.replies.send(Ok(batch)).await;
         // Further events stay in the queue, where they are shared and can be taken back.
@@ -265,12 +317,16 @@ impl Session {
         }
     }
 
-    /// Adds the response for an item. If the user may no longer read one of its events, the watcher
+    /// Like [`Session::encode`]. If the user may no longer read one of the item's events, the watcher
     /// is cancelled instead, and its later items get no response.
-    fn encode_permitted(&mut self, item: WatchItem, batch: &mut Batch) -> Result<(), Error> {
+    fn encode_permitted(
+        &mut self,
+        item: WatchItem,
+        batch: &mut Batch,
+    ) -> Result<Option<Events>, Error> {
         match self.checks.delivery(&self.call.checks, self.call.parties(), &item) {
             Delivery::Send => self.encode(item, String::new(), batch),
-            Delivery::Skip => Ok(()),
+            Delivery::Skip => Ok(None),
             Delivery::Revoke { id, revision, error } => {
                 Error::logged_out(error).map_or(Ok(()), Err)?;
                 self.stream.cancel(id);
@@ -280,12 +336,14 @@ impl Session {
         }
     }
 
+    /// Adds the response for an item without events. One with events is returned instead, because
+    /// encoding it may need the database.
     fn encode(
         &mut self,
         item: WatchItem,
         cancel_reason: String,
         batch: &mut Batch,
-    ) -> Result<(), Error> {
+    ) -> Result<Option<Events>, Error> {
         let with = |revision: Revision, watch_id: i64| WatchResponse {
             header: Some(self.call.header(revision)),
             watch_id,
@@ -309,17 +367,47 @@ impl Session {
                 compact_revision: compact_revision.0,
                 ..with(Revision::ZERO, id)
             },
-            WatchItem::Events { id, prev_kv, revision, ref events } => {
+            // Every client knows that it must list again after a compaction. One that resumes at
+            // `compact_revision` instead gets past the revision that cannot be sent.
+            WatchItem::TooLarge { id, revision, bytes } => WatchResponse {
+                canceled: true,
+                compact_revision: revision.0 + 1,
+                cancel_reason: format!(
+                    "etcdserver: the events of revision {revision} take {} bytes, which do not \
+                     fit into the member's memory; list the keys again",
+                    self.memory_for(id, bytes)
+                ),
+                ..with(Revision::ZERO, id)
+            },
+            WatchItem::Events { id, revision, events } => {
                 let header = self.call.header(revision);
                 let fragment_bytes = self.fragmented.contains(&id).then_some(self.fragment_bytes);
-                let events = Events { header, watch_id: id, prev_kv, events };
-                return self.encoder.push(batch, events, fragment_bytes);
+                return Ok(Some(Events { header, watch_id: id, events, fragment_bytes }));
             }
             WatchItem::Progress { id, revision } => with(revision, id.unwrap_or(NO_WATCHER)),
         };
         self.note_fragment(&response);
-        batch.push_message(&response)
+        batch.push_message(&response).map(|()| None)
     }
+}
+
+/// Encodes a response while it reads the previous pairs from the database.
+async fn encode_from_disk(
+    rows: &PinnedRows,
+    client: &Client,
+    response: Events,
+) -> Result<Batch, Error> {
+    let is_small = response.events.bytes_on_disk() <= limits::RESPONSE_SMALL_BYTES;
+    let encoded = rows.read(client, is_small, move |history| {
+        let mut batch = Batch::default();
+        Ok(response.push_unshared(&mut batch, history)?.map(|()| batch))
+    });
+    encoded.await.map_err(resume_later)?
+}
+
+/// Ends the stream with `Unavailable`, on which clients resume their watchers on a new one.
+fn resume_later(error: EtcdError) -> Error {
+    Error::new(GrpcCode::Unavailable, error.text())
 }
 
 /// Copies the bytes of a request for a watcher to keep. A slice of the request would keep the whole

@@ -146,9 +146,12 @@ flags! {
     /// Number of CPU cores for which thread pools are sized, up to 1024. 0 takes GOMAXPROCS or else
     /// the visible cores, and lowers a number above 2 to one per 64 MiB of memory.
     pub cores: u64 = "0", Member;
+    /// Memory that the member may use, in bytes, and at least 128 MiB. Requests that would exceed it
+    /// wait or are rejected. 0 follows the limit of the machine or container.
+    pub memory_limit_bytes: u64 = "0", Member;
 
     /// Memory for current v3 keys and values, in bytes. Further values are read from the database.
-    /// 0 is a quarter of the memory of the machine or container.
+    /// 0 is a quarter of the memory limit, or of GOMEMLIMIT if that is lower.
     pub value_memory_bytes: u64 = "0", Storage;
     /// Number of v2 events kept for requests with waitIndex (at least 1000, the number that etcd
     /// keeps).

@@ -126,7 +126,7 @@ fn refusal(handle: &Handle, action: V2Action, error: &api::Error) -> V2Error {
     let remedy = match action {
         V2Action::ChangeMembers => " to change the membership",
         _ if handle.is_v2_auth_on() => {
-            " or as a v2 user; guests are refused until /* is revoked from their role"
+            " or as a v2 user; guests are refused until write access to /* is revoked from their role"
         }
         V2Action::ChangeAuth => " to set up v2 auth",
         V2Action::Use => ", or start with --enable-v2=true to open the v2 keys to everybody",

@@ -45,6 +45,14 @@ impl MemoryBudget {
         }
     }
 
+    /// Lowers the limits of caches and buffers to those for this many bytes. The limits at which
+    /// requests are rejected stay.
+    #[must_use]
+    pub fn with_soft_limit(self, bytes: u64) -> Self {
+        let soft = Self::of(bytes.min(self.total_bytes as u64));
+        Self { total_bytes: self.total_bytes, raft: self.raft, ..soft }
+    }
+
     /// Returns the limit for the proposals waiting to enter the log.
     #[must_use]
     pub fn proposal_bytes(&self) -> usize {
@@ -73,5 +81,14 @@ mod tests {
         let small = MemoryBudget::of(256 << 20);
         assert_eq!((small.raft.backlog_bytes, small.overlay_bytes), (32 << 20, 4 << 20));
         assert!(MemoryBudget::of(0).proposal_bytes() > limits::V2_FORM_MAX_BYTES);
+    }
+
+    #[test]
+    fn a_soft_limit_shrinks_only_what_causes_no_rejection() {
+        let (large, small) = (MemoryBudget::of(4 << 30), MemoryBudget::of(256 << 20));
+        let soft = large.with_soft_limit(256 << 20);
+        assert_eq!((soft.total_bytes, soft.raft), (large.total_bytes, large.raft));
+        assert_eq!(soft.overlay_bytes, small.overlay_bytes);
+        assert_eq!(small.with_soft_limit(4 << 30), small);
     }
 }

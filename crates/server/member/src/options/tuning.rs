@@ -38,7 +38,8 @@ pub struct Tuning {
     pub watch_chunk_bytes: usize,
     /// Whether v2 watchers find the latest events in memory, without reading their rows.
     pub caches_v2_events: bool,
-    /// The limits derived from the memory available to the process.
+    /// The limits derived from the memory available to the process at startup.
+    /// [`Shared::resize`](crate::Shared::resize) changes them later.
     pub memory: MemoryBudget,
 }
 
@@ -61,13 +62,5 @@ impl Default for Tuning {
             caches_v2_events: true,
             memory: MemoryBudget::default(),
         }
-    }
-}
-
-impl Tuning {
-    /// Fits the limits to a process that may use this many bytes.
-    #[must_use]
-    pub fn with_memory(self, bytes: u64) -> Self {
-        Self { memory: MemoryBudget::of(bytes), ..self }
     }
 }

@@ -254,6 +254,7 @@ impl WatchChecks {
         let is_revoked = match item {
             WatchItem::Canceled { id, .. } => self.revoked.remove(id),
             WatchItem::Compacted { id, .. }
+            | WatchItem::TooLarge { id, .. }
             | WatchItem::Events { id, .. }
             | WatchItem::Progress { id: Some(id), .. } => self.revoked.contains(id),
             WatchItem::Created { .. }

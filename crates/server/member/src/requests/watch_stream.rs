@@ -8,7 +8,7 @@ use types::Revision;
 use crate::host::Host;
 use crate::message::Message;
 use crate::shared::Shared;
-use crate::watch::{Queue, Table, Taken, WatchHub, WatchItem};
+use crate::watch::{LargeEvents, Queue, Table, Taken, WatchHub, WatchItem};
 
 /// The watch stream of a client, with its watchers. When the stream is dropped, its watchers are
 /// removed, with a short delay if there are many.
@@ -47,7 +47,7 @@ impl WatchStream {
                 self.queue.push(WatchItem::Refused { refusal, revision: start.current });
             }
         }
-        let is_behind = table.watchers.wanted_history().is_some();
+        let is_behind = table.watchers.wants_history();
         drop(table);
         if is_behind {
             self.host.send(Message::CatchUp);
@@ -104,17 +104,20 @@ impl WatchStream {
     /// Returns the next responses, up to the size of one chunk. The second value is their size in
     /// bytes, into which their encoding usually fits. The future can be dropped without losing any.
     ///
+    /// The caller must take a view of the database at once if previous pairs are on disk, because a
+    /// compaction no longer waits for them.
+    ///
     /// # Errors
-    /// If the next response is not small and `is_reserved` is false: its approximate size. The caller
-    /// reserves that memory and calls again. So it holds no events while it waits for memory.
+    /// If the next response is not small and `is_reserved` is false. The caller reserves the memory
+    /// and calls again, so it holds no events while it waits. Or else it calls [`Self::give_up`].
     pub async fn next_within_budget(
         &self,
         is_reserved: bool,
-    ) -> Result<(Vec<WatchItem>, usize), usize> {
+    ) -> Result<(Vec<WatchItem>, usize), LargeEvents> {
         loop {
             match self.queue.next(is_reserved).await {
                 Taken::Items(items, bytes) => return Ok((items, bytes)),
-                Taken::Large(bytes) => return Err(bytes),
+                Taken::Large(large) => return Err(large),
                 Taken::Room => {
                     let hub = self.hub();
                     hub.lock_table().watchers.unblock(self.id);
@@ -122,6 +125,14 @@ impl WatchStream {
                 }
             }
         }
+    }
+
+    /// Ends the watcher of a response that can never be sent, and queues [`WatchItem::TooLarge`] for
+    /// it. The other watchers continue.
+    pub fn give_up(&self, response: LargeEvents) {
+        let mut table = self.hub().lock_table();
+        let key = WatcherKey { stream: self.id, id: response.id };
+        self.queue.give_up(response, || table.watchers.end(key));
     }
 
     /// Returns whether a watcher waits for the member to read its past events.

@@ -21,6 +21,8 @@ const BASE_REQUESTS_MAX: usize = 64;
 /// monotonic clock.
 const CLOCK_JUMP_MS: u64 = 1_000;
 
+const CRASHED: &str = "this member has stopped archiving after an internal error; restart it";
+
 /// The reply channel of a client that requested a base snapshot.
 pub(crate) type BaseRequest = oneshot::Sender<Result<BaseId, StoreError>>;
 
@@ -52,6 +54,8 @@ struct Status {
     stored_bytes: u64,
     errors: [Option<StoreError>; 3],
     failures: u64,
+    /// Whether a panic has stopped the steps `Archive` and `Bases`. Only a restart starts them again.
+    has_crashed: bool,
 }
 
 /// This member's archiving status.
@@ -92,6 +96,9 @@ pub struct ChainReport {
     pub(crate) history: Option<HistoryId>,
     /// The base with which the checked chain begins.
     pub(crate) base: Option<BaseId>,
+    /// Set while the writer cannot open its history because the store rejects writes. It names the
+    /// newest history of this log in the store, where retention can make room meanwhile.
+    pub(crate) waits_for_room: Option<HistoryId>,
     /// The chain needs a base until this many `ToArchive::BaseWritten` have been sent. A flag
     /// could cross that message, and cause a second base.
     pub(crate) bases_needed: u64,
@@ -132,10 +139,14 @@ impl Archiving {
             format!("the archive cannot restore the newest state, because {why}; repairing it")
         });
         let failure = status.errors.iter().flatten().next().map(ToString::to_string);
-        let errors = broken.chain(failure).chain(status.ambiguity());
+        let crash = status.has_crashed.then(|| CRASHED.to_owned());
+        let errors = crash.into_iter().chain(broken).chain(failure).chain(status.ambiguity());
         ArchiveStatus {
-            is_writer: status.worked_at.is_some(),
+            // After a crash, this member always reports itself as a failing writer. If it becomes the
+            // leader, the other members take over the archive only when they see that report.
+            is_writer: status.worked_at.is_some() || status.has_crashed,
             is_failing: hangs
+                || status.has_crashed
                 || entries_error.is_some()
                 || (bases_error.is_some() && status.needs_base),
             is_broken: status.broken.is_some() || !status.rivals.is_empty(),
@@ -172,6 +183,9 @@ impl Archiving {
         &self,
     ) -> Result<oneshot::Receiver<Result<BaseId, StoreError>>, &'static str> {
         let status = self.status.lock();
+        if status.has_crashed {
+            return Err(CRASHED);
+        }
         status.history.ok_or("this member is not writing an archive")?;
         let mut requests = self.base_requests.lock();
         requests.retain(|request| !request.is_closed());
@@ -193,12 +207,20 @@ impl Archiving {
         *status = Status {
             worked_at: is_writer.then(|| self.clock.now()),
             safe: status.safe,
-
             stored_bytes: status.stored_bytes,
             failures: status.failures,
+            has_crashed: status.has_crashed,
             ..Status::default()
         };
         self.base_requests.lock().clear();
+    }
+
+    /// Records that a panic has stopped the steps `Archive` and `Bases`. Drops the queued entries, and
+    /// fails the clients that wait for a base.
+    pub fn note_crash(&self) {
+        tracing::error!("{CRASHED}");
+        self.status.lock().has_crashed = true;
+        self.set_writer(false);
     }
 
     /// Records the outcome of work on the store. Only the first failure and the recovery are
@@ -278,5 +300,27 @@ impl Status {
             "several histories compete, so a restore would not take this cluster's; another is {rival}. \
              Unless this cluster is a drill, run `etcdutl archive choose URL --history {own}`"
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SystemClock;
+
+    #[test]
+    fn after_a_crash_a_member_counts_as_a_failing_writer_whatever_its_role() {
+        for was_writer in [false, true] {
+            let archiving = Archiving::new(ArchivePace::default(), Arc::new(SystemClock));
+            archiving.set_writer(was_writer);
+            archiving.note_crash();
+
+            // The other step may still be finishing its last run.
+            archiving.set_writer(!was_writer);
+            let status = archiving.status();
+            assert!(status.is_writer && status.is_failing);
+            assert_eq!(status.error, CRASHED);
+            assert_eq!(archiving.request_base().err(), Some(CRASHED));
+        }
     }
 }

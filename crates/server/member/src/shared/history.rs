@@ -1,12 +1,17 @@
 //! The database as the core crates read it.
 
+use std::cell::{Cell, RefCell};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use backend::{EngineError, Overlay, Reader, View};
+use bolt::Cursor;
 use bytes::Bytes;
 use mvcc::{History, HistoryError};
 use types::{Bucket, RevKey, with_causes};
+
+/// A reader that must not block gives up after this many values, which take about 50 µs.
+const NONBLOCKING_VALUES_MAX: usize = 32;
 
 /// Reads values by revision for callers that hold the lock on the replicated state.
 pub struct OverlayHistory<'a> {
@@ -38,6 +43,58 @@ impl History for OverlayHistory<'_> {
         });
         scanned.map_err(|error| read_error(&error))?;
         malformed.map_or(Ok(()), |text| Err(HistoryError(text)))
+    }
+}
+
+/// Reads many values for one request, from one view of the database and without a lock. A
+/// compaction cannot take the rows of that view away.
+pub struct RowReader<'a> {
+    view: Arc<dyn View>,
+    cursor: RefCell<Cursor>,
+    values_left: Cell<usize>,
+    /// Has the rows that are newer than the view.
+    newer: &'a dyn History,
+}
+
+impl<'a> RowReader<'a> {
+    /// Returns a reader for a thread that may block.
+    pub fn new(view: Arc<dyn View>, newer: &'a dyn History) -> Self {
+        Self { view, cursor: RefCell::default(), values_left: usize::MAX.into(), newer }
+    }
+
+    /// Returns a reader that fails where it would have to wait for the device, and after a few
+    /// values. So an error is no sign of a fault: the caller must repeat the read on a thread that
+    /// may block.
+    #[must_use]
+    pub fn nonblocking(view: Arc<dyn View>, newer: &'a OverlayHistory<'a>) -> Self {
+        Self {
+            view,
+            cursor: Cursor::nonblocking().into(),
+            values_left: NONBLOCKING_VALUES_MAX.into(),
+            newer,
+        }
+    }
+}
+
+impl History for RowReader<'_> {
+    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
+        let left = self.values_left.get().checked_sub(1);
+        self.values_left.set(left.ok_or_else(|| HistoryError("too many values".to_owned()))?);
+
+        // A row never changes, so any copy of it is right.
+        let cursor = &mut *self.cursor.borrow_mut();
+        match self.view.get_with(Bucket::Key, &revision.to_live(), cursor) {
+            Ok(None) => self.newer.value(revision),
+            found => found.map_err(|error| read_error(&error)),
+        }
+    }
+
+    fn scan(
+        &self,
+        from: RevKey,
+        visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+    ) -> Result<(), HistoryError> {
+        self.newer.scan(from, visit)
     }
 }
 

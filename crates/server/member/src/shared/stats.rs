@@ -110,6 +110,10 @@ pub struct Stats {
     pub quota_warning: Count,
     /// Compactions that this member proposed to stay under its quota.
     pub quota_compactions: Count,
+    /// The revision of the last such compaction.
+    pub quota_compacted_revision: Count,
+    /// When that revision was written, in Unix seconds; 0 if unknown.
+    pub quota_compacted_seconds: Count,
     /// 1 while the database is being defragmented.
     pub defragmenting: Count,
     /// Bytes that the scrub has checked.
@@ -274,6 +278,12 @@ impl Stats {
             Some(Reply::V3(Ok(Response::DeleteRange(_)))) => self.deletes.add(1),
             Some(Reply::V3(Ok(Response::Range(_)))) => self.ranges.add(1),
             Some(Reply::V3(Ok(Response::Txn(txn)))) => self.txn(txn),
+            Some(Reply::V3(Ok(Response::Unread(reply)))) => match reply.outline() {
+                OpReply::Put(_) => self.puts.add(1),
+                OpReply::DeleteRange(_) => self.deletes.add(1),
+                OpReply::Range(_) => self.ranges.add(1),
+                OpReply::Txn(txn) => self.txn(txn),
+            },
             // Revoking a lease deletes its keys one by one, in one transaction.
             Some(Reply::V3(Ok(Response::LeaseRevoke))) => {
                 self.deletes.add(applied.revoked_keys);

@@ -17,7 +17,7 @@ use std::vec;
 use apply::{ConfDecision, Local, Settings};
 use backend::View;
 use consensus::Input;
-use mvcc::Event;
+use mvcc::{Event, NoHistory};
 use proto::raftpb::{ConfState, Entry, EntryType, Snapshot};
 use types::{LogIndex, Op, Revision};
 
@@ -77,6 +77,11 @@ impl Step for Apply {
         match (message, &mut self.waiting) {
             (ToApply::Job(job), _) => self.jobs.push_back(job),
             (ToApply::V2Leave(id), _) => self.v2_watchers.leave(id),
+            (ToApply::Resize(memory, value_bytes), _) => {
+                self.shared.tuning.memory = *memory;
+                self.settings.store.memory_bytes = value_bytes;
+                self.shared.state.write().machine.set_store_limits(self.settings.store);
+            }
             (ToApply::SnapshotSaved(index, bytes), _) => self.snapshots.ended(index, bytes),
             (ToApply::RoomMade, Some(Waiting::Room)) => self.waiting = None,
             (ToApply::Replaced(view), Some(Waiting::Database(.., response))) => {
@@ -92,7 +97,7 @@ impl Step for Apply {
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
-        self.continue_delete(host)?;
+        self.continue_delete(host);
         match self.waiting.take() {
             None => self.next_job(host)?,
             Some(Waiting::ConfState(entry, receipt, decision, Some(conf_state))) => {
@@ -109,6 +114,12 @@ impl Step for Apply {
             _ if has_job => Next::Again,
             _ => Next::Idle,
         })
+    }
+
+    /// Nothing can be committed while a delete lacks tombstones, not even the writes after it.
+    fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
+        self.finish_deletes(host);
+        Ok(())
     }
 }
 
@@ -193,7 +204,7 @@ impl Apply {
         let Some(first) = entries.as_slice().first() else { return Ok(()) };
         let taken = match first.entry_type {
             EntryType::Normal => {
-                self.delete_blocking_keys(first, host)?;
+                self.delete_blocking_keys(first, host);
                 self.normal_chunk(entries.as_slice(), receipt, host)?
             }
             EntryType::ConfChange | EntryType::ConfChangeV2 => {
@@ -243,7 +254,8 @@ impl Apply {
                 shared.leasing.applied(&applied.local);
                 shared.logins.applied(machine, &applied.local);
                 shared.stats.applied(&applied, took);
-                host.observe(Observed::Applied(entry, &applied, machine));
+                let rows = OverlayHistory { overlay, view };
+                host.observe(Observed::Applied(entry, &applied, machine, &rows));
                 done.push(applied);
             }
             shared.stats.v2.wrote(&v2_before, &machine.v2().stats());
@@ -313,7 +325,7 @@ impl Apply {
             overlay.extend(std::mem::take(&mut applied.ops));
             self.shared.state.copy_flags(self.shared.local, machine);
             self.shared.summary.update(machine);
-            host.observe(Observed::Applied(entry, &applied, machine));
+            host.observe(Observed::Applied(entry, &applied, machine, &NoHistory));
             self.feed_archive(std::slice::from_ref(entry), std::slice::from_ref(&applied), host);
             applied
         };

@@ -4,6 +4,7 @@
 //!             cannot be reused meanwhile, and so gives up if the store is too slow.
 //! Source:     docs/decisions/0069-archive.md.
 
+mod expiry;
 mod rivals;
 mod upload;
 
@@ -11,17 +12,18 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use archive::{BaseId, HistoryId, Retention, StoreError};
+use archive::{BaseId, HistoryId, StoreError};
 use types::LogIndex;
 
 use super::asker::{Asked, Asker};
 use super::{FatalError, Next, Step};
-use crate::clock::{Stopwatch, millis};
+use crate::clock::millis;
 use crate::host::Host;
 use crate::message::{CaptureFor, Captured, Message, ToArchive, ToBases};
 use crate::options::archive::ArchiveOptions;
 use crate::shared::archiving::{BaseRequest, ChainReport, Work};
 use crate::steps::handles::BasesHandles;
+use expiry::Expiry;
 use rivals::RivalCheck;
 use upload::{Content, Upload};
 
@@ -36,7 +38,7 @@ pub struct Bases {
     shared: BasesHandles,
     options: ArchiveOptions,
     asker: Asker,
-    stopwatch: Stopwatch,
+    expiry: Expiry,
     stage: Stage,
     /// The clients that wait for the base in `stage`.
     requests: Vec<BaseRequest>,
@@ -66,8 +68,6 @@ struct Schedule {
     /// The next digest is due at this time, if there are entries after this index.
     digest_at: Instant,
     digest_index: LogIndex,
-    retention: Option<Retention>,
-    expiry_at: Instant,
     rivals: RivalCheck,
 }
 
@@ -81,7 +81,7 @@ impl Bases {
             shared: shared.clone(),
             options: options.clone(),
             asker: Asker::new(Arc::clone(host), || Message::Bases(ToBases::Wake)),
-            stopwatch: Stopwatch::start(Arc::clone(&shared.clock)),
+            expiry: Expiry::new(&shared.clock),
             stage: Stage::Idle,
             requests: Vec::new(),
             schedule: None,
@@ -100,8 +100,6 @@ impl Bases {
             base_at_bytes: self.next_base_bytes(),
             digest_at: self.next_digest_time(),
             digest_index: LogIndex(0),
-            retention: self.options.retention.map(|it| Retention::new(history, millis(it))),
-            expiry_at: self.shared.clock.now(),
             rivals: RivalCheck::new(history, self.shared.clock.now()),
         }
     }
@@ -204,27 +202,22 @@ impl Bases {
         self.requests.drain(..).for_each(|request| drop(request.send(result.clone())));
     }
 
-    /// Deletes what is due, unless the chain is broken. Returns when to look for work again.
-    fn expire(&self, schedule: &mut Schedule) -> Result<Next, StoreError> {
-        let clock = &self.shared.clock;
-        let poll_at = schedule.rivals.due.min(clock.now() + self.options.pace.poll_interval);
-        let (Some(retention), Some(base)) = (&mut schedule.retention, self.chain.base) else {
-            return Ok(Next::At(poll_at));
-        };
-        if schedule.expiry_at <= clock.now() {
-            let now_ms = || self.stopwatch.now_ms();
-            retention.expire(self.options.store.as_ref(), &base, &now_ms)?;
-            schedule.expiry_at = clock.now()
-                + Duration::from_millis(retention.interval_ms()).max(self.options.pace.backoff);
-        }
-        Ok(Next::At(poll_at.min(schedule.expiry_at)))
+    /// Deletes what is due. Returns when to look for work again.
+    fn expire(&mut self, schedule: &Schedule) -> Result<Next, StoreError> {
+        let poll_at = self.shared.clock.now() + self.options.pace.poll_interval;
+        let next_at = poll_at.min(schedule.rivals.due);
+        let expiry_at = self.expiry.run(&self.chain, &self.options)?;
+        Ok(Next::At(expiry_at.map_or(next_at, |at| at.min(next_at))))
     }
 
     fn failed(&mut self, error: StoreError) -> Next {
         let mut backoff = self.options.pace.backoff;
         if !matches!(&self.stage, Stage::Uploading(upload) if upload.may_retry()) {
-            self.stage = Stage::Idle;
+            let stage = std::mem::replace(&mut self.stage, Stage::Idle);
             self.respond(&Err(error.clone()));
+            if let Stage::Uploading(upload) = stage {
+                upload.abandon(&self.options);
+            }
             backoff = self.options.pace.poll_interval;
         }
         self.shared.archiving.report(Work::Bases, Some(error));
@@ -257,7 +250,13 @@ impl Step for Bases {
         if self.shared.clock.now() < self.retry_at {
             return Ok(Next::At(self.retry_at));
         }
-        let Some(mut schedule) = self.schedule.take() else { return Ok(Next::Idle) };
+        let Some(mut schedule) = self.schedule.take() else {
+            // A full store may keep a new history from beginning until retention has made room.
+            return Ok(match self.expiry.run(&self.chain, &self.options) {
+                Ok(due) => due.map_or(Next::Idle, Next::At),
+                Err(error) => self.failed(error),
+            });
+        };
         let next = self.advance(&mut schedule, host).unwrap_or_else(|error| self.failed(error));
         self.schedule = Some(schedule);
         Ok(next)

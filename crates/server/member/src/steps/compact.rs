@@ -10,9 +10,10 @@ use apply::StampRows;
 use authors::Pruner;
 use backend::{EngineError, View};
 use bytes::Bytes;
+use mvcc::kv::KvView;
 use mvcc::{CompactionHash, HistoryError};
 use tokio::sync::watch;
-use types::{Bucket, Op, RevKey, Revision};
+use types::{Bucket, RevKey, Revision};
 
 use super::{FatalError, Next, Step};
 use crate::host::Host;
@@ -22,10 +23,13 @@ use crate::steps::handles::CompactHandles;
 
 /// How often a compaction checks whether the reads that it waits for have ended.
 const READERS_POLL: Duration = Duration::from_millis(10);
+/// How long a compaction waits for watch streams to read the previous values of their queued events.
+/// A stream whose client is slower gets those events without them, as in etcd.
+const WATCH_QUEUES_TIMEOUT: Duration = Duration::from_secs(1);
 /// A batch ends with the row that takes it over this size, however few rows it has.
 const BATCH_BYTES_MAX: usize = 8 << 20;
-/// After this many bytes of rows, a compaction waits for a commit. A deletion is small in the
-/// overlay, but its commit reads the row and rewrites those that share a page with it.
+/// After batches of this total size have deleted rows, a compaction waits for a commit. A deletion is
+/// small in the overlay, but its commit reads the row and rewrites those that share a page with it.
 const UNCOMMITTED_BYTES_MAX: usize = 32 << 20;
 
 /// Reads the rows of compactions in batches, and passes them to apply, which deletes them.
@@ -37,10 +41,12 @@ pub struct Compact {
     /// Whether the stage begins only after [`ToCompact::Continue`].
     is_waiting: bool,
     began: Instant,
+    /// Since when the compaction has waited for nothing but the queues of watch streams.
+    queues_awaited_since: Option<Instant>,
     finished: watch::Sender<Revision>,
     /// The hash of the compaction in progress, as long as it has seen every row.
     hash: Option<CompactionHash>,
-    /// The size of the rows that were read since this step last waited for a commit.
+    /// The size of the batches that have deleted rows since this step last waited for a commit.
     uncommitted_bytes: usize,
     /// Up to this revision, rows may have been deleted before they could be hashed.
     resumed: Revision,
@@ -68,6 +74,7 @@ impl Compact {
             stage: Stage::CommitStart,
             is_waiting: false,
             began: shared.clock.now(),
+            queues_awaited_since: None,
             finished: watch::Sender::new(Revision::ZERO),
             hash: None,
             uncommitted_bytes: 0,
@@ -91,9 +98,13 @@ impl Compact {
     }
 
     /// Whether a read or a watcher still needs rows that the compaction at `at` deletes.
-    fn is_held_back(&self, at: Revision, now: Instant) -> bool {
-        self.shared.readers.hold_back(at, now)
-            || self.shared.watch.lock_table().watchers.hold_back(at)
+    fn is_held_back(&mut self, at: Revision, now: Instant) -> bool {
+        let CompactHandles { readers, watch, .. } = &self.shared;
+        if readers.hold_back(at, now) || watch.lock_table().watchers.hold_back(at) {
+            return true;
+        }
+        let since = *self.queues_awaited_since.get_or_insert(now);
+        now < since + WATCH_QUEUES_TIMEOUT && watch.needs_rows_before(at)
     }
 
     /// Reads and hashes the next rows of the compaction at `at`, and has them deleted.
@@ -104,9 +115,6 @@ impl Compact {
         at: Revision,
     ) -> Result<Stage, HistoryError> {
         let view = self.shared.state.view();
-        let rows_max = self.shared.options.compaction.batch_rows;
-        let batch = Batch::read(view.as_ref(), from, at, rows_max).map_err(|it| read_error(&it))?;
-        let Batch { rows, values, bytes, next } = batch;
         let previous = finished_compaction(view.as_ref()).map_err(|it| read_error(&it))?;
         if from == RevKey::default() {
             self.pruner = Pruner::default();
@@ -114,43 +122,43 @@ impl Compact {
         }
         // A snapshot may have replaced the database in the meantime.
         self.hash.take_if(|hash| hash.reply().compact_revision != previous);
-        if let Some(hash) = &mut self.hash {
-            let covered: Vec<bool> = {
-                let published = self.shared.state.read();
-                let store = published.machine.store();
-                rows.iter().map(|row| hash.covers(store, row.0, row.1, &row.2)).collect()
-            };
-            for ((row, value), _) in rows.iter().zip(&values).zip(covered).filter(|it| it.1) {
-                hash.add(row.0, row.1, value);
+
+        // In a large store, most rows are kept. So each row is hashed where it lies in its page, and
+        // apply, which holds up writes, gets only the rows that it must delete.
+        let mut obsolete = HistoryRows::new();
+        let rows_max = self.shared.options.compaction.batch_rows;
+        let scanned = Batch::scan(view.as_ref(), from, at, rows_max, &mut |row| {
+            // The lock is taken for each row, because the scan may wait for the disk between two.
+            let is_kept = self.shared.state.read().machine.store().compaction_keeps(
+                row.key,
+                row.revision,
+                at,
+            );
+            if let Some(hash) = &mut self.hash {
+                hash.add(row.revision, row.is_tombstone, row.stored, is_kept);
             }
+            if is_kept {
+                self.pruner.keep(row.revision.main.0.cast_unsigned());
+            } else {
+                obsolete.push((row.revision, row.is_tombstone, Bytes::copy_from_slice(row.key)));
+            }
+        });
+        let batch = scanned.map_err(|it| read_error(&it))?;
+        if !obsolete.is_empty() {
+            self.uncommitted_bytes += batch.bytes;
         }
-        self.uncommitted_bytes += bytes;
-        let then = next.map_or(Stage::RecordEnd, |next| Stage::Pause { next });
-        let stamps = self.prune_stamps(view.as_ref(), &rows, next, at)?;
-        Ok(if rows.is_empty() {
+
+        // A revision that loses its last row also loses its stamp.
+        let passed = batch.next.map_or(at, |next| next.main).0.cast_unsigned();
+        let source = ViewSource { view: view.as_ref(), threads: 1 };
+        let stamps = self.pruner.prune_before(passed, &StampRows(&source))?;
+
+        let then = batch.next.map_or(Stage::RecordEnd, |next| Stage::Pause { next });
+        Ok(if batch.rows == 0 {
             then
         } else {
-            self.ask(host, ApplyJob::CompactRows(rows, stamps, at, self.generation), then)
+            self.ask(host, ApplyJob::CompactRows(obsolete, stamps, at, self.generation), then)
         })
-    }
-
-    /// Returns the changes that remove the stamps of revisions which lose their last row, up to and
-    /// including this batch.
-    fn prune_stamps(
-        &mut self,
-        view: &dyn View,
-        rows: &HistoryRows,
-        next: Option<RevKey>,
-        at: Revision,
-    ) -> Result<Vec<Op>, HistoryError> {
-        {
-            let published = self.shared.state.read();
-            let store = published.machine.store();
-            let kept = rows.iter().filter(|row| store.compaction_keeps(&row.2, row.0, at));
-            kept.for_each(|row| self.pruner.keep(row.0.main.0.cast_unsigned()));
-        }
-        let passed = next.map_or(at, |next| next.main).0.cast_unsigned();
-        self.pruner.prune_before(passed, &StampRows(&ViewSource { view, threads: 1 }))
     }
 }
 
@@ -178,10 +186,11 @@ impl Step for Compact {
         let (now, budget) = (self.shared.clock.now(), self.shared.options.compaction);
         self.stage = match self.stage {
             Stage::CommitStart => self.ask(host, CaptureFor::Compaction, Stage::AwaitReaders),
-            Stage::AwaitReaders if self.is_held_back(at, now) => {
-                return Ok(Next::At(now + READERS_POLL));
-            }
             Stage::AwaitReaders => {
+                if self.is_held_back(at, now) {
+                    return Ok(Next::At(now + READERS_POLL));
+                }
+                self.queues_awaited_since = None;
                 (self.began, self.uncommitted_bytes) = (now, 0);
                 Stage::Read { from: RevKey::default(), not_before: now }
             }
@@ -223,42 +232,51 @@ fn finished_compaction(view: &dyn View) -> Result<Revision, EngineError> {
     Ok(row.and_then(|row| RevKey::parse(&row)).map_or(mvcc::NEVER_COMPACTED, |(key, _)| key.main))
 }
 
-/// Consecutive rows up to a compacted revision.
+/// A row of the bucket `key`, borrowed from its page.
+struct Row<'a> {
+    revision: RevKey,
+    is_tombstone: bool,
+    /// The user's key.
+    key: &'a [u8],
+    /// The stored `KeyValue` message.
+    stored: &'a [u8],
+}
+
+/// The extent of some consecutive rows up to a compacted revision.
 #[derive(Default)]
 struct Batch {
-    rows: HistoryRows,
-    /// The value of each row.
-    values: Vec<Bytes>,
+    rows: usize,
     bytes: usize,
     /// Where to continue, or `None` after the last row.
     next: Option<RevKey>,
 }
 
 impl Batch {
-    /// Reads the next rows from revision `from` up to the compacted revision `at`.
-    fn read(
+    /// Passes the next rows to `visit`, from revision `from` up to the compacted revision `at`.
+    fn scan(
         view: &dyn View,
         from: RevKey,
         at: Revision,
         rows_max: usize,
+        visit: &mut dyn FnMut(Row<'_>),
     ) -> Result<Self, EngineError> {
         let mut batch = Self::default();
-        view.scan(Bucket::Key, &from.to_live(), &mut |key, value| {
-            let Some((revision, tombstone)) = RevKey::parse(key) else {
+        view.scan(Bucket::Key, &from.to_live(), &mut |key, stored| {
+            let Some((revision, is_tombstone)) = RevKey::parse(key) else {
                 return ControlFlow::Continue(());
             };
             if revision.main > at {
                 return ControlFlow::Break(());
             }
-            if batch.rows.len() == rows_max || batch.bytes >= BATCH_BYTES_MAX {
+            if batch.rows == rows_max || batch.bytes >= BATCH_BYTES_MAX {
                 batch.next = Some(revision);
                 return ControlFlow::Break(());
             }
-            let value = Bytes::copy_from_slice(value);
-            if let Ok(user_key) = mvcc::kv::key_of(&value) {
-                batch.rows.push((revision, tombstone, user_key));
-                batch.bytes += value.len();
-                batch.values.push(value);
+
+            if let Ok(pair) = KvView::parse(stored) {
+                visit(Row { revision, is_tombstone, key: pair.key, stored });
+                batch.rows += 1;
+                batch.bytes += stored.len();
             }
             ControlFlow::Continue(())
         })?;
@@ -282,8 +300,10 @@ mod tests {
         steps.flush.receive(ToFlush::Hurry);
         while steps.flush.run(host).unwrap() == Next::Again {}
         let view = steps.shared.state.view();
-        let all = Batch::read(view.as_ref(), RevKey::default(), Revision(9), 9).unwrap();
-        all.rows.iter().map(|row| row.0.main.0).collect()
+        let mut revisions = Vec::new();
+        let mut add = |row: Row<'_>| revisions.push(row.revision.main.0);
+        Batch::scan(view.as_ref(), RevKey::default(), Revision(9), 9, &mut add).unwrap();
+        revisions
     }
 
     /// Runs the compaction until it has made a job for apply; `None` when it is over.
@@ -368,7 +388,8 @@ mod tests {
         }
         let mut engine = MemoryEngine::new();
         engine.commit(&rows.to_batch()).unwrap();
-        let batch = Batch::read(&engine, RevKey::default(), Revision(20), 1000).unwrap();
-        assert_eq!((batch.rows.len(), batch.next), (8, Some(RevKey::new(Revision(9), 0))));
+        let batch =
+            Batch::scan(&engine, RevKey::default(), Revision(20), 1000, &mut |_| ()).unwrap();
+        assert_eq!((batch.rows, batch.next), (8, Some(RevKey::new(Revision(9), 0))));
     }
 }

@@ -18,7 +18,9 @@ use wal::snap::SnapStore;
 use super::{FatalError, Next, Step};
 use crate::boot;
 use crate::host::Host;
-use crate::message::{CaptureFor, Message, ToApply, ToCompact, ToDuties, ToFlush, ToSnapshots};
+use crate::message::{
+    CaptureFor, Defragmented, Message, ToApply, ToCompact, ToDuties, ToFlush, ToSnapshots,
+};
 use crate::receipt::Receipt;
 use crate::shared::state::{Published, Urgency};
 use crate::steps::handles::FlushHandles;
@@ -113,8 +115,7 @@ impl Flush {
         let began = shared.clock.now();
         engine.commit_parts(&mut parts).map_err(FatalError::during("commit database"))?;
         shared.stats.commits.observe(shared.clock.now() - began);
-        let view = engine.view();
-        shared.state.set_view(Arc::clone(&view));
+        shared.state.set_view(engine.view());
         {
             let published = &mut *shared.state.write();
             published.overlay.finish_flush();
@@ -124,6 +125,7 @@ impl Flush {
             host.send(Message::Duties(ToDuties::CheckSpace));
         }
         if let Some((frozen, purposes)) = captured {
+            let view = engine.view_for_copy();
             purposes.into_iter().for_each(|purpose| pass_on(purpose, &frozen, &view, host));
         }
         Ok(())
@@ -148,14 +150,23 @@ impl Flush {
         self.schedule.due().map_or(Next::Idle, Next::At)
     }
 
-    fn move_pages(&mut self) -> Result<(), EngineError> {
+    fn move_pages(&mut self, host: &dyn Host) -> Result<(), EngineError> {
         let Some(engine) = &mut self.engine else { return Ok(()) };
         let finished = self.defragment.move_pages(engine.as_mut())?;
         self.shared.state.set_view(engine.view());
         measure(&self.shared, &mut self.shared.state.write(), engine.sizes());
         self.shared.stats.defragmenting.set(u64::from(self.defragment.is_wanted()));
-        for client in finished {
-            let _ = client.send(());
+        if let Some((result, clients)) = finished {
+            // The client may have left, so only the log is sure to tell somebody.
+            if result == Defragmented::WithoutErasing {
+                tracing::warn!("{}", Defragmented::NOT_ERASED);
+            }
+            for client in clients {
+                let _ = client.send(result);
+            }
+        }
+        if self.shared.options.policies.compacts_before_quota {
+            host.send(Message::Duties(ToDuties::CheckSpace));
         }
         Ok(())
     }
@@ -182,7 +193,8 @@ impl Step for Flush {
             ToFlush::Capture(purpose) => self.captures.push(purpose),
             ToFlush::Replace(index) => self.replacement = Replacement::Requested(index),
             ToFlush::Resume => self.replacement = Replacement::None,
-            ToFlush::Defragment(client) => self.defragment.add(client),
+            ToFlush::Defragment(client) => self.defragment.add_shrinking(client),
+            ToFlush::Pack(client) => self.defragment.add_packing(client),
         }
     }
 
@@ -201,7 +213,7 @@ impl Step for Flush {
         }
         let now = self.shared.clock.now();
         if self.defragment.is_due(self.schedule.has_paused(now)) {
-            self.move_pages().map_err(FatalError::during("defragment database"))?;
+            self.move_pages(host).map_err(FatalError::during("defragment database"))?;
             return Ok(Next::Again);
         }
         let is_hurried = std::mem::take(&mut self.is_hurried);

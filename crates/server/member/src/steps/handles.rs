@@ -37,7 +37,7 @@ macro_rules! type_of {
     (options) => { Arc<crate::Options> };
     (quota) => { Arc<shared::quota::Quota> };
     (raft) => { Arc<shared::raft_state::RaftState> };
-    (readers) => { Arc<shared::readers::Readers> };
+    (readers) => { Arc<crate::readers::Readers> };
     (releases) => { Arc<shared::releases::Releases> };
     (state) => { Arc<shared::state::State> };
     (stats) => { Arc<shared::stats::Stats> };
@@ -55,7 +55,7 @@ handles! {
     LogHandles: clock, stats, raft;
     FetchHandles: options;
     ApplyHandles: local, options, tuning, clock, stats, state, summary, raft, releases, quota,
-        leasing, logins, ids, watch, archiving, changes, changed_keys, closing;
+        leasing, logins, ids, watch, archiving, changes, changed_keys, closing, readers;
     FlushHandles: options, tuning, clock, stats, state, releases, quota, changes;
     SnapshotsHandles: options, tuning, clock, stats, raft;
     CompactHandles: options, clock, stats, state, readers, compaction_hashes, watch;

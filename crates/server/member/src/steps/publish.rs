@@ -58,7 +58,7 @@ impl Step for Publish {
             return Ok(Next::Again);
         }
         hub.published.send_replace(watchers.published());
-        if watchers.wanted_history().is_some() {
+        if watchers.wants_history() {
             host.send(Message::CatchUp);
         }
         Ok(if self.has_more { Next::Again } else { Next::Idle })

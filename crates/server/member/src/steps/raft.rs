@@ -89,6 +89,7 @@ impl Step for Raft {
                 self.snapshot_record = Some(*record);
                 Input::RecordCommit
             }
+            ToRaft::Resize(limits) => return self.driver.set_limits(limits),
             ToRaft::ClearCheckpoints => {
                 return self.lease_keeper.iter_mut().for_each(LeaseKeeper::want_batch);
             }

@@ -5,10 +5,11 @@
 mod history;
 
 use mvcc::HistoryError;
-use mvcc::watch::Chunk;
+use mvcc::watch::{Chunk, FetchedChunk};
 
 use super::{FatalError, Next, Step};
 use crate::host::Host;
+use crate::shared::history::RowReader;
 use crate::steps::handles::CatchUpHandles;
 use crate::watch::Table;
 
@@ -21,19 +22,18 @@ const LOOKUPS_AT_ONCE: usize = 2000;
 /// Sends past events to v3 watchers chunk by chunk, and removes the watchers of closed streams.
 pub struct CatchUp {
     shared: CatchUpHandles,
-    chunk: Option<(Chunk, Stage)>,
+    stage: Option<Stage>,
 }
 
 /// What happens next to a chunk that was read.
 enum Stage {
-    FindPrevious,
-    ReadPrevious,
-    Send,
+    AddPrevious(Chunk),
+    Send(FetchedChunk),
 }
 
 impl CatchUp {
     pub(super) fn new(shared: &CatchUpHandles) -> Self {
-        Self { shared: shared.clone(), chunk: None }
+        Self { shared: shared.clone(), stage: None }
     }
 
     fn begin(&mut self, host: &dyn Host) -> Result<Next, HistoryError> {
@@ -55,38 +55,31 @@ impl CatchUp {
         ) {
             return Ok(Next::Yield);
         }
-        let Some(revisions) = watchers.wanted_history() else { return Ok(Next::Idle) };
-        let stage = if watchers.wants_previous() { Stage::FindPrevious } else { Stage::Send };
+        let Some(backlog) = watchers.plan_backlog() else { return Ok(Next::Idle) };
         drop(table);
-        self.chunk = Some((history::read_chunk(state, revisions, bytes_max)?, stage));
+        self.stage = Some(Stage::AddPrevious(history::read_chunk(state, backlog, bytes_max)?));
         Ok(Next::Again)
     }
 
-    fn proceed(
-        &mut self,
-        mut chunk: Chunk,
-        stage: Stage,
-        host: &dyn Host,
-    ) -> Result<Next, HistoryError> {
-        let (state, hub) = (&*self.shared.state, &self.shared.watch);
-        let next = match stage {
-            Stage::FindPrevious => {
-                let has_more = chunk.look_up(state.read().machine.store(), LOOKUPS_AT_ONCE);
-                if has_more { Stage::FindPrevious } else { Stage::ReadPrevious }
-            }
-            Stage::ReadPrevious => {
-                // Previous values that a compaction has deleted in the meantime are left out.
-                chunk.fetch(state)?;
-                Stage::Send
-            }
-            Stage::Send => {
-                let Table { watchers, queues, .. } = &mut *hub.lock_table();
-                watchers.catch_up(chunk, &mut hub.sink(queues, &|| host.free_memory()));
-                return Ok(Next::Yield);
-            }
-        };
-        self.chunk = Some((chunk, next));
+    fn add_previous(&mut self, mut chunk: Chunk) -> Result<Next, HistoryError> {
+        let state = &*self.shared.state;
+        self.stage = Some(if chunk.needs_look_up() {
+            chunk.look_up(state.read().machine.store(), LOOKUPS_AT_ONCE);
+            Stage::AddPrevious(chunk)
+        } else {
+            // Previous values that a compaction has deleted in the meantime are left out.
+            Stage::Send(chunk.fetch(&RowReader::new(state.view(), state))?)
+        });
         Ok(Next::Again)
+    }
+
+    fn send(&mut self, mut chunk: FetchedChunk, host: &dyn Host) -> Next {
+        let hub = &self.shared.watch;
+        let Table { watchers, queues, .. } = &mut *hub.lock_table();
+        if watchers.catch_up(&mut chunk, &mut hub.sink(queues, &|| host.free_memory())) {
+            self.stage = Some(Stage::Send(chunk));
+        }
+        Next::Yield
     }
 }
 
@@ -96,9 +89,10 @@ impl Step for CatchUp {
     fn receive(&mut self, (): ()) {}
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
-        match self.chunk.take() {
+        match self.stage.take() {
             None => self.begin(host),
-            Some((chunk, stage)) => self.proceed(chunk, stage, host),
+            Some(Stage::AddPrevious(chunk)) => self.add_previous(chunk),
+            Some(Stage::Send(chunk)) => Ok(self.send(chunk, host)),
         }
         .map_err(FatalError::during("read database"))
     }

@@ -5,6 +5,7 @@ use tokio::sync::oneshot;
 use types::{EtcdError, Revision, Term};
 
 use super::timeline::StageTimes;
+use crate::readers::OpenRevision;
 
 /// The outcome of a proposal.
 #[derive(Debug)]
@@ -19,6 +20,8 @@ pub struct Outcome {
     /// The times of an applied proposal, which the waiters fill in. They are boxed because an
     /// outcome is moved many times.
     pub passage: Option<Box<StageTimes>>,
+    /// Protects the rows of a reply that is [unread](apply::Response::Unread).
+    pub open: Option<Box<OpenRevision>>,
 }
 
 impl Outcome {
@@ -30,7 +33,13 @@ impl Outcome {
     }
 
     pub(super) fn failure(error: EtcdError) -> Self {
-        Self { reply: Err(error), revision: Revision::ZERO, term: Term(0), passage: None }
+        Self {
+            reply: Err(error),
+            revision: Revision::ZERO,
+            term: Term(0),
+            passage: None,
+            open: None,
+        }
     }
 }
 

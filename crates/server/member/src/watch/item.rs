@@ -39,13 +39,20 @@ pub enum WatchItem {
         /// The oldest revision that was not compacted.
         compact_revision: Revision,
     },
+    /// A watcher ended, because the events of one revision cannot fit into the member's memory.
+    TooLarge {
+        /// ID of the watcher.
+        id: i64,
+        /// The last revision of the events that it has missed for this reason.
+        revision: Revision,
+        /// The size of those events.
+        bytes: usize,
+    },
     /// Events for a watcher, in order. The events of one revision are never split between two
     /// responses.
     Events {
         /// ID of the watcher.
         id: i64,
-        /// Whether the client has requested the previous key-value pairs.
-        prev_kv: bool,
         /// The revision for the header of the response.
         revision: Revision,
         /// The events.
@@ -60,6 +67,17 @@ pub enum WatchItem {
     },
 }
 
+/// A response for which the reader of a stream must reserve memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LargeEvents {
+    /// ID of the watcher.
+    pub id: i64,
+    /// The revision of the last event.
+    pub revision: Revision,
+    /// The approximate size of the response.
+    pub bytes: usize,
+}
+
 impl WatchItem {
     /// Returns the number of events in this response.
     #[must_use]
@@ -67,6 +85,39 @@ impl WatchItem {
         if let Self::Events { events, .. } = self { events.len() } else { 0 }
     }
 
+    /// Returns the ID of the watcher whose last response this is, if any.
+    #[must_use]
+    pub fn ended_watcher(&self) -> Option<i64> {
+        match self {
+            Self::Canceled { id, .. } | Self::Compacted { id, .. } | Self::TooLarge { id, .. } => {
+                Some(*id)
+            }
+            Self::Created { .. }
+            | Self::Refused { .. }
+            | Self::Events { .. }
+            | Self::Progress { .. } => None,
+        }
+    }
+
+    /// The size in bytes of the previous pairs that must be read before this response is sent.
+    #[must_use]
+    pub fn bytes_on_disk(&self) -> usize {
+        if let Self::Events { events, .. } = self { events.bytes_on_disk() } else { 0 }
+    }
+
+    /// The memory that this response takes while it is sent.
+    pub(super) fn response_bytes(&self) -> usize {
+        self.bytes() + self.bytes_on_disk()
+    }
+
+    /// Describes a response with events.
+    pub(super) fn as_large(&self) -> Option<LargeEvents> {
+        let Self::Events { id, events, .. } = self else { return None };
+        let (_, revision) = events.revisions();
+        Some(LargeEvents { id: *id, revision, bytes: self.response_bytes() })
+    }
+
+    /// The memory that this response takes while it is queued.
     pub(super) fn bytes(&self) -> usize {
         let events = match self {
             Self::Events { events, .. } => events.bytes(),

@@ -10,7 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use types::{Revision, limits};
 
-use super::{SharedEvents, WatchHub, WatchItem};
+use super::{LargeEvents, SharedEvents, WatchHub, WatchItem};
 use crate::options::tuning::Tuning;
 
 /// Size in bytes of the responses that are taken from the queue together and sent in one write. The
@@ -32,8 +32,10 @@ struct Items {
     largest_bytes: usize,
     /// Set if the queue has refused events: the size in bytes at which it has room again.
     resume_bytes: Option<usize>,
-    /// The size of a response that was refused because it alone exceeds the limit.
-    oversize_bytes: Option<usize>,
+    /// Size of the previous pairs in `items` that are still in the database.
+    bytes_on_disk: usize,
+    /// A response that was refused because it alone exceeds the limit.
+    oversize: Option<LargeEvents>,
     /// Whether the reader has reserved memory for one large response.
     is_reserved: bool,
     /// Whether a wake-up for the queue's reader is already pending.
@@ -50,9 +52,17 @@ impl Items {
     }
 
     fn push(&mut self, item: WatchItem) {
+        self.forget_oversize_of(&item);
         self.bytes += item.bytes_beside(self.items.back());
+        self.bytes_on_disk += item.bytes_on_disk();
         self.events += item.event_count();
         self.items.push_back(item);
+    }
+
+    /// A watcher that `item` ends needs no memory any more, and its ID may get a new owner.
+    #[inline]
+    fn forget_oversize_of(&mut self, item: &WatchItem) {
+        self.oversize.take_if(|large| item.ended_watcher() == Some(large.id));
     }
 
     fn remove(&mut self, position: usize) -> Option<WatchItem> {
@@ -62,8 +72,27 @@ impl Items {
             self.bytes = self.bytes + after.bytes_beside(before) - after.bytes_beside(Some(&item));
         }
         self.bytes -= item.bytes_beside(before);
+        self.bytes_on_disk -= item.bytes_on_disk();
         self.events -= item.event_count();
         Some(item)
+    }
+
+    /// Removes all that the watcher with this ID has not received. Returns `false` if it has ended
+    /// already; later responses with its ID are then for another watcher, and stay.
+    fn drop_watcher(&mut self, watcher: i64) -> bool {
+        let mut position = 0;
+        while let Some(item) = self.items.get(position) {
+            match *item {
+                WatchItem::Events { id, .. } | WatchItem::Progress { id: Some(id), .. }
+                    if id == watcher =>
+                {
+                    self.remove(position);
+                }
+                _ if item.ended_watcher() == Some(watcher) => return false,
+                _ => position += 1,
+            }
+        }
+        true
     }
 }
 
@@ -84,8 +113,8 @@ pub(crate) enum Taken {
     Items(Vec<WatchItem>, usize),
     /// There is room again for watchers whose events the queue has refused.
     Room,
-    /// The next response has about this many bytes, for which the reader must reserve memory.
-    Large(usize),
+    /// The reader must reserve memory for the next response.
+    Large(LargeEvents),
 }
 
 impl Queue {
@@ -127,7 +156,7 @@ impl Queue {
         if more > 0 && !is_reserved && items.bytes + more > self.min_bytes {
             let bytes_max = bytes_max().min(items.fixed_limit());
             if items.bytes + more > bytes_max {
-                self.hold_back(&mut items, more, bytes_max);
+                self.hold_back(&mut items, &item, more, bytes_max);
                 return Offered::Refused;
             }
         }
@@ -150,20 +179,21 @@ impl Queue {
                 }
                 // Dropped too: it would tell the client that it has received the earlier events.
                 WatchItem::Progress { .. } => {}
-                WatchItem::Canceled { id, .. } | WatchItem::Compacted { id, .. } => {
-                    ended.insert(*id);
+                other => {
+                    ended.extend(other.ended_watcher());
                     continue;
                 }
-                _ => continue,
             }
-            let bytes = items.remove(position).map_or(0, |item| item.bytes());
-            self.hold_back(&mut items, bytes, self.min_bytes);
+            if let Some(item) = items.remove(position) {
+                self.hold_back(&mut items, &item, item.bytes(), self.min_bytes);
+            }
         }
     }
 
-    fn hold_back(&self, items: &mut Items, bytes: usize, bytes_max: usize) {
+    /// Records that there was no room for `item`, which would have added `bytes`.
+    fn hold_back(&self, items: &mut Items, item: &WatchItem, bytes: usize, bytes_max: usize) {
         if bytes > bytes_max {
-            items.oversize_bytes = Some(bytes);
+            items.oversize = item.as_large();
             self.changed.notify_one();
         }
         let before = items.resume_bytes.replace(items.bytes.min(bytes_max) / 2);
@@ -185,6 +215,40 @@ impl Queue {
         }
     }
 
+    /// Replaces a response for which there can never be enough memory with a notice. Calls `end`
+    /// unless its watcher has ended already.
+    pub(crate) fn give_up(&self, response: LargeEvents, end: impl FnOnce()) {
+        let LargeEvents { id, revision, bytes } = response;
+        let notice = WatchItem::TooLarge { id, revision, bytes };
+        let items = &mut *self.lock();
+
+        if items.items.front().and_then(WatchItem::as_large) == Some(response) {
+            if items.drop_watcher(id) {
+                end();
+            }
+            // The notice comes before any progress response that would cover the dropped events.
+            items.forget_oversize_of(&notice);
+            items.bytes += notice.bytes();
+            items.items.push_front(notice);
+        } else if items.items.iter().all(|item| item.ended_watcher() != Some(id)) {
+            // The queue has refused the response or taken it back, so all before it is valid.
+            end();
+            items.push(notice);
+        }
+    }
+
+    /// Whether a queued response needs a previous pair that a compaction at `at` may delete.
+    pub(crate) fn needs_rows_before(&self, at: Revision) -> bool {
+        let items = self.lock();
+        let needs_rows = |item: &WatchItem| match item {
+            WatchItem::Events { events, .. } => {
+                events.bytes_on_disk() > 0 && events.revisions().0 <= at
+            }
+            _ => false,
+        };
+        items.bytes_on_disk > 0 && items.items.iter().any(needs_rows)
+    }
+
     /// Returns the number of queued events.
     pub(crate) fn events(&self) -> usize {
         self.lock().events
@@ -199,17 +263,18 @@ impl Queue {
         let is_short = items.items.len() <= self.responses_max / 2;
         items.is_reserved = is_reserved;
         if items.resume_bytes.is_some_and(|bytes| is_short && items.bytes <= bytes) {
-            if let Some(bytes) = items.oversize_bytes.take().filter(|_| !is_reserved) {
-                return Some(Taken::Large(bytes));
+            if let Some(large) = items.oversize.take().filter(|_| !is_reserved) {
+                return Some(Taken::Large(large));
             }
             items.resume_bytes = None;
             return Some(Taken::Room);
         }
-        let (mut bytes, mut count) = (items.items.front()?.bytes(), 1);
+        let first = items.items.front()?;
+        let (mut bytes, mut count) = (first.response_bytes(), 1);
         if bytes > TAKEN_BYTES && !std::mem::take(&mut items.is_reserved) {
-            return Some(Taken::Large(bytes));
+            return first.as_large().map(Taken::Large);
         }
-        while let Some(more) = items.items.get(count).map(WatchItem::bytes)
+        while let Some(more) = items.items.get(count).map(WatchItem::response_bytes)
             && bytes + more <= TAKEN_BYTES
         {
             (bytes, count) = (bytes + more, count + 1);
@@ -218,6 +283,7 @@ impl Queue {
         let neighbours = taken.iter().skip(1).map(Some).chain([items.items.front()]);
         for (item, next) in taken.iter().zip(neighbours) {
             items.bytes -= item.bytes_beside(next);
+            items.bytes_on_disk -= item.bytes_on_disk();
             items.events -= item.event_count();
         }
         Some(Taken::Items(taken, bytes))
@@ -247,8 +313,9 @@ pub(crate) struct Queues<'a> {
     /// The limit of each queue, once one has needed it.
     bytes_max: Option<usize>,
     told: Vec<Arc<Queue>>,
-    /// The events of the last response. The next watcher often gets the same ones.
-    last: Option<SharedEvents>,
+    /// The events of the last response without and with previous pairs. The next watcher often gets
+    /// the same ones.
+    last: [Option<SharedEvents>; 2],
     /// Number of events added to queues, and not yet to `events_sent`.
     taken: u64,
     /// Number of responses added since the table of watchers was locked.
@@ -267,7 +334,7 @@ impl<'a> Queues<'a> {
             free,
             bytes_max: None,
             told: Vec::new(),
-            last: None,
+            last: [None, None],
             taken: 0,
             deliveries: 0,
         }
@@ -292,12 +359,12 @@ impl Sink for Queues<'_> {
         // The stream of this watcher is closed, so its events are dropped. The watcher itself is
         // removed soon.
         let Some(queue) = self.queues.get(&watcher.stream) else { return true };
-        self.last.take_if(|last| !last.are_copies_of(events));
+        let last = &mut self.last[usize::from(prev_kv)];
+        last.take_if(|last| !last.are_copies_of(events));
         let item = WatchItem::Events {
             id: watcher.id,
-            prev_kv,
             revision: header_revision,
-            events: self.last.get_or_insert_with(|| SharedEvents::new(events)).clone(),
+            events: last.get_or_insert_with(|| SharedEvents::new(events, prev_kv)).clone(),
         };
         let offered = queue.offer(item, || {
             let bytes_max = *self.bytes_max.get_or_insert_with(|| self.hub.queue_bytes(self.free));

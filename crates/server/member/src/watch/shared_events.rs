@@ -3,7 +3,9 @@
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
-use mvcc::Event;
+use mvcc::kv::KvView;
+use mvcc::{Event, PairRef};
+use types::Revision;
 
 /// Events that are copied and encoded once, however many watchers get them. Cloning is cheap.
 #[derive(Clone, Debug)]
@@ -13,29 +15,53 @@ pub struct SharedEvents(Arc<Inner>);
 struct Inner {
     events: Vec<Event>,
     bytes: usize,
-    /// The encodings without and with previous pairs.
-    encoded: [OnceLock<Box<[u8]>>; 2],
+    bytes_on_disk: usize,
+    encoded: OnceLock<Box<[u8]>>,
 }
 
 impl SharedEvents {
-    /// Copies the events. Their pairs are shared.
+    /// Copies the events, with the previous pairs that a watcher gets. The pairs are shared.
     #[must_use]
-    pub fn new(events: &[&Event]) -> Self {
-        let bytes = events.iter().map(|event| event.bytes()).sum();
-        let events = events.iter().map(|event| (*event).clone()).collect();
-        Self(Arc::new(Inner { events, bytes, encoded: Default::default() }))
+    pub fn new(events: &[&Event], prev_kv: bool) -> Self {
+        let copy = |event: &&Event| Event {
+            kind: event.kind,
+            key: event.key.clone(),
+            kv: event.kv.clone(),
+            prev: prev_kv.then(|| event.previous().cloned()).flatten(),
+        };
+        let events: Vec<Event> = events.iter().map(copy).collect();
+
+        let previous = events.iter().filter_map(|event| event.prev.as_ref());
+        let bytes_on_disk = previous.filter(|it| it.in_memory().is_none()).map(PairRef::size).sum();
+        let bytes = events.iter().map(Event::bytes).sum();
+        Self(Arc::new(Inner { events, bytes, bytes_on_disk, encoded: OnceLock::new() }))
     }
 
-    /// Returns the encoding of the events. Only the first caller for each value of `prev_kv` runs
-    /// `encode`.
-    pub fn encoded(&self, prev_kv: bool, encode: impl FnOnce(&[Event]) -> Vec<u8>) -> &[u8] {
-        self.0.encoded[usize::from(prev_kv)].get_or_init(|| encode(self).into())
+    /// Returns the encoding of the events. Only the first caller runs `encode`.
+    pub fn encoded(&self, encode: impl FnOnce(&[Event]) -> Vec<u8>) -> &[u8] {
+        self.0.encoded.get_or_init(|| encode(self).into())
     }
 
-    /// The size of the events in bytes, without their encodings.
+    /// The size of the events in memory, in bytes and without their encoding.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.0.bytes
+    }
+
+    /// The size in bytes of the previous pairs that must be read from the database before the events
+    /// are sent.
+    #[must_use]
+    pub fn bytes_on_disk(&self) -> usize {
+        self.0.bytes_on_disk
+    }
+
+    /// The revisions of the first and the last event.
+    pub(super) fn revisions(&self) -> (Revision, Revision) {
+        let revision = |event: Option<&Event>| {
+            let pair = event.and_then(|event| KvView::parse(&event.kv).ok());
+            pair.map_or(Revision::ZERO, |pair| pair.mod_revision)
+        };
+        (revision(self.first()), revision(self.last()))
     }
 
     /// Whether both are the same allocation.
@@ -43,11 +69,10 @@ impl SharedEvents {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    /// Whether these are copies of `others`. No bytes are compared: each change has its own pair.
+    /// Whether these are copies of `others`, which must be from the same chunk or revision. No bytes
+    /// are compared: each change has its own pair.
     pub(super) fn are_copies_of(&self, others: &[&Event]) -> bool {
-        let is_copy = |(event, other): (&Event, &&Event)| {
-            Arc::ptr_eq(&event.kv, &other.kv) && event.prev.is_some() == other.prev.is_some()
-        };
+        let is_copy = |(event, other): (&Event, &&Event)| Arc::ptr_eq(&event.kv, &other.kv);
         self.len() == others.len() && self.iter().zip(others).all(is_copy)
     }
 }

@@ -1,8 +1,11 @@
 //! This member's own view of the cluster, from which `diagnosis` computes findings.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use diagnosis::{ELECTION_WINDOW, Follower, Report, Syncs};
+use v2auth::paths::{ROLES, entry};
+use v2auth::{GUEST, KeyAccess, Role};
 
 use crate::handle::{Handle, Status};
 
@@ -16,9 +19,34 @@ impl Handle {
         let (count, total) = self.stats().wal_syncs.total();
         self.inner().syncs.add(Syncs { count, total })
     }
+
+    /// Records that v2 requests bypass v3 auth, for [`Handle::has_open_v2`].
+    pub fn exempt_v2_from_auth(&self) {
+        self.inner().is_v2_exempt.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether v3 auth is on, but a client without a login may write all v2 keys.
+    pub async fn has_open_v2(&self) -> bool {
+        if self.auth_revision().is_none() || !self.inner().is_v2_exempt.load(Ordering::Relaxed) {
+            return false;
+        }
+        if !self.is_v2_auth_on() {
+            return true;
+        }
+
+        // Enabling v2 auth creates a role that lets guests write everything.
+        let everything = KeyAccess { key: "/", writes: true, recursive: true };
+        self.v2_guest_role().await.is_some_and(|role| role.allows(everything))
+    }
+
+    async fn v2_guest_role(&self) -> Option<Role> {
+        let event = self.v2_get(&entry(ROLES, GUEST)?, false, false).await.ok()?;
+        Role::parse(&event.node.value?).ok()
+    }
 }
 
-pub(super) fn own(handle: &Handle, status: &Status) -> Report {
+pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
+    let has_open_v2 = handle.has_open_v2().await;
     let (transport, raft) = (handle.transport(), handle.raft_status());
     let is_recent = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < SILENCE_MAX);
     let connected =
@@ -42,8 +70,10 @@ pub(super) fn own(handle: &Handle, status: &Status) -> Report {
         elections: handle.inner().shared.raft.leader_changes(Instant::now(), ELECTION_WINDOW)
             as u64,
         is_damaged: handle.stats().damaged.value() > 0,
+        panics: crate::panic_count(),
         has_foreign_peers: is_recent(transport.foreign_peer_at()),
         has_archive: handle.options().archive.is_some(),
+        has_open_v2,
         unready: handle.why_unready(),
     }
 }

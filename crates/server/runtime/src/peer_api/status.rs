@@ -74,6 +74,8 @@ pub struct MemberStats {
     pub database_bytes: u64,
     /// Bytes in use within that file.
     pub used_bytes: u64,
+    /// Bytes that count towards the quota; `None` for etch 0.5 and earlier.
+    pub quota_used_bytes: Option<u64>,
     /// The quota; negative for none.
     pub quota_bytes: i64,
 }
@@ -88,7 +90,8 @@ pub struct Silence {
 }
 
 impl Handle {
-    /// Asks a member for its state.
+    /// Asks a member for its state. If only another server responds at its URLs, returns that one's
+    /// state: see [`Handle::is_status_of`].
     ///
     /// # Errors
     /// None of its URLs responds within a second.
@@ -96,18 +99,21 @@ impl Handle {
         if member.id == self.local() {
             return Ok(own(self).await);
         }
-        let mut first_error = None;
+        let (mut first_error, mut stranger) = (None, None);
         for url in &member.peer_urls {
             match self.status_at(url).await {
-                Ok(status) => {
-                    if self.is_status_of(member, &status) {
-                        self.transport().note_response(member.id);
-                    }
+                Ok(status) if self.is_status_of(member, &status) => {
+                    self.transport().note_response(member.id);
                     return Ok(status);
                 }
+                Ok(status) => stranger = stranger.or(Some(status)),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
+        if let Some(status) = stranger {
+            return Ok(status);
+        }
+
         let heard_at = self.transport().heard_at(member.id);
         let since = heard_at.and_then(|at| SystemTime::now().checked_sub(at.elapsed()));
         Err(Silence { error: first_error.unwrap_or(ClientError::NoUrl), since })
@@ -120,7 +126,7 @@ impl Handle {
             && status.report.as_ref().is_none_or(|report| report.id == member.id.0)
     }
 
-    async fn status_at(&self, url: &str) -> Result<PeerStatus, ClientError> {
+    pub(super) async fn status_at(&self, url: &str) -> Result<PeerStatus, ClientError> {
         let calls = &self.inner().calls;
         let malformed = |error: serde_json::Error| ClientError::Malformed {
             url: url.to_owned(),
@@ -144,6 +150,7 @@ pub(crate) async fn own(handle: &Handle) -> PeerStatus {
         applied: status.applied,
         database_bytes: status.db_size,
         used_bytes: status.db_size_in_use,
+        quota_used_bytes: Some(handle.quota_used_bytes()),
         quota_bytes: handle.options().quota_bytes,
     };
     PeerStatus {
@@ -151,7 +158,7 @@ pub(crate) async fn own(handle: &Handle) -> PeerStatus {
         stats: Some(stats),
         certificates: handle.certificates(),
         archive: archive_progress(handle),
-        report: Some(report::own(handle, &status)),
+        report: Some(report::own(handle, &status).await),
         unix_ms: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis().try_into().ok(),
         cluster_id: Some(status.cluster_id),
     }

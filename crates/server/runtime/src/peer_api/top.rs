@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join;
 use http::{Method, StatusCode};
 use membership::Member;
 use peers::PeerReply;
@@ -37,14 +38,21 @@ impl Handle {
         let call =
             Call { method: Method::POST, body: request.encode_to_vec().into(), ..Call::get(PATH) };
         let timeout = Duration::from_millis(request.duration_ms.unsigned_abs()) + TIMEOUT_EXTRA;
-        let mut failure = ClientError::NoUrl;
+        let mut failure = ClientError::NoUrl.to_string();
         for url in &member.peer_urls {
-            match self.inner().calls.call(url, &call, timeout).await {
-                Ok(response) => return self.parse_top(response),
-                Err(error) => failure = error,
+            // The response names only its cluster, so the status shows which member has sent it.
+            let (response, status) =
+                join(self.inner().calls.call(url, &call, timeout), self.status_at(url)).await;
+            let is_stranger = status.is_ok_and(|status| !self.is_status_of(member, &status));
+            match response.map(|response| self.parse_top(response)) {
+                Ok(Ok(_)) if is_stranger => {
+                    "another member responds at its address".clone_into(&mut failure)
+                }
+                Ok(top) => return top,
+                Err(error) => failure = error.to_string(),
             }
         }
-        Err(failure.to_string())
+        Err(failure)
     }
 
     fn parse_top(&self, response: PeerResponse) -> Result<TopResponse, String> {

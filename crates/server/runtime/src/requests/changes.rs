@@ -18,7 +18,7 @@ use types::{EtcdError, Revision};
 
 use crate::ArchiveStatus;
 use crate::handle::Handle;
-use crate::requests::reads::settle;
+use crate::requests::rows::settle;
 
 /// Polling interval for a large delete.
 const DELETE_POLL: Duration = Duration::from_millis(10);

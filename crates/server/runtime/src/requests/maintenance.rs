@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use backend::Reader;
 use consensus::Input;
 use crc32c::crc32c_append;
-use member::message::{Message, ToFlush};
+use member::MemoryBudget;
+use member::message::{Defragmented, Message, ToFlush};
 use member::shared::history::read_error;
 use member::shared::state::AllRows;
 use mvcc::HashReply;
@@ -17,7 +18,7 @@ use tokio::sync::oneshot;
 use types::{Bucket, EtcdError, NodeId, Revision};
 
 use crate::handle::Handle;
-use crate::requests::reads::settle;
+use crate::requests::rows::settle;
 
 /// Rows of the bucket `meta` that the hash leaves out, because they change without any write.
 const UNHASHED_ROWS: [&[u8]; 3] = [b"consistent_index", b"term", b"storageVersion"];
@@ -28,6 +29,19 @@ const UNHASHED_BUCKETS: [Bucket; 4] =
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Handle {
+    /// Applies a new memory limit; see [`member::Shared::resize`].
+    pub fn resize(&self, memory: MemoryBudget, value_bytes: usize) {
+        let router = &*self.inner().router;
+        crate::pools::resize(&router.shares, memory.total_bytes);
+        router.shared.resize(memory, value_bytes, router);
+    }
+
+    /// Returns the memory limit in force, in bytes.
+    #[must_use]
+    pub fn memory_limit_bytes(&self) -> usize {
+        self.inner().shared.memory_limit_bytes()
+    }
+
     /// Waits until the scrub finds corruption. Only one task may wait.
     pub async fn damage_found(&self) {
         self.inner().router.damage_found.notified().await;
@@ -39,25 +53,26 @@ impl Handle {
         self.inner().shared.state.view().check().is_err_and(|error| error.is_damage())
     }
 
-    /// Packs the pages of the database and shortens its file, while reads and writes continue. It
-    /// waits for a compaction in progress and for snapshots that are being sent, has no time limit,
-    /// and continues if the caller gives up.
+    /// Packs the pages of the database, shortens its file and erases its unused pages, while reads
+    /// and writes continue. It waits for a compaction in progress and for snapshots that are being
+    /// sent, has no time limit, and continues if the caller gives up.
     ///
     /// # Errors
     /// `Stopped` when the server stops.
-    pub async fn defragment(&self) -> Result<(), EtcdError> {
+    pub async fn defragment(&self) -> Result<Defragmented, EtcdError> {
         let shared = &self.inner().shared;
         let (began, size_before) = (Instant::now(), shared.state.sizes().total_bytes);
         let (done, finished) = oneshot::channel();
         self.send(Message::Flush(ToFlush::Defragment(done)));
-        tokio::select! {
+        let result = tokio::select! {
             finished = finished => finished.map_err(|_| EtcdError::Stopped)?,
             () = self.streams_closing() => return Err(EtcdError::Stopped),
-        }
+        };
+
         let (took, size) = (began.elapsed(), shared.state.sizes().total_bytes);
         shared.stats.defragments.observe(took);
         tracing::info!(size_before, size, ?took, "finished defragmenting the database");
-        Ok(())
+        Ok(result)
     }
 
     /// Like [`Handle::hash_kv`], but the revision of a recent compaction returns its pre-compaction

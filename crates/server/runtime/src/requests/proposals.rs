@@ -6,6 +6,7 @@ use std::time::Duration;
 use apply::{Reply, Response};
 use bytes::Bytes;
 use consensus::Input;
+use member::readers::OpenRevision;
 use member::requests::Proposal;
 use member::waiters::Outcome;
 use membership::{Kind, Member};
@@ -39,12 +40,14 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(10);
 /// The outcome of a v3 proposal.
 #[derive(Debug)]
 pub struct ProposeReply {
-    /// The response to the request.
+    /// The response to the request. If it is [`Response::Unread`], call [`Handle::complete`].
     pub response: Response,
     /// Revision of the key-value store after the request.
     pub revision: Revision,
     /// Term of the log entry that contained the request.
     pub term: Term,
+    /// Protects the rows of an unread response.
+    pub(crate) open: Option<Box<OpenRevision>>,
 }
 
 /// Guard for a proposal that waits for its outcome. If the client disconnects, dropping the guard
@@ -163,9 +166,9 @@ impl Handle {
         }
         let size_max = self.options().max_request_bytes.saturating_add(stamp_bytes as u64);
         let outcome = self.submit(&client, id, data, size_max).await?;
-        let Outcome { reply, revision, term, .. } = outcome;
+        let Outcome { reply, revision, term, open, .. } = outcome;
         match reply? {
-            Reply::V3(result) => Ok(ProposeReply { response: result?, revision, term }),
+            Reply::V3(result) => Ok(ProposeReply { response: result?, revision, term, open }),
             Reply::V2(_) | Reply::Members(_) => Err(EtcdError::Unhealthy),
         }
     }
@@ -291,8 +294,7 @@ impl Handle {
             };
             let (sender, receiver) = oneshot::channel();
             let proposal = Proposal { id, leader: Some(leader), data: data.clone(), sender };
-            let queued =
-                inner.router.queues.raft.propose(proposal, inner.shared.memory().proposal_bytes());
+            let queued = inner.router.queues.raft.propose(proposal, inner.shared.proposal_bytes());
             queued.map_err(|_| EtcdError::RequestTooManyRequests)?;
             let outcome = self.outcome(id, receiver, deadline).await?;
             match outcome.reply {

@@ -3,7 +3,7 @@
 //!
 //! Source:     etcd's v3 API; docs/guides/maintenance.md.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use member::message::{Message, ToDuties};
 use member::shared::quota::Reservation;
@@ -21,7 +21,7 @@ impl Handle {
     /// case, also raises the alarm that makes all members refuse writes. A request with cost 0,
     /// such as a delete or a compaction, is always accepted.
     ///
-    /// With `--compact-before-quota`, the write first waits while a compaction makes room. Keep the
+    /// With `--compact-before-quota`, the write may first wait while a compaction makes room. Keep the
     /// reservation until the write is applied.
     ///
     /// # Errors
@@ -54,10 +54,14 @@ impl Handle {
         if let Some(reservation) = shared.quota.gate.pass(bytes, sizes()) {
             return Ok(reservation);
         }
+        let quota_bytes = options.quota_bytes.unsigned_abs();
         let admitted = async {
-            let turn = shared.quota.gate.turn(bytes).await;
+            let mut turn = shared.quota.gate.turn(bytes).await;
             loop {
-                if let Some(reservation) = turn.reserve(sizes()) {
+                let reservation = turn.reserve(sizes());
+                if let Some(reservation) = reservation
+                    .or_else(|| turn.take_from_reserve(sizes(), quota_bytes, Instant::now()))
+                {
                     return reservation;
                 }
                 self.send(Message::Duties(ToDuties::CheckSpace));
@@ -66,7 +70,7 @@ impl Handle {
         };
         let in_time = tokio::time::timeout(options.timing.request_timeout(), admitted).await;
         // A slow compaction is no reason to refuse a write that fits, or to raise the alarm.
-        let late = || shared.quota.gate.reserve(bytes, sizes(), options.quota_bytes.unsigned_abs());
+        let late = || shared.quota.gate.reserve(bytes, sizes(), quota_bytes);
         in_time.ok().or_else(late).ok_or(EtcdError::RequestTooManyRequests)
     }
 

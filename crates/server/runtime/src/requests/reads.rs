@@ -18,11 +18,11 @@ use member::shared::state::AllRows;
 use member::v2_watch::history::{self as v2_history, V2Changes};
 use mvcc::kv::Pair;
 use mvcc::{
-    CursorStep, HashReply, History, HistoryError, Latest, Metered, NoHistory, OpReply, RangeCursor,
-    RangeReply, TxnReply,
+    CursorStep, HashReply, HistoryError, Latest, NoHistory, OpReply, RangeCursor, RangeReply,
+    TxnReply, Unlimited,
 };
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{RangeRequest, TxnRequest};
+use proto::etcdserverpb::{Compare, RangeRequest, TxnRequest};
 use shares::{Grant, Resource};
 use tokio::sync::oneshot;
 use tokio::time::timeout_at;
@@ -30,10 +30,10 @@ use types::{EtcdError, Revision, V2Error, limits};
 use v2store::{Event, Subtree};
 
 use crate::handle::{Handle, Inner};
-use crate::requests::response_budget::Budget;
+use crate::requests::response_budget::{Budget, Unanswered};
+use crate::requests::rows::{blocking_rows, read_without_blocking, settle};
 use crate::requests::trail::Wait;
 use crate::threads::read_threads;
-use crate::threads::stop::StopReason;
 
 /// A transaction first runs while holding the lock on the replicated state. In this time, its
 /// compares may read this many keys, and its ranges may read as many again. Most transactions
@@ -41,7 +41,7 @@ use crate::threads::stop::StopReason;
 const READ_TXN_STEP_KEYS: usize = limits::RANGE_CHUNK_KEYS / 2;
 
 /// A range with at most this many pairs is a short read.
-const SHORT_READ_PAIRS: usize = 16;
+pub(crate) const SHORT_READ_PAIRS: usize = 16;
 /// The memory of a pair in a response, in addition to its encoding.
 const PAIR_BYTES: usize = 32;
 
@@ -112,24 +112,26 @@ impl Handle {
             let is_done = cursor.step(store, limits::RANGE_CHUNK_KEYS)? == CursorStep::Done;
             if is_done && !cursor.needs_history() {
                 drop(published);
-                return Ok((self.settle(cursor.into_reply(&NoHistory))?, None));
+                return Ok((self.settle(cursor.into_reply(&NoHistory, &Unlimited))?, None));
             }
-            threads_for(is_done && cursor.pending() <= SHORT_READ_PAIRS)
+            let is_short = is_done && cursor.pending() <= SHORT_READ_PAIRS;
+            if is_short
+                && let Some(reply) =
+                    read_without_blocking(self.inner(), &published, |rows, memory| {
+                        cursor.into_reply(rows, memory)
+                    })
+            {
+                return Ok((reply, None));
+            }
+            threads_for(is_short)
         };
+
         // The range starts again, so that it holds no pairs and delays no compaction while it waits.
         let request = request.clone();
-        Box::pin(self.read_within_budget(threads, move |inner, wanted, budget| {
-            let published = inner.shared.state.blocking_read();
-            let mut cursor = published.machine.store().cursor(&request)?;
-            let _open = inner.shared.readers.open(cursor.read_revision())?;
-            let pairs = published.machine.store().estimate_pairs(&request);
-            drop(published);
-            budget.reserve_scan(pairs)?;
-            step_to_end(&inner.shared, wanted, budget, |store, keys| cursor.step(store, keys))?;
-            let reply = metered(inner, budget, |history| cursor.into_reply(history))?;
-            budget.finish(memory_of(&reply)).map(|()| reply)
-        }))
-        .await
+        let read = self.read_within_budget(threads, None, move |inner, wanted, budget| {
+            range_in_steps(inner, wanted, budget, &request)
+        });
+        Box::pin(read).await.map_err(Unanswered::into_read_error)
     }
 
     /// Responds to a transaction that only reads (`mvcc::is_read_only`) from this member's state.
@@ -142,35 +144,63 @@ impl Handle {
         &self,
         request: &TxnRequest,
     ) -> Result<(TxnReply, Option<Grant>), EtcdError> {
-        let (reply, memory) = match self.read_txn_at_once(request).await? {
-            Some(reply) => (reply, None),
-            None => {
-                let (threads, request) = (threads_for(reads_single_keys(request)), request.clone());
-                let read = self.read_within_budget(threads, move |inner, wanted, budget| {
-                    read_txn_in_steps(inner, wanted, budget, &request)
-                });
-                Box::pin(read).await?
-            }
-        };
+        let (reply, memory) = self.read_txn_uncounted(request).await?;
         self.inner().shared.stats.txn(&reply);
         Ok((reply, memory))
     }
 
-    /// Returns `None` if the transaction reads many keys, or values that are not in memory.
+    /// Whether all these compares of a transaction are true in this member's state.
+    ///
+    /// # Errors
+    /// As [`Handle::range`].
+    pub async fn compares_hold(&self, compares: &[Compare]) -> Result<bool, EtcdError> {
+        let request = TxnRequest { compare: compares.to_vec(), ..TxnRequest::default() };
+        let (reply, _) = self.read_txn_uncounted(&request).await?;
+        Ok(reply.succeeded)
+    }
+
+    /// Like [`Handle::read_txn`], but the metrics do not count the transaction.
+    async fn read_txn_uncounted(
+        &self,
+        request: &TxnRequest,
+    ) -> Result<(TxnReply, Option<Grant>), EtcdError> {
+        if let Some(reply) = self.read_txn_at_once(request).await? {
+            return Ok((reply, None));
+        }
+
+        let (threads, request) = (threads_for(reads_single_keys(request)), request.clone());
+        let read = self.read_within_budget(threads, None, move |inner, wanted, budget| {
+            read_txn_in_steps(inner, wanted, budget, &request)
+        });
+        Box::pin(read).await.map_err(Unanswered::into_read_error)
+    }
+
+    /// Returns `None` if the transaction reads many keys, or would have to wait for the disk.
     async fn read_txn_at_once(&self, request: &TxnRequest) -> Result<Option<TxnReply>, EtcdError> {
         let shared = &self.inner().shared;
         let published = shared.state.read_async().await;
         let store = published.machine.store();
         let mut txn = store.read_txn(request);
-        if txn.step(store, READ_TXN_STEP_KEYS)? == CursorStep::More || txn.needs_history() {
+        if txn.step(store, READ_TXN_STEP_KEYS)? == CursorStep::More {
             return Ok(None);
         }
-        let mut branch = self.settle(txn.decide(&NoHistory))?;
-        if branch.step(store, READ_TXN_STEP_KEYS)? == CursorStep::More || branch.needs_history() {
+        let branch = if txn.needs_history() {
+            read_without_blocking(self.inner(), &published, |rows, _| txn.decide(rows))
+        } else {
+            Some(self.settle(txn.decide(&NoHistory))?)
+        };
+
+        let Some(mut branch) = branch else { return Ok(None) };
+        if branch.step(store, READ_TXN_STEP_KEYS)? == CursorStep::More {
             return Ok(None);
+        }
+        if branch.needs_history() {
+            return Ok(read_without_blocking(self.inner(), &published, |rows, memory| {
+                branch.into_reply(rows, memory)
+            }));
         }
         drop(published);
-        self.settle(branch.into_reply(&NoHistory)).map(Some)
+        self.settle(branch.into_reply(&NoHistory, &Unlimited)).map(Some)
     }
 
     /// Reads the whole pair for an entry of the index, or a newer pair of its key. May block on the
@@ -228,12 +258,12 @@ impl Handle {
         path: String,
         recursive: bool,
     ) -> Result<(Result<Event, V2Error>, Option<Grant>), EtcdError> {
-        self.read_within_budget(Resource::LongReads, move |inner, _, budget| {
+        let read = self.read_within_budget(Resource::LongReads, None, move |inner, _, budget| {
             let subtree = inner.shared.state.blocking_read().machine.v2().subtree(&path, recursive);
-            budget.reserve(subtree.as_ref().map_or(0, Subtree::response_bytes))?;
+            budget.scanned(subtree.as_ref().map_or(0, Subtree::response_bytes))?;
             Ok(subtree.map(Subtree::into_event))
-        })
-        .await
+        });
+        read.await.map_err(Unanswered::into_read_error)
     }
 
     /// Searches one chunk of the v2 history before the index `before` for the changes of a path.
@@ -348,7 +378,7 @@ impl RangeStream {
         let read = self.handle.blocking(move |inner, wanted| {
             let shared = &inner.shared;
             let step = step_chunk(shared, wanted, &mut cursor, pairs_max.max(1))?;
-            let kvs = settle(inner, cursor.drain(bytes_max, &*shared.state))?;
+            let kvs = settle(inner, cursor.drain(bytes_max, &blocking_rows(inner)))?;
             let is_last = step == CursorStep::Done && cursor.pending() == 0;
             let summary = is_last.then(|| cursor.summary());
             Ok((RangeChunk { kvs, summary }, cursor))
@@ -380,6 +410,27 @@ fn step_chunk(
     }
 }
 
+fn range_in_steps(
+    inner: &Inner,
+    wanted: &AtomicBool,
+    budget: &Budget<'_>,
+    request: &RangeRequest,
+) -> Result<RangeReply, EtcdError> {
+    let shared = &inner.shared;
+    let published = shared.state.blocking_read();
+    let mut cursor = published.machine.store().cursor(request)?;
+    let _open = shared.readers.open(cursor.read_revision())?;
+    let pairs = published.machine.store().estimate_pairs(request);
+    drop(published);
+
+    budget.expect_scan(pairs)?;
+    step_to_end(shared, wanted, budget, |store, keys| {
+        Ok((cursor.step(store, keys)?, cursor.scan_bytes()))
+    })?;
+    let reply = settle(inner, cursor.into_reply(&blocking_rows(inner), budget))?;
+    budget.finish(memory_of(&reply.kvs)).map(|()| reply)
+}
+
 fn read_txn_in_steps(
     inner: &Inner,
     wanted: &AtomicBool,
@@ -396,13 +447,18 @@ fn read_txn_in_steps(
     });
     let pairs = pairs.sum();
     drop(published);
-    budget.reserve_scan(pairs)?;
-    step_to_end(shared, wanted, budget, |store, keys| txn.step(store, keys))?;
-    let mut branch = metered(inner, budget, |history| txn.decide(history))?;
-    step_to_end(shared, wanted, budget, |store, keys| branch.step(store, keys))?;
-    let reply = metered(inner, budget, |history| branch.into_reply(history))?;
-    let memory = |op: &OpReply| if let OpReply::Range(range) = op { memory_of(range) } else { 0 };
-    budget.finish(reply.responses.iter().map(memory).sum()).map(|()| reply)
+
+    budget.expect_scan(pairs)?;
+    step_to_end(shared, wanted, budget, |store, keys| {
+        Ok((txn.step(store, keys)?, txn.scan_bytes()))
+    })?;
+    let mut branch = settle(inner, txn.decide(&blocking_rows(inner)))?;
+
+    step_to_end(shared, wanted, budget, |store, keys| {
+        Ok((branch.step(store, keys)?, branch.scan_bytes()))
+    })?;
+    let reply = settle(inner, branch.into_reply(&blocking_rows(inner), budget))?;
+    budget.finish(reply.responses.iter().map(memory_of_operation).sum()).map(|()| reply)
 }
 
 fn reads_single_keys(txn: &TxnRequest) -> bool {
@@ -418,24 +474,37 @@ fn threads_for(is_short: bool) -> Resource {
 
 /// Returns the memory that a reply holds. Pairs shared with the store count too, because a write
 /// can leave the reply as their only owner.
-fn memory_of(reply: &RangeReply) -> usize {
-    reply.kvs.iter().map(|pair| PAIR_BYTES + pair.len()).sum()
+fn memory_of(pairs: &[Pair]) -> usize {
+    pairs.iter().map(|pair| PAIR_BYTES + pair.len()).sum()
 }
 
-fn step_to_end(
+/// Like [`memory_of`], for all pairs in the reply to an operation.
+pub(crate) fn memory_of_operation(reply: &OpReply) -> usize {
+    match reply {
+        OpReply::Range(range) => memory_of(&range.kvs),
+        OpReply::Put(put) => memory_of(put.prev_kv.as_slice()),
+        OpReply::DeleteRange(delete) => memory_of(&delete.prev_kvs),
+        OpReply::Txn(txn) => txn.responses.iter().map(memory_of_operation).sum(),
+    }
+}
+
+/// Repeats `step`, which also returns the bytes that the scan has allocated so far.
+pub(crate) fn step_to_end(
     shared: &Shared,
     wanted: &AtomicBool,
     budget: &Budget<'_>,
-    mut step: impl FnMut(&mvcc::Store, usize) -> Result<CursorStep, EtcdError>,
+    mut step: impl FnMut(&mvcc::Store, usize) -> Result<(CursorStep, usize), EtcdError>,
 ) -> Result<(), EtcdError> {
     loop {
         check_wanted(wanted)?;
         let published = shared.state.blocking_read();
-        if step(published.machine.store(), limits::RANGE_CHUNK_KEYS)? == CursorStep::Done {
+        let (progress, bytes) = step(published.machine.store(), limits::RANGE_CHUNK_KEYS)?;
+        drop(published);
+
+        budget.scanned(bytes)?;
+        if progress == CursorStep::Done {
             return Ok(());
         }
-        drop(published);
-        budget.check_scan()?;
         // Yield between steps: if this thread were preempted during a step, it would block writes
         // until it ran again.
         std::thread::yield_now();
@@ -445,27 +514,4 @@ fn step_to_end(
 /// Returns an error when the client has disconnected, so that the read stops.
 fn check_wanted(wanted: &AtomicBool) -> Result<(), EtcdError> {
     if wanted.load(Ordering::Relaxed) { Ok(()) } else { Err(EtcdError::Canceled) }
-}
-
-/// Runs a read that may take a limited number of bytes from the database.
-fn metered<T>(
-    inner: &Inner,
-    budget: &Budget<'_>,
-    read: impl FnOnce(&dyn History) -> Result<Result<T, EtcdError>, HistoryError>,
-) -> Result<T, EtcdError> {
-    let history = Metered::new(budget, limits::REPLY_READ_BYTES_MAX);
-    let reply = settle(inner, read(&history));
-    history.check().and(reply)
-}
-
-/// Converts the result of a read. If the database could not be read, that is fatal for this
-/// member: the member stops, and the client gets an error in place of a wrong response.
-pub(crate) fn settle<T>(
-    inner: &Inner,
-    read: Result<Result<T, EtcdError>, HistoryError>,
-) -> Result<T, EtcdError> {
-    read.unwrap_or_else(|error| {
-        inner.router.stop.begin(StopReason::FatalError(format!("read database: {error}")));
-        Err(EtcdError::Stopped)
-    })
 }

@@ -1,17 +1,17 @@
 //! Reserves memory for a response whose size is known only as it is read.
 //!
 //! Invariants: a read never waits for memory while it holds memory or a thread. If the memory runs
-//!             out, it gives up both, waits for all that it needs, and starts again.
+//!             out, it measures what it needs, gives up both, waits for that much, and starts again.
+//!             An estimate may delay it, but only a measured size can reject it.
 
 use std::cell::{Cell, RefCell};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use bytes::Bytes;
-use mvcc::{History, HistoryError};
-use shares::{Client, Demand, Grant, Resource};
-use types::{EtcdError, RevKey, limits};
+use mvcc::{ReplyMemory, Room};
+use shares::{Client, Demand, Grant, Rejection, Resource};
+use types::{EtcdError, limits};
 
 use crate::handle::{Handle, Inner};
 use crate::threads::read_threads;
@@ -19,54 +19,67 @@ use crate::threads::read_threads;
 /// What a scan allocates for each pair, including what its growing list leaves behind.
 const SCAN_PAIR_BYTES: usize = 128;
 
-/// The memory of one attempt. As a [`History`], it counts what is read from the database; once the
-/// memory has run out, all rows are empty.
+/// The memory of one attempt. All sizes are in bytes.
 pub(crate) struct Budget<'a> {
     inner: &'a Inner,
     client: Client,
     grant: RefCell<Option<Grant>>,
     /// Whether the attempt began with a grant for which it has waited.
     has_waited: bool,
-    /// The bytes that the scan of the index allocates.
-    scan: Cell<usize>,
-    /// Whether the scan may need far more than could be reserved.
-    is_capped: Cell<bool>,
-    /// The other bytes that the read allocates; an estimate once the memory has run out.
-    needed: Cell<usize>,
+    /// What the scan of the index is expected to allocate.
+    scan_estimate: Cell<usize>,
+    /// What the scan has allocated so far.
+    scanned: Cell<usize>,
+    /// What the read allocates after the scan.
+    loaded: Cell<usize>,
     /// The size of the response, including what it shares with the store.
     total: Cell<usize>,
-    rows: Cell<usize>,
     has_run_out: Cell<bool>,
+}
+
+/// Why a read has no response.
+pub(crate) enum Unanswered {
+    /// The response cannot fit into the member's memory.
+    TooLarge,
+    Failed(EtcdError),
+}
+
+impl From<EtcdError> for Unanswered {
+    fn from(error: EtcdError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl Unanswered {
+    /// Returns the error for a request that has changed nothing.
+    pub(crate) fn into_read_error(self) -> EtcdError {
+        match self {
+            Self::TooLarge => EtcdError::RequestTooManyRequests,
+            Self::Failed(error) => error,
+        }
+    }
 }
 
 impl Handle {
     /// Runs `read` on one of the `threads`, repeating it until its response fits into the client's
-    /// share. Returns the memory of a response that is not small.
+    /// share. `grant` is what the client has reserved already. Also returns the memory of a response
+    /// that is not small.
     pub(crate) async fn read_within_budget<R: Send + 'static>(
         &self,
         threads: Resource,
+        mut grant: Option<Grant>,
         read: impl Fn(&Inner, &AtomicBool, &Budget<'_>) -> Result<R, EtcdError> + Send + Sync + 'static,
-    ) -> Result<(R, Option<Grant>), EtcdError> {
-        let (client, read, mut grant) = (self.client(), Arc::new(read), None::<Grant>);
+    ) -> Result<(R, Option<Grant>), Unanswered> {
+        let (client, read) = (self.client(), Arc::new(read));
         loop {
             let (inner, read, reader) =
                 (Arc::clone(self.inner()), Arc::clone(&read), client.clone());
             let attempt = read_threads::run(&client, threads, move |wanted| {
-                let (scan, is_capped, needed, total, rows, has_run_out) = Default::default();
-                let (inner, has_waited, grant) = (&*inner, grant.is_some(), RefCell::new(grant));
-                let budget = Budget {
-                    inner,
-                    client: reader,
-                    grant,
-                    has_waited,
-                    scan,
-                    is_capped,
-                    needed,
-                    total,
-                    rows,
-                    has_run_out,
-                };
-                let response = read(inner, wanted, &budget);
+                let budget = Budget::new(&inner, reader, grant);
+                let response = read(&inner, wanted, &budget);
+                if budget.loaded.get() > limits::REPLY_READ_BYTES_MAX {
+                    return Err(EtcdError::ResponseTooLarge);
+                }
                 if budget.has_run_out.get() {
                     return Ok(ControlFlow::Continue(budget.demand()));
                 }
@@ -76,56 +89,60 @@ impl Handle {
                 ControlFlow::Break(done) => return Ok(done),
                 ControlFlow::Continue(demand) => demand,
             };
-            // Each attempt gets more than the one before.
-            grant = Some(client.acquire(Resource::ResponseMemory, demand).await?);
+
+            // The loop ends, because each attempt asks for more than the last one held.
+            grant = match client.acquire_or_explain(Resource::ResponseMemory, demand).await {
+                Ok(grant) => Some(grant),
+                Err(Rejection::TooLarge) => return Err(Unanswered::TooLarge),
+                Err(Rejection::Busy) => return Err(EtcdError::RequestTooManyRequests.into()),
+            };
         }
     }
 }
 
-impl Budget<'_> {
-    /// Reserves memory for collecting about this many pairs.
-    ///
-    /// # Errors
-    /// As [`Budget::reserve`].
-    pub(crate) fn reserve_scan(&self, pairs: usize) -> Result<(), EtcdError> {
-        let bytes = self.inner.router.shares.cap_estimate(pairs * SCAN_PAIR_BYTES);
-        self.scan.set(if self.has_waited { bytes.min(self.held()) } else { bytes });
-        self.is_capped.set(2 * bytes < pairs * SCAN_PAIR_BYTES);
-        self.reserve(0)
-    }
-
-    /// Must be called between the steps of a scan.
-    ///
-    /// # Errors
-    /// `RequestTooManyRequests`, for the client, if the scan is about to exceed the memory limit.
-    pub(crate) fn check_scan(&self) -> Result<(), EtcdError> {
-        if self.is_capped.get() {
-            self.grant.borrow().iter().for_each(Grant::allocated);
-            if self.inner.router.shares.is_exhausted() {
-                return Err(self.client.reject(Resource::ResponseMemory));
-            }
+impl<'a> Budget<'a> {
+    fn new(inner: &'a Inner, client: Client, grant: Option<Grant>) -> Self {
+        Self {
+            inner,
+            client,
+            has_waited: grant.is_some(),
+            grant: RefCell::new(grant),
+            scan_estimate: Cell::new(0),
+            scanned: Cell::new(0),
+            loaded: Cell::new(0),
+            total: Cell::new(0),
+            has_run_out: Cell::new(false),
         }
-        Ok(())
     }
 
-    /// Reserves memory for allocating `bytes` in all, besides the scan.
+    /// Reserves memory for collecting about this many pairs, so that a scan waits before it has done
+    /// any work.
     ///
     /// # Errors
     /// If the memory has run out. The caller passes the error on; no client sees it.
-    pub(crate) fn reserve(&self, bytes: usize) -> Result<(), EtcdError> {
-        self.needed.set(self.needed.get().max(bytes));
-        let bytes = bytes + self.scan.get();
-        if bytes > self.held().max(limits::RESPONSE_SMALL_BYTES) {
-            let more = with_margin(bytes) - self.held();
-            self.extend(|| self.client.try_acquire(Resource::ResponseMemory, more));
+    pub(crate) fn expect_scan(&self, pairs: usize) -> Result<(), EtcdError> {
+        let bytes = self.inner.router.shares.cap_estimate(pairs * SCAN_PAIR_BYTES);
+        self.scan_estimate.set(bytes);
+        if !self.has_waited {
+            self.cover(bytes);
         }
+        self.check()
+    }
+
+    /// Records what the scan has allocated so far. Must be called after each of its steps.
+    ///
+    /// # Errors
+    /// As [`Budget::expect_scan`].
+    pub(crate) fn scanned(&self, bytes: usize) -> Result<(), EtcdError> {
+        self.scanned.set(bytes);
+        self.cover(bytes + self.loaded.get());
         self.check()
     }
 
     /// Reserves memory for sending the complete response of `bytes`.
     ///
     /// # Errors
-    /// As [`Budget::reserve`].
+    /// As [`Budget::expect_scan`].
     pub(crate) fn finish(&self, bytes: usize) -> Result<(), EtcdError> {
         self.total.set(bytes);
         if bytes > self.held().max(limits::RESPONSE_SMALL_BYTES) {
@@ -137,8 +154,21 @@ impl Budget<'_> {
             }
         } else if let Some(grant) = &mut *self.grant.borrow_mut() {
             grant.release(grant.amount().saturating_sub(bytes));
+            grant.allocated_except(Demand::to_send(bytes).new_bytes());
         }
         self.check()
+    }
+
+    fn check(&self) -> Result<(), EtcdError> {
+        if self.has_run_out.get() { Err(EtcdError::RequestTooManyRequests) } else { Ok(()) }
+    }
+
+    /// Makes sure that the attempt holds `bytes`, unless the memory runs out.
+    fn cover(&self, bytes: usize) {
+        if bytes > self.held().max(limits::RESPONSE_SMALL_BYTES) && !self.has_run_out.get() {
+            let more = with_margin(bytes) - self.held();
+            self.extend(|| self.client.try_acquire(Resource::ResponseMemory, more));
+        }
     }
 
     fn extend(&self, take: impl FnOnce() -> Option<Grant>) {
@@ -155,38 +185,32 @@ impl Budget<'_> {
         self.grant.borrow().as_ref().map_or(0, Grant::amount)
     }
 
-    fn check(&self) -> Result<(), EtcdError> {
-        if self.has_run_out.get() { Err(EtcdError::RequestTooManyRequests) } else { Ok(()) }
-    }
-
     /// What the next attempt needs.
     fn demand(&self) -> Demand {
-        let shared = Demand::to_send(self.total.get().saturating_sub(self.needed.get()));
+        let (scanned, loaded) = (self.scanned.get(), self.loaded.get());
+        let shared = Demand::to_send(self.total.get().saturating_sub(loaded));
+
+        // A scan that has outgrown its estimate may be far from its end.
+        let scan = self.scan_estimate.get().max(2 * scanned);
         Demand {
-            amount: shared.amount + with_margin(self.scan.get() + self.needed.get()),
+            amount: shared.amount + with_margin(scan + loaded),
+            at_least: shared.amount + scanned + loaded,
             ..shared
         }
     }
 }
 
-impl History for Budget<'_> {
-    fn value(&self, revision: RevKey) -> Result<Option<Bytes>, HistoryError> {
-        let (rows, needed) = (self.rows.replace(self.rows.get() + 1), self.needed.get());
-        if self.has_run_out.get() {
-            self.needed.set(needed + needed / rows.max(1));
-            return Ok(Some(Bytes::new()));
+impl ReplyMemory for Budget<'_> {
+    fn reserve(&self, bytes: usize) -> Room {
+        let loaded = self.loaded.get() + bytes;
+        self.loaded.set(loaded);
+        if loaded > self.inner.shared.memory_limit_bytes().min(limits::REPLY_READ_BYTES_MAX) {
+            self.has_run_out.set(true);
+            return Room::Never;
         }
-        let row = self.inner.shared.state.value(revision)?;
-        let _ = self.reserve(needed + row.as_ref().map_or(0, Bytes::len));
-        Ok(row)
-    }
 
-    fn scan(
-        &self,
-        from: RevKey,
-        visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryError> {
-        self.inner.shared.state.scan(from, visit)
+        self.cover(self.scanned.get() + loaded);
+        if self.has_run_out.get() { Room::Later } else { Room::Now }
     }
 }
 

@@ -30,12 +30,11 @@ pub(crate) struct Queues {
 }
 
 impl Queues {
-    /// Makes all steps end, the log after raft. Later messages are dropped.
+    /// Makes all steps end, the log after raft, and `Flush` after apply. Later messages are dropped.
     pub(crate) fn close(&self) {
         self.raft.stop();
         self.fetch.close();
         self.apply.close();
-        self.flush.close();
         self.snapshots.close();
         self.compact.close();
         self.duties.close();

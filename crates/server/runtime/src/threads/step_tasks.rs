@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use executor::{Priority, Task, Timer};
 use member::Host;
 use member::message::Message;
-use member::steps::{FatalError, Log, Next, Raft, Step};
+use member::steps::{Apply, FatalError, Log, Next, Raft, Step};
 use parking_lot::Mutex;
 
 use crate::threads::AbortOnPanic;
@@ -26,18 +26,42 @@ const BRIEF_WRITE: Duration = Duration::from_millis(2);
 
 /// Starts the task of a step. It ends when the member stops.
 pub(crate) fn spawn<S: Step<Message: Send> + Send + 'static>(
-    mut step: S,
+    step: S,
     queue: fn(&Queues) -> &Queue<S::Message>,
     router: &Arc<Router>,
 ) -> Task<()> {
-    spawn_with(router, move |router, mut pace| async move {
-        let (queue, mut messages) = (queue(&router.queues), VecDeque::new());
-        while pace.wait(|waker, is_due| queue.poll_take(waker, is_due, &mut messages)).await {
-            messages.drain(..).for_each(|message| step.receive(message));
-            pace.next = step.run(router.as_ref())?;
-        }
-        step.finish(router.as_ref())
+    spawn_with(router, move |router, pace| async move { run(step, queue, &router, pace).await })
+}
+
+/// Starts the task of apply. `Flush` ends after it, so that its last commit has all applied entries.
+pub(crate) fn spawn_apply(apply: Apply, router: &Arc<Router>) -> Task<()> {
+    spawn_with(router, move |router, pace| async move {
+        let _close = CloseFlush(&router.queues);
+        run(apply, |it| &it.apply, &router, pace).await
     })
+}
+
+/// Closes the queue of `Flush` when it is dropped, also if the task of apply is cancelled.
+struct CloseFlush<'a>(&'a Queues);
+
+impl Drop for CloseFlush<'_> {
+    fn drop(&mut self) {
+        self.0.flush.close();
+    }
+}
+
+async fn run<S: Step>(
+    mut step: S,
+    queue: fn(&Queues) -> &Queue<S::Message>,
+    router: &Router,
+    mut pace: Pace,
+) -> Result<(), FatalError> {
+    let (queue, mut messages) = (queue(&router.queues), VecDeque::new());
+    while pace.wait(|waker, is_due| queue.poll_take(waker, is_due, &mut messages)).await {
+        messages.drain(..).for_each(|message| step.receive(message));
+        pace.next = step.run(router)?;
+    }
+    step.finish(router)
 }
 
 /// Starts the task of raft, whose queue has priorities.

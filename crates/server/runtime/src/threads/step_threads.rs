@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::task::{Poll, Wake, Waker};
-use std::thread::{JoinHandle, Thread};
+use std::thread::{Builder, JoinHandle, Thread};
 use std::time::Instant;
 
 use member::steps::{FatalError, Next, Step};
@@ -23,6 +24,30 @@ pub(crate) fn spawn<S: Step + Send + 'static>(
     let router = Arc::clone(router);
     threads::spawn(name, move || {
         run(step, queue(&router.queues), &router).unwrap_or_else(|error| router.stop.fail(error));
+    })
+}
+
+/// Like [`spawn`], for a step of the archive. If it panics, only the archive stops.
+pub(crate) fn spawn_archiver<S: Step + Send + 'static>(
+    name: &str,
+    step: S,
+    queue: fn(&Queues) -> &Queue<S::Message>,
+    router: &Arc<Router>,
+) -> io::Result<JoinHandle<()>> {
+    let router = Arc::clone(router);
+    Builder::new().name(name.to_owned()).spawn(move || {
+        let work = AssertUnwindSafe(|| run(step, queue(&router.queues), &router));
+        match catch_unwind(work) {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => tracing::error!(?error, "a step of the archive has failed"),
+            // The panic hook has logged the cause.
+            Err(_) => {}
+        }
+
+        // Each of the two steps is useless without the other.
+        router.queues.archive.close();
+        router.queues.bases.close();
+        router.shared.archiving.note_crash();
     })
 }
 

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
-use bolt::{Bolt, Options, SortedBatch, View, check};
+use bolt::{Bolt, Cursor, Options, SortedBatch, View, check};
 use bytes::Bytes;
 use disk::Disk;
 use rand::rngs::StdRng;
@@ -147,9 +147,12 @@ pub(crate) fn read_all(view: &View) -> Model {
 pub(crate) fn assert_same(view: &View, model: &Model, what: &str) {
     assert!(read_all(view) == *model, "{what}: scan differs from the model");
     for (name, rows) in model {
+        let mut cursor = Cursor::default();
         for (key, value) in rows.iter().step_by(7) {
             let found = view.get(name, key).expect("get");
             assert!(found.as_ref() == Some(value), "{what}: {key:?} differs");
+            let in_series = view.get_with(name, key, &mut cursor).expect("get");
+            assert!(in_series == found, "{what}: {key:?} differs in a series");
         }
         assert_eq!(view.get(name, b"absent").expect("get"), None);
     }

@@ -41,6 +41,7 @@ fn defragment(bolt: &mut Bolt, mut between: impl FnMut(&mut Bolt, u64)) {
         match position.advance(bolt).unwrap() {
             Progress::Made => between(bolt, step),
             Progress::Blocked => panic!("there is no view"),
+            Progress::NoRoomToErase => panic!("overwriting needs no room here"),
             Progress::Done => return,
         }
     }
@@ -169,4 +170,18 @@ fn a_power_failure_at_any_write_loses_no_row() {
             return;
         }
     }
+}
+
+#[test]
+fn packing_alone_does_not_wait_for_a_view() {
+    let (mut bolt, model) = half_empty(&SimDisk::new(1), &[500; 4000]);
+    let (view, before) = (bolt.view(), bolt.sizes().in_use_bytes);
+
+    let mut position = Defragmenter::packing(STEP_BYTES);
+    let steps = std::iter::repeat_with(|| position.advance(&mut bolt).unwrap());
+    assert_eq!(steps.take(2000).find(|step| *step != Progress::Made), Some(Progress::Done));
+
+    assert!(bolt.sizes().in_use_bytes < before * 2 / 3, "{:?} of {before}", bolt.sizes());
+    assert_same(&view, &model, "pinned");
+    assert_same(&bolt.view(), &model, "packed");
 }

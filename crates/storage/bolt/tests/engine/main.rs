@@ -7,6 +7,7 @@ mod common;
 mod corruption;
 mod crash;
 mod defragment;
+mod erasure;
 mod go_files;
 mod large_rows;
 mod model;

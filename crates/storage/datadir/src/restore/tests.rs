@@ -146,6 +146,26 @@ fn a_restore_succeeds_when_target_directories_are_mount_points() {
 }
 
 #[test]
+fn a_restore_drops_the_state_that_auto_has_left_and_keeps_its_data() {
+    for (left, is_restored) in
+        [("retired-1/snap", true), ("staged", true), ("staged/member", false)]
+    {
+        let (sim, options) = (with_volumes(&[&format!("/new/m/auto/{left}")]), options(1));
+        let state = Path::new("/new/m/auto/state");
+        sim.disk().open(state, OpenMode::CreateNew).unwrap().sync_data().unwrap();
+        sim.disk().sync_dir(Path::new("/new/m/auto")).unwrap();
+
+        assert_eq!(restored(&sim, &options).is_ok(), is_restored, "{left}");
+        sim.crash();
+        assert_eq!(sim.disk().exists(state).unwrap(), !is_restored, "{left}");
+        assert!(sim.disk().exists(&Path::new("/new/m/auto").join(left)).unwrap(), "{left}");
+        if is_restored {
+            assert_starts(&sim, &options);
+        }
+    }
+}
+
+#[test]
 fn a_snapshot_with_a_wrong_or_missing_checksum_is_refused() {
     let sim = with_file();
     let disk = sim.disk();

@@ -6,7 +6,7 @@
 //! Invariants: when a cluster is dropped, its servers are killed and its directory is removed.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -39,6 +39,10 @@ pub(super) const DNS_PORT: u16 = 8053;
 const METRICS_PORT: u16 = 2381;
 /// The port on which a member listens for peers when a relay has its advertised port.
 const RELAYED_PEER_PORT: u16 = 2382;
+/// The port for HTTP clients, if they do not share that of gRPC.
+const HTTP_PORT: u16 = 2383;
+/// With TLS, Go serves gRPC through its slower HTTP server unless this flag moves HTTP elsewhere.
+const HTTP_FLAG: &str = "listen-client-http-urls";
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Settings {
@@ -48,6 +52,8 @@ pub(super) struct Settings {
     pub(super) flags: Vec<(&'static str, String)>,
     /// Whether clients and peers need mutual TLS.
     pub(super) tls: bool,
+    /// Whether HTTP clients get a port of their own, if the server has a flag for that.
+    pub(super) http_port: bool,
     /// Whether our server answers DNS.
     pub(super) dns: bool,
     /// Whether our server keeps an archive in the directory of its cluster.
@@ -111,15 +117,27 @@ impl Cluster {
             binary: std::path::absolute(binary)?,
             settings: settings.clone(),
         };
+        cluster.settings.http_port = settings.http_port && has_flag(binary, HTTP_FLAG)?;
         (0..settings.members).try_for_each(|number| cluster.spawn(number, settings.affinity))?;
         cluster.wait_ready()?;
+        cluster.check_http_port()?;
         Ok(cluster)
+    }
+
+    /// A binary that embeds Go's server can accept the flag without passing it on. It would then be
+    /// measured with its slower gRPC server, and nothing would show that.
+    fn check_http_port(&self) -> Result<()> {
+        if self.settings.http_port {
+            TcpStream::connect((self.layout.hosts()[0], HTTP_PORT))
+                .with_context(|| format!("the server accepts --{HTTP_FLAG}, but ignores it"))?;
+        }
+        Ok(())
     }
 
     /// Starts a stopped member without waiting until it is healthy.
     pub(super) fn spawn(&mut self, number: usize, affinity: Affinity) -> Result<()> {
         if let Some(mib) = self.settings.memory_limit_mib.filter(|_| number == self.limits.len()) {
-            self.limits.push(MemoryLimit::new(number, mib)?);
+            self.limits.push(MemoryLimit::new(mib)?);
         }
         let mut command = match self.settings.memory_mib {
             None => match self.limits.get(number) {
@@ -157,6 +175,9 @@ impl Cluster {
             .set("log-level", "warn");
         if self.settings.peer_round_trip.is_some() {
             spec = spec.set("listen-peer-urls", format!("http://{host}:{RELAYED_PEER_PORT}"));
+        }
+        if self.settings.http_port {
+            spec = spec.set(HTTP_FLAG, format!("http://{host}:{HTTP_PORT}"));
         }
         if self.settings.dns {
             spec = spec.set("listen-dns", format!("{host}:{DNS_PORT}"));
@@ -258,6 +279,11 @@ impl Cluster {
         self.running.values().map(Running::id).collect()
     }
 
+    /// Whether the kernel enforces a memory limit on the members.
+    pub(super) fn is_limited(&self) -> bool {
+        !self.limits.is_empty()
+    }
+
     /// Returns the certificates of a cluster with TLS.
     pub(super) fn certificates(&self) -> Certificates {
         Certificates::at(self.layout.directory().path())
@@ -297,6 +323,18 @@ pub(super) fn command(binary: &Path) -> Command {
         }
     }
     command
+}
+
+/// Whether the help of a server lists this flag, which is given without its dashes.
+pub(super) fn has_flag(binary: &Path, flag: &str) -> Result<bool> {
+    let output = command(binary).arg("--help").output();
+    let output = output.with_context(|| format!("run {} --help", binary.display()))?;
+
+    // The servers differ in the stream that they print to, and in the number of dashes.
+    let help = [output.stdout, output.stderr].concat();
+    let help = String::from_utf8_lossy(&help);
+    let mut first_words = help.lines().filter_map(|line| line.split_whitespace().next());
+    Ok(first_words.any(|word| word.trim_start_matches('-') == flag))
 }
 
 #[cfg(test)]

@@ -67,15 +67,15 @@ fn post(cluster: &Cluster, method: &str, token: Option<&str>, request: &Value) -
 pub(super) fn authors(run: &Run) -> Result<Samples> {
     Ok(cost(
         run,
-        &typical::settings(),
-        &typical::settings().with("record-authors", false),
+        &typical::settings(run),
+        &typical::settings(run).with("record-authors", false),
         Some(300),
     ))
 }
 
 /// Uses the typical load at `rate`, or else saturates a single member with puts.
 pub(super) fn archive(run: &Run, rate: Option<u32>) -> Result<Samples> {
-    let without = if rate.is_some() { typical::settings() } else { run.pinned() };
+    let without = if rate.is_some() { typical::settings(run) } else { run.pinned() };
     Ok(cost(run, &Settings { archive: true, ..without.clone() }, &without, rate))
 }
 

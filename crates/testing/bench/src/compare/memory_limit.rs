@@ -3,10 +3,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context as _, Result};
 
 use super::cluster::command;
+
+/// The number of groups so far. It names them, because several clusters can run at once.
+static GROUPS: AtomicU64 = AtomicU64::new(0);
 
 /// A control group inside that of this process. Drop it after its processes have ended.
 #[derive(Debug)]
@@ -17,15 +21,16 @@ pub(super) struct MemoryLimit {
 }
 
 impl MemoryLimit {
-    /// Creates the group for the member with this number.
-    pub(super) fn new(member: usize, mib: u64) -> Result<Self> {
+    /// Creates the group for one member.
+    pub(super) fn new(mib: u64) -> Result<Self> {
         let groups = fs::read_to_string("/proc/self/cgroup")?;
         let own = groups.lines().find_map(|line| line.split_once(":memory:"));
-        let name = format!("bench-{}-{member}", std::process::id());
+        let number = GROUPS.fetch_add(1, Ordering::Relaxed);
+        let name = format!("bench-{}-{number}", std::process::id());
         let group = own.map(|(_, own)| format!("/sys/fs/cgroup/memory{own}/{name}").into());
         let limit = Self { bytes: mib << 20, group };
         if let Some(group) = &limit.group {
-            fs::create_dir(group).context("create a control group; --memory-mib needs root")?;
+            fs::create_dir(group).context("create a control group; a memory limit needs root")?;
             fs::write(group.join("memory.limit_in_bytes"), limit.bytes.to_string())?;
         }
         Ok(limit)

@@ -21,6 +21,8 @@ metric, and in brackets etch's ratio to each baseline. Exits with an error if a 
   --only NAME,...    groups or rows from the list below (default: real,saturated);
                      floods need unshare, and renewals need strace
   --floor            also measure the floor in the group real
+  --one-client-port  with TLS, do not pass --listen-client-http-urls, which gives Go its faster
+                     gRPC server
   --flood-cores N    GOMAXPROCS of the servers in the group floods (default: not set)
   --rounds N         rounds per row (default 3)
   --window SECONDS   measured time per load (default 5)
@@ -30,10 +32,11 @@ metric, and in brackets etch's ratio to each baseline. Exits with an error if a 
   --idle SECONDS     idle time before the memory of a large store is read (default 60)
   --keys N           keys or revisions of a large store (default 1000000); below 1000, also the
                      number of services and templates; below 200, of updated keys; the row
-                     lost-leases has a tenth as many leases
+                     lost-leases has a tenth as many leases, and beyond-memory a sixteenth as
+                     many keys
   --value-bytes N    size of a value in the group huge (default 1200)
-  --memory-mib N     memory of each member in the row sizing, page cache included; needs root
-                     (default: no limit)
+  --memory-mib N     memory of each member in the rows sizing and beyond-memory, page cache
+                     included; needs root (default: no limit)
   --kills N          leaders killed per server (default 10)
   --out DIR          directory for the results (default target/bench/<time>)";
 
@@ -61,6 +64,7 @@ pub(super) struct Options {
     pub(super) kube_apiserver: Option<PathBuf>,
     pub(super) only: String,
     pub(super) floor: bool,
+    pub(super) one_client_port: bool,
     pub(super) flood_cores: Option<u64>,
     pub(super) rounds: u64,
     pub(super) window: Duration,
@@ -105,6 +109,7 @@ impl Options {
                 "--kube-apiserver" => options.kube_apiserver = Some(value()?.into()),
                 "--only" => options.only = value()?.clone(),
                 "--floor" => options.floor = true,
+                "--one-client-port" => options.one_client_port = true,
                 "--flood-cores" => options.flood_cores = Some(count(name, value()?, CORES_MAX)?),
                 "--rounds" => options.rounds = count(name, value()?, ROUNDS_MAX)?,
                 "--window" => options.window = seconds(name, value()?, 0.05)?,
@@ -130,6 +135,11 @@ impl Options {
     /// Returns the number of leases that are renewed through leader changes.
     pub(super) fn leases(&self) -> u64 {
         self.keys.div_ceil(10)
+    }
+
+    /// Returns the number of keys in the row `beyond-memory`, whose values are large.
+    pub(super) fn objects(&self) -> u64 {
+        self.keys.div_ceil(16)
     }
 
     /// Returns the number of keys that the loads at a low rate update.

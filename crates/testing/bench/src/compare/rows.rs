@@ -11,8 +11,8 @@ use super::followers::{self, events, renewals};
 use super::options::Options;
 use super::run::{Run, Samples};
 use super::{
-    dns, failover, features, kubernetes, lost_leases, maintenance, scale, sizing, stalls, stored,
-    templates, typical, update_rate,
+    beyond_memory, dns, failover, features, kubernetes, lost_leases, maintenance, scale, sizing,
+    stalls, stored, templates, typical, update_rate,
 };
 use crate::load::{Kind, Load};
 
@@ -66,9 +66,15 @@ const REAL: &[Row] = &[
     other("updates-300", "300 gets and updates of 4 KB a second", |run| typical::measure(run, 300)),
 ];
 
-/// The same cluster under a real API server.
-const KUBERNETES: &[Row] =
-    &[other("kube-apiserver", "50 writes a second through kube-apiserver", kubernetes::measure)];
+/// The same cluster under a real API server, and under a client that imitates a busy one.
+const KUBERNETES: &[Row] = &[
+    other("kube-apiserver", "50 writes a second through kube-apiserver", kubernetes::measure),
+    other(
+        "beyond-memory",
+        "updates, watchers, lists and a compaction; a quarter of the values fit into memory",
+        beyond_memory::measure,
+    ),
+];
 
 /// Values have 256 B. The numbers are the connections, and the requests in flight on each.
 const SATURATED: &[Row] = &[

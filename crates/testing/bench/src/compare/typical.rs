@@ -76,8 +76,9 @@ pub(super) fn measure(run: &Run, rate: u32) -> Result<Samples> {
     }))
 }
 
-pub(super) fn settings() -> Settings {
-    Settings { tls: true, affinity: AFFINITY, ..Settings::new(MEMBERS) }
+pub(super) fn settings(run: &Run) -> Settings {
+    let http_port = !run.options.one_client_port;
+    Settings { tls: true, http_port, affinity: AFFINITY, ..Settings::new(MEMBERS) }
 }
 
 pub(super) fn load(run: &Run, cluster: &Cluster, rate: u32) -> Result<Window> {
@@ -94,7 +95,7 @@ pub(super) fn on_cluster(
     server: usize,
     load: impl FnOnce(&Cluster) -> Result<Window>,
 ) -> Result<Sample> {
-    let mut cluster = run.start(server, &settings())?;
+    let mut cluster = run.start(server, &settings(run))?;
     run::wait_for_quiet_disk(run);
     let window = load(&cluster)?;
     cluster.stop()?;

@@ -137,7 +137,7 @@ impl Member {
     }
 }
 
-fn decode(pair: Option<&StoredKeyValue>) -> Option<KeyValue> {
+pub(super) fn decode(pair: Option<&StoredKeyValue>) -> Option<KeyValue> {
     KeyValue::decode(&*pair?.0).ok()
 }
 

@@ -7,6 +7,7 @@
 mod drive;
 mod examples;
 mod generate;
+mod generate_large;
 mod rule;
 mod stream;
 mod workload;
@@ -27,21 +28,31 @@ usage: bench workloads --etch PATH --go PATH --go-v2 PATH [OPTION]... WORKLOAD..
 
 If Go serves a workload within the memory limit, etch must serve it without an error, and no client
 may wait more than twice as long plus a second. In any case, etch must stay within the limit, and
-clients that read promptly must make progress. Needs unshare.
+clients that read promptly must make progress. Only a response that is larger than the limit may be
+refused. Needs unshare, or root for --enforce-limit.
 
 A WORKLOAD is a seed (7), a range of seeds (1-200), the name of an example, or a group of examples:
-quick or slow.
+quick, slow or large. The group large and the seeds above 1000 have large stores, most of them
+larger than the limit, with large deletes, lists inside writes, and watchers that reconnect.
 
   --etch PATH    our server
   --go PATH      Go's etcd 3.7, which runs only if the verdict depends on it
   --go-v2 PATH   Go's etcd 3.4, which replaces it in workloads with v2 clients
   --always-go    run Go for every workload
+  --enforce-limit
+                 run both servers in a control group with the workload's limit, which includes the
+                 page cache. By default, the limit is only reported to them
   --jobs N       workloads that run at once (default 1)
   --out DIR      directory for etch's logs of failed workloads (default target/bench/<time>)
   --verbose      print the clients and waits of passed workloads too
   --list         describe the workloads instead of running them";
 
 const JOBS_MAX: u64 = 64;
+/// Seeds from this one on have large stores, which take several times as long.
+const FIRST_LARGE_SEED: u16 = 1001;
+/// Go keeps its last 5,000 log entries in memory, and those that store the keys have 500 kB each.
+/// With these flags it keeps few, so that the size of a store alone does not count as an overload.
+const GO_SHORT_LOG: [(&str, u64); 2] = [("snapshot-count", 10), ("snapshot-catchup-entries", 10)];
 
 #[derive(Default)]
 struct Options {
@@ -49,6 +60,7 @@ struct Options {
     go: Option<PathBuf>,
     go_v2: Option<PathBuf>,
     always_go: bool,
+    enforce_limit: bool,
     jobs: u64,
     out: PathBuf,
     verbose: bool,
@@ -103,6 +115,7 @@ fn parse(arguments: &[String]) -> Result<Options> {
             "--go" => options.go = Some(value()?.into()),
             "--go-v2" => options.go_v2 = Some(value()?.into()),
             "--always-go" => options.always_go = true,
+            "--enforce-limit" => options.enforce_limit = true,
             "--jobs" => options.jobs = options::count(name, value()?, JOBS_MAX)?,
             "--out" => options.out = value()?.into(),
             "--verbose" => options.verbose = true,
@@ -121,17 +134,22 @@ fn parse(arguments: &[String]) -> Result<Options> {
 fn select(wanted: &str) -> Vec<(String, Workload)> {
     let (first, last) = wanted.split_once('-').unwrap_or((wanted, wanted));
     if let (Ok(first), Ok(last)) = (first.parse::<u16>(), last.parse()) {
-        return (first..=last).map(|seed| (seed.to_string(), generate::workload(seed))).collect();
+        return (first..=last).map(|seed| (seed.to_string(), generate(seed))).collect();
     }
     let examples =
         examples::all().into_iter().filter(|(group, name, _)| [*group, *name].contains(&wanted));
     examples.map(|(_, name, workload)| (name.to_owned(), workload)).collect()
 }
 
+fn generate(seed: u16) -> Workload {
+    if seed < FIRST_LARGE_SEED { generate::workload(seed) } else { generate_large::workload(seed) }
+}
+
 /// Returns the report of a workload, as an error if it has failed.
 fn check(options: &Options, name: &str, workload: &Workload) -> Result<String> {
-    let (etch, log) =
-        serve(options.etch.as_ref().context("--etch is missing")?, workload, u64::MAX)?;
+    let mut settings = settings(options, workload);
+    let binary = options.etch.as_ref().context("--etch is missing")?;
+    let (etch, log) = serve(binary, &settings, workload, u64::MAX)?;
     let mut verdict = rule::check_alone(workload, &etch);
     let needs_go = verdict.is_ok() && rule::check_against(workload, &etch, None).is_err();
     let mut outcomes = vec![("etch", etch)];
@@ -140,7 +158,10 @@ fn check(options: &Options, name: &str, workload: &Workload) -> Result<String> {
         let binary = binary.as_ref().context("--go or --go-v2 is missing")?;
         // Once Go has exceeded the limit, the workload is known to be an overload.
         let stop_mib = if workload.must_be_served { u64::MAX } else { workload.memory_mib };
-        let (go, _) = serve(binary, workload, stop_mib)?;
+        if workload.is_beyond_memory() {
+            settings.flags.extend(GO_SHORT_LOG.map(|(flag, value)| (flag, value.to_string())));
+        }
+        let (go, _) = serve(binary, &settings, workload, stop_mib)?;
         verdict = verdict.and(rule::check_against(workload, &outcomes[0].1, Some(&go)));
         outcomes.push(("Go", go));
     }
@@ -157,12 +178,25 @@ fn check(options: &Options, name: &str, workload: &Workload) -> Result<String> {
     bail!("{cause}; {report}\n    log: {}", path.display())
 }
 
+fn settings(options: &Options, workload: &Workload) -> Settings {
+    let mut settings = Settings { cores: Some(workload.cores), ..Settings::new(1) };
+    if options.enforce_limit {
+        settings.memory_limit_mib = Some(workload.memory_mib);
+    } else {
+        settings.memory_mib = Some(workload.memory_mib);
+    }
+
+    if workload.has_v2() { settings.with("enable-v2", true) } else { settings }
+}
+
 /// Runs a workload on a new member. Also returns the member's log.
-fn serve(binary: &Path, workload: &Workload, stop_mib: u64) -> Result<(Outcome, Vec<u8>)> {
-    let memory_mib = Some(workload.memory_mib);
-    let settings = Settings { memory_mib, cores: Some(workload.cores), ..Settings::new(1) };
-    let settings = if workload.has_v2() { settings.with("enable-v2", true) } else { settings };
-    let cluster = Cluster::start(binary, &settings)?;
+fn serve(
+    binary: &Path,
+    settings: &Settings,
+    workload: &Workload,
+    stop_mib: u64,
+) -> Result<(Outcome, Vec<u8>)> {
+    let cluster = Cluster::start(binary, settings)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let outcome =
         tokio::task::LocalSet::new().block_on(&runtime, drive::run(workload, &cluster, stop_mib));

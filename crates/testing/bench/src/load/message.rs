@@ -112,7 +112,7 @@ pub(crate) fn fields<'a>(
 ///
 /// # Errors
 /// Like [`fields`].
-pub(super) fn number(message: &[u8], wanted: u64) -> Result<u64, &'static str> {
+pub(crate) fn number(message: &[u8], wanted: u64) -> Result<u64, &'static str> {
     let mut found = 0;
     fields(message, |tag, field| match field {
         Field::Number(value) if tag == wanted => found = value,

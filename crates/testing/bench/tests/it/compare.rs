@@ -59,6 +59,15 @@ fn the_update_benchmark_measures_both_etch_and_the_minimal_reference_server() {
 }
 
 #[test]
+fn the_benchmark_beyond_memory_measures_updates_events_lists_and_progress() {
+    let value = measure("--only beyond-memory --keys 2000 --steady 0.3");
+    for metric in ["CpuMsPerSecond", "UpdateP99Ms", "EventP99Ms", "PageP99Ms", "ProgressRequests"] {
+        assert!(value("beyond-memory", 0, metric) > 0.0, "{metric}");
+    }
+    assert!(value("beyond-memory", 0, "ProgressPercent") <= 100.0);
+}
+
+#[test]
 fn events_and_stale_reads_are_measured_on_followers() {
     let value = measure("--only events-30-rtt,stale --window 0.3 --steady 0.1");
     // The append, its acknowledgement and the commit index take half a round trip each.
@@ -111,7 +120,7 @@ fn invalid_options_and_failed_rows_fail_the_run() {
         ("--only nothing", "no row or group"),
         ("--rounds 0", "from 1 to"),
         ("--window nan", "number of seconds"),
-        ("--only kubernetes,range-1000 --keys 5", "failed: kube-apiserver, range-1000"),
+        ("--only kube-apiserver,range-1000 --keys 5", "failed: kube-apiserver, range-1000"),
     ] {
         let output = compare(arguments, &TempDir::new("compare")).output().expect("run bench");
         let error = String::from_utf8_lossy(&output.stderr);

@@ -3,12 +3,14 @@
 mod api_selection;
 #[cfg(feature = "real")]
 mod completion_and_man_pages;
+mod cut_input;
 mod edge_cases;
 #[cfg(feature = "slow")]
 mod endpoint_failover;
 mod error_hints;
 mod etcdutl;
 mod local_cluster;
+mod member_identity;
 mod readable_output;
 mod safe_output;
 mod v3_commands;

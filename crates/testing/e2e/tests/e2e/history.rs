@@ -3,4 +3,6 @@
 mod audit_log;
 mod authors;
 mod certificate_authors;
+mod long_values;
 mod revert;
+mod v2_keys;

@@ -9,6 +9,8 @@ mod range_stream;
 #[cfg(feature = "real")]
 mod timed;
 mod transaction_size;
+#[cfg(feature = "real")]
+mod work_on_disk;
 
 e2e::scripts!(V3: ranges, range_options, puts_and_deletes, request_size);
 e2e::scripts!(V3: transactions, compares, lost_quorum);

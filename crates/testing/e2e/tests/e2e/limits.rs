@@ -4,10 +4,14 @@
 mod file_descriptors;
 #[cfg(feature = "real")]
 mod freed_memory;
+#[cfg(feature = "real")]
+mod large_store;
 #[cfg(feature = "slow")]
 mod many_streams;
 #[cfg(feature = "real")]
-mod memory;
+pub(crate) mod memory;
+#[cfg(feature = "real")]
+mod memory_limit;
 #[cfg(feature = "slow")]
 mod overload;
 #[cfg(feature = "slow")]

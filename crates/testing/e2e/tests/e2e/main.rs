@@ -29,6 +29,8 @@ mod proxies;
 mod rust_client;
 mod script_runner;
 mod services;
+#[cfg(feature = "real")]
+mod setups;
 mod storage;
 mod templates;
 mod tls;

@@ -10,6 +10,7 @@ mod full_database;
 mod hashes;
 mod offline_defragmentation;
 mod quota;
+mod secrets;
 
 e2e::scripts!(V3: alarms, calls, compaction, grpc_health);
 e2e::scripts!(V3, ours only: auto_compaction);

@@ -16,6 +16,7 @@ mod run;
 mod status;
 #[cfg(feature = "real")]
 mod supervisor;
+mod v2_keys;
 
 use std::time::Duration;
 

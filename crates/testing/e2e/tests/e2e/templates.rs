@@ -1,6 +1,7 @@
 //! `etcdctl template` and the link `confd`: files from keys. Numbers in the names of rows
 //! are those of the checklist of service discovery.
 
+mod catching_up;
 #[cfg(feature = "real")]
 mod environments;
 mod exec;
@@ -8,6 +9,7 @@ mod exec;
 mod lookups;
 mod once;
 mod outages;
+mod stores;
 mod watching;
 
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use nix::sys::signal::Signal;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Functions for the scripts. `resource NAME TEMPLATE [LINE...]` describes the file `out/NAME`,
-/// and `once` runs confd and prints its exit code.
+/// `list PATH` describes `out/a` as the values under a path, and `once` runs confd and prints its exit code.
 const FUNCTIONS: &str = r#"
 resource() {
     printf %s "$2" > "etc/templates/$1"
@@ -31,6 +33,8 @@ resource() {
 }
 ONCE="./confd -onetime -config-file etc/confd.toml -confdir etc -node $ETCDCTL_ENDPOINTS"
 once() { $ONCE "$@"; echo "exit $?"; }
+list() { resource a "{{getvs \"$1/*\"}}" "keys = '$1'"; }
+APP='-basic-auth -username app -password p'
 put() { etcdctl put "$@" > /dev/null; }
 set2() { etcdctl set "$@" > /dev/null; }
 NAME='{{getv "/app/name"}}
@@ -127,9 +131,13 @@ type Row = (&'static str, &'static str, &'static str, &'static str);
 
 /// Runs each row in a directory of its own, and reports all that fail.
 fn check(cluster: &Cluster, rows: &[Row]) {
+    check_at(&cluster.endpoints().join(","), rows);
+}
+
+fn check_at(endpoints: &str, rows: &[Row]) {
     let mut failures = Vec::new();
     for (name, script, printed, logged) in rows {
-        let Finished { stdout, stderr, .. } = Host::new(cluster).run(script);
+        let Finished { stdout, stderr, .. } = Host::at(endpoints).run(script);
         let stdout = stdout.trim_end().replace('\n', "|");
         if stdout != *printed || !stderr.contains(logged) || stderr.len() > 50_000 {
             failures.push(format!(

@@ -59,7 +59,7 @@ pub(super) fn archives() -> Vec<Vec<u8>> {
 pub(super) fn read_archive(input: &[u8]) -> Option<()> {
     let store = Arc::new(Objects(parts(input).filter_map(seal).collect()));
     let histories = History::all(&*store).ok()?;
-    archive::Retention::new(HISTORY, 1).expire(&*store, &BASE, &|| 0).ok()?;
+    archive::Retention::new(HISTORY, 1, 0).expire(&*store, &|| 0).ok()?;
     let reader = Reader { store, identities: Identities::default(), ahead: 0 };
     let findings = archive::verify(&reader, &histories, &mut |_, _| {}).ok()?;
     let targets =

@@ -83,11 +83,5 @@ fn publishing(watchers: u64, told: u64, range: impl Fn(u64) -> KeyRange) -> Run 
 }
 
 fn event(kv: &Pair) -> Event {
-    Event {
-        kind: EventKind::Put,
-        key: input::key(0),
-        kv: kv.clone(),
-        prev: None,
-        lacks_prev: false,
-    }
+    Event { kind: EventKind::Put, key: input::key(0), kv: kv.clone(), prev: None }
 }

@@ -11,7 +11,7 @@
 
 use bytes::Bytes;
 use mvcc::kv::{KvView, Pair};
-use mvcc::{Event, EventKind};
+use mvcc::{Event, EventKind, History, HistoryError};
 
 use super::Verdict;
 use super::model::{Change, Model};
@@ -29,17 +29,19 @@ pub(crate) struct WatchedEvent {
 }
 
 impl WatchedEvent {
-    pub(crate) fn of(event: &Event, prev_kv: bool) -> Self {
+    /// Reads the previous value from `rows` if it is on disk, as the sender of the event does.
+    pub(crate) fn of(event: &Event, rows: &dyn History) -> Result<Self, HistoryError> {
         let value = |pair: &Pair| {
             let view = KvView::parse(pair).ok()?;
             Some(String::from_utf8_lossy(view.value).into_owned())
         };
-        Self {
+        let previous = event.prev.as_ref().map(|pair| pair.load(rows)).transpose()?.flatten();
+        Ok(Self {
             revision: KvView::parse(&event.kv).map_or(0, |view| view.mod_revision.0),
             key: event.key.clone(),
             value: if event.kind == EventKind::Put { value(&event.kv) } else { None },
-            previous: event.previous().filter(|_| prev_kv).and_then(value),
-        }
+            previous: previous.as_ref().and_then(value),
+        })
     }
 }
 

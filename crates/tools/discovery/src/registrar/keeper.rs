@@ -35,7 +35,7 @@ pub(super) struct Progress {
 
 /// Why a request failed, with a message for the user.
 pub(super) enum Failure {
-    /// No member responded; the request may have been applied.
+    /// The request timed out or no member responded; it may have been applied.
     Outage(String),
     /// The cluster would refuse this request for any key.
     Refused(String),
@@ -132,7 +132,7 @@ impl Keeper {
     pub(super) async fn failed(&mut self, failure: Failure) {
         match failure {
             Failure::Outage(text) if self.responded_at.elapsed() >= UNREPORTED => {
-                self.trouble(&format!("the cluster is not responding: {text}"));
+                self.trouble(&text);
             }
             Failure::Outage(_) => {}
             Failure::Refused(text) | Failure::KeyRefused(text) => {

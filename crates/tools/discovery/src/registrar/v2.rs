@@ -212,7 +212,7 @@ fn failure(error: &Error) -> Failure {
     match error {
         Error::Key(_) | Error::Refused(_) => Failure::KeyRefused(error.to_string()),
         Error::Unavailable(_) | Error::Failed(_) | Error::DeadlineExceeded => {
-            Failure::Outage(error.to_string())
+            Failure::Outage(format!("the cluster is not responding: {error}"))
         }
         _ => Failure::Refused(error.to_string()),
     }

@@ -24,7 +24,7 @@ use tonic::Code;
 
 use super::keeper::{Failure, Keeper};
 use super::plan::{Action, Holder, Plan};
-use crate::outage::{cause, is_outage};
+use crate::outage::{cause, describe, is_outage};
 
 /// Maximum number of keys in a transaction: the default of `--max-txn-ops`. A batch that is refused
 /// is halved.
@@ -297,7 +297,7 @@ fn failure(error: &Error) -> Failure {
         || error.is_text("etcdserver: key is not provided");
     match (is_about_keys, is_outage(error)) {
         (true, _) => Failure::KeyRefused(text),
-        (false, true) => Failure::Outage(text),
+        (false, true) => Failure::Outage(describe(error)),
         (false, false) => Failure::Refused(text),
     }
 }

@@ -13,7 +13,7 @@ use super::{Notice, Shared};
 use crate::changes::Changes;
 use crate::check::one_line;
 use crate::listing::Pairs;
-use crate::outage::{PAUSE, cause, is_outage};
+use crate::outage::{PAUSE, describe, is_outage};
 
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// The backoff after the cluster has rejected the read or the watch.
@@ -30,7 +30,7 @@ pub(super) async fn follow(shared: Weak<Shared>, client: Client, key: String) {
             // Report an outage only at startup. Later the registrar reports outages and failed
             // logins.
             let message = if is_outage && shared.state().disabled.is_none() {
-                Some(format!("the cluster is not responding: {}; trying again", cause(&error)))
+                Some(format!("{}; trying again", describe(&error)))
             } else {
                 (error.code() == Some(Code::PermissionDenied)).then(|| format!(
                     "`service disable` and `service list --all` need a role that may read \

@@ -19,17 +19,12 @@ use crate::settings::{Mode, Settings};
 use crate::shell;
 use crate::store::{self, Needs};
 
-/// Maximum number of keys, prefixes and services that one template may ask for.
-const WANTED_MAX: usize = 20_000;
-/// Maximum number of consecutive renders that discover new keys, as when one key names the next.
-const ROUNDS_MAX: u32 = 64;
 /// How often a template that looks up host names is rendered without a change of its keys.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(super) struct File {
     plan: Arc<Plan>,
     wanted: BTreeSet<Wanted>,
-    rounds: u32,
     /// The digest of the keys at the last successful job.
     digest: Option<u64>,
     /// Whether the next job renders even if the keys are the same.
@@ -49,7 +44,6 @@ impl File {
         Self {
             plan,
             wanted,
-            rounds: 0,
             digest: None,
             is_forced: true,
             is_first: true,
@@ -62,25 +56,6 @@ impl File {
 
     pub(super) fn needs(&self, settings: &Settings) -> Needs {
         job::needs(&self.plan.resource, &self.wanted, settings)
-    }
-
-    /// Notes what the template has asked for. Returns whether that differs from before.
-    fn want(&mut self, mut wanted: BTreeSet<Wanted>, result: &mut Result<Done, JobError>) -> bool {
-        self.rounds += 1;
-        if !matches!(result, Ok(Done::Incomplete)) {
-            self.rounds = 0;
-        } else if self.rounds > ROUNDS_MAX || wanted.len() > WANTED_MAX {
-            let text = format!(
-                "the template asks for more than {WANTED_MAX} keys, or follows more than {ROUNDS_MAX} in a row"
-            );
-            (*result, self.rounds) = (Err(JobError::Template(text)), 0);
-            wanted.clear();
-        } else {
-            // Keep the earlier dependencies, or a template could alternate between two sets of
-            // keys.
-            wanted.extend(self.wanted.iter().cloned());
-        }
-        std::mem::replace(&mut self.wanted, wanted) != self.wanted
     }
 }
 
@@ -150,11 +125,19 @@ impl Engine {
     pub(super) fn finished(
         &mut self,
         id: FileId,
-        Report { mut result, wanted, digest, expiring }: Report,
+        Report { result, wanted, digest, expiring }: Report,
     ) -> Flow {
         let Some(file) = self.files.get_mut(&id) else { return Continue(()) };
         let Some((_, plan)) = file.job.take() else { return Continue(()) };
-        self.are_routes_stale |= wanted.is_some_and(|wanted| file.want(wanted, &mut result));
+        if let Some(wanted) = wanted.filter(|wanted| *wanted != file.wanted) {
+            // No watch has reported changes of the new keys since the job read them.
+            if self.watches.is_some() && !wanted.is_subset(&file.wanted) {
+                self.schedule.render_by(id, self.began.elapsed());
+            }
+            file.wanted = wanted;
+            self.are_routes_stale = true;
+        }
+
         let has_lookups = file.wanted.contains(&Wanted::Addresses);
         let mut again_after =
             expiring.held_for().into_iter().chain(has_lookups.then_some(LOOKUP_INTERVAL)).min();
@@ -163,8 +146,8 @@ impl Engine {
         if matches!(result, Ok(Done::Unchanged | Done::Written(_))) {
             (file.digest, file.is_first, file.error) = (digest, false, None);
         }
+        let is_outage = matches!(result, Err(JobError::Read(store::ReadError::Outage(_))));
         let outcome = match result {
-            Ok(Done::Incomplete) => Outcome::Incomplete,
             Ok(Done::Unchanged) => Outcome::Unchanged,
             Ok(Done::Deferred) => {
                 let (dest, time) = (plan.resource.dest.display(), self.settings.outage_grace);
@@ -186,7 +169,7 @@ impl Engine {
                 Outcome::Failed
             }
         };
-        if outcome != Outcome::Incomplete && digest.is_some() && self.outage.take().is_some() {
+        if !is_outage && digest.is_some() && self.outage.take().is_some() {
             self.settings.log.info("The cluster is reachable again");
         }
         self.schedule.finished(id, outcome, self.began.elapsed());
@@ -215,10 +198,10 @@ impl Engine {
             JobError::AbsentKey(error) if is_repeated => {
                 (Level::Warning, format!("Waiting for a key: {}", about(error)), &mut file.error)
             }
-            JobError::Read(store::ReadError::Refused(error))
-            | JobError::Template(error)
-            | JobError::Lookup(error)
-            | JobError::AbsentKey(error) => (Level::Error, about(error), &mut file.error),
+            JobError::Read(error) => (Level::Error, about(error.to_string()), &mut file.error),
+            JobError::Template(error) | JobError::Lookup(error) | JobError::AbsentKey(error) => {
+                (Level::Error, about(error), &mut file.error)
+            }
             JobError::File(error) => (Level::Error, error, &mut file.error),
         };
         settings.log.write(if last.as_ref() == Some(&text) { Level::Debug } else { level }, &text);

@@ -87,6 +87,15 @@ impl Leases {
         }
     }
 
+    /// Records that no probe was sent, because no file has an expiring key. The time without a
+    /// response then does not count as an outage. It still counts before the cluster's first
+    /// response, and during the grace period after a start in an outage.
+    pub(super) fn idle(&mut self, now: Duration) {
+        if !self.last_contact.is_zero() && !self.may_lack_unseen_keys() {
+            self.last_contact = now;
+        }
+    }
+
     /// Tracks a lease for as long as the result lives.
     pub(super) fn track(&mut self, expiry: Expiry, key: &[u8]) -> Arc<Expiry> {
         if let Some(user) = self.leases.get(&expiry).and_then(|it| it.users.upgrade()) {
@@ -183,6 +192,17 @@ mod tests {
         leases.alive(9, Duration::from_secs(9), now);
         leases.alive(60, Duration::from_secs(60), now);
         assert_eq!(tracked.map(|it| leases.hold_until(*it, now).is_some()), [true, true, false]);
+    }
+
+    #[test]
+    fn a_time_without_expiring_keys_is_no_outage() {
+        let (mut leases, now) = (Leases::new(Duration::from_secs(20)), Duration::from_secs(9));
+        leases.contact(Duration::from_secs(1));
+        (2..9).for_each(|second| leases.idle(Duration::from_secs(second)));
+        leases.contact(now);
+
+        let lease = leases.track(Expiry::Ttl(1), b"k");
+        assert_eq!(leases.hold_until(*lease, now), None);
     }
 
     /// Each character is a second: `.` with a response, `x` without, `r` with a lease of 9 s that

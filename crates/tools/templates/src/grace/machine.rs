@@ -33,6 +33,8 @@ pub(super) struct Machine {
 pub(crate) enum Input<'a> {
     /// The cluster has responded to a read.
     Contact,
+    /// No probe was sent, because no key expires.
+    Idle,
     /// A lease with the TTL `granted` cannot expire before `valid_until`.
     LeaseAlive { id: i64, granted: Duration, valid_until: Duration },
     /// A lease has expired or was revoked.
@@ -89,6 +91,7 @@ impl Machine {
     pub(super) fn handle(&mut self, now: Duration, input: Input<'_>) {
         match input {
             Input::Contact => self.leases.contact(now),
+            Input::Idle => self.leases.idle(now),
             Input::LeaseAlive { id, granted, valid_until } => {
                 self.leases.alive(id, granted, valid_until)
             }

@@ -225,7 +225,7 @@ fn every_change_in_a_random_sequence_is_rendered_and_reloaded() {
             let (file, time) =
                 (random.random_range(0..4), [1, 30, 8000][random.random_range(0..3)]);
             let outcomes =
-                [Outcome::Written, Outcome::Written, Outcome::Failed, Outcome::Incomplete];
+                [Outcome::Written, Outcome::Written, Outcome::Failed, Outcome::Unchanged];
             world.jobs[file] = (time, outcomes[random.random_range(0..4)]);
             world.reload = (time, random.random());
             world.change(&[file as u64]);

@@ -1,19 +1,19 @@
 //! Reads keys of v2.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use etch_client::User;
 use etch_client::v2::{Client, Config, Credentials, Error, Get, Keys, Node};
+use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
-use super::{Backend, CLOSED_MEMORY, Expiry, Found, ReadError, outage};
+use super::{Budget, CLOSED_MEMORY, ReadError, Seen, outage};
 use crate::span::Subtree;
 
-/// Maximum number of attempts to read several keys at one index. If they keep changing, the last
-/// read is used, and the watch triggers another.
-const ATTEMPTS_MAX: usize = 4;
+/// Maximum number of concurrent requests of one reading. Each needs a connection.
+const REQUESTS_MAX: usize = 8;
 
 const NOT_FOUND: u16 = 100;
 const NOT_A_DIRECTORY: u16 = 104;
@@ -27,8 +27,17 @@ pub(crate) struct V2 {
     index: AtomicU64,
     /// Whether v2 has ever returned a key. Once it has, a missing v2 API is an error; otherwise a
     /// proxy's error page would empty the files.
-    is_used: AtomicBool,
-    closed_at: Mutex<Option<Instant>>,
+    is_used: watch::Sender<bool>,
+    pub(super) seen: Seen,
+    /// When v2 last turned out not to be served to this client, and the error.
+    closure: Mutex<Option<(Instant, Error)>>,
+}
+
+/// The response for one span.
+pub(super) struct SpanResponse {
+    pub(super) index: u64,
+    /// The keys; or the error message if the span is absent. An empty root has no message.
+    pub(super) leaves: Result<Vec<Node>, Option<String>>,
 }
 
 /// The response for one key.
@@ -55,50 +64,82 @@ impl V2 {
             keys: Client::new(config)?.with_password_source(password).keys(),
             endpoints: of_v3.endpoints.join(", "),
             index: AtomicU64::new(0),
-            is_used: AtomicBool::new(false),
-            closed_at: Mutex::default(),
+            is_used: watch::Sender::new(false),
+            seen: Seen::default(),
+            closure: Mutex::default(),
         })
     }
 
-    /// Adds the keys in `spans` to `found`. Returns the missing spans, each with its error (an
-    /// empty root has none), or `None` if the cluster does not serve v2.
+    /// Reads each span at index `least` or later, or at the current index if `least` is 0.
     pub(super) async fn read(
         &self,
-        spans: &[Subtree],
-        backend: Backend,
-        found: &mut Found,
-    ) -> Result<Option<BTreeMap<Subtree, Option<String>>>, ReadError> {
-        let may_close = backend == Backend::Either && !self.is_used();
-        let closed_at = || self.closed_at.lock();
-        if may_close && closed_at().is_some_and(|at| at.elapsed() < CLOSED_MEMORY) {
-            return Ok(None);
-        }
-        let responses = match self.read_at_one_index(spans).await {
-            Err(error) if may_close && Self::is_closed(&error) => {
-                *closed_at() = Some(Instant::now());
-                return Ok(None);
+        spans: Vec<Subtree>,
+        least: u64,
+        budget: &Budget,
+    ) -> Result<Vec<(Subtree, Result<SpanResponse, Error>)>, ReadError> {
+        // Trees come last, because they often list the single keys. An entry that is removed in
+        // between is then missing from the list, instead of being listed without its key.
+        let (mut trees, mut keys): (Vec<_>, Vec<_>) = spans.into_iter().partition(|it| it.is_tree);
+        let first = Vec::from_iter(keys.pop().or_else(|| trees.pop()));
+
+        // The first response sets the index for all others, or shows that v2 cannot be read at all.
+        let mut least = least.max(self.index.load(Relaxed));
+        let mut common_failure = self.recent_closure();
+        let mut all = Vec::new();
+        for batch in [first, keys, trees] {
+            if let Some(error) = &common_failure {
+                all.extend(batch.into_iter().map(|span| (span, Err(error.clone()))));
+                continue;
             }
-            responses => responses.map_err(|error| self.failure(&error))?,
-        };
-        let mut absent = BTreeMap::new();
-        for (span, response) in spans.iter().zip(responses) {
-            match response.node {
-                Err(error) => drop(absent.insert(span.clone(), Some(error))),
-                Ok(node) if span.key.is_empty() && is_empty(&node) => {
-                    drop(absent.insert(span.clone(), None))
+
+            let reads = stream::iter(batch).map(move |span| async move {
+                let response = self.read_span(&span, least).await;
+                (span, response)
+            });
+            let mut responses = reads.buffered(REQUESTS_MAX);
+            while let Some((span, response)) = responses.next().await {
+                match &response {
+                    Ok(response) => {
+                        least = least.max(response.index);
+                        let leaves = response.leaves.iter().flatten();
+                        budget.spend(leaves.map(|it| it.key.len() + it.value.len()).sum())?;
+                    }
+                    // Each further request would wait for its own timeout.
+                    Err(error @ Error::Unavailable(_)) if !all.is_empty() => {
+                        return Err(self.failure(error));
+                    }
+                    Err(error @ Error::Unavailable(_)) => common_failure = Some(error.clone()),
+                    Err(error) if Self::is_closed(error) => {
+                        *self.closure.lock() = Some((Instant::now(), error.clone()));
+                        common_failure = Some(error.clone());
+                    }
+                    Err(_) => {}
                 }
-                Ok(node) => {
-                    self.is_used.store(true, Relaxed);
-                    add(node, span, found)?;
-                }
+                all.push((span, response));
             }
         }
-        Ok(Some(absent))
+        Ok(all)
+    }
+
+    fn recent_closure(&self) -> Option<Error> {
+        let (at, error) = self.closure.lock().clone()?;
+        (at.elapsed() < CLOSED_MEMORY && !self.is_used()).then_some(error)
+    }
+
+    /// Makes the next read try v2 again.
+    pub(super) fn forget_closure(&self) {
+        *self.closure.lock() = None;
     }
 
     /// Whether v2 has ever had a key that a template needs.
     pub(crate) fn is_used(&self) -> bool {
-        self.is_used.load(Relaxed)
+        *self.is_used.borrow()
+    }
+
+    /// Waits until [`Self::is_used`] is true.
+    pub(crate) async fn wait_until_used(&self) {
+        // The sender is part of `self`, so it outlives the wait.
+        let _ = self.is_used.subscribe().wait_for(|is_used| *is_used).await;
     }
 
     /// Whether v2 has any key.
@@ -122,7 +163,7 @@ impl V2 {
     /// Makes later reads see at least this index.
     pub(crate) fn advance(&self, index: u64) {
         self.index.fetch_max(index, Relaxed);
-        *self.closed_at.lock() = None;
+        self.forget_closure();
     }
 
     /// Whether the error means that v2 is not served, at least not to v3 users.
@@ -140,33 +181,24 @@ impl V2 {
         error.is_code(UNAUTHORIZED) && !Self::is_closed(error)
     }
 
-    /// v2 has no reads at a past index. Two rounds with equal responses show that nothing has
-    /// changed between them.
-    async fn read_at_one_index(&self, spans: &[Subtree]) -> Result<Vec<KeyResponse>, Error> {
-        let (mut responses, mut least) = (Vec::<KeyResponse>::new(), self.index.load(Relaxed));
-        for _ in 0..ATTEMPTS_MAX {
-            let before = std::mem::take(&mut responses);
-            for span in spans {
-                let response = self.read_span(span, least).await?;
-                least = response.index;
-                responses.push(response);
+    async fn read_span(&self, span: &Subtree, least: u64) -> Result<SpanResponse, Error> {
+        let KeyResponse { index, node } = self.get_span(span, least).await?;
+        let leaves = match node {
+            Err(message) => Err(Some(message)),
+            Ok(root) if span.key.is_empty() && is_empty(&root) => Err(None),
+            Ok(node) => {
+                self.is_used.send_if_modified(|is_used| !std::mem::replace(is_used, true));
+                self.seen.insert(span);
+                Ok(leaves(node, span))
             }
-            let is_equal = |(one, other): (&KeyResponse, &KeyResponse)| {
-                one.node.as_ref().ok() == other.node.as_ref().ok()
-            };
-            if responses.iter().all(|response| response.index == responses[0].index)
-                || (!before.is_empty() && before.iter().zip(&responses).all(is_equal))
-            {
-                break;
-            }
-        }
-        Ok(responses)
+        };
+        Ok(SpanResponse { index, leaves })
     }
 
     /// Reads a span. A v2 quorum read writes to the log, so a local read is used if the member has
     /// reached index `least`. That index comes from a watch or an earlier read, and is 0 if
     /// unknown.
-    async fn read_span(&self, span: &Subtree, least: u64) -> Result<KeyResponse, Error> {
+    async fn get_span(&self, span: &Subtree, least: u64) -> Result<KeyResponse, Error> {
         let how = Get { recursive: span.is_tree, sorted: true, quorum: false };
         if least > 0 {
             let response = self.get(&span.key, how).await?;
@@ -187,15 +219,21 @@ impl V2 {
         }
     }
 
-    fn failure(&self, error: &Error) -> ReadError {
-        let cause = match error {
-            Error::Unavailable(all) if !all.0.is_empty() => {
-                return outage(&self.endpoints, &all.0[0].to_string());
-            }
+    pub(super) fn failure(&self, error: &Error) -> ReadError {
+        let cause = Self::cause(error);
+        if matches!(error, Error::Unavailable(all) if !all.0.is_empty()) {
+            return outage(&self.endpoints, &cause);
+        }
+        ReadError::Refused(format!("Cannot read from v2: {cause}; -backend etcdv3 reads only v3"))
+    }
+
+    /// Describes an error in one line.
+    pub(crate) fn cause(error: &Error) -> String {
+        match error {
+            Error::Unavailable(all) if !all.0.is_empty() => all.0[0].to_string(),
             Error::InvalidJson => "the endpoint does not serve v2".to_owned(),
             _ => error.to_string(),
-        };
-        ReadError::Refused(format!("Cannot read from v2: {cause}; -backend etcdv3 reads only v3"))
+        }
     }
 }
 
@@ -203,14 +241,14 @@ fn is_empty(directory: &Node) -> bool {
     directory.nodes.as_ref().is_none_or(Vec::is_empty)
 }
 
-fn add(root: Node, span: &Subtree, found: &mut Found) -> Result<(), ReadError> {
+fn leaves(root: Node, span: &Subtree) -> Vec<Node> {
+    let mut leaves = Vec::new();
     let mut nodes = vec![root];
-    while let Some(node) = nodes.pop() {
-        nodes.extend(node.nodes.into_iter().flatten());
+    while let Some(mut node) = nodes.pop() {
+        nodes.extend(node.nodes.take().into_iter().flatten());
         if !node.dir && span.has(node.key.as_bytes()) {
-            let expiry = node.expiration.map(|_| Expiry::Ttl(node.modified_index));
-            found.add(node.key.into(), node.value.into(), node.modified_index, expiry)?;
+            leaves.push(node);
         }
     }
-    Ok(())
+    leaves
 }

@@ -11,8 +11,9 @@ use types::error::GrpcCode;
 
 use super::keys::Locked;
 use super::rights::Rights;
+use super::v2_names;
 use crate::audit::Audited;
-use crate::call::{Call, Caller};
+use crate::call::{Call, Caller, V2Access};
 use crate::dispatch::Api;
 use crate::error::{Error, Result};
 use crate::subjects::Subjects;
@@ -20,6 +21,8 @@ use crate::subjects::Subjects;
 /// Maximum size of the keys and values that one request reads: about 150,000 usual instances.
 const READ_MAX_BYTES: usize = 16 << 20;
 const PAGE: PageSize = PageSize { entries: 1000, with_values: true };
+const V2_REFUSED: &str = "etch: v3 has no such instances, and v2 keys were not looked at, because \
+    v2 refuses this user; use root, or a user whom both APIs admit";
 
 /// Maps a service's DNS name to its instance counts, in the order of [`State::ALL`].
 pub type InstanceCounts = BTreeMap<String, [usize; State::ALL.len()]>;
@@ -30,8 +33,8 @@ impl Api {
     /// `method` names the request in the audit log.
     ///
     /// # Errors
-    /// Those of a login and of a linearizable read; the client may read none of the keys; or they
-    /// have more than 16 MiB.
+    /// Those of a login and of a linearizable read; the client may read none of the keys; they have
+    /// more than 16 MiB; or v3 has no instances, and v2 may have some but refuses the client.
     pub async fn with_instances(
         self: &Arc<Self>,
         method: &str,
@@ -50,11 +53,33 @@ impl Api {
             let error = readable.as_ref().err().map(|error| &*error.message);
             audit.record(&Audited { author: call.author(), method, subjects, error });
         }
-        let mut reader = Reader::new(&self.handle, readable?);
+        let mut readers = vec![Reader::of_v3(&self.handle, readable?)];
+
+        let mut v2_refusal = None;
+        if layout.is_also_in_v2() && call.caller.v2 != V2Access::Off {
+            match Rights::of(&mut call, true).await {
+                Ok(rights) if rights.may_read_part_of(&span) => {
+                    readers.push(Reader::of_v2(&self.handle, rights));
+                }
+                _ if matches!(v2_names::is_used(&mut call, &span.from).await, Ok(false)) => {}
+                _ => v2_refusal = Some(Error::new(GrpcCode::PermissionDenied, V2_REFUSED)),
+            }
+        }
+
         let read = move || {
-            let mut found = Vec::new();
-            reader.each(span, |key, value| found.extend(layout.read(&service, key, value)))?;
-            Ok(format(found))
+            // The readers come in this order so that v2 wins for a key that both stores have.
+            let mut found = BTreeMap::new();
+            for mut reader in readers {
+                reader.each(span.clone(), |key, value| {
+                    found.insert(key.to_vec(), layout.read(&service, key, value));
+                })?;
+            }
+
+            let instances: Vec<Instance> = found.into_values().flatten().collect();
+            match v2_refusal {
+                Some(refusal) if instances.is_empty() => Err(refusal),
+                _ => Ok(format(instances)),
+            }
         };
         self.browsing.scans.run(read).await?
     }
@@ -77,7 +102,7 @@ async fn readable(call: &mut Call, wanted: &Span) -> Result<Vec<Span>> {
 /// # Errors
 /// The keys have more than 16 MiB.
 pub fn instance_counts(handle: &Handle) -> Result<InstanceCounts> {
-    let mut reader = Reader::new(handle, vec![Span::below(b"")]);
+    let mut reader = Reader::of_v3(handle, vec![Span::below(b"")]);
     let mut services = Vec::new();
     reader.each(Span::below(STATUS_PREFIX.as_bytes()), |key, name| {
         if let Some(key) = key[STATUS_PREFIX.len()..].strip_suffix(b"/") {
@@ -103,7 +128,7 @@ pub fn instance_counts(handle: &Handle) -> Result<InstanceCounts> {
     Ok(counts)
 }
 
-/// Reads v3 keys in chunks, letting writes run in between.
+/// Reads the keys of one store in chunks, letting writes run in between.
 struct Reader {
     source: Locked,
     readable: Vec<Span>,
@@ -111,9 +136,14 @@ struct Reader {
 }
 
 impl Reader {
-    fn new(handle: &Handle, readable: Vec<Span>) -> Self {
+    fn of_v3(handle: &Handle, readable: Vec<Span>) -> Self {
         let source = Locked { handle: handle.clone(), is_v2: false, shows_hidden: false };
         Self { source, readable, bytes: 0 }
+    }
+
+    fn of_v2(handle: &Handle, rights: Rights) -> Self {
+        let source = Locked { handle: handle.clone(), is_v2: true, shows_hidden: false };
+        Self { source, readable: rights.readable, bytes: 0 }
     }
 
     fn each(&mut self, mut span: Span, mut visit: impl FnMut(&[u8], &[u8])) -> Result<()> {

@@ -11,7 +11,7 @@ use runtime::{Handle, Series};
 use types::error::GrpcCode;
 
 use super::rights::Rights;
-use super::{catch_up, details, number};
+use super::{catch_up, details, number, v2_names};
 use crate::call::Call;
 use crate::error::{Error, Result};
 
@@ -115,6 +115,10 @@ pub(crate) async fn summary(
     call: &mut Call,
     request: pb::SummaryRequest,
 ) -> Result<pb::SummaryResponse> {
+    if request.v2 && request.checks_name {
+        return v2_names::check(call, request).await;
+    }
+
     scan(call, request.v2, Length::AllKeys, move |view| {
         let revision = view.source.handle.with_machine_blocking(|machine| {
             if request.v2 {

@@ -121,7 +121,7 @@ fn responding(status: PeerStatus) -> pb::MemberState {
         has_figures: status.stats.is_some(),
         is_go: status.stats.is_none(),
         database_bytes: stats.database_bytes,
-        used_bytes: stats.used_bytes,
+        used_bytes: stats.quota_used_bytes.unwrap_or(stats.used_bytes),
         quota_bytes: stats.quota_bytes,
         certificates: status.certificates.into_iter().map(certificate).collect(),
         archive: status.archive.map(archive),

@@ -4,6 +4,7 @@
 //! ranges of applications. Always using the same thread also saves memory: the allocator reserves
 //! some megabytes for each thread that allocates.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
 use std::sync::mpsc::{SyncSender, sync_channel};
 
@@ -47,7 +48,12 @@ impl Worker {
         // If two callers race here, the loser's queue is dropped, which ends its thread.
         let (queue, jobs) = sync_channel::<Job>(WAITING_MAX);
         let thread = std::thread::Builder::new().name("browse".to_owned());
-        let started = thread.spawn(move || jobs.into_iter().for_each(|job| job()));
+        let started = thread.spawn(move || {
+            for job in jobs {
+                // A panic fails only its own read, whose reply is dropped.
+                drop(catch_unwind(AssertUnwindSafe(job)));
+            }
+        });
         started.map_err(|_| EtcdError::RequestTooManyRequests)?;
         Ok(self.0.get_or_init(|| queue))
     }
@@ -60,6 +66,13 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_panic_fails_only_its_own_read() {
+        let worker = Worker::default();
+        assert_eq!(worker.run(|| -> u8 { panic!("on purpose") }).await, Err(EtcdError::Stopped));
+        assert_eq!(worker.run(|| 7).await, Ok(7));
+    }
 
     #[tokio::test]
     async fn a_full_queue_refuses_new_reads_and_cancelled_reads_never_run() {

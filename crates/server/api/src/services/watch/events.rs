@@ -1,7 +1,8 @@
 //! Encodes watch responses with events.
 
-use mvcc::{Event, EventKind};
+use mvcc::{Event, EventKind, History, HistoryError, NoHistory, PairRef};
 use prost::Message as _;
+use prost::encoding::{encoded_len_varint, message};
 use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use proto::{StoredKeyValue, mvccpb};
 use runtime::SharedEvents;
@@ -9,6 +10,8 @@ use runtime::SharedEvents;
 use crate::error::Result;
 use crate::messages::{Batch, PREFIX_BYTES};
 
+/// Number of the field `events` in a `WatchResponse`. No other field follows it.
+const EVENTS_FIELD: u32 = 11;
 /// Number of the field `watch_id` in a `WatchResponse`.
 const WATCH_ID_FIELD: u32 = 2;
 /// Larger events are encoded for each watcher, because a shared encoding would be a further copy.
@@ -23,38 +26,43 @@ pub(super) struct Encoder {
 }
 
 /// A response with events.
-pub(super) struct Events<'a> {
+#[derive(Clone)]
+pub(super) struct Events {
     pub(super) header: ResponseHeader,
     pub(super) watch_id: i64,
-    pub(super) prev_kv: bool,
-    pub(super) events: &'a SharedEvents,
+    pub(super) events: SharedEvents,
+    /// If set, a response of this many bytes or more is split into fragments.
+    pub(super) fragment_bytes: Option<usize>,
 }
 
 impl Encoder {
-    /// Adds a response to the batch. A response of `fragment_bytes` or more is split into fragments.
-    pub(super) fn push(
-        &mut self,
-        batch: &mut Batch,
-        Events { header, watch_id, prev_kv, events }: Events<'_>,
-        fragment_bytes: Option<usize>,
-    ) -> Result<()> {
-        let header = Some(header);
-        let whole = || WatchResponse { header, watch_id, ..response(events, prev_kv) };
+    /// Adds a response whose previous pairs are all in memory to the batch.
+    pub(super) fn push(&mut self, batch: &mut Batch, response: &Events) -> Result<()> {
+        const IN_MEMORY: &str = "the database is not read";
+        let Events { header, watch_id, ref events, fragment_bytes } = *response;
+        debug_assert_eq!(events.bytes_on_disk(), 0);
         if events.bytes() > SHARED_MAX_BYTES {
-            return push_unshared(batch, whole(), fragment_bytes);
+            return response.push_unshared(batch, &NoHistory).expect(IN_MEMORY);
         }
+
+        let header = Some(header);
         if self.header != header {
             self.header = header;
             self.encoded_header.clear();
             WatchResponse { header, ..WatchResponse::default() }
                 .encode_raw(&mut self.encoded_header);
         }
-        let encoded = events.encoded(prev_kv, |events| response(events, prev_kv).encode_to_vec());
+        let encoded = events.encoded(|events| {
+            let mut out = Vec::with_capacity(events.iter().map(field_len).sum());
+            encode_events(events, &NoHistory, &mut out).expect(IN_MEMORY);
+            out
+        });
+
         let id = (watch_id != 0).then_some(&watch_id);
         let id_len = id.map_or(0, |id| prost::encoding::int64::encoded_len(WATCH_ID_FIELD, id));
         let encoded_len = self.encoded_header.len() + id_len + encoded.len();
         if fragment_bytes.is_some_and(|max| encoded_len >= max) {
-            return push_unshared(batch, whole(), fragment_bytes);
+            return response.push_unshared(batch, &NoHistory).expect(IN_MEMORY);
         }
         batch.push(encoded_len, |out| {
             out.extend_from_slice(&self.encoded_header);
@@ -66,98 +74,150 @@ impl Encoder {
     }
 }
 
-fn push_unshared(
-    batch: &mut Batch,
-    whole: WatchResponse,
-    fragment_bytes: Option<usize>,
-) -> Result<()> {
-    let Some(bytes_max) = fragment_bytes.filter(|max| whole.encoded_len() >= *max) else {
-        return batch.push_message(&whole);
-    };
-    let parts = fragments(whole, bytes_max);
-    batch.reserve(parts.iter().map(|part| PREFIX_BYTES + part.encoded_len()).sum());
-    parts.iter().try_for_each(|part| batch.push_message(part))
-}
-
-/// Returns a response that has nothing but events.
-fn response(events: &[Event], prev_kv: bool) -> WatchResponse {
-    let events = events.iter().map(|event| message(event, prev_kv)).collect();
-    WatchResponse { events, ..WatchResponse::default() }
-}
-
-fn message(event: &Event, prev_kv: bool) -> mvccpb::Event {
-    let kind = match event.kind {
-        EventKind::Put => mvccpb::event::EventType::Put,
-        EventKind::Delete => mvccpb::event::EventType::Delete,
-    };
-    let previous = prev_kv.then(|| event.previous().cloned()).flatten();
-    mvccpb::Event {
-        r#type: kind.into(),
-        kv: Some(StoredKeyValue(event.kv.clone())),
-        prev_kv: previous.map(StoredKeyValue),
-    }
-}
-
-/// Splits a watch response into fragments of fewer than `bytes_max` bytes; a fragment with a single
-/// event may be larger. All fragments but the last are marked as having more to follow.
-fn fragments(response: WatchResponse, bytes_max: usize) -> Vec<WatchResponse> {
-    let WatchResponse { events, .. } = response;
-    let head = WatchResponse { fragment: true, events: Vec::new(), ..response };
-    let head_bytes = head.encoded_len();
-    let mut parts: Vec<WatchResponse> = Vec::new();
-    let mut bytes = 0;
-    for event in events {
-        // In the encoding, the tag and the length of an event take up to ten more bytes.
-        let event_bytes = event.encoded_len() + 10;
-        match parts.last_mut() {
-            Some(part) if bytes + event_bytes < bytes_max => {
-                part.events.push(event);
-                bytes += event_bytes;
+impl Events {
+    /// Adds the response to the batch. Each previous pair goes from the database straight into the
+    /// encoding, so the response takes its size in memory only once. The outer error is a fault of
+    /// this member.
+    pub(super) fn push_unshared(
+        &self,
+        batch: &mut Batch,
+        history: &dyn History,
+    ) -> std::result::Result<Result<()>, HistoryError> {
+        let (header, watch_id) = (Some(self.header), self.watch_id);
+        let head = |fragment| WatchResponse { header, watch_id, fragment, ..Default::default() };
+        let events_len: usize = self.events.iter().map(field_len).sum();
+        let parts = match self.fragment_bytes {
+            Some(bytes_max) if head(false).encoded_len() + events_len >= bytes_max => {
+                fragments(&self.events, head(true).encoded_len(), bytes_max)
             }
-            _ => {
-                parts.push(WatchResponse { events: vec![event], ..head.clone() });
-                bytes = head_bytes + event_bytes;
+            _ => vec![&self.events[..]],
+        };
+
+        // A buffer that has to grow is copied.
+        batch.reserve(parts.len() * (PREFIX_BYTES + head(true).encoded_len()) + events_len);
+        for (number, part) in (1..).zip(&parts) {
+            let pushed = batch.push_unmeasured(|out| {
+                head(number < parts.len()).encode_raw(out);
+                encode_events(part, history, out)
+            })?;
+            if pushed.is_err() {
+                return Ok(pushed);
             }
         }
+        Ok(Ok(()))
     }
-    if let Some(last) = parts.last_mut() {
-        last.fragment = false;
+}
+
+/// Appends the events as fields of a response. As in etcd, a previous pair that a compaction has
+/// deleted meanwhile is left out.
+fn encode_events(
+    events: &[Event],
+    history: &dyn History,
+    out: &mut Vec<u8>,
+) -> std::result::Result<(), HistoryError> {
+    for event in events {
+        let kind = match event.kind {
+            EventKind::Put => mvccpb::event::EventType::Put,
+            EventKind::Delete => mvccpb::event::EventType::Delete,
+        };
+        let previous = event.prev.as_ref().map(|pair| pair.load(history)).transpose()?;
+        let message = mvccpb::Event {
+            r#type: kind.into(),
+            kv: Some(StoredKeyValue(event.kv.clone())),
+            prev_kv: previous.flatten().map(StoredKeyValue),
+        };
+        message::encode(EVENTS_FIELD, &message, out);
     }
+    Ok(())
+}
+
+/// The length of an event's message, for which its previous pair need not be read.
+fn message_len(event: &Event) -> usize {
+    // The type of a put is the default, which is left out.
+    let kind_len = if event.kind == EventKind::Delete { 2 } else { 0 };
+    let previous_len = event.prev.as_ref().map(PairRef::size).map_or(0, with_tag_and_length);
+    kind_len + with_tag_and_length(event.kv.len()) + previous_len
+}
+
+/// The length of an event as a field of a response.
+fn field_len(event: &Event) -> usize {
+    with_tag_and_length(message_len(event))
+}
+
+fn with_tag_and_length(len: usize) -> usize {
+    1 + encoded_len_varint(len as u64) + len
+}
+
+/// Splits events into the fragments of a response, each of fewer than `bytes_max` bytes; a fragment
+/// with a single event may be larger. `head_bytes` is the size of a fragment without events.
+fn fragments(events: &[Event], head_bytes: usize, bytes_max: usize) -> Vec<&[Event]> {
+    let (mut parts, mut start, mut bytes) = (Vec::new(), 0, head_bytes);
+    for (position, event) in events.iter().enumerate() {
+        // In the encoding, the tag and the length of an event take up to ten more bytes.
+        let event_bytes = message_len(event) + 10;
+        if position > start && bytes + event_bytes >= bytes_max {
+            parts.push(&events[start..position]);
+            (start, bytes) = (position, head_bytes);
+        }
+        bytes += event_bytes;
+    }
+    parts.push(&events[start..]);
     parts
 }
 
 #[cfg(test)]
 mod tests {
-    use mvcc::kv::KvView;
+    use mvcc::kv::{KvView, Pair};
     use types::Revision;
 
     use super::*;
 
+    fn pair(mod_revision: i64, value_bytes: usize) -> Pair {
+        let (create_revision, mod_revision) = (Revision(2), Revision(mod_revision));
+        let value = &vec![b'x'; value_bytes];
+        KvView { key: b"k", create_revision, mod_revision, value, ..KvView::default() }
+            .encode_pair()
+    }
+
+    fn change(kind: EventKind, revision: i64, value_bytes: usize) -> Event {
+        let prev = Some(PairRef::InMemory(pair(revision - 1, 200)));
+        Event { kind, key: "k".into(), kv: pair(revision, value_bytes), prev }
+    }
+
+    fn response(events: &[Event], prev_kv: bool, fragment_bytes: Option<usize>) -> Events {
+        let events = SharedEvents::new(&Vec::from_iter(events), prev_kv);
+        Events { header: ResponseHeader::default(), watch_id: 7, events, fragment_bytes }
+    }
+
+    /// The response as the generated code builds it.
+    fn plain(response: &Events) -> WatchResponse {
+        let message = |event: &Event| mvccpb::Event {
+            r#type: i32::from(event.kind == EventKind::Delete),
+            kv: Some(StoredKeyValue(event.kv.clone())),
+            prev_kv: event.prev.as_ref().and_then(PairRef::in_memory).cloned().map(StoredKeyValue),
+        };
+        let (header, watch_id) = (Some(response.header), response.watch_id);
+        let events = response.events.iter().map(message).collect();
+        WatchResponse { header, watch_id, events, ..WatchResponse::default() }
+    }
+
     #[test]
-    fn responses_built_from_shared_events_equal_the_plain_protobuf_encoding() {
-        let pair = |mod_revision| {
-            KvView { key: b"k", create_revision: Revision(2), mod_revision, ..KvView::default() }
-                .encode_pair()
-        };
-        let change = |kind, revision| Event {
-            kind,
-            key: "k".into(),
-            kv: pair(revision),
-            prev: Some(pair(revision - 1)),
-            lacks_prev: false,
-        };
-        let events = &SharedEvents::new(&[
-            &change(EventKind::Put, Revision(3)),
-            &change(EventKind::Delete, Revision(4)),
-        ]);
+    fn shared_and_unshared_responses_equal_the_plain_protobuf_encoding() {
         let (mut encoder, mut batch, mut expected) = (Encoder::default(), Batch::default(), vec![]);
-        for (revision, watch_id, prev_kv) in
-            [(4, 0, false), (4, 1, true), (300, i64::MAX, false), (4, -2, true)]
-        {
+        for (revision, watch_id, prev_kv, value_bytes) in [
+            (4, 0, false, 0),
+            (4, 1, true, 0),
+            (300, i64::MAX, false, 130),
+            (4, -2, true, SHARED_MAX_BYTES),
+        ] {
+            let events = [change(EventKind::Put, 3, value_bytes), change(EventKind::Delete, 4, 0)];
             let header = ResponseHeader { cluster_id: u64::MAX, revision, ..Default::default() };
-            encoder.push(&mut batch, Events { header, watch_id, prev_kv, events }, None).unwrap();
-            let whole =
-                WatchResponse { header: Some(header), watch_id, ..response(events, prev_kv) };
+            let response = Events { header, watch_id, ..response(&events, prev_kv, None) };
+            encoder.push(&mut batch, &response).unwrap();
+
+            let whole = plain(&response);
+            let lengths = whole.events.iter().map(prost::Message::encoded_len);
+            assert!(response.events.iter().map(message_len).eq(lengths));
             expected.push(whole.encode_to_vec());
         }
         assert_eq!(Vec::from_iter(batch.into_messages()), expected);
@@ -165,21 +225,13 @@ mod tests {
 
     #[test]
     fn the_encoding_of_large_events_is_not_cached() {
-        let kv = vec![0; SHARED_MAX_BYTES].into();
-        let large =
-            Event { kind: EventKind::Put, key: "k".into(), kv, prev: None, lacks_prev: false };
+        let large = change(EventKind::Put, 3, SHARED_MAX_BYTES);
         for (fragment_bytes, count) in [(None, 1), (Some(usize::MAX), 1), (Some(1000), 2)] {
-            let (events, mut batch) = (&SharedEvents::new(&[&large, &large]), Batch::default());
-            let response =
-                Events { header: ResponseHeader::default(), watch_id: 0, prev_kv: false, events };
-            Encoder::default().push(&mut batch, response, fragment_bytes).unwrap();
-            assert_eq!((batch.count(), events.encoded(false, |_| Vec::new()).len()), (count, 0));
+            let response = response(&[large.clone(), large.clone()], false, fragment_bytes);
+            let mut batch = Batch::default();
+            Encoder::default().push(&mut batch, &response).unwrap();
+            assert_eq!((batch.count(), response.events.encoded(|_| Vec::new()).len()), (count, 0));
         }
-    }
-
-    fn event(bytes: usize) -> mvccpb::Event {
-        let kv = Some(StoredKeyValue(vec![b'x'; bytes].into()));
-        mvccpb::Event { kv, ..mvccpb::Event::default() }
     }
 
     #[test]
@@ -191,17 +243,20 @@ mod tests {
             (&[100, 100], &[2]),
         ];
         for (sizes, expected) in table {
-            let events: Vec<_> = sizes.iter().map(|bytes| event(*bytes)).collect();
-            let whole = WatchResponse { watch_id: 7, events: events.clone(), ..Default::default() };
-            let parts = fragments(whole, 2000);
+            let events =
+                Vec::from_iter(sizes.iter().map(|bytes| change(EventKind::Put, 3, *bytes)));
+            let (response, mut batch) = (response(&events, false, Some(2000)), Batch::default());
+            Encoder::default().push(&mut batch, &response).unwrap();
+            let parts = batch.into_messages().map(|it| WatchResponse::decode(it).unwrap());
+            let parts = Vec::from_iter(parts);
+
             let counts: Vec<usize> = parts.iter().map(|part| part.events.len()).collect();
             assert_eq!(counts, *expected, "{sizes:?}");
-            let flags: Vec<bool> = parts.iter().map(|part| part.fragment).collect();
-            assert_eq!(flags.iter().filter(|fragment| !**fragment).count(), 1);
-            assert!(!flags[flags.len() - 1]);
+            let (last, others) = parts.split_last().unwrap();
+            assert!(!last.fragment && others.iter().all(|part| part.fragment));
             assert!(parts.iter().all(|part| part.events.len() == 1 || part.encoded_len() < 2000));
             let joined: Vec<_> = parts.into_iter().flat_map(|part| part.events).collect();
-            assert_eq!(joined, events);
+            assert_eq!(joined, plain(&response).events);
         }
     }
 }

@@ -45,7 +45,10 @@ impl WatchMemory {
             }
             WatchItem::Refused { .. } => self.outstanding.pop_front().unwrap_or(0),
             WatchItem::Canceled { id, .. } => self.large.remove(id).unwrap_or(WATCHER_BYTES),
-            WatchItem::Compacted { .. } | WatchItem::Events { .. } | WatchItem::Progress { .. } => {
+            WatchItem::Compacted { .. }
+            | WatchItem::TooLarge { .. }
+            | WatchItem::Events { .. }
+            | WatchItem::Progress { .. } => {
                 return;
             }
         };

@@ -64,12 +64,22 @@ const COUNTERS: [Row; 25] = [
 ];
 
 /// Metrics that etcd declares as gauges, although the last two only increase.
-const GAUGES: [Row; 7] = [
+const GAUGES: [Row; 9] = [
     ("etcd_disk_damaged", "1 if the last scrub found a corrupt file.", |c| &c.damaged),
     (
         "etcd_server_quota_backend_warning",
         "1 while the database uses over 80 % of its quota.",
         |c| &c.quota_warning,
+    ),
+    (
+        "etcd_server_quota_compacted_revision",
+        "Revision of this member's last compaction to stay under its quota.",
+        |c| &c.quota_compacted_revision,
+    ),
+    (
+        "etcd_server_quota_compacted_timestamp_seconds",
+        "Unix time at which that revision was written, or 0 if unknown.",
+        |c| &c.quota_compacted_seconds,
     ),
     ("etcd_disk_defrag_inflight", "1 while defragmentation is running.", |c| &c.defragmenting),
     ("etcd_server_snapshot_apply_in_progress_total", "1 while installing a snapshot.", |c| {

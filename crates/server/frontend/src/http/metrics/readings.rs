@@ -16,10 +16,13 @@ pub(crate) struct Readings {
     pub(super) compact_revision: Revision,
     pub(super) auth_revision: u64,
     pub(super) quota_bytes: i64,
+    pub(super) quota_used_bytes: u64,
     /// Number of keys that have a value.
     pub(super) keys: usize,
     /// Used and allowed bytes.
     pub(super) value_memory: (usize, usize),
+    pub(super) memory_limit_bytes: usize,
+    pub(super) panics: u64,
     pub(super) proposals_pending: usize,
     pub(super) v2_watchers: usize,
     pub(super) watches: WatchStats,
@@ -68,11 +71,12 @@ impl Readings {
         services: Option<api::InstanceCounts>,
     ) -> Self {
         let transport = handle.transport();
-        let (members, compact_revision, keys, held_bytes) = handle
+        let (members, compact_revision, keys, value_memory) = handle
             .with_machine(|machine| {
                 let members: Vec<NodeId> = machine.membership().members.keys().copied().collect();
                 let store = machine.store();
-                (members, store.compacted_revision(), store.key_count(), store.held_bytes())
+                let value_memory = (store.held_bytes(), machine.settings().store.memory_bytes);
+                (members, store.compacted_revision(), store.key_count(), value_memory)
             })
             .await;
         let peers = transport.stats().into_iter().map(|(id, stats)| {
@@ -85,8 +89,11 @@ impl Readings {
             compact_revision,
             auth_revision: handle.with_machine(|machine| machine.auth().revision()).await,
             quota_bytes: handle.options().quota_bytes,
+            quota_used_bytes: handle.quota_used_bytes(),
             keys,
-            value_memory: (held_bytes, handle.options().store.memory_bytes),
+            value_memory,
+            memory_limit_bytes: handle.memory_limit_bytes(),
+            panics: runtime::panic_count(),
             proposals_pending: handle.proposals_pending(),
             v2_watchers: handle.v2_watchers(),
             watches: handle.watch_stats(),
@@ -110,6 +117,8 @@ impl Readings {
         self.add_held_back(families);
         let name = "etcd_debugging_auth_revision";
         families.gauge(name, "Revision of users and roles.", as_f64(self.auth_revision));
+        let help = "Internal errors that the process has survived.";
+        families.counter("etcd_server_panics_total", help, &[], as_f64(self.panics));
         for peer in &self.peers {
             self.add_peer(families, peer);
         }
@@ -209,6 +218,11 @@ impl Readings {
                 as_f64(self.value_memory.1 as u64),
             ),
             (
+                "etcd_server_memory_limit_bytes",
+                "Memory that the member may use.",
+                as_f64(self.memory_limit_bytes as u64),
+            ),
+            (
                 "etcd_debugging_mvcc_current_revision",
                 "Current revision of the store.",
                 signed(status.revision.0),
@@ -227,6 +241,11 @@ impl Readings {
                 "etcd_server_quota_backend_bytes",
                 "Quota of the database in bytes.",
                 signed(self.quota_bytes),
+            ),
+            (
+                "etcd_server_quota_used_bytes",
+                "Bytes that count towards the quota.",
+                as_f64(self.quota_used_bytes),
             ),
         ];
         for (name, help, value) in gauges {

@@ -46,8 +46,11 @@ fn readings() -> Readings {
         compact_revision: Revision(-1),
         auth_revision: 1,
         quota_bytes: 2 << 30,
+        quota_used_bytes: 1024,
         keys: 6,
         value_memory: (300, 4000),
+        memory_limit_bytes: 16000,
+        panics: 3,
         proposals_pending: 1,
         v2_watchers: 7,
         watches: WatchStats {
@@ -141,13 +144,18 @@ etcd_server_leader_changes_seen_total 0
 etcd_server_learner_promote_failures{Reason=\"etcdserver: can only promote a learner member \
 which is in sync with leader\"} 0
 etcd_server_learner_promote_successes 0
+etcd_server_memory_limit_bytes 16000
+etcd_server_panics_total 3
 etcd_server_proposals_applied_total 11
 etcd_server_proposals_committed_total 12
 etcd_server_proposals_failed_total 0
 etcd_server_proposals_pending 1
 etcd_server_quota_backend_bytes 2147483648
 etcd_server_quota_backend_warning 0
+etcd_server_quota_compacted_revision 0
+etcd_server_quota_compacted_timestamp_seconds 0
 etcd_server_quota_compactions_total 0
+etcd_server_quota_used_bytes 1024
 etcd_server_read_indexes_failed_total 0
 etcd_server_slow_apply_total 0
 etcd_server_slow_read_indexes_total 0

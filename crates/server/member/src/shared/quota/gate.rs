@@ -1,9 +1,10 @@
-//! Holds writes back while a compaction makes room for them.
+//! Slows writes down while a compaction makes room for them.
 //!
 //! Source:     docs/decisions/0077-compact-before-quota.md.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -11,6 +12,12 @@ use tokio::sync::{Mutex, MutexGuard};
 const PAGE_FACTOR: u64 = 2;
 /// Writes in flight count this many times, because the other members admit writes too.
 const IN_FLIGHT_FACTOR: u64 = 6;
+/// Writes may use up the space between the size at which they wait and the quota in this time.
+const RESERVE_TIME: Duration = Duration::from_secs(30);
+/// A write that takes some of that space delays the next by at most this time.
+const DELAY_MAX: Duration = Duration::from_secs(1);
+/// A write need not wait for a shorter time than this, which a timer could not measure.
+const DELAY_MIN: Duration = Duration::from_millis(20);
 
 /// Admits writes in their order of arrival. It is closed until the duties have first run.
 #[derive(Default)]
@@ -18,14 +25,15 @@ pub struct Gate {
     hold_bytes: AtomicU64,
     in_flight_bytes: Arc<AtomicU64>,
     wanted_bytes: AtomicU64,
-    queue: Mutex<()>,
+    /// Guards the time until which earlier writes have used up the reserve.
+    queue: Mutex<Option<Instant>>,
 }
 
 /// The position of the write that is admitted next.
 pub struct Turn<'a> {
     gate: &'a Gate,
     bytes: u64,
-    _first: MutexGuard<'a, ()>,
+    reserve_used_until: MutexGuard<'a, Option<Instant>>,
 }
 
 /// Counts a write as in flight until it is dropped.
@@ -44,9 +52,9 @@ impl Gate {
 
     /// Waits until the earlier writes are admitted or cancelled.
     pub async fn turn(&self, bytes: u64) -> Turn<'_> {
-        let first = self.queue.lock().await;
+        let reserve_used_until = self.queue.lock().await;
         self.wanted_bytes.store(bytes, Ordering::Relaxed);
-        Turn { gate: self, bytes, _first: first }
+        Turn { gate: self, bytes, reserve_used_until }
     }
 
     /// Admits a write if the database would stay within `limit`. The database has `used` bytes, and
@@ -84,6 +92,35 @@ impl Turn<'_> {
     #[must_use]
     pub fn reserve(&self, sizes: (u64, u64)) -> Option<Reservation> {
         self.gate.reserve(self.bytes, sizes, self.gate.hold_bytes.load(Ordering::Relaxed))
+    }
+
+    /// Admits a write although the database has reached the size at which writes wait, if the write
+    /// fits well into the quota. Such writes pass at a limited rate.
+    ///
+    /// Blocking every write until the compaction ends would be wrong for two reasons. The compaction
+    /// may take longer than the clients wait. And the tombstones of a delete can only be compacted
+    /// after another write.
+    #[must_use]
+    pub fn take_from_reserve(
+        &mut self,
+        sizes: (u64, u64),
+        quota_bytes: u64,
+        now: Instant,
+    ) -> Option<Reservation> {
+        let start = self.reserve_used_until.map_or(now, |until| until.max(now));
+        if start > now + DELAY_MIN {
+            return None;
+        }
+        let limit = quota_bytes.saturating_sub(self.bytes * IN_FLIGHT_FACTOR);
+        let reservation = self.gate.reserve(self.bytes, sizes, limit)?;
+
+        let reserve_bytes =
+            quota_bytes.saturating_sub(self.gate.hold_bytes.load(Ordering::Relaxed));
+        let nanos =
+            RESERVE_TIME.as_nanos() * u128::from(self.bytes) / u128::from(reserve_bytes.max(1));
+        let delay = u64::try_from(nanos).map_or(DELAY_MAX, Duration::from_nanos);
+        *self.reserve_used_until = Some(start + delay.min(DELAY_MAX));
+        Some(reservation)
     }
 }
 

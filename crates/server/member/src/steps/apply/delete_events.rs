@@ -80,7 +80,6 @@ mod tests {
             key: vec![key].into(),
             kv: Default::default(),
             prev: None,
-            lacks_prev: false,
         };
         keys.bytes().map(event).collect()
     }

@@ -17,10 +17,7 @@ use super::Apply;
 use super::delete_events::DeleteEvents;
 use crate::host::Host;
 use crate::message::{ApplyJob, Message, ToFlush};
-use crate::shared::history::OverlayHistory;
 use crate::shared::state::Published;
-use crate::steps::FatalError;
-use crate::waiters::Outcome;
 
 /// Pause before each step, in which readers get the lock.
 const PAUSE: Duration = Duration::from_micros(200);
@@ -59,52 +56,45 @@ impl Apply {
     }
 
     /// Writes the next tombstones of the oldest delete, if there is one and its pause is over.
-    pub(super) fn continue_delete(&mut self, host: &dyn Host) -> Result<(), FatalError> {
+    pub(super) fn continue_delete(&mut self, host: &dyn Host) {
         if self.large_deletes.as_ref().is_none_or(|it| it.step_at > self.shared.clock.now()) {
-            return Ok(());
+            return;
         }
         // Puts cut a delete into short steps. With a pause after each, they would slow it down.
         let mut keys = 0;
-        while keys < self.settings.store.delete_at_once_keys.max(1)
-            && let Some(deleted) = self.delete_step(None, host)?
+        while keys < self.settings.store.keys_at_once.max(1)
+            && let Some(deleted) = self.delete_step(None, host)
         {
             keys += deleted.max(1);
         }
-        Ok(())
+    }
+
+    /// Writes all remaining tombstones without a pause.
+    pub(super) fn finish_deletes(&mut self, host: &dyn Host) {
+        while self.delete_step(None, host).is_some() {}
     }
 
     /// Writes the tombstones that must precede the puts of an entry.
-    pub(super) fn delete_blocking_keys(
-        &mut self,
-        entry: &Entry,
-        host: &dyn Host,
-    ) -> Result<(), FatalError> {
+    pub(super) fn delete_blocking_keys(&mut self, entry: &Entry, host: &dyn Host) {
         if self.large_deletes.is_some() {
             let keys = self.shared.state.read().machine.blocking_keys(entry);
             for key in keys {
-                while self.delete_step(Some(&key), host)?.is_some() {}
+                while self.delete_step(Some(&key), host).is_some() {}
             }
         }
-        Ok(())
     }
 
     /// Runs [`apply::Machine::delete_step`], and returns the number of deleted keys.
-    fn delete_step(
-        &mut self,
-        key: Option<&Bytes>,
-        host: &dyn Host,
-    ) -> Result<Option<usize>, FatalError> {
+    fn delete_step(&mut self, key: Option<&Bytes>, host: &dyn Host) -> Option<usize> {
         let shared = &self.shared;
-        let Some(deletes) = &mut self.large_deletes else { return Ok(None) };
+        let deletes = self.large_deletes.as_mut()?;
         let (is_unfinished, Continued { applied, position }) = {
             let Published { machine, overlay, .. } = &mut *shared.state.write();
-            let history = OverlayHistory { overlay, view: &shared.state.view() };
-            let Some(step) = machine.delete_step(key, &history)? else { return Ok(None) };
+            let step = machine.delete_step(key)?;
             overlay.add_tombstones(&step.applied.ops);
             (machine.store().is_unfinished(step.applied.revision), step)
         };
-        shared.stats.applied(&applied, Duration::ZERO);
-        let Applied { request_id, reply, revision, term, events, .. } = applied;
+        let Applied { revision, events, .. } = applied;
         let deleted = Some(events.len());
         let mut all = deletes.events.remove(&revision).expect("the delete was scheduled");
         if key.is_some() {
@@ -115,7 +105,7 @@ impl Apply {
         }
         if is_unfinished {
             deletes.events.insert(revision, all);
-            return Ok(deleted);
+            return deleted;
         }
         if deletes.events.is_empty() {
             self.large_deletes = None;
@@ -126,11 +116,7 @@ impl Apply {
         self.publish_events(host);
         // Also without streams, because the watcher table remembers a narrowed revision until then.
         host.send(Message::Publish);
-        if let Some(reply) = reply {
-            let outcome = Outcome { reply: Ok(reply), revision, term, passage: None };
-            self.waiters.settle(vec![(request_id, outcome)]);
-        }
-        Ok(deleted)
+        deleted
     }
 
     /// Whether the next job must wait for more steps of the large deletes.
@@ -159,7 +145,7 @@ mod tests {
     #[test]
     fn puts_into_a_large_delete_neither_wait_for_it_nor_slow_it_down() {
         let (host, mut steps) =
-            fixture::start(Default::default(), |it| it.store.delete_at_once_keys = 100);
+            fixture::start(Default::default(), |it| it.store.keys_at_once = 100);
         let put = |number| {
             let put =
                 Some(PutRequest { key: format!("k{number:03}").into(), ..Default::default() });

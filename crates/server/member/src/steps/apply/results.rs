@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use apply::{Applied, Local};
+use apply::{Applied, Local, Reply, Response};
 use consensus::Input;
 use types::{LogIndex, Term, limits};
 
@@ -11,6 +11,7 @@ use super::commits::concerns_cluster;
 use super::{Apply, LargeDeletes};
 use crate::host::Host;
 use crate::message::{CaptureFor, Message, ToCompact, ToPeers, ToRaft};
+use crate::readers::OpenRevision;
 use crate::waiters::Outcome;
 
 /// Writes that are applied above the quota propose the alarm at most this often.
@@ -55,10 +56,9 @@ impl Apply {
             if request_id.0 != 0
                 && let Some(reply) = applied.reply
             {
-                outcomes.push((
-                    request_id,
-                    Outcome { reply: Ok(reply), revision, term, passage: None },
-                ));
+                let open = self.protect_unread(&reply);
+                let outcome = Outcome { reply: Ok(reply), revision, term, passage: None, open };
+                outcomes.push((request_id, outcome));
             }
         }
         self.publish_events(host);
@@ -72,6 +72,15 @@ impl Apply {
         if self.snapshots.begin(last, self.shared.raft.log_bytes()) {
             host.send(CaptureFor::SnapFile.into());
         }
+    }
+
+    /// Keeps compactions from deleting the rows that a reply has yet to read. This comes in time,
+    /// because no compaction of a later entry is scheduled yet. If no client waits on this member, the
+    /// outcome is dropped at once, and the protection with it.
+    #[inline]
+    fn protect_unread(&self, reply: &Reply) -> Option<Box<OpenRevision>> {
+        let Reply::V3(Ok(Response::Unread(unread))) = reply else { return None };
+        self.shared.readers.open(unread.oldest_revision()).ok().map(Box::new)
     }
 
     /// Publishes the pending events, stopping before an unfinished large delete.

@@ -305,6 +305,14 @@ impl Candidate {
 }
 
 impl Choice {
+    /// Returns the newest history in the store that has this log: the chosen one, unless it is new.
+    pub(super) fn continued(&self) -> Option<HistoryId> {
+        match self.tail.last {
+            Some(_) => Some(self.id),
+            None => self.labels.followed().map(|(id, _)| id).max(),
+        }
+    }
+
     fn add(&mut self, label: Label) {
         if !self.labels.0.contains(&label) {
             self.labels.0.push(label);

@@ -34,7 +34,13 @@ impl Reporter {
     pub(super) fn opened(&mut self, history: HistoryId, end: LogIndex) {
         self.appended(end, 0);
         let base = self.chain.base.filter(|_| self.chain.history == Some(history));
-        self.publish(ChainReport { history: Some(history), base, bases_needed: 0 });
+        self.publish(ChainReport { history: Some(history), base, ..ChainReport::default() });
+    }
+
+    /// Reports that the store rejects the labels of the chosen history. Retention then works on
+    /// `continued`, the newest history of this log in the store.
+    pub(super) fn cannot_open(&mut self, continued: Option<HistoryId>) {
+        self.publish(ChainReport { waits_for_room: continued, ..self.chain });
     }
 
     pub(super) fn appended(&self, index: LogIndex, entry_bytes: u64) {

@@ -127,7 +127,8 @@ impl Writer {
             }
             State::Labelling(choice) => {
                 while let Some(label) = choice.new_labels.last() {
-                    store.put(&choice.id.label(label), Bytes::new())?;
+                    let stored = store.put(&choice.id.label(label), Bytes::new());
+                    stored.inspect_err(|_| self.reporter.cannot_open(choice.continued()))?;
                     choice.new_labels.pop();
                 }
                 self.chooser.remember(choice.id);

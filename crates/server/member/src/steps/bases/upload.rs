@@ -1,4 +1,5 @@
-//! Writes one base: the rows of a view of the database in parts, their digest, and then the head.
+//! Writes one base from a view of the database: first the parts, which hold the rows; then the head,
+//! which makes the base complete; last the digest, a hash of the rows.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -88,6 +89,19 @@ impl Upload {
         self.failures < FAILURES_MAX
     }
 
+    /// Releases the view, and deletes the parts. On a full volume, the attempts would otherwise take
+    /// all the room that retention makes.
+    pub(super) fn abandon(self, options: &ArchiveOptions) {
+        let Self { history, id, head, view, .. } = self;
+        drop(view);
+
+        // Once the head was sent, the base may be complete, and the writer may rely on it.
+        if head.is_some() {
+            // If this fails too, retention deletes the parts later.
+            drop(archive::delete_unfinished_base(options.store.as_ref(), &history, id));
+        }
+    }
+
     /// Writes the next object. Returns what was written once that is complete.
     pub(super) fn advance(
         &mut self,
@@ -125,10 +139,13 @@ impl Upload {
         if self.position.0 < Bucket::ALL.len() {
             return Ok(None);
         }
-        if let Some(digest) = self.digest.take() {
-            return options.sealer.digest(&self.history, self.id.index, digest).map(Some);
+        if let Some(head) = self.head.take() {
+            return options.sealer.head(name, self.parts, &head).map(Some);
         }
-        self.head.take().map(|head| options.sealer.head(name, self.parts, &head)).transpose()
+
+        // The digest comes last, because `verify` takes it as proof that a base was once complete.
+        let digest = self.digest.take();
+        digest.map(|digest| options.sealer.digest(&self.history, self.id.index, digest)).transpose()
     }
 
     /// Hashes the rows of one part, and returns them if they are to be stored.

@@ -4,6 +4,7 @@
 //! Invariants: each proposed compaction deletes a row, and none is proposed while another runs.
 //! Source:     docs/decisions/0077-compact-before-quota.md.
 
+mod packing;
 mod survey;
 
 use std::time::{Duration, Instant};
@@ -19,6 +20,7 @@ use crate::host::Host;
 use crate::message::{Message, ToFlush};
 use crate::shared::state::Urgency;
 use crate::steps::handles::DutiesHandles;
+use packing::Packing;
 use survey::{Loss, Survey};
 
 /// How long a compaction waits for this member's watchers to read what it would delete.
@@ -36,6 +38,7 @@ pub(super) struct QuotaCompaction {
     full_at: Option<(Revision, u64)>,
     not_before: Instant,
     round: Option<Round>,
+    packing: Packing,
 }
 
 /// A survey, and the compaction that follows from it.
@@ -63,7 +66,13 @@ struct Reading {
 
 impl QuotaCompaction {
     pub(super) fn new(now: Instant) -> Self {
-        Self { live_bytes: 0, full_at: None, not_before: now, round: None }
+        Self {
+            live_bytes: 0,
+            full_at: None,
+            not_before: now,
+            round: None,
+            packing: Packing::default(),
+        }
     }
 
     /// Returns the time of the next run; `None` while waiting for a proposal or a commit.
@@ -79,6 +88,12 @@ impl QuotaCompaction {
         if needs_commit && shared.state.raise_urgency(Urgency::Soon) {
             host.send(Message::Flush(ToFlush::Changed));
         }
+        if self.packing.poll_end() {
+            // The last survey has counted the gaps as live data.
+            (self.live_bytes, self.full_at, self.not_before) = (0, None, shared.clock.now());
+            self.round.take_if(|round| round.proposed.is_none());
+        }
+
         let reading = Reading::take(shared);
         self.live_bytes = self.live_bytes.min(reading.size);
         let next = match self.round.take() {
@@ -86,9 +101,13 @@ impl QuotaCompaction {
             Some(round) if round.proposed.is_some() => self.await_outcome(shared, round),
             // Another compaction has outdated the survey.
             Some(round) if round.basis.compacted != reading.compacted => Some(shared.clock.now()),
-            Some(round) => self.advance(shared, proposer, round, reading)?,
+            Some(round) => self.advance(shared, proposer, round, reading, host)?,
         };
-        shared.quota.gate.hold_at(self.budget(reading).map(|budget| budget.hold_bytes));
+
+        // Until the packing has ended, it is not known that live data fills the quota.
+        let hold_bytes = self.budget(reading).map(|budget| budget.hold_bytes);
+        let while_packing = self.packing.is_running().then_some(reading.space.quota_bytes);
+        shared.quota.gate.hold_at(hold_bytes.or(while_packing));
         Ok(next)
     }
 
@@ -100,6 +119,7 @@ impl QuotaCompaction {
         let is_due = match self.budget(reading) {
             Some(budget) if shared.raft.view().is_leader => reading.size > budget.start_bytes,
             Some(budget) => reading.size > budget.follower_start_bytes(),
+            None if self.packing.is_running() => false,
             None => self.full_at != Some((reading.current, reading.size)),
         };
         if !is_due || reading.is_compacting {
@@ -120,8 +140,11 @@ impl QuotaCompaction {
         proposer: &Proposer,
         mut round: Round,
         reading: Reading,
+        host: &dyn Host,
     ) -> Result<Option<Instant>, HistoryError> {
         if round.took.is_none() && round.survey.advance(&shared.state)? {
+            let sizes = (shared.quota.used_bytes(), round.survey.row_bytes());
+            self.packing.begin_if_sparse(sizes, reading.compacted, host);
             round.took = Some(shared.clock.now() - round.began);
             self.live_bytes = reading.size.saturating_sub(round.survey.history_bytes());
         }
@@ -131,6 +154,9 @@ impl QuotaCompaction {
             return Ok(Some(now));
         };
         let Some(budget) = self.budget(reading) else {
+            if self.packing.is_running() {
+                return Ok(None);
+            }
             if self.full_at.replace((round.basis.current, reading.size)).is_none() {
                 tracing::warn!(
                     needed_bytes = self.live_bytes,
@@ -212,6 +238,8 @@ fn report(shared: &DutiesHandles, from: Revision, to: Revision, loss: &Loss) {
     };
     let now_ms = u64::try_from(shared.clock.since_epoch().as_millis()).ok();
     shared.stats.quota_compactions.add(1);
+    shared.stats.quota_compacted_seconds.set(loss.to_ms.unwrap_or(0) / 1000);
+    shared.stats.quota_compacted_revision.set(to.0.unsigned_abs());
     tracing::warn!(
         from_revision = from.0.max(1),
         revision = to.0,

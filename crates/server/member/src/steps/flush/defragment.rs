@@ -5,6 +5,8 @@ use bolt::{Defragmenter, Progress};
 use tokio::sync::oneshot;
 use types::Revision;
 
+use crate::message::Defragmented;
+
 /// How much of the database is rewritten at once, at least and at most.
 const STEP_BYTES_MIN: u64 = 8 << 20;
 const STEP_BYTES_MAX: u64 = 64 << 20;
@@ -15,43 +17,68 @@ const STEPS_PER_DATABASE: u64 = 256;
 /// can be cut off.
 const STEPS_MIN: usize = 8;
 
-/// The defragmentation in progress and the next one. Both are carried out even if their clients
-/// leave, as in etcd: a large database takes longer than the default timeout of `etcdctl`.
+type Client = oneshot::Sender<Defragmented>;
+
+/// The work on the pages of the database.
 #[derive(Default)]
 pub(super) struct Defragment {
-    requested: Option<Request>,
-    running: Option<(Defragmenter, Vec<oneshot::Sender<()>>)>,
+    /// What clients have asked for. It can wait long for a reader of the database.
+    shrinking: Jobs,
+    /// What the quota needs. It goes first, because writes may be waiting for it.
+    packing: Jobs,
     /// Number of steps in the current round; `None` between rounds.
     steps: Option<usize>,
 }
 
+/// The job in progress and the next one. Both are carried out even if their clients leave, as in
+/// etcd: a large database takes longer than the default timeout of `etcdctl`.
+#[derive(Default)]
+struct Jobs {
+    requested: Option<Request>,
+    running: Option<(Defragmenter, Vec<Client>)>,
+}
+
 #[derive(Default)]
 struct Request {
-    clients: Vec<oneshot::Sender<()>>,
+    clients: Vec<Client>,
     /// The revision of the last compaction before the request, once it was looked up.
     compacted: Option<Revision>,
 }
 
-impl Defragment {
-    pub(super) fn add(&mut self, client: oneshot::Sender<()>) {
+impl Jobs {
+    fn add(&mut self, client: Client) {
         let request = self.requested.get_or_insert_default();
         request.clients.retain(|client| !client.is_closed());
         request.clients.push(client);
         request.compacted = None;
     }
 
-    /// Begins the requested defragmentation if the compactions before it have deleted their rows.
-    /// All changes of `store` must be committed before the next round.
-    pub(super) fn begin_if_ready(&mut self, store: &mvcc::Store, sizes: Sizes) {
+    fn begin_if_ready(&mut self, store: &mvcc::Store, begin: impl FnOnce() -> Defragmenter) {
         let is_ready = |request: &mut Request| {
             let compacted = *request.compacted.get_or_insert(store.compacted_revision());
             self.running.is_none() && store.finished_compaction() >= compacted
         };
         if let Some(request) = self.requested.take_if(is_ready) {
-            let bytes =
-                (sizes.in_use_bytes / STEPS_PER_DATABASE).clamp(STEP_BYTES_MIN, STEP_BYTES_MAX);
-            self.running = Some((Defragmenter::new(bytes), request.clients));
+            self.running = Some((begin(), request.clients));
         }
+    }
+}
+
+impl Defragment {
+    pub(super) fn add_shrinking(&mut self, client: Client) {
+        self.shrinking.add(client);
+    }
+
+    pub(super) fn add_packing(&mut self, client: Client) {
+        self.packing.add(client);
+    }
+
+    /// Begins the requested jobs if the compactions before them have deleted their rows. All changes
+    /// of `store` must be committed before the next round.
+    pub(super) fn begin_if_ready(&mut self, store: &mvcc::Store, sizes: Sizes) {
+        let bytes = (sizes.in_use_bytes / STEPS_PER_DATABASE).clamp(STEP_BYTES_MIN, STEP_BYTES_MAX);
+        self.shrinking.begin_if_ready(store, || Defragmenter::new(bytes));
+        self.packing.begin_if_ready(store, || Defragmenter::packing(bytes));
     }
 
     /// Plans a round after the commit that begins now.
@@ -60,12 +87,12 @@ impl Defragment {
     }
 
     pub(super) fn is_wanted(&self) -> bool {
-        self.running.is_some()
+        self.shrinking.running.is_some() || self.packing.running.is_some()
     }
 
     /// Whether a defragmentation is running or waiting to start.
     pub(super) fn is_pending(&self) -> bool {
-        self.running.is_some() || self.requested.is_some()
+        self.is_wanted() || self.shrinking.requested.is_some() || self.packing.requested.is_some()
     }
 
     /// Whether the round continues. It ends when the next commit is due.
@@ -73,15 +100,63 @@ impl Defragment {
         self.steps.is_some_and(|steps| steps < STEPS_MIN || !is_commit_due)
     }
 
-    /// Runs one step. Returns the waiting clients after the last one.
+    /// Runs one step. After the last one, returns the result and the clients that wait for it.
     pub(super) fn move_pages(
         &mut self,
         engine: &mut dyn Engine,
-    ) -> Result<Vec<oneshot::Sender<()>>, EngineError> {
-        let Some((position, _)) = &mut self.running else { return Ok(Vec::new()) };
+    ) -> Result<Option<(Defragmented, Vec<Client>)>, EngineError> {
+        let jobs =
+            if self.packing.running.is_some() { &mut self.packing } else { &mut self.shrinking };
+        let Some((position, _)) = &mut jobs.running else { return Ok(None) };
+
         let progress = engine.defragment(position)?;
-        self.steps = self.steps.filter(|_| progress == Progress::Made).map(|steps| steps + 1);
-        let finished = self.running.take_if(|_| progress == Progress::Done);
-        Ok(finished.map(|(_, clients)| clients).unwrap_or_default())
+        self.steps = match progress {
+            Progress::Made => self.steps.map(|steps| steps + 1),
+            Progress::Blocked | Progress::Done | Progress::NoRoomToErase => None,
+        };
+
+        let result = match progress {
+            Progress::Made | Progress::Blocked => return Ok(None),
+            Progress::Done => Defragmented::Completely,
+            Progress::NoRoomToErase => Defragmented::WithoutErasing,
+        };
+        Ok(jobs.running.take().map(|(_, clients)| (result, clients)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use backend::BoltEngine;
+    use bolt::SortedBatch;
+    use simdisk::SimDisk;
+
+    use super::*;
+
+    #[test]
+    fn packing_does_not_wait_for_a_defragmentation_that_a_reader_holds_up() {
+        let mut engine =
+            BoltEngine::open(&*SimDisk::new(1).disk(), Path::new("/db"), false).unwrap();
+        let row = |value: &'static str| SortedBatch {
+            buckets: vec![("key".into(), vec![("row".into(), Some(value.into()))])],
+        };
+        engine.commit(&row("old")).unwrap();
+        let reader = engine.view();
+        engine.commit(&row("new")).unwrap();
+
+        let mut defragment = Defragment::default();
+        let mut has_finished = |defragment: &mut Defragment| {
+            defragment.begin_if_ready(&mvcc::Store::new(), engine.sizes());
+            (0..100).any(|_| defragment.move_pages(&mut engine).unwrap().is_some())
+        };
+        defragment.add_shrinking(oneshot::channel().0);
+        assert!(!has_finished(&mut defragment));
+
+        defragment.add_packing(oneshot::channel().0);
+        assert!(has_finished(&mut defragment) && defragment.is_wanted());
+
+        drop(reader);
+        assert!(has_finished(&mut defragment) && !defragment.is_pending());
     }
 }

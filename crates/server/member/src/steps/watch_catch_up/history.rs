@@ -17,7 +17,7 @@ use crate::shared::state::{Published, State};
 /// Reads the events from revision `from` on, for as many revisions as fit into one response.
 pub(super) fn read_chunk(
     state: &State,
-    backlog: Backlog,
+    mut backlog: Backlog,
     bytes_max: usize,
 ) -> Result<Chunk, HistoryError> {
     let Backlog { from, to, .. } = backlog;
@@ -32,7 +32,8 @@ pub(super) fn read_chunk(
     let older = flushing.map(|rows| rows_between(&rows, (from, to))).unwrap_or_default();
     let (rows, last) = join(older, active);
     let pinned = Pinned { rows, view, to: last.unwrap_or(to) };
-    Chunk::read(&pinned, Backlog { to: pinned.to, ..backlog }, horizon, bytes_max)
+    backlog.to = pinned.to;
+    Chunk::read(&pinned, backlog, horizon, bytes_max)
 }
 
 /// Rows of the overlay. If some were left out, also the last revision whose rows are all included.

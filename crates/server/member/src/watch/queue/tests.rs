@@ -1,10 +1,10 @@
 //! Tests of the limits of a queue.
 
 use bytes::Bytes;
-use mvcc::EventKind;
 use mvcc::kv::KvView;
 use mvcc::watch::{Start, WatchSpec};
-use types::KeyRange;
+use mvcc::{EventKind, PairRef};
+use types::{KeyRange, RevKey};
 
 use super::*;
 use crate::watch::Table;
@@ -20,12 +20,12 @@ fn queue() -> Arc<Queue> {
 
 fn event(bytes: usize) -> Event {
     let kv = vec![b'x'; bytes].into();
-    Event { kind: EventKind::Put, key: Bytes::from("k"), kv, prev: None, lacks_prev: false }
+    Event { kind: EventKind::Put, key: Bytes::from("k"), kv, prev: None }
 }
 
 fn offer(queue: &Queue, bytes: usize) -> bool {
-    let events = SharedEvents::new(&[&event(bytes)]);
-    let item = WatchItem::Events { id: 0, prev_kv: false, revision: Revision(2), events };
+    let events = SharedEvents::new(&[&event(bytes)], false);
+    let item = WatchItem::Events { id: 0, revision: Revision(2), events };
     queue.offer(item, || usize::MAX) != Offered::Refused
 }
 
@@ -33,12 +33,13 @@ fn offer(queue: &Queue, bytes: usize) -> bool {
 fn watchers_share_a_cached_encoding_only_for_identical_events() {
     let (queues, hub) = (BTreeMap::from([(0, queue())]), hub());
     let (one, other) = (event(1), event(1));
-    let with_previous = Event { prev: Some(other.kv.clone()), ..one.clone() };
+    let one =
+        Event { kind: EventKind::Delete, prev: Some(PairRef::InMemory(other.kv.clone())), ..one };
     let table: [(&[&Event], bool, bool); 7] = [
         (&[&one], false, true),
-        (&[&one], false, false),
         (&[&one], true, true),
-        (&[&with_previous], true, true),
+        (&[&one], false, false),
+        (&[&one], true, false),
         (&[&one, &other], false, true),
         (&[&one, &other], false, false),
         (&[&other, &one], false, true),
@@ -48,11 +49,12 @@ fn watchers_share_a_cached_encoding_only_for_identical_events() {
         assert!(sink.events(WatcherKey { stream: 0, id }, prev_kv, Revision(2), wanted));
         let Some(Taken::Items(items, _)) = queues[&0].take(true) else { panic!("{id}") };
         let [WatchItem::Events { events, .. }] = &items[..] else { panic!("{items:?}") };
-        assert!(events.iter().eq(wanted.iter().copied()), "{id}");
-        assert_eq!(
-            events.encoded(prev_kv, |_| id.to_be_bytes().into()) == id.to_be_bytes(),
-            is_new
-        );
+        let as_sent = |event: &&Event| Event {
+            prev: event.prev.clone().filter(|_| prev_kv),
+            ..(*event).clone()
+        };
+        assert_eq!(**events, Vec::from_iter(wanted.iter().map(as_sent)), "{id}");
+        assert_eq!(events.encoded(|_| id.to_be_bytes().into()) == id.to_be_bytes(), is_new);
     }
     drop(sink);
     assert_eq!(hub.stats().events_sent, 10);
@@ -124,13 +126,8 @@ async fn a_reader_is_woken_when_the_sink_is_dropped() {
     let queue = queue();
     let queues = BTreeMap::from([(7, Arc::clone(&queue))]);
     let hub = hub();
-    let event = Event {
-        kind: EventKind::Put,
-        key: Bytes::from("k"),
-        kv: vec![b'x'].into(),
-        prev: None,
-        lacks_prev: false,
-    };
+    let event =
+        Event { kind: EventKind::Put, key: Bytes::from("k"), kv: vec![b'x'].into(), prev: None };
     for round in 1..4 {
         let mut sink = hub.sink(&queues, &|| usize::MAX);
         for id in 0..3 {
@@ -222,5 +219,53 @@ fn follow(seen: &mut BTreeMap<i64, Revision>, item: &WatchItem) {
         }
         WatchItem::Progress { id: Some(id), revision } => assert_eq!(seen[id], *revision),
         other => panic!("{other:?}"),
+    }
+}
+
+/// Returns a response for a delete at `revision` whose previous pair is on disk.
+fn deletion(id: i64, revision: i64, previous_bytes: u32) -> WatchItem {
+    let (revision, bytes) = (Revision(revision), std::num::NonZeroU32::new(previous_bytes));
+    let kv = KvView { key: b"k", mod_revision: revision, ..KvView::default() }.encode_pair();
+    let prev = Some(PairRef::OnDisk { revision: RevKey::default(), bytes });
+    let event = Event { kind: EventKind::Delete, key: "k".into(), kv, prev };
+    WatchItem::Events { id, revision, events: SharedEvents::new(&[&event], true) }
+}
+
+#[test]
+fn previous_pairs_on_disk_take_no_room_in_the_queue_but_need_a_reservation() {
+    let queue = queue();
+    assert_ne!(queue.offer(deletion(0, 5, 1 << 30), || 0), Offered::Refused);
+    assert!(queue.needs_rows_before(Revision(5)) && !queue.needs_rows_before(Revision(4)));
+    assert!(matches!(queue.take(false), Some(Taken::Large(large)) if large.bytes > 1 << 30));
+
+    assert!(matches!(queue.take(true), Some(Taken::Items(..))));
+    assert!(!queue.needs_rows_before(Revision(5)));
+}
+
+#[test]
+fn giving_up_a_response_ends_only_its_watcher() {
+    let progress = |id| WatchItem::Progress { id, revision: Revision(6) };
+    let (canceled, created) = (
+        WatchItem::Canceled { id: 0, revision: Revision(6) },
+        WatchItem::Created { id: 0, revision: Revision(6) },
+    );
+    let others = [deletion(1, 6, 9), progress(None)];
+    let successor = [canceled, created, deletion(0, 7, 9)];
+
+    for later in [&[][..], &successor] {
+        let queue = queue();
+        let own = [deletion(0, 5, 1 << 30), deletion(0, 6, 9), progress(Some(0))];
+        own.iter().chain(&others).chain(later).for_each(|item| queue.push(item.clone()));
+        let Some(Taken::Large(large)) = queue.take(false) else { panic!("no large response") };
+
+        let mut has_ended = false;
+        queue.give_up(large, || has_ended = true);
+        assert_eq!(has_ended, later.is_empty());
+
+        let notice = WatchItem::TooLarge { id: 0, revision: Revision(5), bytes: large.bytes };
+        let Some(Taken::Items(items, _)) = queue.take(false) else { panic!("no responses") };
+        assert_eq!(items, [&[notice][..], &others, later].concat());
+        let items = queue.lock();
+        assert_eq!((items.bytes, items.bytes_on_disk, items.events), (0, 0, 0));
     }
 }

@@ -1,5 +1,8 @@
 //! Runs the clients of a workload on one thread, checks their results and measures their waits.
 
+mod large;
+mod resume;
+
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,6 +15,7 @@ use futures_util::future::{join_all, try_join_all};
 use http::Method;
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveResponse, WatchResponse};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::rule::{Outcome, Severity, Tally};
@@ -37,7 +41,12 @@ struct Run<'a> {
     puts: RefCell<BTreeMap<(u64, u64), Instant>>,
     /// The number of keys in a list by its length in bytes, because counting them is slow.
     list_sizes: RefCell<BTreeMap<usize, u64>>,
-    last_lease: Cell<u64>,
+    /// The last ID of a lease or of a transaction.
+    last_id: Cell<u64>,
+    /// The first revision after the keys were stored.
+    first_revision: Cell<u64>,
+    delete_sent: Cell<Option<Instant>>,
+    delete_has_ended: watch::Sender<bool>,
 }
 
 struct Stream<'a> {
@@ -45,7 +54,10 @@ struct Stream<'a> {
     group: &'a Group,
     task: &'a Task,
     tally: &'a RefCell<Tally>,
+    address: String,
     connection: Connection,
+    /// When the connection was opened. The client cannot wait for anything before that.
+    connected: Instant,
     events: Option<Response>,
 }
 
@@ -57,13 +69,14 @@ pub(super) async fn run(workload: &Workload, cluster: &Cluster, stop_mib: u64) -
         tallies,
         puts: RefCell::default(),
         list_sizes: RefCell::default(),
-        last_lease: Cell::new(0),
+        last_id: Cell::new(0),
+        first_revision: Cell::new(0),
+        delete_sent: Cell::new(None),
+        delete_has_ended: watch::Sender::new(false),
     };
-    let (pid, mut peak_mib) = (cluster.pids()[0], 0);
+    let mut peak_mib = 0;
     let mut measure = || {
-        let status = |name| probe::total(&[pid], "status", name);
-        let kib = status("VmHWM:")?.saturating_sub(status("RssFile:")?);
-        peak_mib = peak_mib.max(kib / 1024);
+        peak_mib = peak_mib.max(memory_mib(cluster)?);
         ensure!(peak_mib <= stop_mib, "stopped at the memory limit");
         Ok(())
     };
@@ -81,11 +94,26 @@ pub(super) async fn run(workload: &Workload, cluster: &Cluster, stop_mib: u64) -
     Outcome { peak_mib, aborted, tallies: run.tallies.iter().map(RefCell::take).collect() }
 }
 
+/// Returns the member's memory without mapped files. Fails if the member has ended or was killed.
+fn memory_mib(cluster: &Cluster) -> Result<u64> {
+    let status = |name| probe::total(&cluster.pids(), "status", name);
+
+    // Under an enforced limit, the kernel evicts mapped files, so the peak includes an unknown
+    // amount of them. There, the kernel catches an excess between two readings.
+    let kib = if cluster.is_limited() {
+        status("RssAnon:")?
+    } else {
+        status("VmHWM:")?.saturating_sub(status("RssFile:")?)
+    };
+    Ok(kib / 1024)
+}
+
 impl Run<'_> {
     async fn clients(&self, server: SocketAddr) -> Result<()> {
         let client = Client::new(&format!("http://{server}"))?;
         let fill = try_join_all((0..FILL_REQUESTS).map(|part| self.fill(&client, server, part)));
         timeout(self.workload.timeout, fill).await?.context("store the keys")?;
+        self.first_revision.set(client.linearize().await?.cast_unsigned() + 1);
         let (mut streams, mut relays, mut tallies) = (Vec::new(), Vec::new(), &self.tallies[..]);
         for group in &self.workload.groups {
             let round_trip = Duration::from_millis(group.round_trip_ms);
@@ -147,7 +175,16 @@ impl Run<'_> {
                     Some(Connection::Grpc(channel)) => Connection::Grpc(channel.clone()),
                     _ => Connection::open(group.api, address).await?,
                 };
-                streams.push(Stream { run: self, group, task, tally, connection, events: None });
+                streams.push(Stream {
+                    run: self,
+                    group,
+                    task,
+                    tally,
+                    address: address.to_owned(),
+                    connection,
+                    connected: Instant::now(),
+                    events: None,
+                });
             }
         }
         Ok(streams)
@@ -182,7 +219,7 @@ impl Stream<'_> {
     async fn set_up(&mut self) -> Result<()> {
         let Action::Watch { watchers, .. } = self.task.action else { return Ok(()) };
         let sent = Instant::now();
-        let mut events = self.connection.send(self.task.action, 0).await?;
+        let mut events = self.send(0).await?;
         // In v2, the headers confirm the watcher.
         for _ in 0..if self.group.api == Api::V2 { 0 } else { watchers } {
             let (response, _) = self.next_events(&mut events).await?;
@@ -203,21 +240,41 @@ impl Stream<'_> {
             sleep_until(at(self.task.stall_ms)).await;
             return self.watch(key, watchers).await;
         }
+        if let Action::Resume { events, prev_kv, moment } = self.task.action {
+            sleep_until(at(self.task.start_ms)).await;
+            return self.resume(events, prev_kv, moment).await;
+        }
+
         for mut number in 0..self.task.requests {
             sleep_until(at(self.task.start_ms + number * self.task.interval_ms)).await;
             let sent = Instant::now();
+            let is_delete = matches!(self.task.action, Action::Delete { .. });
             if let Action::Put { key, .. } = self.task.action {
                 self.run.puts.borrow_mut().insert((key, number), sent);
-            } else if self.task.action == Action::Lease {
-                number = self.run.last_lease.get() + 1;
-                self.run.last_lease.set(number);
+            } else if matches!(self.task.action, Action::Lease | Action::ListInWrite { .. }) {
+                number = self.run.last_id.get() + 1;
+                self.run.last_id.set(number);
+            } else if is_delete {
+                self.run.delete_sent.set(Some(sent));
             }
-            let response = self.connection.send(self.task.action, number).await?;
+
+            let response = self.send(number).await?;
             sleep_until(at(self.task.stall_ms)).await;
-            self.check(response, number).await?;
-            self.received(sent);
+            let result = self.check(response, number).await;
+            if is_delete {
+                self.run.delete_has_ended.send_replace(true);
+            }
+
+            match result {
+                Ok(()) => self.received(sent),
+                Err(error) => self.check_refusal(error, number, sent).await?,
+            }
         }
         Ok(())
+    }
+
+    async fn send(&mut self, number: u64) -> Result<Response> {
+        self.connection.send(self.run.workload, self.task.action, number).await
     }
 
     async fn check(&mut self, mut response: Response, number: u64) -> Result<()> {
@@ -227,7 +284,9 @@ impl Stream<'_> {
             Action::List { keys } => Some(keys),
             Action::Newest => Some(1),
             Action::Snapshot => None,
-            Action::Put { .. } | Action::Watch { .. } => return Ok(()),
+            Action::Put { .. } | Action::Watch { .. } | Action::Resume { .. } => return Ok(()),
+            Action::ListInWrite { keys } => return self.check_list_in_write(&first, keys),
+            Action::Delete { keys, prev_kv } => return self.check_delete(&first, keys, prev_kv),
             Action::Lease => {
                 let (renewal, _) = self.connection.renew(number).await?.finish().await?;
                 let is_alive = if is_grpc {
@@ -264,6 +323,9 @@ impl Stream<'_> {
         let mut next_numbers = BTreeMap::new();
         while watchers > 0 {
             let (response, stamps) = self.next_events(&mut events).await?;
+            if let Action::Resume { prev_kv: true, .. } = self.task.action {
+                resume::check_previous_puts(&response).context(Severity::Wrong)?;
+            }
             let WatchResponse { canceled, compact_revision, cancel_reason, watch_id, .. } =
                 response;
             if canceled {
@@ -316,8 +378,17 @@ impl Stream<'_> {
     }
 
     fn received(&self, sent: Instant) {
+        self.waited(sent);
+        self.tally.borrow_mut().received += 1;
+    }
+
+    fn refused(&self, sent: Instant) {
+        self.waited(sent);
+        self.tally.borrow_mut().refused += 1;
+    }
+
+    fn waited(&self, sent: Instant) {
         let mut tally = self.tally.borrow_mut();
-        tally.wait = tally.wait.max(sent.elapsed());
-        tally.received += 1;
+        tally.wait = tally.wait.max(sent.max(self.connected).elapsed());
     }
 }

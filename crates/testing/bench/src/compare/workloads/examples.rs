@@ -2,13 +2,18 @@
 
 use std::time::Duration;
 
-use super::workload::Action::{self, List, Newest, Put, Snapshot, Watch};
-use super::workload::{Api, Group, Task, Workload};
+use super::workload::Action::{
+    self, Delete, List, ListInWrite, Newest, Put, Resume, Snapshot, Watch,
+};
+use super::workload::{Api, Events, Group, Moment, Task, Workload};
 
 const MB: u64 = 1_000_000;
 const SMALL_WINDOW: Api = Api::Grpc { window_kib: 64 };
 const WATCH: Action = Watch { key: 0, watchers: 1 };
 const LONG_TIMEOUT: Duration = Duration::from_secs(90);
+/// The number of keys in a store of 320 MB, which is larger than the default limit.
+const LARGE_KEYS: u64 = 8000;
+const LARGE_VALUE_BYTES: u64 = 40_000;
 
 /// Returns the group, name and workload of each example.
 pub(super) fn all() -> Vec<(&'static str, &'static str, Workload)> {
@@ -29,6 +34,12 @@ pub(super) fn all() -> Vec<(&'static str, &'static str, Workload)> {
         ("slow", "newest-64-cores", many_cores(Newest)),
         ("slow", "lists-64-cores", many_cores(List { keys: 200_000 })),
         ("slow", "paused-json-watchers", paused_json_watchers()),
+        ("large", "list-all", beyond_memory(List { keys: LARGE_KEYS })),
+        ("large", "list-all-in-write", beyond_memory(ListInWrite { keys: LARGE_KEYS })),
+        ("large", "delete-all-prev-kv", beyond_memory(Delete { keys: LARGE_KEYS, prev_kv: true })),
+        ("large", "delete-one-watched", watched_delete(Events::Deletes { keys: 1 })),
+        ("large", "delete-all-watched", watched_delete(Events::Deletes { keys: LARGE_KEYS })),
+        ("large", "resume-across-delete", resume_across_delete()),
     ]
 }
 
@@ -100,4 +111,31 @@ fn paused_json_watchers() -> Workload {
     let groups =
         vec![writer(0, MB, 5, 100), writer(1, 100, 15, 200), Group { api: Api::Json, ..watchers }];
     Workload { must_be_served: false, timeout: LONG_TIMEOUT, ..Workload::new(0, 0, groups) }
+}
+
+/// Makes one request beside a light writer, on a store that is larger than the limit.
+fn beyond_memory(action: Action) -> Workload {
+    let client = Group::new(1, &[Task { start_ms: 500, ..action.once() }]);
+    let groups = vec![writer(0, 100, 10, 200), client];
+    Workload { must_be_served: false, ..Workload::new(LARGE_KEYS, LARGE_VALUE_BYTES, groups) }
+}
+
+/// Deletes the whole store while a watcher wants previous values.
+fn watched_delete(events: Events) -> Workload {
+    let mut workload = beyond_memory(Delete { keys: LARGE_KEYS, prev_kv: false });
+    let watch = Resume { events, prev_kv: true, moment: Moment::Scheduled };
+    workload.groups.push(Group::new(1, &[watch.once()]));
+    workload
+}
+
+fn resume_across_delete() -> Workload {
+    let keys = 100_000;
+    let events = Events::Puts { key: 0, watchers: 1000 };
+    let resume = Resume { events, prev_kv: false, moment: Moment::AfterDelete };
+    let groups = vec![
+        Group::new(1, &[Delete { keys, prev_kv: false }.once()]),
+        writer(0, 100, 2, 1000),
+        Group::new(1, &[resume.once()]),
+    ];
+    Workload { must_be_served: false, ..Workload::new(keys, 100, groups) }
 }

@@ -45,7 +45,7 @@ pub(super) fn workload(seed: u16) -> Workload {
     }
 }
 
-fn pick<T: Copy>(random: &mut StdRng, choices: &[T]) -> T {
+pub(super) fn pick<T: Copy>(random: &mut StdRng, choices: &[T]) -> T {
     choices[random.random_range(..choices.len())]
 }
 
@@ -142,6 +142,9 @@ fn cost(workload: &Workload, group: &Group, task: &Task) -> u64 {
         Action::Snapshot => 200 * workload.keys,
         Action::Put { .. } | Action::Lease => 4 * bytes + 100_000,
         Action::Watch { key, watchers } => 8000 * watchers * (workload.writer(key).requests + 1),
+        Action::ListInWrite { .. } | Action::Delete { .. } | Action::Resume { .. } => {
+            unreachable!("only drawn for large stores")
+        }
     };
     let encoding = if matches!(group.api, Api::Grpc { .. }) { 0 } else { bytes / 2 };
     group.clients * task.streams * task.requests * (100_000 + bytes + encoding + extra)

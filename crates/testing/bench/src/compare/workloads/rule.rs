@@ -33,6 +33,8 @@ pub(super) struct Tally {
     pub(super) wait: Duration,
     /// The number of correct responses or events.
     pub(super) received: u64,
+    /// The number of responses that could not fit into the limit, and were refused correctly.
+    pub(super) refused: u64,
     pub(super) failed_streams: u64,
     /// The most severe error.
     pub(super) error: Option<(Severity, String)>,
@@ -72,7 +74,9 @@ pub(super) fn check_against(
     let is_overload = go.is_some_and(is_beyond) && !workload.must_be_served;
     let slack = if is_overload { OVERLOAD_SLACK } else { SLACK };
     for (index, ((group, task), ours)) in workload.tasks().zip(&etch.tallies).enumerate() {
+        // A large delete is heavy even if its response is small.
         let is_light = group.clients * task.streams == 1
+            && !matches!(task.action, Action::Delete { .. })
             && task.requests * workload.bytes(task.action) <= LIGHT_MAX_BYTES;
         if is_overload && !(is_light && group.reads_promptly(task)) {
             continue;
@@ -138,6 +142,10 @@ impl fmt::Display for Outcome {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let wait = self.tallies.iter().map(|tally| tally.wait).max().unwrap_or_default();
         write!(formatter, "{} MiB, longest wait {wait:.1?}", self.peak_mib)?;
+        let refused: u64 = self.tallies.iter().map(|tally| tally.refused).sum();
+        if refused > 0 {
+            write!(formatter, ", {refused} too large")?;
+        }
         self.error().map_or(Ok(()), |error| write!(formatter, " ({error})"))
     }
 }

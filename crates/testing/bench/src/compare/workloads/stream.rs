@@ -10,14 +10,15 @@ use http::{Method, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
-    LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest, RangeRequest, WatchCreateRequest,
-    WatchRequest,
+    DeleteRangeRequest, LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest, RangeRequest,
+    RangeResponse, RequestOp, TxnRequest, WatchCreateRequest, WatchRequest,
 };
 
 use super::rule::Severity;
-use super::workload::{Action, Api};
+use super::workload::{Action, Api, Events, Workload};
 use crate::load::channel::{Channel, Reply};
 use crate::load::message::frame;
 use crate::load::v2::Session;
@@ -26,6 +27,8 @@ use crate::numbers::{count, size};
 /// A multiple of three, so that a stamp needs no padding in base64.
 pub(super) const STAMP_BYTES: usize = 12;
 const LEASE_TTL_SECONDS: i64 = 60;
+/// The end of the range of the stored keys.
+pub(super) const STORED_END: &str = "list0";
 
 pub(super) enum Connection {
     Grpc(Channel),
@@ -40,6 +43,11 @@ pub(super) enum Response {
 
 pub(super) fn stored_key(index: u64) -> String {
     format!("list/{index:07}")
+}
+
+/// Returns the key that the transaction with this number puts.
+pub(super) fn written_key(number: u64) -> String {
+    format!("written/{number}")
 }
 
 /// Returns the start of the value of a stream's put.
@@ -65,10 +73,16 @@ impl Connection {
         })
     }
 
-    /// Sends the request of an action. `number` is the stamp of a put, or the ID of a lease.
-    pub(super) async fn send(&mut self, action: Action, number: u64) -> Result<Response> {
+    /// Sends the request of an action. `number` is the stamp of a put, the ID of a lease or of a
+    /// transaction, or the revision to resume from.
+    pub(super) async fn send(
+        &mut self,
+        workload: &Workload,
+        action: Action,
+        number: u64,
+    ) -> Result<Response> {
         match self {
-            Self::Grpc(channel) => grpc(channel, grpc_request(action, number)).await,
+            Self::Grpc(channel) => grpc(channel, grpc_request(workload, action, number)).await,
             Self::Json(session) => {
                 let (path, fields) = json_request(action, number);
                 http(session, Method::POST, &format!("/v3/{path}"), format!("{{{fields}}}")).await
@@ -83,10 +97,26 @@ impl Connection {
                         (Method::GET, format!("{key}?wait=true&stream=true"), String::new())
                     }
                     Action::Newest | Action::Lease | Action::Snapshot => unreachable!("not in v2"),
+                    Action::ListInWrite { .. } | Action::Delete { .. } | Action::Resume { .. } => {
+                        unreachable!("only in gRPC")
+                    }
                 };
                 http(session, method, &format!("/v2/keys/{path}"), form).await
             }
         }
+    }
+
+    /// Returns the number of keys in a range. An empty end selects a single key.
+    pub(super) async fn count_keys(&self, key: String, end: &'static str) -> Result<i64> {
+        let Self::Grpc(channel) = self else { unreachable!("only in gRPC") };
+        let request = RangeRequest {
+            key: key.into(),
+            range_end: end.into(),
+            count_only: true,
+            ..Default::default()
+        };
+        let response: RangeResponse = channel.call("/etcdserverpb.KV/Range", &request).await?;
+        Ok(response.count)
     }
 
     pub(super) async fn renew(&mut self, id: u64) -> Result<Response> {
@@ -119,7 +149,8 @@ impl Response {
         let (body, unread) = match self {
             Self::Grpc { reply, .. } => {
                 return reply.message().await.map_err(|failure| {
-                    let message = failure.to_string();
+                    // A server may percent-encode the spaces in a status message.
+                    let message = failure.to_string().replace("%20", " ");
                     error(&message, message.starts_with("grpc status 8:"))
                 });
             }
@@ -177,8 +208,9 @@ fn value(number: u64, bytes: u64) -> String {
     stamp(number) + &"x".repeat(size(bytes))
 }
 
-fn grpc_request(action: Action, number: u64) -> (&'static str, Vec<u8>) {
-    let all = RangeRequest { key: "list/".into(), range_end: "list0".into(), ..Default::default() };
+fn grpc_request(workload: &Workload, action: Action, number: u64) -> (&'static str, Vec<u8>) {
+    let all =
+        RangeRequest { key: "list/".into(), range_end: STORED_END.into(), ..Default::default() };
     match action {
         Action::List { keys } => {
             ("KV/Range", frame(&RangeRequest { range_end: stored_key(keys).into(), ..all }))
@@ -201,7 +233,45 @@ fn grpc_request(action: Action, number: u64) -> (&'static str, Vec<u8>) {
             ("Lease/LeaseGrant", frame(&grant))
         }
         Action::Snapshot => ("Maintenance/Snapshot", frame(&())),
+        Action::ListInWrite { keys } => {
+            let put = PutRequest { key: written_key(number).into(), ..Default::default() };
+            let list = RangeRequest { range_end: stored_key(keys).into(), ..all };
+            let requests = [Request::RequestPut(put), Request::RequestRange(list)];
+            let success = requests.map(|request| RequestOp { request: Some(request) }).into();
+            ("KV/Txn", frame(&TxnRequest { success, ..Default::default() }))
+        }
+        Action::Delete { keys, prev_kv } => {
+            let key = stored_key(workload.keys - keys).into();
+            (
+                "KV/DeleteRange",
+                frame(&DeleteRangeRequest { key, range_end: STORED_END.into(), prev_kv }),
+            )
+        }
+        Action::Resume { events, prev_kv, .. } => {
+            ("Watch/Watch", resume_requests(workload, events, prev_kv, number.cast_signed()))
+        }
     }
+}
+
+fn resume_requests(
+    workload: &Workload,
+    events: Events,
+    prev_kv: bool,
+    start_revision: i64,
+) -> Vec<u8> {
+    let (key, range_end, watchers) = match events {
+        Events::Puts { key, watchers } => (key.to_string(), "", watchers),
+        Events::Deletes { keys } => (stored_key(workload.keys - keys), STORED_END, 1),
+    };
+    let create = WatchCreateRequest {
+        key: key.into(),
+        range_end: range_end.into(),
+        start_revision,
+        prev_kv,
+        ..Default::default()
+    };
+    let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    frame(&request).repeat(size(watchers))
 }
 
 fn json_request(action: Action, number: u64) -> (&'static str, String) {
@@ -211,7 +281,7 @@ fn json_request(action: Action, number: u64) -> (&'static str, String) {
         Action::List { keys } => ("kv/range", range(&stored_key(keys))),
         Action::Newest => (
             "kv/range",
-            range("list0") + r#","limit":1,"sort_order":"DESCEND","sort_target":"MOD""#,
+            range(STORED_END) + r#","limit":1,"sort_order":"DESCEND","sort_target":"MOD""#,
         ),
         Action::Put { key, bytes } => {
             let value = STANDARD.encode(stamp(number)) + &"eHh4".repeat(size(bytes.div_ceil(3)));
@@ -222,5 +292,8 @@ fn json_request(action: Action, number: u64) -> (&'static str, String) {
         }
         Action::Lease => ("lease/grant", format!(r#""ID":{number},"TTL":{LEASE_TTL_SECONDS}"#)),
         Action::Snapshot => ("maintenance/snapshot", String::new()),
+        Action::ListInWrite { .. } | Action::Delete { .. } | Action::Resume { .. } => {
+            unreachable!("only in gRPC")
+        }
     }
 }

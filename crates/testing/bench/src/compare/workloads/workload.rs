@@ -64,6 +64,32 @@ pub(super) enum Action {
     Lease,
     /// Not in v2.
     Snapshot,
+    /// Puts a new key and lists this many of the stored keys, in one transaction. Only in gRPC.
+    ListInWrite { keys: u64 },
+    /// Deletes this many keys at the end of the store, which no list includes. A workload has at
+    /// most one such request. Only in gRPC.
+    Delete { keys: u64, prev_kv: bool },
+    /// Watches on a new connection, from the revision at which the clock started. Only in gRPC, and
+    /// not in a workload that compacts.
+    Resume { events: Events, prev_kv: bool, moment: Moment },
+}
+
+/// What the watchers of a resumed stream receive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Events {
+    /// Each watcher receives all puts of a key, and nothing of the delete.
+    Puts { key: u64, watchers: u64 },
+    /// The last `keys` keys of the store are deleted, and one watcher receives the events.
+    Deletes { keys: u64 },
+}
+
+/// When a stream resumes, at the earliest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Moment {
+    /// At the start of its task, which may be before the delete.
+    Scheduled,
+    /// When the delete has ended, so that the watchers must catch up across it.
+    AfterDelete,
 }
 
 impl Workload {
@@ -98,16 +124,50 @@ impl Workload {
     /// Returns the size of the values in one request or response; for a watch, in all events.
     pub(super) fn bytes(&self, action: Action) -> u64 {
         match action {
-            Action::List { keys } => keys * self.value_bytes,
+            Action::List { keys }
+            | Action::ListInWrite { keys }
+            | Action::Delete { keys, prev_kv: true }
+            | Action::Resume { events: Events::Deletes { keys }, prev_kv: true, .. } => {
+                keys * self.value_bytes
+            }
             Action::Newest => self.value_bytes,
             Action::Put { bytes, .. } => bytes,
             Action::Watch { key, watchers } => {
                 let writer = self.writer(key);
                 watchers * writer.requests * self.bytes(writer.action)
             }
-            Action::Lease => 0,
+            Action::Resume { events: Events::Puts { key, watchers }, prev_kv, .. } => {
+                let values_per_event = if prev_kv { 2 } else { 1 };
+                values_per_event * self.bytes(Action::Watch { key, watchers })
+            }
+            Action::Lease
+            | Action::Delete { prev_kv: false, .. }
+            | Action::Resume { events: Events::Deletes { .. }, prev_kv: false, .. } => 0,
             Action::Snapshot => self.keys * self.value_bytes,
         }
+    }
+
+    /// Whether the stored values are larger than the memory limit.
+    pub(super) fn is_beyond_memory(&self) -> bool {
+        self.keys * self.value_bytes > self.memory_mib << 20
+    }
+
+    /// Whether the values in a single response to this action are larger than the memory limit.
+    pub(super) fn cannot_fit(&self, action: Action) -> bool {
+        let is_one_response = match action {
+            Action::List { .. }
+            | Action::ListInWrite { .. }
+            | Action::Delete { .. }
+            | Action::Resume { events: Events::Deletes { .. }, .. } => true,
+            // These responses are small, or the server may split them as it likes.
+            Action::Newest
+            | Action::Put { .. }
+            | Action::Watch { .. }
+            | Action::Lease
+            | Action::Snapshot
+            | Action::Resume { events: Events::Puts { .. }, .. } => false,
+        };
+        is_one_response && self.bytes(action) > self.memory_mib << 20
     }
 }
 

@@ -121,3 +121,32 @@ fn a_watch_picks_up_a_changed_password_file() {
     let _ = watch.wait(TIMEOUT);
     assert!(watch.log().contains("authentication failed"), "{}", watch.log());
 }
+
+#[test]
+fn a_stale_password_file_is_not_reported_as_an_outage() {
+    let (cluster, etcdctl) = start(Program::Ours, "simple");
+    let root = cluster.connect(0).login("root");
+    root.ok("auth/user/grant", json!({"user": "ann", "role": "root"}));
+    let file = cluster.specs()[0].data_dir().with_extension("password");
+    std::fs::write(&file, "ann-password").expect("write");
+    let flag = format!("--password-file={}", file.display());
+    // The member stands in for the instance, so that the default check passes.
+    let address = format!("--address={}", cluster.hosts()[0]);
+    let register = ["service", "register", "db", &address, "--port=2380", "--ttl=3"];
+    let command = etcdctl.command(&[&["--user=ann", &flag], &register[..]].concat());
+    let registrar = Process::spawn("register", command, &file.with_extension("register"));
+    eventually("the entry", TIMEOUT, || {
+        etcdctl
+            .ok(&["--user=root:root-password", "get", "", "--prefix"])
+            .contains("2380")
+            .then_some(())
+    });
+
+    root.ok("auth/user/changepw", json!({"name": "ann", "password": "new"}));
+    registrar.wait_log("trying again");
+    let log = registrar.log();
+    assert!(log.contains("update --password-file") && !log.contains("not responding"), "{log}");
+
+    std::fs::write(&file, "new").expect("write");
+    registrar.wait_log("up to date again");
+}

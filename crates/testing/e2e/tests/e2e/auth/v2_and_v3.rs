@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use e2e::v3::json::expand;
-use e2e::{Client, Cluster, Program, TIMEOUT, http};
+use e2e::{Client, Cluster, Operator, Program, TIMEOUT, http};
 
 use super::refusal;
 
@@ -78,4 +78,89 @@ fn setting_a_root_password_warns_if_v2_is_unprotected() {
     let options = [("enable-v2", "true"), ("root-password-file", &*file.to_string_lossy())];
     let cluster = Cluster::with_options("auth-open-v2", &[Program::Ours], &options);
     cluster.member(0).wait_log("opens the v2 keys to everybody", TIMEOUT);
+}
+
+#[test]
+fn guests_keep_the_read_access_that_root_has_left_them() {
+    let mut site = Operator::start("auth-reading-guests", 1, &[("bcrypt-cost", "4")]);
+    site.ok("etcdctl set /k v; v2 user add root:pw; v2 auth enable");
+    site.ok("etcdctl user add root:pw; etcdctl auth enable");
+    let server = site.cluster.member(0).client();
+    let requests = ["GET /v2/keys/k", "PUT /v2/keys/k", "GET /v2/auth/users", "POST /v2/members"];
+    assert_eq!(requests.map(|it| status(server, "", it, "")), [401; 4], "the default role");
+
+    for (change, expected) in [
+        // Nobody has chosen the write access that remains.
+        ("revoke guest --read", [401; 4]),
+        ("grant guest --read", [401; 4]),
+        ("revoke guest --write", [200, 401, 401, 401]),
+    ] {
+        site.ok(&format!("v2 -u root:pw role {change} --path '/*'"));
+        assert_eq!(requests.map(|it| status(server, "", it, "")), expected, "{change}");
+    }
+    assert_eq!(status(server, "root:wrong", "GET /v2/keys/k", ""), 401);
+    site.fails("etcdctl get /k", &["user name is empty"]);
+}
+
+#[test]
+fn enabling_v3_auth_warns_while_anybody_can_write_v2_keys() {
+    warns_of_v2(Program::Ours);
+
+    // Every member must have applied the change before it is asked.
+    let mut site = Operator::start("auth-closed-v2", 3, &[("bcrypt-cost", "4")]);
+    site.ok("etcdctl user add root:pw");
+    assert_eq!(site.run("etcdctl auth enable").stderr, "");
+    site.fails("etcdctl set /k v", &["v3 auth is on"]);
+}
+
+#[cfg(feature = "real")]
+#[test]
+fn enabling_v3_auth_warns_of_the_v2_keys_of_a_go_server() {
+    warns_of_v2(Program::GoEtcd34);
+}
+
+fn warns_of_v2(server: Program) {
+    let options = [("enable-v2", "true"), ("bcrypt-cost", "4")];
+    let mut site = Operator::of(Cluster::with_options("auth-warns-of-v2", &[server], &options));
+    site.ok("etcdctl user add root:pw");
+    let enabled = site.run("etcdctl --user root:pw auth enable");
+    assert_eq!((enabled.code, enabled.stdout.as_str()), (0, "Authentication Enabled\n"));
+    assert!(enabled.stderr.starts_with("warning: anybody can still write v2 keys"), "{enabled}");
+    assert!(!enabled.stderr.contains("v3 keys"), "{enabled}");
+    site.ok("etcdctl set /k v");
+
+    // The last command that is advised gives further advice.
+    let mut further = String::new();
+    for command in advised(&enabled.stderr) {
+        further = site.run(&format!(r"printf 'pw\npw\n' | {command}")).stderr;
+    }
+    for command in advised(&further) {
+        site.ok(&format!("echo pw | {command}"));
+    }
+    site.fails("etcdctl set /k v", &["credentials"]);
+}
+
+#[test]
+fn enabling_v2_auth_warns_of_v3_and_of_guests() {
+    let mut site = Operator::start("auth-warns-of-v3", 1, &[("bcrypt-cost", "4")]);
+    site.ok("v2 user add root:pw");
+    let enabled = site.run("v2 auth enable");
+    assert_eq!((enabled.code, enabled.stdout.as_str()), (0, "Authentication Enabled\n"));
+    for text in ["anybody can still write v3 keys", "because the role guest allows it"] {
+        assert!(enabled.stderr.contains(text), "{enabled}");
+    }
+
+    for command in advised(&enabled.stderr) {
+        site.ok(&format!(r"printf 'pw\npw\n' | {command}"));
+    }
+    site.fails("etcdctl put /k v", &["user name is empty"]);
+    site.fails("etcdctl set /k v", &["credentials"]);
+    site.ok("v2 -u root:pw auth disable");
+    assert_eq!(site.run("v2 -u root:pw auth enable").stderr, "");
+}
+
+/// Returns the commands that the hints quote, with time for a busy machine to hash a password.
+fn advised(stderr: &str) -> impl Iterator<Item = String> {
+    let commands = stderr.split('`').skip(1).step_by(2);
+    commands.map(|it| it.replace("etcdctl", "etcdctl --timeout 30s --total-timeout 30s"))
 }

@@ -1,8 +1,11 @@
 //! What members write to an archive in a directory, and what `etcdutl archive` makes of it.
 
+mod aws_settings;
 #[cfg(feature = "real")]
 mod clock_skew;
 mod copied_members;
+#[cfg(feature = "real")]
+mod full_volume;
 mod histories;
 mod hung_uploads;
 mod key_file;

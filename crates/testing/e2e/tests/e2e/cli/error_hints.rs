@@ -17,7 +17,7 @@ const TYPED: &[Case] = &[
     ("etcdctl health", 1, "unknown command", "did you mean `endpoint health`?"),
     ("etcdctl list member", 1, "unknown command", "did you mean `member list`?"),
     ("etcdctl member lsit", 0, "", "did you mean `list`?"),
-    ("etcdctl user remove u", 0, "", "did you mean `delete`?"),
+    ("etcdctl user rm u", 0, "", "did you mean `delete`?"),
     ("etcdctl get k --prefx", 1, "unknown flag: --prefx", "did you mean `--prefix`?"),
     ("etcdctl get k -prefix", 1, "unknown shorthand flag", "did you mean `--prefix`?"),
     ("etcdctl --hexx get k", 1, "unknown command", "did you mean `--hex`?"),
@@ -40,12 +40,12 @@ const TYPED: &[Case] = &[
     ("etcdctl put k v --cacert none.pem", 128, "none.pem", "PEM files"),
     ("ETCDCTL_ENDPOINTS=tcp://a:1 etcdctl put k v", 1, "protocol scheme", "http://HOST:2379"),
     ("ETCDCTL_API=4 etcdctl get k", 1, "unsupported API version", "2 or 3"),
-    ("ETCDCTL_API=2 etcdctl put k v", 3, "No help topic for 'put'", "set ETCDCTL_API=3"),
+    ("ETCDCTL_API=2 etcdctl docter", 3, "No help topic for 'docter'", "did you mean `doctor`?"),
     ("ETCDCTL_API=2 etcdctl get --prefix k", 1, "not defined: -prefix", "set ETCDCTL_API=3"),
     ("ETCDCTL_API=3 etcdctl watch --forever k", 1, "unknown flag", "set ETCDCTL_API=2"),
     ("ETCDCTL_API=2 etcdctl member lsit", 3, "No help topic", "did you mean `list`?"),
     ("etcdctl ls --recursiv", 1, "not defined: -recursiv", "did you mean `--recursive`?"),
-    ("etcdctl --cacert a ls", 1, "not defined: -cacert", "call this flag --ca-file"),
+    ("etcdctl ls --cacert a", 1, "not defined: -cacert", "call this flag --ca-file"),
     ("etcdctl set", 1, "key required", "usage: etcdctl set <key>"),
 ];
 

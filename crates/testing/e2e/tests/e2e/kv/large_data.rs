@@ -233,3 +233,19 @@ fn paused_snapshot_downloads_all_finish() {
         assert_eq!(download.next::<SnapshotResponse>().blob.len(), 32, "the checksum");
     }
 }
+
+#[test]
+fn after_a_clean_stop_during_a_large_delete_the_database_has_all_acknowledged_writes() {
+    let sandbox = Sandbox::new("stop-during-delete");
+    let mut etcd = sandbox.single("m").start();
+    let client = etcd.connect();
+    let lease = fill(&client, 10 * DELETE_KEYS);
+    delete(&client, Way::Plain, lease);
+    let revision = client.put("last", "v");
+    etcd.terminate();
+
+    let database = etcd.spec().data_dir().join("member/snap/db");
+    let arguments = ["snapshot", "status", "--write-out=json", &database.to_string_lossy()];
+    let status = sandbox.run(e2e::Program::OurEtcdutl, &arguments).success();
+    assert_eq!(e2e::v3::json::parse(&status)["revision"], revision);
+}

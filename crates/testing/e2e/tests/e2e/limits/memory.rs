@@ -18,16 +18,21 @@ const VALUE_BYTES: usize = 512 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns the peak memory of the process, excluding the pages of its binary.
-fn peak_kib(etcd: &Etcd) -> u64 {
+pub(super) fn peak_kib(etcd: &Etcd) -> u64 {
     etcd.process_status("VmHWM:") - etcd.process_status("RssFile:")
 }
 
 /// Runs `test` on a machine that seems to have [`MEMORY_KIB`].
-fn with_little_memory(test: impl FnOnce() + Send) {
+pub(crate) fn with_little_memory(test: impl FnOnce() + Send) {
+    with_memory(MEMORY_KIB, test);
+}
+
+/// Runs `test` on a machine that seems to have this much memory. Nothing enforces that.
+pub(super) fn with_memory(kib: u64, test: impl FnOnce() + Send) {
     with_own_mounts(|| {
         let directory = TempDir::new("memory-machine");
         let machine = directory.path().join("meminfo");
-        std::fs::write(&machine, format!("MemTotal: {MEMORY_KIB} kB\n")).expect("write");
+        std::fs::write(&machine, format!("MemTotal: {kib} kB\n")).expect("write");
         run(Command::new("mount").arg("--bind").arg(&machine).arg("/proc/meminfo"));
         test();
     });

@@ -1,11 +1,12 @@
 //! Tests `--compact-before-quota`.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use e2e::membership::move_leader;
 use e2e::v3::json::{Responses, number};
 use e2e::{Client, Cluster, Program, TIMEOUT, eventually, metrics};
-use proto::etcdserverpb::WatchResponse;
+use proto::etcdserverpb::{PutRequest, WatchResponse};
 use serde_json::json;
 
 const MIB: usize = 1 << 20;
@@ -155,4 +156,77 @@ fn enabling_compact_before_quota_clears_an_existing_space_alarm() {
     let (client, member) = (server.connect(), server.connect());
     eventually("space", TIMEOUT, || put_sized(&client, "hot", 50_000).ok());
     read_at(&member, read_at(&member, 0) - 30);
+}
+
+/// Puts these keys in one transaction.
+fn put_keys(client: &Client, keys: impl Iterator<Item = String>, bytes: usize) {
+    let put = |key: String| PutRequest {
+        key: key.into(),
+        value: vec![7; bytes].into(),
+        ..Default::default()
+    };
+    client.put_all(keys.map(put).collect()).expect("a transaction");
+}
+
+#[test]
+fn half_empty_pages_do_not_fill_the_quota() {
+    let cluster = start(&[Program::Ours], 0, 4 * MIB);
+    let client = cluster.connect(0).with_timeout(TIMEOUT);
+
+    // Half of the keys in each page stay, and the others become history. In the end, the live keys
+    // take 58 % of the quota.
+    for round in 0..180 {
+        let key = |number: usize| match number % 2 {
+            0 => format!("live/{round}/{number}"),
+            _ => format!("hot/{number}"),
+        };
+        put_keys(&client, (0..60).map(key), 400);
+    }
+    assert!(client.ok("maintenance/alarm", "{}")["alarms"].is_null());
+}
+
+#[test]
+fn puts_that_fit_pass_while_the_history_of_a_large_delete_is_compacted() {
+    // With this interval, the compaction takes minutes, as it does for a large store.
+    let cluster = Cluster::with_options(
+        "quota-delete",
+        &[Program::Ours],
+        &[
+            ("compact-before-quota", "true"),
+            ("quota-backend-bytes", &(4 * MIB).to_string()),
+            ("compaction-batch-limit", "100"),
+            ("compaction-sleep-interval", "2s"),
+        ],
+    );
+    let client = cluster.connect(0);
+    for batch in 0..66 {
+        put_keys(&client, (0..100).map(|number| format!("k/{batch}/{number:0200}")), 1);
+    }
+    client.ok("kv/deleterange", r#"{"key":`k/`,"range_end":`k0`}"#);
+
+    // This is the timeout of `etcdctl`.
+    let client = client.with_timeout(Duration::from_secs(5));
+    eventually("a compaction", TIMEOUT, || {
+        assert_eq!(put_sized(&client, "small", 10), Ok(()));
+        cluster.member(0).log().contains(COMPACTED).then_some(())
+    });
+    (0..20).for_each(|_| assert_eq!(put_sized(&client, "small", 10), Ok(())));
+}
+
+#[test]
+fn doctor_says_how_much_history_is_left_until_the_retention_applies_again() {
+    let cluster = start(&[Program::Ours], 0, 4 * MIB);
+    let note = || {
+        let doctor = cluster.etcdctl().run(&["doctor"]).stdout;
+        doctor.split_once("note [short-history]").map(|(_, note)| note.to_owned())
+    };
+    assert_eq!(note(), None);
+
+    overwrite(&[cluster.member(0).client()], 50_000, 6 * MIB);
+    let left = eventually("the note", TIMEOUT, note);
+    assert!(left.contains(" revisions since revision ") && left.contains(", or "), "{left}");
+
+    let client = cluster.connect(0);
+    client.compact(client.put("last", "v")).expect("a compaction");
+    assert_eq!(note(), None);
 }

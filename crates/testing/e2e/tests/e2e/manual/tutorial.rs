@@ -27,6 +27,12 @@ const ENGLISH: &str = "docs/guides/tutorial-v2.md";
 const CHINESE: &str = "docs/guides/tutorial-v2.zh-CN.md";
 /// The start of a command that sets the variable for choosing the API.
 const API: &str = "ETCDCTL_API=";
+/// The members of the classic tutorial.
+const ADDRESSES: [(&str, &str); 3] = [
+    ("2d2e457c6a1a76cb", "172.16.0.8"),
+    ("56e0b6dad4c53d42", "172.16.0.14"),
+    ("d2d2e9fc758e6790", "172.16.0.17"),
+];
 
 /// Steps of the tutorials in which Debian's client 3.4.23 has a bug, each with an explanation.
 /// Debian's server executes these steps correctly.
@@ -95,6 +101,12 @@ fn the_chinese_v2_tutorial_has_the_same_commands() {
     assert_eq!(english.steps.len(), chinese.steps.len());
 }
 
+/// The setting would leave the v2 keys open to everybody after `auth enable`.
+#[test]
+fn the_v2_tutorial_does_not_set_enable_v2() {
+    assert!(Transcript::read(ENGLISH).settings.iter().all(|(name, _)| name != "ETCD_ENABLE_V2"));
+}
+
 #[test]
 fn the_v3_tutorial_works_as_printed() {
     follow(Transcript::read("docs/guides/tutorial-v3.md"), Program::Ours, Program::OurEtcdctl);
@@ -134,6 +146,19 @@ fn follow(mut page: Transcript, server: Program, client: Program) {
     page.check(
         Side::Ours,
         |step| session.run(step),
-        |step, expected, found| normal::is_same(&step.command, &expected.stdout, &found.stdout),
+        |step, expected, found| {
+            let mut expected = expected.stdout.clone();
+            if client == Program::OurEtcdctl && step.command.ends_with("cluster-health") {
+                expected = expected.lines().map(with_own_address).collect();
+            }
+            normal::is_same(&step.command, &expected, &found.stdout)
+        },
     );
+}
+
+/// In the classic tutorial, Go's `cluster-health` asks the local member three times. Ours asks each.
+fn with_own_address(line: &str) -> String {
+    let member = ADDRESSES.iter().find(|(id, _)| line.contains(id));
+    let address = member.map_or("127.0.0.1", |(_, address)| address);
+    line.replace("127.0.0.1", address) + "\n"
 }

@@ -258,3 +258,23 @@ fn unsafe_settings_are_rejected() {
         assert!(exit != Exit::Code(0) && log.contains(text), "{text}: {log}");
     }
 }
+
+#[test]
+fn a_snapshot_is_restored_into_directories_of_which_only_member_was_deleted() {
+    let mut cluster = start("auto-restore-in-place", 3, |spec| spec);
+    etcdctl(cluster.member(0), "put kept yes");
+    let snapshot = cluster.directory().join("snapshot.db").display().to_string();
+    etcdctl(cluster.member(0), &format!("snapshot save {snapshot}"));
+    etcdctl(cluster.member(0), "put kept no");
+
+    for member in cluster.members_mut() {
+        member.kill9();
+        std::fs::remove_dir_all(member.spec().data_dir().join("member")).expect("remove");
+        let flags = member.spec().restore_flags();
+        let arguments = ["snapshot", "restore", &snapshot].into_iter();
+        let arguments = Vec::from_iter(arguments.chain(flags.iter().map(String::as_str)));
+        e2e::Etcdctl::offline(Program::OurEtcdutl).ok(&arguments);
+    }
+    cluster.members_mut().iter_mut().for_each(respawn);
+    assert_whole(&cluster, "");
+}

@@ -1,5 +1,13 @@
 //! `etcdctl doctor` with logins and wrong endpoints. The console's tests break clusters in more ways.
 
+mod causes;
+mod open_v2;
+mod quota;
+#[cfg(feature = "real")]
+mod shared_urls;
+mod troubleshooting;
+mod waiting;
+
 use e2e::v3::json::credentials;
 use e2e::{Cluster, Etcdctl, Program, TIMEOUT, eventually};
 use serde_json::Value;

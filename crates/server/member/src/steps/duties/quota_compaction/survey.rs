@@ -97,6 +97,11 @@ impl Survey {
         (self.strides - first) * stride
     }
 
+    /// Returns the size of all rows, live or not.
+    pub(super) fn row_bytes(&self) -> u64 {
+        self.read_bytes
+    }
+
     pub(super) fn history_bytes(&self) -> u64 {
         self.samples.iter().map(|sample| sample.bytes).sum()
     }

@@ -97,3 +97,20 @@ fn a_restarted_member_continues_its_history_when_all_segments_are_missing() {
     site.wait_archived();
     assert!(site.run("restore").stderr.contains("(continues "));
 }
+
+#[test]
+fn verify_notices_that_a_replaced_history_has_lost_its_only_base() {
+    let mut site = site("histories-lost-base");
+    site.ok("restore");
+    site.start_from("last.db", |spec| spec);
+    site.wait_archived();
+    assert!(site.ok("etcdutl archive verify $ARCHIVE").contains("are intact"));
+
+    // The head alone, and then the whole base.
+    let first = site.ok("printf %s $first");
+    for lost in ["bases/*/head-*", "bases"] {
+        site.ok(&format!("rm -r $dir/$first/{lost}"));
+        let verified = site.fails("etcdutl archive verify $ARCHIVE", &["missing or corrupt"]);
+        assert!(verified.stdout.contains(&format!("{first} has no complete base")), "{verified}");
+    }
+}

@@ -36,6 +36,8 @@ pub(super) struct State {
     pub(super) hanging: Vec<TcpStream>,
     /// Writes are rejected with this message, unless their headers contain this text.
     pub(super) required: Option<(&'static str, &'static str)>,
+    /// Likewise if their headers do contain this text.
+    pub(super) forbidden: Option<(&'static str, &'static str)>,
     /// The next upload of a segment is left unanswered.
     pub(super) hangs_once: bool,
     /// The next listing gets only its headers.
@@ -100,6 +102,7 @@ fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> 
     state.requests += 1;
     let name = target.strip_prefix("/backups/").unwrap_or_default();
     let lacking = state.required.filter(|(_, text)| !head.concat().contains(text));
+    let lacking = lacking.or(state.forbidden.filter(|(_, text)| head.concat().contains(text)));
     let hangs =
         method == "PUT" && name.contains("/entries/") && std::mem::take(&mut state.hangs_once);
     let (status, body) = match (state.behaviour, method) {

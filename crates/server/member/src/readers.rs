@@ -7,6 +7,7 @@
 //!             refuses the next step of the read, so a response is never incomplete.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -37,6 +38,12 @@ struct State {
 pub struct OpenRevision {
     readers: Arc<Readers>,
     key: (Revision, u64),
+}
+
+impl fmt::Debug for OpenRevision {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "open revision {}", self.key.0)
+    }
 }
 
 impl Drop for OpenRevision {

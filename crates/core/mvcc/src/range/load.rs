@@ -1,0 +1,125 @@
+//! Reads the values that a reply needs from the database, within the memory that the caller grants.
+//!
+//! Invariants: if memory runs out, the caller learns the exact size that the reply needs, and
+//!             nothing more is kept in memory.
+//! Source:     docs/decisions/0050-values-beyond-the-memory-budget.md.
+
+use types::{EtcdError, RevKey};
+
+use super::{Item, Shape};
+use crate::history::{History, HistoryError};
+use crate::kv::Pair;
+use crate::pair_ref::PairRef;
+
+/// The size of the reference counts in front of a pair.
+const PAIR_HEAD_BYTES: usize = 16;
+
+/// The memory for the pairs that one request reads from the database.
+pub trait ReplyMemory {
+    /// Adds `bytes` to the size of the reply, and tells whether there is room for the sum.
+    fn reserve(&self, bytes: usize) -> Room;
+}
+
+/// The result of [`ReplyMemory::reserve`]. Without room, the read ends with `RequestTooManyRequests`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Room {
+    /// The reply may grow.
+    Now,
+    /// The read continues only to measure the rest of the reply.
+    Later,
+    /// The read stops, because the reply is too large already.
+    Never,
+}
+
+/// Memory without a limit.
+pub struct Unlimited;
+
+impl ReplyMemory for Unlimited {
+    fn reserve(&self, _: usize) -> Room {
+        Room::Now
+    }
+}
+
+/// Why a reply is incomplete.
+pub(super) enum Interrupted {
+    /// A compaction has deleted this row.
+    Missing(RevKey),
+    NoRoom,
+    History(HistoryError),
+}
+
+impl From<HistoryError> for Interrupted {
+    fn from(fault: HistoryError) -> Self {
+        Self::History(fault)
+    }
+}
+
+impl Interrupted {
+    /// Separates the errors for the client from the faults of this member.
+    pub(super) fn into_result<T>(self) -> Result<Result<T, EtcdError>, HistoryError> {
+        match self {
+            Self::Missing(_) => Ok(Err(EtcdError::Compacted)),
+            Self::NoRoom => Ok(Err(EtcdError::RequestTooManyRequests)),
+            Self::History(fault) => Err(fault),
+        }
+    }
+}
+
+/// Reads pairs for one range.
+pub(super) struct Loader<'a> {
+    pub(super) history: &'a dyn History,
+    pub(super) memory: &'a dyn ReplyMemory,
+    pub(super) shape: Shape,
+}
+
+impl Loader<'_> {
+    /// Reads one pair, without counting its memory.
+    pub(super) fn read(&self, revision: RevKey) -> Result<Pair, Interrupted> {
+        let row = self.history.value(revision)?.ok_or(Interrupted::Missing(revision))?;
+        Ok(self.shape.pair_of(&row)?)
+    }
+
+    /// Brings the pairs of all items into memory.
+    pub(super) fn load(&self, items: &mut [Item]) -> Result<(), Interrupted> {
+        let row_of = |(position, item): (usize, &Item)| match item.pair {
+            PairRef::InMemory(_) => None,
+            PairRef::OnDisk { revision, .. } => Some((revision, position)),
+        };
+        let mut rows: Vec<(RevKey, usize)> = items.iter().enumerate().filter_map(row_of).collect();
+        if rows.is_empty() {
+            return Ok(());
+        }
+
+        // In the order of the file, rows that share a page also share a read.
+        rows.sort_unstable();
+
+        // Most sizes are known, so a reply that must wait usually reads nothing.
+        let sizes = rows.iter().map(|(_, position)| items[*position].pair.size());
+        let mut room = self.memory.reserve(sizes.filter(|size| *size > 0).map(allocated).sum());
+
+        for (revision, position) in rows {
+            let is_counted = items[position].pair.size() > 0;
+            match room {
+                Room::Never => break,
+                Room::Later if is_counted => continue,
+                Room::Now | Room::Later => {}
+            }
+
+            let pair = self.read(revision)?;
+            if !is_counted {
+                room = self.memory.reserve(allocated(pair.len()));
+            }
+            if room == Room::Now {
+                items[position].pair = PairRef::InMemory(pair);
+            }
+        }
+        if room == Room::Now { Ok(()) } else { Err(Interrupted::NoRoom) }
+    }
+}
+
+/// The memory that a pair of `len` bytes takes. The allocator has four sizes for each power of two,
+/// and the untouched pages of a large block cost nothing.
+pub(super) fn allocated(len: usize) -> usize {
+    let bytes = PAIR_HEAD_BYTES + len;
+    bytes.next_multiple_of((bytes.next_power_of_two() / 8).clamp(16, 4096))
+}

@@ -1,0 +1,37 @@
+//! Finds the events of one watcher among many, without looking at the others.
+
+use std::borrow::Borrow;
+
+use types::Revision;
+
+use super::WatchSpec;
+use crate::txn::Event;
+
+/// Events with their revisions, in the order in which they happened.
+#[derive(Debug)]
+pub(super) struct EventList<E> {
+    events: Vec<(Revision, E)>,
+    /// The positions in `events`, sorted by key.
+    by_key: Vec<usize>,
+}
+
+impl<E: Borrow<Event>> EventList<E> {
+    pub(super) fn new(events: Vec<(Revision, E)>) -> Self {
+        let mut by_key: Vec<usize> = (0..events.len()).collect();
+        by_key.sort_by_key(|position| &events[*position].1.borrow().key);
+        Self { events, by_key }
+    }
+
+    /// Returns the events from the revision `from` on that a watcher asks for, in order.
+    pub(super) fn select(&self, spec: &WatchSpec, from: Revision) -> Vec<&Event> {
+        let event = |position: usize| self.events[position].1.borrow();
+        let start = self.by_key.partition_point(|at| event(*at).key < spec.range.start());
+        let rest = &self.by_key[start..];
+        let in_range = &rest[..rest.partition_point(|at| spec.range.contains(&event(*at).key))];
+
+        let is_wanted = |at: &usize| self.events[*at].0 >= from && spec.wants(event(*at).kind);
+        let mut positions: Vec<usize> = in_range.iter().copied().filter(is_wanted).collect();
+        positions.sort_unstable();
+        positions.into_iter().map(event).collect()
+    }
+}

@@ -1,0 +1,47 @@
+//! Asks `Flush` to pack the database when compactions have left many half-empty pages.
+//!
+//! A compaction frees a page only if it deletes nearly all its rows. The quota counts whole pages, so
+//! the gaps between live rows would fill it, and no further compaction could help.
+
+use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
+use types::Revision;
+
+use crate::host::Host;
+use crate::message::{Defragmented, Message, ToFlush};
+
+/// The database is packed if at least this fraction of its used pages holds no keys or values.
+const GAPS_ONE_IN: u64 = 8;
+
+#[derive(Default)]
+pub(super) struct Packing {
+    /// The compacted revision when the last packing began. Only a compaction makes new gaps.
+    began_at: Option<Revision>,
+    running: Option<oneshot::Receiver<Defragmented>>,
+}
+
+impl Packing {
+    /// Begins to pack if that is worthwhile for `row_bytes` in pages of `used_bytes`.
+    pub(super) fn begin_if_sparse(
+        &mut self,
+        (used_bytes, row_bytes): (u64, u64),
+        compacted: Revision,
+        host: &dyn Host,
+    ) {
+        let is_sparse = used_bytes.saturating_sub(row_bytes) >= used_bytes / GAPS_ONE_IN;
+        if is_sparse && self.began_at != Some(compacted) && !self.is_running() {
+            let (done, running) = oneshot::channel();
+            host.send(Message::Flush(ToFlush::Pack(done)));
+            (self.began_at, self.running) = (Some(compacted), Some(running));
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// Returns true once after each packing has ended.
+    pub(super) fn poll_end(&mut self) -> bool {
+        self.running.take_if(|running| running.try_recv() != Err(TryRecvError::Empty)).is_some()
+    }
+}

@@ -1,0 +1,171 @@
+//! Finds single rows with about one read each.
+//!
+//! Owns:       the cache of branch pages; the position of one series of lookups.
+//! Uses:       `store`, `page`.
+//! Never:      caches leaves, because the system's page cache does that and can give its memory back.
+//! Invariants: a cached page equals the page in the file. The engine removes a page from the cache
+//!             before it writes it, and no view can reach the page at that time.
+//! Source:     docs/decisions/0050-values-beyond-the-memory-budget.md.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use parking_lot::RwLock;
+
+use crate::error::BoltError;
+use crate::page::{DEPTH_MAX, Header, Kind, Page, PageError, PageId};
+use crate::store::{FIRST_PAGE, ReadAhead, Store, find_in_leaf};
+
+/// The cache starts over when it reaches this size. That is enough for all branches of a database
+/// of about 1 GB; in a larger one, most lookups also read the lowest branch.
+const CACHE_BYTES_MAX: usize = 8 << 20;
+/// The first read of a leaf fetches as many pages as the last leaf had, but at most this many.
+const GUESSED_PAGES_MAX: u64 = 4;
+/// A lookup that must not block gives up on a longer leaf, because copying it takes too long.
+const NONBLOCKING_BYTES_MAX: usize = 128 << 10;
+
+/// What the lookups of all views of one file share.
+#[derive(Default)]
+pub(crate) struct Branches {
+    cache: RwLock<Cache>,
+    /// The number of pages in the leaf that was read last.
+    leaf_pages: AtomicU64,
+}
+
+#[derive(Default)]
+struct Cache {
+    pages: BTreeMap<PageId, Page>,
+    bytes: usize,
+}
+
+/// The position of a series of lookups in one bucket of one view. Lookups of neighbouring keys
+/// share a read.
+#[derive(Debug, Default)]
+pub struct Cursor {
+    is_nonblocking: bool,
+    last_leaf: Option<Page>,
+}
+
+impl Branches {
+    /// Removes the pages that are about to be overwritten.
+    pub(crate) fn forget(&self, pages: Range<PageId>) {
+        let cache = &mut *self.cache.write();
+        while let Some((&id, _)) = cache.pages.range(pages.clone()).next() {
+            cache.bytes -= cache.pages.remove(&id).map_or(0, |page| page.bytes().len());
+        }
+    }
+
+    fn insert(&self, page: Page) {
+        let cache = &mut *self.cache.write();
+        if cache.bytes >= CACHE_BYTES_MAX {
+            *cache = Cache::default();
+        }
+        cache.bytes += page.bytes().len();
+        if let Some(same) = cache.pages.insert(page.header.id, page) {
+            cache.bytes -= same.bytes().len();
+        }
+    }
+}
+
+impl Cursor {
+    /// Returns a cursor whose lookups fail with an I/O error of the kind `WouldBlock` where they
+    /// would have to wait for the device.
+    #[must_use]
+    pub fn nonblocking() -> Self {
+        Self { is_nonblocking: true, last_leaf: None }
+    }
+
+    /// Like [`Store::find`].
+    pub(crate) fn find(
+        &mut self,
+        store: &Store,
+        root: PageId,
+        limit: PageId,
+        key: &[u8],
+    ) -> Result<Option<(u32, Bytes)>, BoltError> {
+        let leaf = match self.last_leaf.take().filter(|leaf| spans(leaf, key)) {
+            Some(leaf) => leaf,
+            None => self.descend(store, root, limit, key)?,
+        };
+        let found = find_in_leaf(&leaf, key).map_err(|it| store.corrupt_page(leaf.header.id, it));
+        self.last_leaf = Some(leaf);
+        found
+    }
+
+    /// Returns the leaf that has `key` if any does.
+    fn descend(
+        &self,
+        store: &Store,
+        root: PageId,
+        limit: PageId,
+        key: &[u8],
+    ) -> Result<Page, BoltError> {
+        let mut id = root;
+        for _level in 0..DEPTH_MAX {
+            let corrupt = |error| store.corrupt_page(id, error);
+            let cached = store.branches.cache.read().pages.get(&id).map(|it| child_for(it, key));
+            if let Some(child) = cached {
+                id = child.map_err(corrupt)?;
+                continue;
+            }
+
+            let page = self.read(store, id, limit)?;
+            if page.kind == Kind::Leaf {
+                store.branches.leaf_pages.store(page.run_len(), Ordering::Relaxed);
+                return Ok(page);
+            }
+            // The page may be a part of a longer buffer, which the cache must not keep alive.
+            let copy = Page::parse(Bytes::copy_from_slice(page.bytes())).map_err(corrupt)?;
+            store.branches.insert(copy);
+            id = child_for(&page, key).map_err(corrupt)?;
+        }
+        Err(store.too_deep(id))
+    }
+
+    /// Reads a page with its overflow pages. Only its header tells their number, so a good guess
+    /// saves the second system call.
+    fn read(&self, store: &Store, id: PageId, limit: PageId) -> Result<Page, BoltError> {
+        if !(FIRST_PAGE..limit).contains(&id) {
+            // This reports the corruption.
+            return store.page(id, limit);
+        }
+
+        let available = limit - id;
+        let guess = store.branches.leaf_pages.load(Ordering::Relaxed).clamp(1, GUESSED_PAGES_MAX);
+        let mut bytes = self.read_pages(store, id, guess.min(available))?;
+
+        let needed = Header::decode(&bytes).map_or(1, |header| u64::from(header.overflow) + 1);
+        if needed > guess && needed <= available {
+            bytes = self.read_pages(store, id, needed)?;
+        }
+        store.page_buffered(id, limit, &ReadAhead::of(store.offset(id), bytes))
+    }
+
+    fn read_pages(&self, store: &Store, id: PageId, count: u64) -> Result<Bytes, BoltError> {
+        let len = store.bytes_of(count)?;
+        if !self.is_nonblocking {
+            return Ok(store.read(id, len)?.into());
+        }
+
+        if len <= NONBLOCKING_BYTES_MAX {
+            let mut bytes = vec![0; len];
+            if store.file.read_cached_at(store.offset(id), &mut bytes) == len {
+                return Ok(bytes.into());
+            }
+        }
+        store.io(Err(io::ErrorKind::WouldBlock.into()))
+    }
+}
+
+fn child_for(branch: &Page, key: &[u8]) -> Result<PageId, PageError> {
+    branch.child(branch.child_index(key)?)
+}
+
+/// Whether `key` lies between the first and the last key of a leaf.
+fn spans(leaf: &Page, key: &[u8]) -> bool {
+    let Some(last) = leaf.count().checked_sub(1) else { return false };
+    leaf.key(0).is_ok_and(|first| first <= key) && leaf.key(last).is_ok_and(|last| key <= last)
+}
