@@ -31,8 +31,16 @@ pub struct Revocations {
 struct Connection {
     name: String,
     serials: Vec<Vec<u8>>,
-    /// Dropping them fails reads and writes, which may wait in different tasks.
-    permits: [oneshot::Sender<()>; 2],
+    permits: Permits,
+}
+
+/// Dropping these fails a connection's writes and reads, which may wait in different tasks.
+///
+/// The fields are dropped in order. Writes must fail first, or a handler whose read has failed could
+/// still send its error message to the peer.
+struct Permits {
+    write: oneshot::Sender<()>,
+    _read: oneshot::Sender<()>,
 }
 
 impl Revocations {
@@ -73,7 +81,7 @@ impl Revocations {
         self.list.refresh();
         let list = self.list.value();
         let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
-        connections.retain(|it| !it.permits[0].is_closed());
+        connections.retain(|it| !it.permits.write.is_closed());
         let is_revoked = |it: &mut Connection| it.serials.iter().any(|one| list.contains(one));
         for Connection { name, .. } in connections.extract_if(.., is_revoked) {
             tracing::warn!(common_name = name, "closing connection with a revoked certificate");
@@ -90,7 +98,7 @@ impl Revocations {
             self.connections.lock().unwrap_or_else(PoisonError::into_inner).push(Connection {
                 name: chain.first().map(|it| it.common_name.clone()).unwrap_or_default(),
                 serials: chain.into_iter().map(|it| it.serial).collect(),
-                permits: [read_permit, write_permit],
+                permits: Permits { write: write_permit, _read: read_permit },
             });
         }
         Registration { read, write, _revocations: Arc::clone(self) }
@@ -175,5 +183,38 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Revocable<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.writer(context)?.poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::task::{Wake, Waker};
+
+    use super::*;
+
+    /// Stands in for a handler that tries to write as soon as its read has failed.
+    struct Handler {
+        write: Mutex<oneshot::Receiver<()>>,
+        was_rejected: AtomicBool,
+    }
+
+    impl Wake for Handler {
+        fn wake(self: Arc<Self>) {
+            let result =
+                check(&mut self.write.lock().unwrap(), &mut Context::from_waker(Waker::noop()));
+            self.was_rejected.store(result.is_err(), Ordering::Relaxed);
+        }
+    }
+
+    #[test]
+    fn nothing_can_be_written_once_a_read_has_failed() {
+        let ((read_permit, mut read), (write_permit, write)) =
+            (oneshot::channel(), oneshot::channel());
+        let handler = Arc::new(Handler { write: Mutex::new(write), was_rejected: false.into() });
+        check(&mut read, &mut Context::from_waker(&Arc::clone(&handler).into())).unwrap();
+
+        drop(Permits { write: write_permit, _read: read_permit });
+        assert!(handler.was_rejected.load(Ordering::Relaxed));
     }
 }
