@@ -27,6 +27,9 @@ pub enum Label {
     /// Its cluster was recovered from a member of another cluster at this index, or has moved to
     /// other addresses.
     Recovered(ClusterId, LogIndex),
+    /// Its cluster was restored a second time from the same snapshot, and so has the ID and the origin
+    /// of an earlier history.
+    RestoredAgain,
     /// It is encrypted to the keys with this [fingerprint](crate::Sealer::fingerprint), from this
     /// index on.
     Keys(u64, LogIndex),
@@ -83,6 +86,10 @@ impl Label {
     }
 
     fn parse(name: &str) -> Option<Self> {
+        if name == "again" {
+            return Some(Self::RestoredAgain);
+        }
+
         let (kind, rest) = name.split_once('-')?;
         let pair = numbers(rest, [16, 10]);
         let label = match kind {
@@ -115,6 +122,7 @@ impl fmt::Display for Label {
             Self::Follows(history, index) => write!(f, "follows-{history}-{index}"),
             Self::Restored(cluster, index) => write!(f, "restored-{:016x}-{index}", cluster.0),
             Self::Recovered(cluster, index) => write!(f, "recovered-{:016x}-{index}", cluster.0),
+            Self::RestoredAgain => f.write_str("again"),
             Self::Address(hash, count) => write!(f, "address-{hash:08x}-{count}"),
             Self::Vacated(hash, count) => write!(f, "vacated-{hash:08x}-{count}"),
             Self::Superseded(number, ms) => write!(f, "superseded-{number}-{ms}"),

@@ -236,9 +236,12 @@ pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
 
 fn replaces(later: &History, earlier: &History) -> bool {
     // All histories of a cluster repeat its origin, even one from a volume that was rolled back.
-    let is_new_origin = |label: &Label| {
-        matches!(label, Label::Restored(..) | Label::Recovered(..))
-            && (later.id.cluster != earlier.id.cluster || !earlier.labels.0.contains(label))
+    let is_new_origin = |label: &Label| match label {
+        Label::Restored(..) | Label::Recovered(..) => {
+            later.id.cluster != earlier.id.cluster || !earlier.labels.0.contains(label)
+        }
+        Label::RestoredAgain => true,
+        _ => false,
     };
     earlier.end.until_ms.max(earlier.id.unix_ms) <= later.id.unix_ms
         && later.labels.0.iter().any(is_new_origin)

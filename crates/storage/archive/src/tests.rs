@@ -1,3 +1,4 @@
+mod choice_model;
 mod choices;
 mod retention;
 

@@ -122,6 +122,9 @@ impl Chooser {
             Some(candidate) => self.resume(candidate, goal),
             None => self.begin(log, goal),
         };
+        if furthest.is_none() && self.is_restored_again(&owners) {
+            choice.add(Label::RestoredAgain);
+        }
         for (id, end) in self.relatives(&owners) {
             if elsewhere.contains(&id) {
                 // This may be a copy whose original is alive. Following the original's history
@@ -207,6 +210,18 @@ impl Chooser {
             return Owner::Foreign;
         }
         candidate.tail.last.map_or(Owner::Unknown, |last| log.owner_of(&last, goal))
+    }
+
+    /// Whether another log has this cluster's ID and origin, because the same snapshot was restored
+    /// before with the same flags. A volume that was rolled back looks the same, but has a bookmark.
+    fn is_restored_again(&self, owners: &[(&Candidate, Owner)]) -> bool {
+        let Some(origin) = self.origin().map(Origin::label) else { return false };
+        let is_earlier_restore = |(candidate, owner): &(&Candidate, Owner)| {
+            *owner == Owner::Foreign
+                && candidate.id.cluster == self.cluster
+                && candidate.labels.0.contains(&origin)
+        };
+        self.known().next().is_none() && owners.iter().any(is_earlier_restore)
     }
 
     /// Returns the histories of this log, each with the index at which it ends.

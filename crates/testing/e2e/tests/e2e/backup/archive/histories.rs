@@ -114,3 +114,15 @@ fn verify_notices_that_a_replaced_history_has_lost_its_only_base() {
         assert!(verified.stdout.contains(&format!("{first} has no complete base")), "{verified}");
     }
 }
+
+#[test]
+fn restoring_the_same_snapshot_in_place_twice_leaves_no_choice_open() {
+    let mut site = site("histories-twice");
+    site.ok("restore && cp last.db saved.db");
+    for value in ["first", "second"] {
+        site.start_from("saved.db", |spec| spec);
+        site.ok(&format!("etcdctl put /k {value}"));
+        site.wait_archived();
+    }
+    assert_eq!(site.ok("etcdctl get /k --from $ARCHIVE"), "/k\nsecond\n");
+}
