@@ -52,6 +52,32 @@ pub fn is_known_entry(entry: &Entry) -> bool {
     }
 }
 
+/// Whether an entry may change the keys, leases or users of clients. Members append the other entries
+/// by themselves, for example at each start and after each election.
+#[must_use]
+pub fn may_hold_write(entry: &Entry) -> bool {
+    if entry.entry_type != EntryType::Normal || entry.data.is_empty() {
+        return false;
+    }
+
+    match decode_payload(&entry.data) {
+        Ok(EntryPayload::V3(request)) => !matches!(
+            Request::of(&request).0,
+            Request::Cluster(_)
+                | Request::LeaseCheckpoint(_)
+                | Request::Authenticate(_)
+                | Request::Range(_)
+                | Request::NoEffect
+        ),
+        // The members and the cluster version are under `/0` in the v2 tree.
+        Ok(EntryPayload::V2(request)) => {
+            !matches!(RequestKind::of_v2(&request), RequestKind::V2Get | RequestKind::V2Sync)
+                && !request.path.starts_with("/0/")
+        }
+        _ => true,
+    }
+}
+
 /// Summarizes the requests in `entries` for an operator, without keys or values:
 /// `1 DeleteRange, 2 Put (log entries 7 to 9)`. Returns `None` if there are none.
 #[must_use]

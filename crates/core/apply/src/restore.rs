@@ -95,7 +95,7 @@ impl Machine {
             applied: replay_from,
             consistent,
             v2_applied: if trust.v2 { consistent } else { replay_from },
-            term_jumps: types::TermJumps::decode(&read_pinned(source, TERM_JUMPS, consistent)?),
+            term_jumps: read_term_jumps(source)?,
             storage_bytes: 0,
             settings,
         };
@@ -137,6 +137,15 @@ pub(crate) fn restore_auth(
     }
     restored.ops.extend(store.finish_restore());
     Ok(store)
+}
+
+/// Returns the term jumps up to the last entry in a database.
+///
+/// # Errors
+/// The database cannot be read.
+pub fn read_term_jumps(source: &dyn Source) -> Result<types::TermJumps, FatalError> {
+    let row = read_pinned(source, TERM_JUMPS, restore_position(source)?)?;
+    Ok(types::TermJumps::decode(&row))
 }
 
 fn restore_position(source: &dyn Source) -> Result<Position, FatalError> {

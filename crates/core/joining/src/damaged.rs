@@ -3,9 +3,9 @@
 
 use types::{LogIndex, NodeId};
 
-use crate::lost_majority::LostMajority;
 use crate::newcomer::failures;
 use crate::protocol::{Hello, Listed, Reply, Round, State};
+use crate::recovery::LostMajority;
 use crate::resident::{Action, Ending, Resident};
 
 /// For this many rounds, an unlisted member with data can still prevent a recovery.
@@ -64,15 +64,21 @@ impl Damaged {
         let is_removed = self
             .last_id
             .is_some_and(|id| led().filter_map(Reply::active).any(|it| it.removed.contains(&id)));
-        let ending =
-            if is_removed { Ending::Removed } else { Ending::SetAside("the data is damaged") };
-        let replaced = is_healthy.then_some(ending);
-        if let Some(ending) = replaced.or(self.resident.discarded()) {
-            return Action::End(ending);
+        if is_healthy && is_removed {
+            return Action::End(Ending::Removed);
         }
+        if is_healthy {
+            return Action::End(Ending::SetAside("the data is damaged"));
+        }
+        if self.resident.is_discarded() {
+            return Action::End(Ending::DISCARDED);
+        }
+
         let (damage, failures) = (&self.description, failures(round));
         let has_others = replies().filter_map(Reply::running).any(|it| !it.voters.is_empty());
-        let reason = match LostMajority::find(&self.describe(), round) {
+        let lost = LostMajority::find(&self.describe(), round);
+        let offer = lost.as_ref().and_then(|lost| lost.survivors.offer());
+        let reason = match lost {
             Some(lost) => format!("{damage}, and {lost}"),
             None if has_others || self.rounds <= LISTEN_ROUNDS => {
                 return Action::Wait(format!(
@@ -82,7 +88,7 @@ impl Damaged {
             None => format!("{damage}{failures}. {}", self.last_resort(round)),
         };
         match self.salvageable {
-            Some(_) => self.resident.recover_or_wait(Ending::Salvage, &reason),
+            Some(_) => self.resident.recover_or_wait(Ending::Salvage, &reason, offer),
             None => Action::Wait(reason),
         }
     }

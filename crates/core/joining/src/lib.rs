@@ -11,23 +11,32 @@
 
 mod protocol;
 
+// Empty members.
 pub mod admission;
-mod lost_majority;
 mod newcomer;
+mod recovery;
 
+// Members with data.
+mod address;
 mod damaged;
+mod precautions;
 mod resident;
 mod rivals;
+mod situation;
 mod start_check;
+mod survey;
 
+pub use address::{Occupant, copy_reason};
 pub use damaged::Damaged;
 pub use newcomer::{Decision, Newcomer};
+pub use precautions::Precautions;
 pub use protocol::{
-    Fence, Hello, Identity, Listed, Plan, Presence, Reply, RestorePoint, Round, Running, Source,
-    State, Verdict,
+    Fence, Hello, Identity, Listed, Plan, Presence, Reply, Reservation, RestorePoint, Round,
+    Running, Source, State, Verdict,
 };
-pub use resident::{Action, Conflict, Ending, Orders, Precautions, Resident};
-pub use start_check::{Occupant, StartCheck, Stored, copy_reason};
+pub use recovery::Offer;
+pub use resident::{Action, Conflict, Ending, Orders, Resident};
+pub use start_check::{Lookup, StartCheck, Stored};
 
 #[cfg(test)]
 mod tests;

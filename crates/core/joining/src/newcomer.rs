@@ -1,13 +1,13 @@
 //! A member without data. It sends rounds of hello messages to the others until it has a plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use types::NodeId;
 
-use crate::lost_majority::LostMajority;
 use crate::protocol::{
     Hello, Identity, Listed, Plan, Presence, Reply, Round, Source, State, Verdict,
 };
+use crate::recovery::LostMajority;
 
 pub(crate) const UNLISTED_MAX: usize = 16;
 
@@ -26,7 +26,8 @@ pub enum Decision {
 
 /// The state of an empty member.
 pub struct Newcomer {
-    /// Its identity. The ID must be durable.
+    /// Its identity. The ID must be durable. [`Decision::Follow`] can change it, so the caller must
+    /// persist it with the plan.
     pub own: Identity,
     /// The plan that the member follows. After a decision, the caller must persist the plan and set
     /// this field before the next reply.
@@ -73,7 +74,7 @@ impl Newcomer {
     }
 
     /// Responds to another member.
-    pub fn reply(&mut self, Hello { from, is_empty }: &Hello) -> Reply {
+    pub fn reply(&mut self, Hello { from, is_empty, .. }: &Hello) -> Reply {
         if self.listed.contains_key(&from.name) {
             self.is_round_stale |= self.seen.insert(from.name.clone(), from.id) != Some(from.id);
         } else if !is_empty && self.unlisted.len() < UNLISTED_MAX {
@@ -97,7 +98,12 @@ impl Newcomer {
         if let Some(Identity { name, peer_urls, .. }) = self.leader.take() {
             receivers.entry(name).or_insert(peer_urls);
         }
-        (Hello { from: self.own.clone(), is_empty: self.discarded.is_empty() }, receivers)
+        let hello = Hello {
+            from: self.own.clone(),
+            is_empty: self.discarded.is_empty(),
+            takes_reservation: self.plan.is_none(),
+        };
+        (hello, receivers)
     }
 
     /// Ends a round. It must have an entry for each receiver.
@@ -116,6 +122,12 @@ impl Newcomer {
         self.discarded.clear();
         if running().any(|it| it.verdict == Some(Verdict::Removed)) {
             return Decision::ChangeId;
+        }
+        if !self.is_round_stale
+            && let Some((id, plan)) = reserved_place(round)
+        {
+            self.own.id = id;
+            return Decision::Follow(plan);
         }
         let decision = match self.best_plan(round) {
             Some(_) if self.is_round_stale && self.plan.is_none() => {
@@ -201,6 +213,12 @@ impl Newcomer {
             return lost.to_string();
         }
         let running = || round.values().flatten().filter_map(|it| Some((&it.from, it.running()?)));
+        let clusters: BTreeSet<_> = running().map(|(_, state)| state.cluster).collect();
+        if clusters.len() > 1 {
+            return "the other members have different histories; their logs name the remedy"
+                .to_owned();
+        }
+
         let remedy = match running().max_by_key(|(_, state)| state.voters.len()) {
             Some((Identity { id, name, .. }, state)) if state.voters.is_empty() => {
                 format!(
@@ -275,6 +293,31 @@ impl Newcomer {
             )),
         }
     }
+}
+
+/// Returns the ID that `member add` has reserved for an empty member, and the plan to join with it.
+///
+/// A member that lags may not know that the ID has been used since. So the leader must confirm the
+/// reservation, or else all other voters: adding a voter can cost a cluster its quorum.
+fn reserved_place(round: &Round) -> Option<(NodeId, Plan)> {
+    let offers = || {
+        round.values().flatten().filter_map(|reply| {
+            let state = reply.active()?;
+            Some((reply.from.id, state, state.reservation.as_ref()?))
+        })
+    };
+
+    offers().find_map(|(_, state, reservation)| {
+        let confirms = |member: &Identity| {
+            offers().any(|(from, _, other)| from == member.id && other.id == reservation.id)
+        };
+        let is_confirmed = state.leader.as_ref().is_some_and(confirms)
+            || state.voters.iter().all(|voter| voter.id == reservation.id || confirms(voter));
+
+        let members = reservation.members.clone();
+        let plan = Plan { cluster: state.cluster, members, source: Source::Leader };
+        is_confirmed.then_some((reservation.id, plan))
+    })
 }
 
 pub(crate) fn failures(round: &Round) -> String {

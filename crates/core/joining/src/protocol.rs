@@ -49,6 +49,17 @@ pub struct Hello {
     pub from: Identity,
     /// Whether the sender has no data, and wants to join.
     pub is_empty: bool,
+    /// Whether the sender would take the ID of a [`Reservation`]. etch 0.5 does not.
+    #[serde(default)]
+    pub takes_reservation: bool,
+}
+
+impl Hello {
+    /// Returns the hello of a member with data.
+    #[must_use]
+    pub fn with_data(from: Identity) -> Self {
+        Self { from, is_empty: false, takes_reservation: false }
+    }
 }
 
 /// The response to a [`Hello`].
@@ -64,7 +75,7 @@ pub struct Reply {
 
 impl Reply {
     pub(crate) fn of(from: &Identity, state: &Running) -> Self {
-        Self { from: from.clone(), plan: None, state: State::Running(state.clone()) }
+        Self { from: from.clone(), plan: None, state: State::Running(Box::new(state.clone())) }
     }
 
     pub(crate) fn running(&self) -> Option<&Running> {
@@ -100,7 +111,7 @@ pub enum State {
         salvageable: Option<LogIndex>,
     },
     /// It has data.
-    Running(Running),
+    Running(Box<Running>),
 }
 
 /// A cluster, as one member knows it.
@@ -136,6 +147,48 @@ pub struct Running {
     /// Why the responder stays out of the cluster, if it does.
     #[serde(default)]
     pub fence: Option<Fence>,
+    /// Up to this entry, the cluster has the writes of `origin`, or the operator has given them up
+    /// (see [`Offer`](crate::Offer)). 0 if unknown.
+    #[serde(default)]
+    pub origin_index: LogIndex,
+    /// No later entry of the responder's log can hold a write. etch 0.5 sends `None`.
+    #[serde(default)]
+    pub last_write: Option<LogIndex>,
+    /// Whether the responder has passed its start check.
+    #[serde(default)]
+    pub has_started: bool,
+    /// The encoded [`types::TermJumps`] of its log; empty if unknown.
+    #[serde(default)]
+    pub term_jumps: Vec<u8>,
+    /// The place that `member add` has made for the sender of the [`Hello`].
+    #[serde(default)]
+    pub reservation: Option<Reservation>,
+}
+
+/// A member that the operator has added, and that has never started.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Reservation {
+    /// The ID that `member add` has printed.
+    pub id: NodeId,
+    /// All members, this one included.
+    pub members: Vec<Identity>,
+}
+
+impl Reservation {
+    /// Returns the reservation for the sender of a hello, if there is one and the sender takes it.
+    #[must_use]
+    pub fn find(membership: &Membership, hello: &Hello) -> Option<Self> {
+        if !hello.is_empty || !hello.takes_reservation {
+            return None;
+        }
+
+        // The members that a leader adds by itself have a name from the beginning.
+        let urls = BTreeSet::from_iter(&hello.from.peer_urls);
+        let is_reserved =
+            |it: &&Member| !it.is_started() && BTreeSet::from_iter(&it.peer_urls) == urls;
+        let id = membership.members.values().find(is_reserved)?.id;
+        Some(Self { id, members: membership.members.values().map(Identity::of).collect() })
+    }
 }
 
 impl Running {
@@ -160,7 +213,16 @@ impl Running {
             is_established: published.count() > 1,
             is_sender_unlisted: false,
             fence: None,
+            origin_index: LogIndex(0),
+            last_write: None,
+            has_started: false,
+            term_jumps: Vec::new(),
+            reservation: None,
         }
+    }
+
+    pub(crate) fn last_write(&self) -> LogIndex {
+        self.last_write.unwrap_or(self.committed)
     }
 
     pub(crate) fn has_voter(&self, id: NodeId) -> bool {

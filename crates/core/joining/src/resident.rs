@@ -2,12 +2,14 @@
 
 use membership::Membership;
 use serde::{Deserialize, Serialize};
-use types::{LogIndex, NodeId, Term};
+use types::NodeId;
 
-use crate::lost_majority::LostMajority;
 use crate::newcomer::UNLISTED_MAX;
+use crate::precautions::Precautions;
 use crate::protocol::{Hello, Identity, Listed, Reply, Round, Running, Verdict};
-use crate::rivals::Survey;
+use crate::recovery::{LostMajority, Offer};
+use crate::rivals::Standing;
+use crate::survey::Survey;
 
 /// The operator's decisions. Following one changes the ID that it names, so each acts once.
 #[derive(Clone, Debug, Default)]
@@ -25,17 +27,21 @@ pub enum Action {
     Run(Precautions),
     /// Report this reason, and start another round.
     Wait(String),
+    /// Store the offer, and then wait for this reason, which names the choices for `--recover-from`.
+    Offer(String, Offer),
     /// Stop.
     End(Ending),
 }
 
-/// What raft must know at a start, because the member's data may be an old copy.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Precautions {
-    /// A committed entry, which any leader must have.
-    pub committed: (Term, LogIndex),
-    /// Whether the next election may use a term that another member has already seen.
-    pub skips_terms: bool,
+impl Action {
+    /// Returns why the member waits, if it does.
+    #[must_use]
+    pub fn reason(&self) -> Option<&str> {
+        match self {
+            Self::Wait(reason) | Self::Offer(reason, _) => Some(reason),
+            Self::Run(_) | Self::End(_) => None,
+        }
+    }
 }
 
 /// Why a member stops, and what it does next.
@@ -55,6 +61,12 @@ pub enum Ending {
     Copy(String),
 }
 
+impl Ending {
+    pub(crate) const DISCARDED: Self = Self::SetAside("--set-aside names this member");
+    pub(crate) const SUPERSEDED: Self =
+        Self::SetAside("the cluster was restored or recovered without this member");
+}
+
 /// A recorded conflict of histories. The member does not start while `rivals` has entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Conflict {
@@ -71,7 +83,9 @@ pub struct Resident {
     pub own: Identity,
     /// `--initial-cluster`, without this member.
     pub(crate) listed: Listed,
-    pub(crate) orders: Orders,
+    orders: Orders,
+    /// The offer that the volume had stored at the start.
+    offer: Option<Offer>,
     /// Unknown members that have said hello since the last round.
     unlisted: Listed,
 }
@@ -79,15 +93,15 @@ pub struct Resident {
 impl Resident {
     /// Creates the state.
     #[must_use]
-    pub fn new(own: Identity, mut listed: Listed, orders: Orders) -> Self {
+    pub fn new(own: Identity, mut listed: Listed, orders: Orders, offer: Option<Offer>) -> Self {
         listed.retain(|name, urls| *name != own.name && !own.has_url_in(urls));
-        Self { own, listed, orders, unlisted: Listed::new() }
+        Self { own, listed, orders, offer, unlisted: Listed::new() }
     }
 
     /// Responds with `state`. Notes the sender, because `--initial-cluster` can be as old as the data.
     pub fn reply(
         &mut self,
-        Hello { from, is_empty }: &Hello,
+        Hello { from, is_empty, .. }: &Hello,
         membership: &Membership,
         state: Running,
     ) -> Reply {
@@ -101,7 +115,7 @@ impl Resident {
         }
         let is_listed = self.listed.contains_key(&from.name)
             || self.listed.values().any(|urls| from.has_url_in(urls));
-        Reply::of(&self.own, &Running { is_sender_unlisted: !is_listed, ..state })
+        Reply::of(&self.own, &Running { is_sender_unlisted: !is_listed, ..self.with_offer(state) })
     }
 
     /// Adds a member to the next round.
@@ -126,7 +140,7 @@ impl Resident {
     pub fn begin_round(&mut self) -> (Hello, Listed) {
         let mut receivers = std::mem::take(&mut self.unlisted);
         receivers.extend(self.listed.clone());
-        (Hello { from: self.own.clone(), is_empty: false }, receivers)
+        (Hello::with_data(self.own.clone()), receivers)
     }
 
     /// Whether a linearizable read must precede [`Resident::diagnose`].
@@ -139,23 +153,40 @@ impl Resident {
     /// after the round and before `local` was taken.
     #[must_use]
     pub fn diagnose(&self, local: &Running, round: &Round, is_current: bool) -> Action {
+        let local = &self.with_offer(local.clone());
         let survey = self.survey(local, round);
-        if let Some(ending) = survey.obsolescence() {
-            return Action::End(ending);
+        if survey.is_removed() {
+            return Action::End(Ending::Removed);
         }
-        let (rank, has_forked) = (survey.rank(true), survey.has_forked(is_current));
-        if has_forked || rank.is_lt() || (rank.is_eq() && local.leader.is_some()) {
+        if survey.is_superseded() {
+            return Action::End(Ending::SUPERSEDED);
+        }
+
+        let (standing, has_forked) = (survey.standing(), survey.has_forked(is_current));
+        let must_stop = match standing {
+            Standing::Prevails => false,
+            Standing::Tied => survey.is_serving(local),
+            Standing::Yields => true,
+        };
+        if must_stop || has_forked {
             let rivals = survey.rivals(has_forked);
             assert!(!rivals.is_empty(), "a conflict without rivals would not fence the next start");
             return Action::End(Ending::Conflict(Conflict { rivals, has_diverged: false }));
         }
-        if rank.is_eq() {
+        if standing == Standing::Tied {
             return Action::Wait(survey.choice(&survey.rivals(false)));
         }
+
         if let Some(lost) = LostMajority::find(&Reply::of(&self.own, local), round) {
-            return self.recover_or_wait(Ending::Recover, &lost.to_string());
+            return self.recover_or_wait(
+                Ending::Recover,
+                &lost.to_string(),
+                lost.survivors.offer(),
+            );
         }
-        match survey.others().find_map(|it| it.1.fence.and(it.1.verdict.clone())) {
+
+        // If the cluster lacks a leader because other members stay out, pass their remedy on.
+        match survey.others().find_map(|(_, state)| state.fence.and(state.verdict.clone())) {
             Some(Verdict::Pending(reason)) if local.leader.is_none() => Action::Wait(reason),
             _ => Action::Run(Precautions::default()),
         }
@@ -165,16 +196,37 @@ impl Resident {
         Survey { own: &self.own, local, listed: &self.listed, round }
     }
 
-    pub(crate) fn discarded(&self) -> Option<Ending> {
-        let is_named = self.orders.set_aside.contains(&self.own.id);
-        is_named.then_some(Ending::SetAside("--set-aside names this member"))
+    /// Adds to this member's state the writes that the operator gave up by recovering from it.
+    pub(crate) fn with_offer(&self, mut state: Running) -> Running {
+        if let Some(offer) = self.offer
+            && state.origin == Some(offer.cluster)
+        {
+            state.origin_index = state.origin_index.max(offer.last_write);
+        }
+        state
     }
 
-    pub(crate) fn recover_or_wait(&self, recovery: Ending, reason: &str) -> Action {
-        match self.orders.recover_from {
-            Some(id) if id == self.own.id => Action::End(recovery),
-            Some(id) => Action::Wait(format!("{reason}. The given ID {id} is not this member's")),
-            None => Action::Wait(reason.to_owned()),
+    /// Whether `--set-aside` names this member.
+    pub(crate) fn is_discarded(&self) -> bool {
+        self.orders.set_aside.contains(&self.own.id)
+    }
+
+    /// Ends with `recovery` if `--recover-from` names this member. Otherwise waits, for a `reason`
+    /// that lists the choices.
+    pub(crate) fn recover_or_wait(
+        &self,
+        recovery: Ending,
+        reason: &str,
+        offer: Option<Offer>,
+    ) -> Action {
+        let reason = match self.orders.recover_from {
+            Some(id) if id == self.own.id => return Action::End(recovery),
+            Some(id) => format!("{reason}. The given ID {id} is not this member's"),
+            None => reason.to_owned(),
+        };
+        match offer {
+            Some(offer) => Action::Offer(reason, offer),
+            None => Action::Wait(reason),
         }
     }
 }

@@ -1,196 +1,207 @@
 //! Compares a member's history with those of the others. A *rival* has another one: it is in another
 //! cluster, or in a later state of this cluster that this member's side has left out.
+//!
+//! Invariants: starting and running members use the same comparison, and it is antisymmetric. So of
+//!             two sides that see each other, at most one prevails.
+//! Source:     docs/guides/volumes.md, "Two histories".
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
-use types::LogIndex;
+use types::TermJumps;
 
-use crate::protocol::{Fence, Identity, Listed, Reply, Round, Running, Verdict};
-use crate::resident::Ending;
+use crate::protocol::{Fence, Identity, Listed, Running};
+use crate::resident::Conflict;
+use crate::survey::Survey;
 
-/// One round, as a member with data sees it.
-pub(crate) struct Survey<'a> {
-    pub(crate) own: &'a Identity,
-    pub(crate) local: &'a Running,
-    /// `--initial-cluster`, without this member.
-    pub(crate) listed: &'a Listed,
-    pub(crate) round: &'a Round,
+/// How a member's cluster compares with the strongest other one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// It may serve, also if there is no other cluster.
+    Prevails,
+    /// Neither may serve, for as long as they see each other.
+    Tied,
+    /// It stays out until the operator decides, even if the other cluster stops responding.
+    Yields,
 }
 
 impl<'a> Survey<'a> {
-    /// The responders with data that concern this member. An outdated list may name members of a
-    /// cluster that has nothing to do with it.
-    pub(crate) fn others(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
-        self.round.iter().filter_map(|(name, reply)| {
-            let reply = reply.as_ref().ok()?;
-            let state = reply.running()?;
-            let claims_this = self.is_own(state) || state.has_voter_at(self.own);
-            let counts = if self.listed.contains_key(name) {
-                claims_this || !state.is_sender_unlisted || self.local.has_voter_at(&reply.from)
-            } else {
-                claims_this && self.local.fence != Some(Fence::Moved)
-            };
-            counts.then_some((reply, state))
-        })
+    pub(crate) fn standing(&self) -> Standing {
+        match self.foreign().map(|other| self.compare(other)).min() {
+            None | Some(Ordering::Greater) => Standing::Prevails,
+            Some(Ordering::Equal) => Standing::Tied,
+            Some(Ordering::Less) => Standing::Yields,
+        }
     }
 
-    pub(crate) fn active(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
-        self.others().filter(|it| it.1.fence.is_none())
+    /// Whether a cluster with a leader has taken the place of this member's, and needs none of its
+    /// writes.
+    pub(crate) fn is_superseded(&self) -> bool {
+        let supersedes = |other: &Running| other.leader.is_some() && self.covers(other, self.local);
+        !self.is_serving(self.local) && self.foreign().any(supersedes)
     }
 
-    pub(crate) fn is_own(&self, state: &Running) -> bool {
-        state.cluster == self.local.cluster
+    /// Returns the conflict that holds after this round. A recorded rival stays one while it is
+    /// silent, so that restarting either side decides nothing.
+    pub(crate) fn next_conflict(&self, recorded: &Conflict) -> Conflict {
+        let mut rivals = recorded.rivals.clone();
+        rivals.retain(|name, _| self.is_still_rival(name));
+
+        let has_forked = recorded.has_diverged || self.has_forked(false);
+        if has_forked || self.standing() == Standing::Yields {
+            rivals.extend(self.rivals(has_forked));
+        }
+        Conflict { has_diverged: recorded.has_diverged && !rivals.is_empty(), rivals }
     }
 
-    /// The active members that know a later membership.
-    pub(crate) fn ahead(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
-        self.active().filter(|it| it.1.is_ahead_of(self.local))
-    }
+    /// Whether the side of `member` has a leader, or has the running members to elect one.
+    pub(crate) fn is_serving(&self, member: &Running) -> bool {
+        let all = self.others().map(|(reply, state)| (reply.from.id, state));
+        let running_voters: BTreeSet<_> = all
+            .chain([(self.own.id, self.local)])
+            .filter(|(id, it)| it.cluster == member.cluster && it.has_started && it.has_voter(*id))
+            .map(|(id, _)| id)
+            .collect();
 
-    /// Returns how this member ends if the others have continued without it.
-    pub(crate) fn obsolescence(&self) -> Option<Ending> {
-        let is_removed = self.active().any(|(_, it)| {
-            if self.is_own(it) {
-                it.verdict == Some(Verdict::Removed)
-            } else {
-                it.leader.is_some() && self.local.removed.contains(&self.own.id)
-            }
-        });
-        let supersedes = |other: &Running| {
-            other.origin == Some(self.local.cluster)
-                && other.leader.is_some()
-                && (self.local.fence == Some(Fence::Moved)
-                    || (self.has_majority(other)
-                        && (overlaps(other, self.local) || !self.local.has_voter(self.own.id))))
-        };
-        let is_superseded = self.local.leader.is_none() && self.foreign().any(supersedes);
-        let reason = "the cluster was restored or recovered without this member";
-        is_removed.then_some(Ending::Removed).or(is_superseded.then_some(Ending::SetAside(reason)))
-    }
-
-    /// Ranks this member's cluster against the strongest other one. `Less` means that it must stop.
-    pub(crate) fn rank(&self, is_running: bool) -> Ordering {
-        let rank = |other: &'a Running| {
-            if has_replaced(other, self.local) {
-                return Ordering::Less;
-            }
-            // A running majority may just be electing a leader.
-            if has_replaced(self.local, other) || (is_running && self.has_majority(self.local)) {
-                return Ordering::Greater;
-            }
-            let descends = |it: &Running, from: &Running| it.origin == Some(from.cluster);
-            let by_descent = descends(self.local, other).cmp(&descends(other, self.local));
-            // If both have served here and neither does now, the majority may be the older one.
-            let is_contested = overlaps(self.local, other) && overlaps(other, self.local);
-            let strength = |it| {
-                (
-                    self.has_leader(it),
-                    self.has_majority(it) && (self.has_leader(it) || !is_contested),
-                )
-            };
-            strength(self.local).cmp(&strength(other)).then(by_descent)
-        };
-        self.foreign().map(rank).min().unwrap_or(Ordering::Greater)
-    }
-
-    /// Whether this cluster has no leader, and the one that it replaced has entries after `index`.
-    /// The operator may then have gone back to that one.
-    pub(crate) fn has_origin_continued(&self, index: LogIndex) -> bool {
-        !self.has_leader(self.local)
-            && self.others().any(|(_, it)| has_replaced(self.local, it) && it.committed > index)
+        self.side(member).any(|state| state.leader.is_some())
+            || 2 * running_voters.len() > member.voters.len()
     }
 
     /// Whether this member's side has continued from an old state. `is_current` tells that a quorum
     /// of that side has confirmed its membership after the round; if not, it may merely lag.
     pub(crate) fn has_forked(&self, is_current: bool) -> bool {
-        let is_fenced_ally = |it: &Running| {
-            it.fence == Some(Fence::Conflict)
-                && it.has_voter(self.own.id)
-                && self.local.has_voter(self.own.id)
-                && !self.is_rival(it)
-                && !self.local.is_ahead_of(it)
+        let local = self.local;
+
+        // A voter with the same membership that is in conflict has already found the fork.
+        let has_found_fork = |other: &Running| {
+            other.fence == Some(Fence::Conflict)
+                && other.has_voter(self.own.id)
+                && local.has_voter(self.own.id)
+                && !self.is_rival(other)
+                && !local.is_ahead_of(other)
         };
+        let is_certain = is_current || self.others().any(|(_, state)| has_found_fork(state));
+
+        // Without a fork, whoever has committed in a later term has all earlier membership changes,
+        // and no committed entry has a term that the other log has skipped.
+        let contradicts = |other: &Running| {
+            let is_later = (1..local.committed_term.0).contains(&other.committed_term.0);
+            let jumps = TermJumps::decode(&other.term_jumps);
+            (local.is_applied && is_later) || jumps.excludes(local.committed, local.committed_term)
+        };
+
         // If each side has changes of its own, the one with most listed members continues.
-        let is_majority = self.is_majority(|it| !self.is_rival(it));
-        // Without a fork, whoever has committed in a later term has all earlier membership changes.
-        let has_passed = |it: &Running| {
-            self.local.is_applied && (1..self.local.committed_term.0).contains(&it.committed_term.0)
-        };
-        let is_certain = is_current || self.others().any(|it| is_fenced_ally(it.1));
-        self.ahead().any(|(_, it)| {
-            (is_certain || has_passed(it)) && !(is_majority && self.local.is_ahead_of(it))
+        let is_majority = self.is_majority(|state| !self.is_rival(state));
+        self.ahead().any(|(_, other)| {
+            (is_certain || contradicts(other)) && !(is_majority && local.is_ahead_of(other))
         })
     }
 
-    pub(crate) fn is_rival(&self, other: &Running) -> bool {
-        let has_diverged = |it: &Running| it.fence == Some(Fence::Diverged);
-        !self.is_own(other)
-            || other.is_ahead_of(self.local)
-            || (has_diverged(self.local) && !has_diverged(other))
-    }
-
-    /// The members of other clusters, and after a fork the rivals in this one.
+    /// Returns the members of other clusters, and after a fork the rivals in this one.
     pub(crate) fn rivals(&self, has_forked: bool) -> Listed {
-        let rivals =
-            self.others().filter(|it| self.is_rival(it.1) && (has_forked || !self.is_own(it.1)));
-        rivals.map(|(it, _)| (it.from.name.clone(), it.from.peer_urls.clone())).collect()
+        self.others()
+            .filter(|(_, state)| self.is_rival(state) && (has_forked || !self.is_own(state)))
+            .map(|(reply, _)| (reply.from.name.clone(), reply.from.peer_urls.clone()))
+            .collect()
     }
 
     /// Explains a conflict with these members, and both ways out.
     pub(crate) fn choice(&self, rivals: &Listed) -> String {
         let side = |is_rival| {
-            let side =
-                self.others().filter(move |it| rivals.contains_key(&it.0.from.name) == is_rival);
-            side.map(|it| &it.0.from)
+            let responders = self.others().map(|(reply, _)| &reply.from);
+            responders.filter(move |member| rivals.contains_key(&member.name) == is_rival)
         };
-        let has_forked =
-            self.others().any(|it| self.is_own(it.1) && rivals.contains_key(&it.0.from.name));
-        let allies = side(false).filter(|it| !has_forked || self.local.has_voter(it.id));
+        let has_forked = self
+            .others()
+            .any(|(reply, state)| self.is_own(state) && rivals.contains_key(&reply.from.name));
+        let allies = side(false).filter(|member| !has_forked || self.local.has_voter(member.id));
         let (names, ids) = names_and_ids(std::iter::once(self.own).chain(allies));
-        let (their_names, their_ids) =
-            (Vec::from_iter(rivals.keys().cloned()).join(", "), names_and_ids(side(true)).1);
+
+        // A silent rival has a name, but no known ID.
+        let their_names = Vec::from_iter(rivals.keys().cloned()).join(", ");
+        let (_, their_ids) = names_and_ids(side(true));
         let discard_theirs = if their_ids.is_empty() {
             format!("start {their_names} empty, or drop them from --initial-cluster")
         } else {
             format!("restart with --set-aside={their_ids}")
         };
+
         format!(
             "the members have different histories, and each may have acknowledged writes. To keep the data \
              of {their_names}, restart with --set-aside={ids}. To keep that of {names}, {discard_theirs}"
         )
     }
 
-    pub(crate) fn foreign(&self) -> impl Iterator<Item = &'a Running> {
-        self.active().map(|it| it.1).filter(|it| !self.is_own(it))
+    /// Returns the members of other clusters that compete with this member's.
+    ///
+    /// A member that stays out has yielded, or its volume was put here by mistake. But a moved
+    /// volume of the cluster from which this one was made may be the newer one.
+    fn foreign(&self) -> impl Iterator<Item = &'a Running> {
+        let is_moved_origin = |state: &Running| {
+            state.fence == Some(Fence::Moved) && self.local.origin == Some(state.cluster)
+        };
+        let others = self.others().map(|(_, state)| state).filter(|state| !self.is_own(state));
+        others.filter(move |state| state.fence.is_none() || is_moved_origin(state))
     }
 
-    fn has_leader(&self, of: &Running) -> bool {
-        let mut all = self.others().map(|it| it.1).chain([self.local]);
-        all.any(|it| it.cluster == of.cluster && it.leader.is_some())
+    /// Compares this member's side with that of `other`. The greater one prevails.
+    fn compare(&self, other: &Running) -> Ordering {
+        let local = self.local;
+        if self.is_moved() {
+            return Ordering::Less;
+        }
+
+        match (self.is_serving(local), self.is_serving(other)) {
+            (true, false) => Ordering::Greater,
+            (false, true) => Ordering::Less,
+            (true, true) => {
+                // The sides may have different lists, so that each has most of its own.
+                let strength = |side: &Running, rival: &Running| {
+                    let has_most = self.is_majority(|state| state.cluster == side.cluster);
+                    (has_replaced(side, rival), has_most)
+                };
+                strength(local, other).cmp(&strength(other, local))
+            }
+            (false, false) => {
+                let covers_all = |side: &Running, rival: &Running| {
+                    self.side(rival).all(|state| self.covers(side, state))
+                };
+                covers_all(local, other).cmp(&covers_all(other, local))
+            }
+        }
     }
 
-    fn has_majority(&self, of: &Running) -> bool {
-        self.is_majority(|it| it.cluster == of.cluster)
+    /// Whether the cluster of `successor` was made from that of `member`, and needs none of its writes.
+    fn covers(&self, successor: &Running, member: &Running) -> bool {
+        self.side(successor).any(|state| {
+            state.origin == Some(member.cluster) && state.origin_index >= member.last_write()
+        })
     }
 
-    fn is_majority(&self, matches: impl Fn(&Running) -> bool) -> bool {
-        let is_unlisted =
-            |reply: &Reply| !self.listed.values().any(|urls| reply.from.has_url_in(urls));
-        let unlisted = self
-            .others()
-            .filter(|it| is_unlisted(it.0) && !self.listed.contains_key(&it.0.from.name));
-        let all = self.others().map(|it| it.1).chain([self.local]);
-        2 * all.filter(|it| matches(it)).count() > self.listed.len() + 1 + unlisted.count()
+    fn is_rival(&self, other: &Running) -> bool {
+        let has_diverged = |state: &Running| state.fence == Some(Fence::Diverged);
+        !self.is_own(other)
+            || other.is_ahead_of(self.local)
+            || (has_diverged(self.local) && !has_diverged(other))
+    }
+
+    /// A conflict with a member ends when that member has other data, or is no longer listed. It
+    /// also ends when this cluster prevails, and another of its members has started.
+    fn is_still_rival(&self, name: &str) -> bool {
+        let Some(Ok(reply)) = self.round.get(name) else { return self.listed.contains_key(name) };
+        let Some(state) = reply.running() else { return false };
+
+        let has_prevailed = self.standing() == Standing::Prevails
+            && self.active().any(|(_, ally)| self.is_own(ally));
+        self.is_rival(state) && (self.is_own(state) || !has_prevailed)
     }
 }
 
+/// Whether `new` was made from `old`, and has served at the address of one of its voters.
 fn has_replaced(new: &Running, old: &Running) -> bool {
-    new.origin == Some(old.cluster) && overlaps(new, old)
-}
-
-/// Whether `cluster` has served at an address of `other`.
-fn overlaps(cluster: &Running, other: &Running) -> bool {
-    cluster.is_established && cluster.voters.iter().any(|it| other.has_voter_at(it))
+    new.origin == Some(old.cluster)
+        && new.is_established
+        && new.voters.iter().any(|voter| old.has_voter_at(voter))
 }
 
 fn names_and_ids<'a>(members: impl Iterator<Item = &'a Identity>) -> (String, String) {

@@ -1,5 +1,9 @@
 //! Tables for the decisions. The simulation tests them together.
 
+mod addresses;
+mod three_members;
+mod world;
+
 use std::time::Duration;
 
 use membership::Membership;
@@ -22,14 +26,16 @@ fn newcomer(name: &str, listed: usize, is_standby: bool) -> Newcomer {
 }
 
 fn reply(name: &str, state: &str) -> Result<Reply, String> {
-    let empty = |mut it: Newcomer| Ok(it.reply(&Hello { from: it.own.clone(), is_empty: true }));
+    let empty = |mut it: Newcomer| {
+        Ok(it.reply(&Hello { is_empty: true, ..Hello::with_data(it.own.clone()) }))
+    };
     let from = voters().into_iter().find(|it| it.name == name).unwrap();
     let (cluster, leader, verdict) = match state {
         "down" => return Err("no route".into()),
         "empty" => return empty(newcomer(name, 3, false)),
         "standby" => return empty(newcomer(name, 3, true)),
         "short list" => return empty(newcomer(name, 2, false)),
-        "other cluster" | "successor" => (2, Some(from.clone()), None),
+        "other cluster" | "successor" | "older successor" => (2, Some(from.clone()), None),
         "removed" => (1, None, Some(Verdict::Removed)),
         _ => (1, None, None),
     };
@@ -37,15 +43,17 @@ fn reply(name: &str, state: &str) -> Result<Reply, String> {
         voters: voters(),
         leader,
         verdict,
-        is_established: state == "successor",
+        has_started: true,
+        is_established: state.ends_with("successor"),
+        origin_index: LogIndex(if state == "successor" { 9 } else { 8 }),
         removed: (state == "removed").then_some(NodeId(1)).into_iter().collect(),
         ..Running::of(
             &Membership::new(ClusterId(cluster)),
-            (state == "successor").then_some(ClusterId(1)),
+            state.ends_with("successor").then_some(ClusterId(1)),
             (types::Term(2), LogIndex(9)),
         )
     };
-    Ok(Reply { from, plan: None, state: State::Running(running) })
+    Ok(Reply { from, plan: None, state: State::Running(Box::new(running)) })
 }
 
 fn round(b: &str, c: &str) -> Round {
@@ -81,7 +89,7 @@ fn a_bootstrap_plan_is_ignored_once_its_sender_reappears_without_data() {
 #[test]
 fn an_unlisted_member_with_data_or_an_unshared_archive_prevents_a_bootstrap() {
     let (mut greeted, mut archiving) = (newcomer("a", 3, false), newcomer("a", 3, false));
-    greeted.reply(&Hello { from: identity(9, "standby", "far"), is_empty: false });
+    greeted.reply(&Hello::with_data(identity(9, "standby", "far")));
     archiving.has_archive = true;
     for local in [&mut greeted, &mut archiving] {
         assert!(matches!(local.decide(&round("empty", "empty")), Decision::Wait(_)));
@@ -94,11 +102,12 @@ fn a_member_abandons_its_data_only_if_peers_prove_it_obsolete() {
     for (own, b, c, expected) in [
         ("data", "down", "down", "Run"),
         ("data", "empty", "down", "Run"),
-        ("data", "empty", "empty", "Wait(\"the majority"),
+        ("data", "empty", "empty", "Offer(\"the majority"),
         ("data", "other cluster", "empty", "End(Conflict"),
         ("data", "other cluster", "other cluster", "End(Conflict"),
         ("data", "successor", "successor", "End(SetAside"),
-        ("data", "successor", "down", "End(Conflict"),
+        ("data", "successor", "down", "End(SetAside"),
+        ("data", "older successor", "older successor", "End(Conflict"),
         ("data", "other cluster", "data", "Run"),
         ("data", "successor", "data", "End(Conflict"),
         ("data", "removed", "down", "End(Removed"),
@@ -106,7 +115,7 @@ fn a_member_abandons_its_data_only_if_peers_prove_it_obsolete() {
         ("removed", "other cluster", "down", "End(Removed"),
     ] {
         let listed = voters().into_iter().map(|it| (it.name, it.peer_urls)).collect();
-        let resident = Resident::new(voters().remove(0), listed, Orders::default());
+        let resident = Resident::new(voters().remove(0), listed, Orders::default(), None);
         let local = reply("a", own).unwrap();
         let found =
             format!("{:?}", resident.diagnose(local.running().unwrap(), &round(b, c), false));
@@ -144,15 +153,18 @@ fn a_new_member_replaces_a_same_named_member_only_if_that_is_gone() {
 #[test]
 fn a_cluster_restored_on_retired_hosts_does_not_stop_the_original_member() {
     let listed = voters().into_iter().map(|it| (it.name, it.peer_urls)).collect();
-    let resident = Resident::new(voters().remove(0), listed, Orders::default());
+    let resident = Resident::new(voters().remove(0), listed, Orders::default(), None);
     let mut local = reply("a", "data").unwrap().running().unwrap().clone();
     let drill = local.voters.split_off(1);
     for (is_sender_unlisted, expected) in [(true, "Run"), (false, "End(Conflict")] {
-        let mut round = round("successor", "successor");
+        let mut round = round("older successor", "older successor");
         for reply in round.values_mut().flatten() {
             let state = reply.running().unwrap().clone();
-            reply.state =
-                State::Running(Running { voters: drill.clone(), is_sender_unlisted, ..state });
+            reply.state = State::Running(Box::new(Running {
+                voters: drill.clone(),
+                is_sender_unlisted,
+                ..state
+            }));
         }
         let found = format!("{:?}", resident.diagnose(&local, &round, false));
         assert!(found.starts_with(expected), "{found}");

@@ -87,7 +87,8 @@ impl Cluster {
                 .set("initial-cluster", peers.join(","))
                 .set("initial-cluster-token", label)
                 .set("initial-cluster-state", "new");
-            let spec = if program.is_go_34() { spec.set("enable-v2", "true") } else { spec };
+            let mut spec = if program.is_go_34() { spec.set("enable-v2", "true") } else { spec };
+            spec.has_other_peers = programs.iter().any(|it| *it != Program::Ours);
             addresses.setup().adjust(adjust(number, spec), hosts[number])
         };
         let specs = programs.iter().enumerate().map(describe).collect();

@@ -49,6 +49,8 @@ pub struct Spec {
     variables: BTreeMap<String, String>,
     log: Option<PathBuf>,
     current_dir: Option<PathBuf>,
+    /// Whether its cluster began with a member that runs another program than ours.
+    pub(crate) has_other_peers: bool,
 }
 
 impl Spec {
@@ -63,6 +65,7 @@ impl Spec {
             variables: BTreeMap::new(),
             log: None,
             current_dir: None,
+            has_other_peers: false,
         }
     }
 
@@ -185,6 +188,10 @@ impl Spec {
     /// The command that starts the server, with its arguments and environment.
     #[must_use]
     pub fn command(&self) -> Command {
+        if let Some(automatic) = setup::with_automatic_membership(self) {
+            return automatic.command();
+        }
+
         let mut command = machine::command_on(self.host, self.program.path());
         for (name, _) in std::env::vars_os() {
             if name.as_encoded_bytes().starts_with(b"ETCD_") {

@@ -11,15 +11,47 @@ use std::net::Ipv4Addr;
 
 use crate::etcd::{Spec, client_url};
 use crate::machine;
+use crate::program::Program;
 
 /// The environment variable that names the set-up.
 const VARIABLE: &str = "ETCH_SETUP";
 /// The set-up in which our servers keep no value in memory, unless a test sets their budget.
 const ON_DISK: &str = "on-disk";
+/// The set-up in which our servers run with `--initial-cluster-state=auto` wherever they can.
+const AUTO: &str = "auto";
 
 /// Whether the tests run in the set-up [`ON_DISK`].
 pub(crate) fn keeps_values_on_disk() -> bool {
     std::env::var(VARIABLE).is_ok_and(|name| name == ON_DISK)
+}
+
+/// Returns the settings that the set-up [`AUTO`] gives a server instead of `spec`, if any.
+///
+/// # Panics
+/// If the file with the join secret cannot be written.
+pub(crate) fn with_automatic_membership(spec: &Spec) -> Option<Spec> {
+    let is_chosen = std::env::var(VARIABLE).is_ok_and(|name| name == AUTO);
+    let is_manual = matches!(spec.setting("initial-cluster-state"), Some("new" | "existing"));
+    if !is_chosen || !is_manual || !spec.runs(Program::Ours) {
+        return None;
+    }
+
+    let is_rejected = |option: &String| {
+        ["wal-dir", "force-new-cluster", "proxy"].contains(&option.as_str())
+            || option.starts_with("discovery")
+    };
+    // An empty member can only find a cluster whose members all run with `auto`.
+    let needs_list = spec.has_other_peers && !spec.data_dir().join("member").exists();
+    if needs_list || spec.settings.keys().any(is_rejected) {
+        return None;
+    }
+
+    let secret = spec.data_dir().with_extension("secret");
+    if !secret.exists() {
+        std::fs::write(&secret, "0123456789abcdef").expect("write the join secret");
+    }
+    let spec = spec.clone().set("initial-cluster-state", "auto");
+    Some(spec.set("join-secret-file", secret.to_string_lossy()))
 }
 
 /// How the members of a [`Cluster`](crate::Cluster) are deployed.
@@ -40,11 +72,13 @@ impl Setup {
     /// If `ETCH_SETUP` names no set-up.
     pub(crate) fn current() -> Self {
         let chosen = match std::env::var(VARIABLE).unwrap_or_default().as_str() {
-            // That set-up changes the servers, but not their network; see `keeps_values_on_disk`.
-            "" | "default" | ON_DISK => Self::Default,
+            // These set-ups change the servers' settings, but not their network.
+            "" | "default" | ON_DISK | AUTO => Self::Default,
             "tutorial" => Self::Tutorial,
             other => {
-                panic!("invalid {VARIABLE} {other:?}: expected default, {ON_DISK} or tutorial")
+                panic!(
+                    "invalid {VARIABLE} {other:?}: expected default, {AUTO}, {ON_DISK} or tutorial"
+                )
             }
         };
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use e2e::v3::Client;
-use e2e::{Api, Cluster, Etcd, Etcdctl, Exit, Program, SetAtEnd, eventually};
+use e2e::{Api, Cluster, Etcd, Etcdctl, Exit, Program, SetAtEnd, Spec, eventually};
 use prost::Message as _;
 use proto::etcdserverpb as pb;
 use proto::mvccpb::KeyValue;
@@ -23,7 +23,39 @@ type Acknowledged = Mutex<BTreeMap<Bytes, i64>>;
 
 #[test]
 fn a_rolling_upgrade_and_rollback_under_load_lose_nothing() {
-    let mut cluster = start("upgrade", &[Program::PreviousEtch; 3]);
+    upgrade_and_roll_back(start("upgrade", &[Program::PreviousEtch; 3], |spec| spec));
+}
+
+#[test]
+fn a_rolling_upgrade_and_rollback_with_automatic_membership_lose_nothing() {
+    upgrade_and_roll_back(start("upgrade-auto", &[Program::PreviousEtch; 3], automatic));
+}
+
+#[test]
+fn each_release_replaces_a_lost_volume_under_a_leader_of_the_other() {
+    let programs = [Program::PreviousEtch, Program::Ours, Program::Ours];
+    let mut cluster = start("upgrade-volumes", &programs, automatic);
+    for (leader, lost) in [(0, 1), (1, 0)] {
+        move_leader(&cluster, leader);
+        let member = cluster.member_mut(lost);
+        member.kill9();
+        std::fs::remove_dir_all(member.spec().data_dir()).expect("remove");
+        member.restart();
+        eventually("three voters", TIMEOUT, || {
+            let list = Etcdctl::ours(cluster.endpoints()).run(&["member", "list"]).stdout;
+            (list.matches(", false").count() == 3).then_some(())
+        });
+        etcdctl(&cluster, "put works yes");
+    }
+}
+
+fn automatic(spec: Spec) -> Spec {
+    let secret = spec.data_dir().with_extension("secret");
+    std::fs::write(&secret, "0123456789abcdef").expect("write");
+    spec.set("initial-cluster-state", "auto").set("join-secret-file", secret.to_string_lossy())
+}
+
+fn upgrade_and_roll_back(mut cluster: Cluster) {
     let servers: Vec<_> = cluster.members().iter().map(Etcd::client).collect();
     let acknowledged = &Acknowledged::default();
     let is_done = &AtomicBool::new(false);
@@ -61,7 +93,7 @@ fn a_rolling_upgrade_and_rollback_under_load_lose_nothing() {
 
 #[test]
 fn an_empty_compacted_store_raises_no_corruption_alarm_across_releases() {
-    let mut cluster = start("upgrade-hashes", &[Program::PreviousEtch, Program::Ours]);
+    let mut cluster = start("upgrade-hashes", &[Program::PreviousEtch, Program::Ours], |spec| spec);
     for line in ["put a 1", "put a 2", "compaction 3 --physical", "del a"] {
         etcdctl(&cluster, line);
     }
@@ -118,9 +150,10 @@ fn this_and_the_previous_release_can_append_to_the_same_archive() {
     }
 }
 
-fn start(label: &str, programs: &[Program]) -> Cluster {
+fn start(label: &str, programs: &[Program], adjust: fn(Spec) -> Spec) -> Cluster {
     Cluster::start_with(label, programs, |_, spec| {
-        spec.set("snapshot-count", "1000")
+        adjust(spec)
+            .set("snapshot-count", "1000")
             .set("snapshot-catchup-entries", "100")
             .set("election-timeout", "3000")
             .set("corrupt-check-time", "1s")

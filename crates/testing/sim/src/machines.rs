@@ -244,8 +244,11 @@ impl World {
         };
         let (from, plan) = (machine.own.clone(), machine.plan.clone());
         let Some(running) = self.running(process) else { return Ok(None) };
-        let state =
-            State::Running(hello::respond(&running.service.shared, &*running.service.host, hello));
+        let state = State::Running(Box::new(hello::respond(
+            &running.service.shared,
+            &*running.service.host,
+            hello,
+        )));
         self.pass_on_output(process)?;
         Ok(Some(Reply { from, plan, state }))
     }

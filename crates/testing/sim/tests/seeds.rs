@@ -86,6 +86,7 @@ fn invariants_hold_with_outdated_copied_moved_and_corrupt_volumes() {
     for name in [
         "fault: drill",
         "fault: move",
+        "fault: move after a rehearsal",
         "fault: hidden rollback",
         "remedy: set aside",
         "remedy: recover",

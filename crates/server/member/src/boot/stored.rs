@@ -27,9 +27,22 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
         log.entries.iter().rfind(|it| it.index == index).map_or(log.snapshot.term, |it| it.term);
     Stored {
         position: (Term(term), LogIndex(index)),
+        last_write: last_write(machine, log),
         committed,
         logged,
         origin_index: LogIndex(origin.as_ref().map_or(0, |it| it.index)),
         origin: origin.map(|it| ClusterId(it.source)),
     }
+}
+
+/// Returns an index after which the data has no write. Members that were stopped one after the other
+/// have logs of different lengths, although no client has written meanwhile.
+fn last_write(machine: &Machine, log: &Replay) -> LogIndex {
+    let last_logged = log.entries.last().map_or(log.snapshot.index, |entry| entry.index);
+    if machine.consistent_index().0 > last_logged {
+        return machine.consistent_index();
+    }
+
+    let last_write = log.entries.iter().rfind(|entry| apply::may_hold_write(entry));
+    LogIndex(last_write.map_or(log.snapshot.index, |entry| entry.index))
 }

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use disk::{Disk, OpenMode, Paths};
-use joining::{Conflict, Ending, Identity, Plan, Resident, Source, StartCheck};
+use joining::{Conflict, Ending, Identity, Offer, Plan, Resident, Source, StartCheck};
 use membership::Member;
 use serde::{Deserialize, Serialize};
 use types::NodeId;
@@ -45,6 +45,9 @@ pub struct VolumeState {
     /// The members with another history, which keep this one from starting.
     #[serde(default)]
     pub conflict: Conflict,
+    /// The newest data that the member has named as a choice for `--recover-from`.
+    #[serde(default)]
+    pub offer: Option<Offer>,
 }
 
 impl VolumeState {
@@ -139,6 +142,15 @@ impl Volume {
         self.save(&VolumeState { conflict, ..self.state()? })
     }
 
+    /// Stores [`VolumeState::offer`], unless the stored one includes it.
+    pub fn record_offer(&self, offer: Offer) -> io::Result<()> {
+        let state = self.state()?;
+        if !offer.extends(state.offer) {
+            return Ok(());
+        }
+        self.save(&VolumeState { offer: Some(offer), ..state })
+    }
+
     /// Prepares the start that follows an ending. The member's files must be closed.
     pub fn conclude(&self, ending: Ending) -> io::Result<()> {
         match ending {
@@ -148,6 +160,7 @@ impl Volume {
             Ending::Recover | Ending::Salvage => self.save(&VolumeState {
                 is_recovering: true,
                 is_damaged: ending == Ending::Salvage,
+                offer: self.state()?.offer,
                 ..VolumeState::default()
             }),
             Ending::Conflict(conflict) => self.set_conflict(conflict),

@@ -1,23 +1,26 @@
 //! What a running member tells its peers about itself and its cluster.
 
-use joining::{Conflict, Ending, Hello, Identity, Presence, Running, Verdict};
-use types::{ClusterId, NodeId};
+use joining::{Conflict, Ending, Hello, Identity, Presence, Reservation, Running, Verdict};
+use types::{ClusterId, LogIndex, NodeId};
 
 use crate::message::{Message, ToDuties};
 use crate::{Host, Shared};
 
 /// Responds to a hello. If the sender has no data, a leader also starts admitting it to the
 /// cluster.
-pub fn respond(shared: &Shared, host: &dyn Host, Hello { from, is_empty }: &Hello) -> Running {
+pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
+    let Hello { from, is_empty, .. } = hello;
     let applied = shared.raft.status().map(|it| it.applied);
     let (membership, view) = (shared.summary.membership(), shared.raft.view());
     let member = membership.members.get(&from.id);
+    let reservation = Reservation::find(&membership, hello);
+
     // An old copy of a volume may hold an ID that has been used since, or that was added for other URLs.
     let is_spent =
         member.is_some_and(|it| !it.client_urls.is_empty() || it.peer_urls != from.peer_urls);
     let verdict = if membership.removed.contains(&from.id) || (*is_empty && is_spent) {
         Some(Verdict::Removed)
-    } else if !is_empty || !view.is_leader {
+    } else if !is_empty || !view.is_leader || reservation.is_some() {
         None
     } else if member.is_some() {
         Some(Verdict::Admitted(membership.members.values().map(Identity::of).collect()))
@@ -26,14 +29,20 @@ pub fn respond(shared: &Shared, host: &dyn Host, Hello { from, is_empty }: &Hell
         host.send(Message::Duties(ToDuties::Responded));
         Some(Verdict::Pending(reason))
     };
+
     let committed = shared.raft.status().map(|it| (it.commit_term, it.commit)).unwrap_or_default();
-    let origin = shared.state.origin(membership.cluster_id).map(|it| ClusterId(it.source));
+    let origin = shared.state.origin(membership.cluster_id);
     let leader = view.leader.and_then(|id| membership.members.get(&id)).map(Identity::of);
     Running {
         leader,
         verdict,
         is_applied: applied >= Some(committed.1),
-        ..Running::of(&membership, origin, committed)
+        origin_index: LogIndex(origin.map_or(0, |it| it.index)),
+        last_write: shared.raft.status().map(|it| it.last_index),
+        has_started: true,
+        term_jumps: shared.state.term_jumps().encode(),
+        reservation,
+        ..Running::of(&membership, origin.map(|it| ClusterId(it.source)), committed)
     }
 }
 

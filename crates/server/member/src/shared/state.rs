@@ -148,6 +148,12 @@ impl State {
         archive::Origin::parse(&self.view().get(bucket, key).ok()??, cluster)
     }
 
+    /// Returns the term jumps in the database; none if it cannot be read.
+    pub(crate) fn term_jumps(&self) -> types::TermJumps {
+        let source = super::history::ViewSource { view: &*self.view(), threads: 1 };
+        apply::read_term_jumps(&source).unwrap_or_default()
+    }
+
     /// Returns all rows, and what `look` finds in the store at the same moment. `None` while an
     /// entry has not written all its rows; try again after [`State::rows_taken`].
     pub fn all_rows<R>(&self, look: impl FnOnce(&mvcc::Store) -> R) -> Option<(AllRows, R)> {

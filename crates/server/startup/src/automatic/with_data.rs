@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use joining::{Action, Damaged, Ending, Orders, Presence, Reply, Resident, State};
+use joining::{Action, Damaged, Ending, Lookup, Offer, Orders, Presence, Reply, Resident, State};
 use membership::Member;
 use parking_lot::Mutex;
 use runtime::boot::Booted;
@@ -27,7 +27,7 @@ impl Automatic {
         (booted, known): &mut (Booted, Vec<Member>),
         ports: &[PeerPort],
     ) -> Result<Option<Ending>, StartError> {
-        let (resident, search) = (self.resident(booted.metadata.node_id), Search::new(booted));
+        let (resident, search) = (self.resident(booted.metadata.node_id)?, Search::new(booted));
         let mut state = self.volume.state().map_err(volume_error)?;
         if state.last_id.replace(resident.own.id) != Some(resident.own.id) {
             self.volume.save(&state).map_err(volume_error)?;
@@ -43,11 +43,14 @@ impl Automatic {
         loop {
             let (waited, (hello, receivers)) = (began.elapsed(), check.lock().begin_round());
             let round = self.round(&hello, &receivers, |it| check.lock().wait_limit(it)).await;
-            let mut urls = check.lock().own_urls(&round);
-            let unlisted = check.lock().unlisted_urls(&round);
-            urls.extend(search.urls_known_at(&self.client, &unlisted).await);
-            let occupant = search.occupant(&self.config, &self.client, urls).await;
-            let action = check.lock().decide(&round, occupant, waited);
+
+            let peer_urls = check.lock().peer_urls(&round);
+            let registered = search.urls_known_at(&self.client, &peer_urls).await;
+            let mut own_urls = check.lock().own_urls(&round);
+            own_urls.extend(registered.iter().cloned());
+            let occupant = search.occupant(&self.config, &self.client, own_urls).await;
+
+            let action = check.lock().decide(&round, &Lookup { registered, occupant }, waited);
             let conflict = check.lock().conflict.clone();
             if std::mem::replace(&mut saved, conflict.clone()) != conflict {
                 self.volume.set_conflict(conflict).map_err(volume_error)?;
@@ -58,6 +61,10 @@ impl Automatic {
                     return Ok(None);
                 }
                 Action::Wait(reason) => self.reason.set(&reason),
+                Action::Offer(reason, offer) => {
+                    self.record(offer);
+                    self.reason.set(&reason);
+                }
                 Action::End(ending) => return Ok(Some(ending)),
             }
             sleep(PAUSE).await;
@@ -75,7 +82,7 @@ impl Automatic {
         let (id, _) = self.volume.identify(rand::random()).map_err(volume_error)?;
         let salvageable = self.blocking(restore::salvageable).await.unwrap_or_default();
         let last_id = self.volume.state().map_err(volume_error)?.last_id;
-        let damaged = Damaged::new(self.resident(id), last_id, &error, salvageable);
+        let damaged = Damaged::new(self.resident(id)?, last_id, &error, salvageable);
         let damaged = Arc::new(Mutex::new(damaged));
         let replying = Arc::clone(&damaged);
         let _peers = self.serve_peers(
@@ -88,10 +95,15 @@ impl Automatic {
             let round = self.round(&hello, &receivers, |_| None).await;
             let has_data = |it: &&Reply| matches!(it.state, State::Running(_));
             let count = round.values().flatten().filter(has_data).count();
-            match damaged.lock().decide(&round) {
+            let action = damaged.lock().decide(&round);
+            match action {
                 Action::End(ending) => return Ok(Some(ending)),
                 Action::Wait(reason) if count <= *helpers => self.reason.set(&reason),
-                Action::Wait(_) | Action::Run(_) => {
+                Action::Offer(reason, offer) if count <= *helpers => {
+                    self.record(offer);
+                    self.reason.set(&reason);
+                }
+                Action::Wait(_) | Action::Offer(..) | Action::Run(_) => {
                     *helpers = count;
                     return Ok(None);
                 }
@@ -109,7 +121,7 @@ impl Automatic {
             (node.handle().clone(), self.volume.state().map_err(volume_error)?.plan);
         let responder = Responder {
             key: self.key.clone(),
-            resident: Arc::new(Mutex::new(self.resident(handle.local()))),
+            resident: Arc::new(Mutex::new(self.resident(handle.local())?)),
             plan: plan.filter(|it| it.cluster == handle.cluster_id()),
         };
         node.accept_hellos(responder.clone());
@@ -132,9 +144,14 @@ impl Automatic {
                 let local = || hello::describe(&handle, &hello);
                 let seems_behind = responder.resident().seems_behind(&local(), &round);
                 let is_current = seems_behind && handle.linearize().await.is_ok();
-                match responder.resident().diagnose(&local(), &round, is_current) {
+                let action = responder.resident().diagnose(&local(), &round, is_current);
+                match action {
                     Action::Run(_) => {}
                     Action::Wait(text) => reason = Some(text),
+                    Action::Offer(text, offer) => {
+                        self.record(offer);
+                        reason = Some(text);
+                    }
                     Action::End(ending) => return ending,
                 }
             }
@@ -143,8 +160,17 @@ impl Automatic {
         }
     }
 
-    fn resident(&self, id: NodeId) -> Resident {
-        Resident::new(self.identity(id), self.listed.clone(), self.orders())
+    /// A failure must not hide the remedy. Without the offer, survivors with newer data only need
+    /// `--set-aside` as well.
+    fn record(&self, offer: Offer) {
+        if let Err(error) = self.volume.record_offer(offer) {
+            tracing::debug!(%error, "failed to store the choices for --recover-from");
+        }
+    }
+
+    fn resident(&self, id: NodeId) -> Result<Resident, StartError> {
+        let offer = self.volume.state().map_err(volume_error)?.offer;
+        Ok(Resident::new(self.identity(id), self.listed.clone(), self.orders(), offer))
     }
 
     pub(super) fn orders(&self) -> Orders {

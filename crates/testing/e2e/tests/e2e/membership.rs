@@ -15,6 +15,10 @@ mod foreign_directories;
 mod joining;
 #[cfg(feature = "slow")]
 mod member_names;
+#[cfg(feature = "slow")]
+mod moves;
+#[cfg(feature = "slow")]
+mod procedures;
 mod promotion;
 #[cfg(feature = "slow")]
 mod resize;

@@ -1,7 +1,7 @@
 //! What happens to a cluster and its volumes.
 
 use disk::OpenMode;
-use joining::Listed;
+use joining::{Listed, Orders};
 use rand::Rng as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use simdisk::SimDisk;
@@ -25,7 +25,7 @@ impl Sites {
             (0..self.rng.random_range(1..8)).try_for_each(|_| self.probe(ORIGINAL).map(drop))?;
             let (backup, count) =
                 (backups.choose(&mut self.rng).expect("one was added"), self.machines.len());
-            match self.rng.random_range(0..13) {
+            match self.rng.random_range(0..14) {
                 kind if count == 1 && kind < 8 || count == 3 && kind == 0 => self.grow(count + 2),
                 0..5 => self.roll_back(backup),
                 5 => self.start_majority(),
@@ -33,6 +33,7 @@ impl Sites {
                 9 => self.copy(backup, true),
                 12 if count > 1 => self.swap(),
                 10 => self.relocate(),
+                13 if count > 1 => self.move_after_rehearsal(),
                 _ => self.damage(),
             }?;
         }
@@ -143,6 +144,38 @@ impl Sites {
             *machine = Machine::new(ORIGINAL, number, self.now_us, machine.disk.clone());
         }
         self.list(ORIGINAL);
+        self.heal(ORIGINAL).map(drop)
+    }
+
+    /// Rehearses a move while the original goes on writing. Then puts the original's final volumes
+    /// in the place of the rehearsal's, one at a time.
+    fn move_after_rehearsal(&mut self) -> Checked {
+        let count = self.machines.len();
+        self.begin("fault: move after a rehearsal", &[]);
+        for number in 0..count {
+            let disk = self.machines[number].disk.fork();
+            self.machines.push(Machine::new(COPY, number, self.now_us, disk));
+        }
+        self.list(COPY);
+        self.restart(&self.site(COPY));
+        self.acknowledged[COPY] = 0;
+        self.heal(COPY)?;
+        self.heal_alone()?;
+
+        let originals = Vec::from_iter(self.machines.drain(..count));
+        let keeps_flags = self.rng.random_bool(0.5);
+        for machine in &mut self.machines {
+            machine.site = ORIGINAL;
+            if !keeps_flags {
+                machine.orders = Orders::default();
+            }
+        }
+        for (index, mut original) in originals.into_iter().enumerate() {
+            original.stop_until(0);
+            self.restart(&[index]);
+            self.machines[index].disk = original.disk;
+            self.advance(8 * SECOND_US)?;
+        }
         self.heal(ORIGINAL).map(drop)
     }
 

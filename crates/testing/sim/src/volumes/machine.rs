@@ -83,7 +83,8 @@ impl Machine {
     }
 
     fn resident(&self) -> Resident {
-        Resident::new(self.own.clone(), self.listed.clone(), self.orders.clone())
+        let offer = volume(&self.disk).state().expect("the disk works").offer;
+        Resident::new(self.own.clone(), self.listed.clone(), self.orders.clone(), offer)
     }
 
     fn member(&self, runs: u64) -> Member {
@@ -137,7 +138,7 @@ impl Sites {
         }
         let (state, disk, path) = (volume.state()?, machine.disk.disk(), Path::new("/data"));
         if state.is_recovering {
-            volume.save(&VolumeState::default())?;
+            volume.save(&VolumeState { is_recovering: false, ..state.clone() })?;
             let found = if state.is_damaged {
                 Found::salvage(&disk, path)
             } else {
@@ -221,8 +222,8 @@ impl Sites {
         {
             round = [(first.0.clone(), first.1.clone())].into();
         }
-        let occupant = self.occupant(index, check.own_urls(&round));
-        let action = check.decide(&round, occupant, Duration::from_micros(self.now_us - *began_us));
+        let lookup = self.lookup(index, check, &round);
+        let action = check.decide(&round, &lookup, Duration::from_micros(self.now_us - *began_us));
         let machine = &self.machines[index];
         volume(&machine.disk).set_conflict(check.conflict.clone())?;
         let Action::Run(precautions) = action else {
@@ -246,7 +247,7 @@ impl Sites {
     }
 
     fn diagnose(&mut self, index: usize, mut running: Box<Running>) -> Started {
-        let hello = Hello { from: running.resident.own.clone(), is_empty: false };
+        let hello = Hello::with_data(running.resident.own.clone());
         let (local, service) = (running.describe(&hello), running.process.service.clone());
         let has_doubts = running
             .resident
@@ -275,11 +276,11 @@ impl Sites {
 
     /// Returns `phase`, unless the action ends it.
     pub(super) fn act(&mut self, index: usize, action: Action, phase: Phase) -> Started {
+        if let Action::Offer(_, offer) = action {
+            volume(&self.machines[index].disk).record_offer(offer)?;
+        }
         let Action::End(ending) = action else {
-            self.report(
-                index,
-                if let Action::Wait(reason) = action { reason } else { String::new() },
-            );
+            self.report(index, action.reason().unwrap_or_default().to_owned());
             return Ok(phase);
         };
         drop(phase);

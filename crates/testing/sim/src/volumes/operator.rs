@@ -124,8 +124,10 @@ impl Sites {
     fn apply_remedy(&mut self, site: usize) -> Checked {
         let machines = self.site(site);
         let words = machines.iter().flat_map(|it| self.machines[*it].reason.split([' ', '.', ';']));
-        let remedies: Vec<_> =
-            words.filter_map(|it| it.strip_prefix("--")?.split_once('=')).collect();
+        let remedies: Vec<_> = words
+            .filter_map(|it| it.strip_prefix("--")?.split_once('='))
+            .filter(|(flag, _)| ["recover-from", "set-aside"].contains(flag))
+            .collect();
         let Some((flag, ids)) = remedies.choose(&mut self.rng) else {
             return Err(self.stuck(site, "nobody names a remedy"));
         };

@@ -1,10 +1,10 @@
 //! Runs the processes, and routes what they send by URL.
 
-use std::collections::BTreeSet;
-
 use backend::View;
 use consensus::Input;
-use joining::{Action, Ending, Hello, Listed, Occupant, Presence, Reply, Round};
+use joining::{
+    Action, Ending, Hello, Listed, Lookup, Occupant, Presence, Reply, Round, StartCheck,
+};
 use member::boot::repair::Peers;
 use member::message::{Message, Peer, Query, ToPeers};
 use member::requests::hello;
@@ -178,14 +178,22 @@ impl Sites {
         receivers.into_iter().map(ask).collect()
     }
 
-    pub(super) fn occupant(&self, from: usize, urls: BTreeSet<String>) -> Occupant {
+    pub(super) fn lookup(&self, from: usize, check: &StartCheck, round: &Round) -> Lookup {
         let own = &self.machines[from].own;
+        let registered_at = |url: &[String]| {
+            let peer = self.process_of(self.reach(from, url)?)?;
+            Some(peer.shared().summary.membership().members.get(&own.id)?.peer_urls.clone())
+        };
+        let registered =
+            check.peer_urls(round).chunks(1).find_map(registered_at).unwrap_or_default();
+
         let at = |url: String| match self.reach(from, std::slice::from_ref(&url)) {
             Some(other) if self.machines[other].own.id == own.id => Occupant::Original(url),
             _ if own.peer_urls.contains(&url) => Occupant::Own,
             _ => Occupant::Nobody,
         };
-        urls.into_iter().map(at).max().unwrap_or(Occupant::Nobody)
+        let urls = check.own_urls(round).into_iter().chain(registered.clone());
+        Lookup { occupant: urls.map(at).max().unwrap_or(Occupant::Nobody), registered }
     }
 
     pub(super) fn repair_peers(&self, from: usize) -> Peers {

@@ -6,26 +6,36 @@ use e2e::tempdir::copy_tree;
 use e2e::{Cluster, Etcd, Program, Spec, TIMEOUT, eventually, http};
 
 use super::automatic::{assert_whole, automatic, respawn, start, wait_readyz, wipe};
-use super::commands::{assert_works, etcdctl, restart_as};
+use super::commands::{assert_works, etcdctl, metric, restart_as};
 
-fn back_up(member: &mut Etcd) {
+pub(super) fn back_up(member: &mut Etcd) {
     member.terminate();
     copy_tree(&member.spec().data_dir(), &member.spec().data_dir().with_extension("old"));
     member.restart();
 }
 
 /// Gives a stopped member the backup of `source`.
-fn put_back(source: &Spec, member: &Spec) {
+pub(super) fn put_back(source: &Spec, member: &Spec) {
     drop(fs::remove_dir_all(member.data_dir()));
     copy_tree(&source.data_dir().with_extension("old"), &member.data_dir());
 }
 
 /// Reads the suggested value of `flag` from `/readyz` of member `number`, and restarts all with it.
 #[track_caller]
-fn follow_advice(cluster: &mut Cluster, number: usize, flag: &str) {
-    let advice = wait_readyz(cluster.member(number), &format!("--{flag}="));
-    let rest = advice.split_once(&format!("--{flag}=")).expect("the flag").1;
-    let value = rest.split([' ', '.', '\n']).next().expect("a value");
+pub(super) fn follow_advice(cluster: &mut Cluster, number: usize, flag: &str) {
+    let value = advice_after(cluster.member(number), &format!("--{flag}="));
+    restart_all_with(cluster, flag, &value);
+}
+
+/// Waits until `/readyz` has `text`, and returns the value that follows it.
+#[track_caller]
+pub(super) fn advice_after(member: &Etcd, text: &str) -> String {
+    let advice = wait_readyz(member, text);
+    let rest = advice.split_once(text).expect("the text").1;
+    rest.split([' ', '.', '\n']).next().expect("a value").to_owned()
+}
+
+pub(super) fn restart_all_with(cluster: &mut Cluster, flag: &str, value: &str) {
     cluster.members_mut().iter_mut().for_each(Etcd::kill9);
     for member in cluster.members_mut() {
         *member = member.spec().clone().set(flag, value).spawn();
@@ -33,7 +43,7 @@ fn follow_advice(cluster: &mut Cluster, number: usize, flag: &str) {
 }
 
 #[track_caller]
-fn assert_serves_nobody(member: &Etcd, reason: &str) {
+pub(super) fn assert_serves_nobody(member: &Etcd, reason: &str) {
     wait_readyz(member, reason);
     assert_eq!(http::get(member.client(), "/v2/keys").expect("a response").status, 503);
 }
@@ -139,6 +149,21 @@ fn a_member_with_a_diverged_volume_stops_serving_when_its_peers_return() {
 }
 
 #[test]
+fn a_volume_that_has_continued_alone_is_kept_even_if_it_restarts_before_it_meets_its_peers() {
+    let mut cluster = grown("forked-unseen");
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+    put_back(&cluster.specs()[0], &cluster.specs()[0]);
+    cluster.member_mut(0).restart();
+    etcdctl(cluster.member(0), "put kept no");
+    cluster.member_mut(0).terminate();
+
+    cluster.members_mut()[1..].iter_mut().for_each(respawn);
+    assert_works(&cluster.members()[1..]);
+    *cluster.member_mut(0) = cluster.specs()[0].spawn();
+    assert_serves_nobody(cluster.member(0), "different histories");
+}
+
+#[test]
 fn a_majority_started_from_old_volumes_does_not_overwrite_a_newer_member() {
     let mut cluster = start("overtaken", 3, |spec| {
         spec.set("snapshot-count", "5").set("snapshot-catchup-entries", "1")
@@ -169,6 +194,10 @@ fn members_with_volumes_from_before_a_recovery_refuse_to_serve() {
     assert_whole(&cluster, "");
     cluster.members_mut()[..2].iter_mut().for_each(Etcd::kill9);
     cluster.specs()[..2].iter().for_each(|spec| put_back(spec, spec));
+    // While m2 still reports a leader, the old volumes would make way for its cluster.
+    eventually("no leader", TIMEOUT, || {
+        metric(cluster.member(2), "etcd_server_has_leader").filter(|it| *it == 0.0)
+    });
     cluster.members_mut()[..2].iter_mut().for_each(respawn);
     assert_serves_nobody(cluster.member(0), "To keep that of m0, m1");
     assert_serves_nobody(cluster.member(1), "different histories");

@@ -1,0 +1,80 @@
+//! Compares the addresses in a member's settings with those in its data.
+
+use membership::{Member, Membership};
+
+use crate::protocol::Identity;
+use crate::resident::Resident;
+
+/// Who responds at the URLs that the cluster has for a starting member.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Occupant {
+    /// Nobody with that member's ID.
+    Nobody,
+    /// The starting process.
+    Own,
+    /// Another process with that ID, at this URL.
+    Original(String),
+}
+
+/// Explains [`Ending::Copy`](crate::Ending::Copy). `remedy` tells how to make a cluster from the copy.
+#[must_use]
+pub fn copy_reason(url: &str, remedy: &str) -> String {
+    format!(
+        "this data directory is a copy: its member is running at {url}. To move that member, stop it \
+         and restart this one. To make a separate cluster, {remedy}"
+    )
+}
+
+/// Whether a member's data belongs where it was started.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Address {
+    /// The settings and the data describe the same cluster.
+    Known,
+    /// The settings describe another member of that cluster. Holds the label of the volume's owner.
+    Swapped(String),
+    /// The data knows no address in the settings.
+    New,
+    /// Like `New`, and another process with the member's ID has responded since the start.
+    Copied,
+}
+
+impl Address {
+    /// Compares the settings with the data. `members` are those that raft would contact, and this one.
+    pub(crate) fn of(resident: &Resident, membership: &Membership, members: &[Identity]) -> Self {
+        let Resident { own, listed, .. } = resident;
+
+        let has_these_settings = |member: &Member| {
+            member.id != own.id && member.name == own.name && own.has_url_in(&member.peer_urls)
+        };
+        if membership.members.values().any(has_these_settings)
+            && let Some(owner) = membership.members.get(&own.id)
+        {
+            return Self::Swapped(owner.label());
+        }
+
+        // The only member of a cluster disturbs nobody, wherever it starts.
+        let is_alone = listed.is_empty() && members.iter().all(|member| member.id == own.id);
+        // A listed learner proves nothing, because a cluster may be moved to its standby's site.
+        let is_learner = |member: &Identity| membership.learners().any(|it| it.id == member.id);
+        let is_in_settings = |member: &Identity| {
+            member.has_url_in(&own.peer_urls)
+                || (!is_learner(member) && listed.values().any(|urls| member.has_url_in(urls)))
+        };
+        if is_alone || members.is_empty() || members.iter().any(is_in_settings) {
+            Self::Known
+        } else {
+            Self::New
+        }
+    }
+
+    /// Returns the address after a round. `is_confirmed` tells that the member's cluster expects it.
+    pub(crate) fn after(&self, occupant: &Occupant, is_confirmed: bool) -> Self {
+        match (self, occupant) {
+            // The stored URL leads to this process, so the new one is only another name for it.
+            (_, Occupant::Own) => Self::Known,
+            (Self::New | Self::Copied, _) if is_confirmed => Self::Known,
+            (Self::New, Occupant::Original(_)) => Self::Copied,
+            _ => self.clone(),
+        }
+    }
+}

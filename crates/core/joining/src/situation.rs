@@ -1,0 +1,217 @@
+//! Names what a member with data finds at its start, and maps each situation to an action.
+//!
+//! Invariants: intact data is given up only after a removal, on the operator's word, or if the other
+//!             side has all of it.
+//! Source:     the first table of docs/guides/volumes.md, which has one row for each situation.
+
+use std::time::Duration;
+
+use membership::Membership;
+use types::Term;
+
+use crate::address::{Address, Occupant};
+use crate::precautions::precautions;
+use crate::protocol::{Fence, Identity, Listed, Reply};
+use crate::recovery::Survivors;
+use crate::resident::{Action, Conflict, Ending, Resident};
+use crate::rivals::Standing;
+use crate::survey::Survey;
+
+/// How long a start waits for listed members that the data does not know, and for rivals to stop.
+const GRACE: Duration = Duration::from_secs(5);
+/// How long a start that looks fine waits for a late reply, or a sole voter for an unlisted member.
+pub(crate) const LISTEN_TIME: Duration = Duration::from_millis(750);
+/// The reason of a wait that is part of an ordinary start.
+pub(crate) const STARTING: &str = "the member is starting";
+
+/// What a member with data finds at its start. The first variant that applies is its situation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Situation {
+    /// `--set-aside` names it, but a restore has just given it that ID again.
+    Restored,
+    /// `--set-aside` names it.
+    Discarded,
+    /// Its cluster has removed it.
+    Removed,
+    /// A cluster with a leader was made from its own, and needs none of its writes.
+    Superseded,
+    /// Another process has its ID, at this URL.
+    Copy(String),
+    /// These members have another history, and its own side does not prevail.
+    Conflict(Listed),
+    /// Its settings are those of another member. Holds the label of the volume's owner.
+    Swapped(String),
+    /// Its data knows no address in its settings, and its cluster has not confirmed its own.
+    Moved,
+    /// Its data is older than all voters that respond.
+    Outgrown,
+    /// It is too early to tell. Holds the member that may have other data, if that is known.
+    Listening(Option<String>),
+    /// Nothing speaks against its data. Raft supplies the entries that it lacks.
+    Current,
+}
+
+/// Everything on which a [`Situation`] and its action depend.
+pub(crate) struct Findings<'a> {
+    pub(crate) resident: &'a Resident,
+    pub(crate) survey: &'a Survey<'a>,
+    /// The membership at the end of the log.
+    pub(crate) membership: &'a Membership,
+    /// The members that raft would contact, and this one.
+    pub(crate) members: &'a [Identity],
+    /// Whether `auto` has created the data, as opposed to `snapshot restore`, for example.
+    pub(crate) is_planned: bool,
+    pub(crate) address: &'a Address,
+    pub(crate) occupant: &'a Occupant,
+    pub(crate) conflict: &'a Conflict,
+    /// The time from the beginning of the first round to that of this one.
+    pub(crate) waited: Duration,
+}
+
+impl Situation {
+    pub(crate) fn classify(findings: &Findings<'_>) -> Self {
+        let Findings { resident, survey, address, occupant, conflict, .. } = *findings;
+
+        if resident.is_discarded() {
+            return if is_just_restored(findings) { Self::Restored } else { Self::Discarded };
+        }
+        if survey.is_removed() {
+            return Self::Removed;
+        }
+        if survey.is_superseded() {
+            return Self::Superseded;
+        }
+
+        // A copy at a new address may be a drill, which must be able to follow `--recover-from`.
+        if let (Occupant::Original(url), Address::Known) = (occupant, address) {
+            return Self::Copy(url.clone());
+        }
+
+        if !conflict.rivals.is_empty() {
+            return Self::Conflict(conflict.rivals.clone());
+        }
+        if survey.standing() == Standing::Tied {
+            return Self::Conflict(survey.rivals(false));
+        }
+
+        match address {
+            Address::Swapped(owner) => Self::Swapped(owner.clone()),
+            Address::New | Address::Copied => Self::Moved,
+            // Only a voter can elect a leader from old data. Any other member may start at once.
+            Address::Known if !survey.local.has_voter(survey.own.id) => Self::Current,
+            Address::Known if is_outgrown(survey) => Self::Outgrown,
+            Address::Known => listening(findings).unwrap_or(Self::Current),
+        }
+    }
+
+    pub(crate) fn action(self, findings: &Findings<'_>) -> Action {
+        let survey = findings.survey;
+        match self {
+            Self::Restored => Action::Wait(
+                "--set-aside names this member, which has just been restored; remove that flag"
+                    .to_owned(),
+            ),
+            Self::Discarded => Action::End(Ending::DISCARDED),
+            Self::Removed => Action::End(Ending::Removed),
+            Self::Superseded => Action::End(Ending::SUPERSEDED),
+            Self::Copy(url) => Action::End(Ending::Copy(url)),
+            Self::Conflict(rivals) => Action::Wait(survey.choice(&rivals)),
+            Self::Swapped(owner) => swapped(findings, &owner),
+            Self::Moved => offer_recovery(findings, &moved_reason(findings)),
+            Self::Outgrown => {
+                Action::End(Ending::SetAside("the data is older than all voters that respond"))
+            }
+            Self::Listening(Some(name)) => {
+                Action::Wait(format!("checking whether {name} has other data"))
+            }
+            Self::Listening(None) => Action::Wait(STARTING.to_owned()),
+            Self::Current => {
+                assert_eq!(*findings.conflict, Conflict::default(), "a member in conflict starts");
+                Action::Run(precautions(survey, findings.membership))
+            }
+        }
+    }
+}
+
+/// `snapshot restore` derives the IDs from the flags, so an old `--set-aside` can name the new data.
+/// The flag is meant for that data only if some other member has a history to prefer.
+fn is_just_restored(Findings { survey, is_planned, .. }: &Findings<'_>) -> bool {
+    let has_not_served = |term: Term| term <= Term(1);
+    !is_planned
+        && survey.local.origin.is_some()
+        && has_not_served(survey.local.committed_term)
+        && survey.others().all(|(_, it)| survey.is_own(it) && has_not_served(it.committed_term))
+}
+
+/// Whether a quorum of this member's cluster responds, and its data knows none of them as a voter.
+/// Raft would not wait for them, and so could elect a second leader.
+fn is_outgrown(survey: &Survey<'_>) -> bool {
+    let ahead = || survey.ahead().map(|(reply, _)| reply);
+    ahead().all(|reply| !survey.local.has_voter(reply.from.id))
+        && survey.ahead().any(|(_, state)| state.has_quorum_in(ahead()))
+}
+
+/// Returns the situation of a voter that has not yet given the other members enough time.
+fn listening(Findings { survey, members, waited, .. }: &Findings<'_>) -> Option<Situation> {
+    let Survey { own, local, listed, round } = **survey;
+
+    // A listed member may have newer data if the stored membership lacks it. One that responds with
+    // a leader which is not this member's is about to stop, or this member would be in conflict.
+    let is_awaited = |(name, urls): &(&String, &Vec<String>)| match round.get(*name) {
+        Some(Ok(reply)) => reply.active().is_some_and(|state| state.leader.is_some()),
+        _ => members.iter().all(|member| member.name != **name && !member.has_url_in(urls)),
+    };
+    let is_led = survey.active().any(|(_, it)| it.leader.is_some() && it.has_voter(own.id));
+    if !is_led
+        && *waited < GRACE
+        && let Some((name, _)) = listed.iter().find(is_awaited)
+    {
+        return Some(Situation::Listening(Some(name.clone())));
+    }
+
+    // A sole voter needs nobody. But its cluster may have grown, and those members will say hello.
+    (local.voters.len() == 1 && *waited < LISTEN_TIME).then_some(Situation::Listening(None))
+}
+
+fn swapped(findings: &Findings<'_>, owner: &str) -> Action {
+    let survey = findings.survey;
+    let reason = format!(
+        "this volume belongs to member {owner}. Give each member its own volume, or restart"
+    );
+
+    let has_active_voter = survey.active().any(|(reply, state)| state.has_voter(reply.from.id));
+    if !has_active_voter {
+        return offer_recovery(findings, &format!("{reason} one member"));
+    }
+
+    let others: String = displaced(survey).map(|reply| format!(",{}", reply.from.id)).collect();
+    Action::Wait(format!("{reason} with --set-aside={}{others}", survey.own.id))
+}
+
+fn moved_reason(Findings { survey, members, .. }: &Findings<'_>) -> String {
+    let mut stored: Vec<_> = members.iter().flat_map(|it| &it.peer_urls).cloned().collect();
+    stored.sort();
+    stored.dedup();
+
+    format!(
+        "the data belongs to a cluster at other addresses ({}), so it was copied or moved. If it was \
+         not, correct --initial-cluster. If only this member has a new address, run `etcdctl member \
+         update {} --peer-urls={}`. To continue here as a new cluster, restart one member",
+        stored.join(", "),
+        survey.own.id,
+        survey.own.peer_urls.join(","),
+    )
+}
+
+/// Appends to `reason` the members from which a new cluster can be made here.
+fn offer_recovery(Findings { resident, survey, .. }: &Findings<'_>, reason: &str) -> Action {
+    let own = Reply::of(survey.own, survey.local);
+    let survivors = Survivors::among(displaced(survey).chain([&own]));
+    resident.recover_or_wait(Ending::Recover, &format!("{reason}: {survivors}"), survivors.offer())
+}
+
+/// Returns the other members of this cluster whose volumes are moved or swapped.
+fn displaced<'a>(survey: &Survey<'a>) -> impl Iterator<Item = &'a Reply> {
+    let others = survey.others();
+    others.filter(|(_, it)| survey.is_own(it) && it.fence == Some(Fence::Moved)).map(|it| it.0)
+}

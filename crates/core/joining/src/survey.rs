@@ -1,0 +1,80 @@
+//! One round of replies, as a member with data sees it.
+
+use crate::protocol::{Fence, Identity, Listed, Reply, Round, Running, Verdict};
+
+/// The replies to one hello, and the member that has sent it.
+pub(crate) struct Survey<'a> {
+    pub(crate) own: &'a Identity,
+    pub(crate) local: &'a Running,
+    /// `--initial-cluster`, without this member.
+    pub(crate) listed: &'a Listed,
+    pub(crate) round: &'a Round,
+}
+
+impl<'a> Survey<'a> {
+    /// Returns the responders with data that concern this member. An outdated list may name members
+    /// of a cluster that has nothing to do with it.
+    pub(crate) fn others(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
+        self.round.iter().filter_map(|(name, reply)| {
+            let reply = reply.as_ref().ok()?;
+            let state = reply.running()?;
+            let claims_this = self.is_own(state) || state.has_voter_at(self.own);
+            let counts = if self.listed.contains_key(name) {
+                claims_this || !state.is_sender_unlisted || self.local.has_voter_at(&reply.from)
+            } else {
+                claims_this && !self.is_moved()
+            };
+            counts.then_some((reply, state))
+        })
+    }
+
+    /// Returns those of [`Self::others`] that take part in their cluster, or are about to.
+    pub(crate) fn active(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
+        self.others().filter(|(_, state)| state.fence.is_none())
+    }
+
+    /// Returns the active members that know a later membership.
+    pub(crate) fn ahead(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
+        self.active().filter(|(_, state)| state.is_ahead_of(self.local))
+    }
+
+    /// Returns the states of all responders in the same cluster as `member`, this one included.
+    pub(crate) fn side(&self, member: &Running) -> impl Iterator<Item = &'a Running> {
+        let all = self.others().map(|(_, state)| state).chain([self.local]);
+        all.filter(|state| state.cluster == member.cluster)
+    }
+
+    pub(crate) fn is_own(&self, state: &Running) -> bool {
+        state.cluster == self.local.cluster
+    }
+
+    /// Whether this member's volume is moved or swapped.
+    pub(crate) fn is_moved(&self) -> bool {
+        self.local.fence == Some(Fence::Moved)
+    }
+
+    /// Whether this member's cluster has removed it. If that cluster has been replaced since, only
+    /// the member's own data can tell.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.active().any(|(_, state)| {
+            if self.is_own(state) {
+                state.verdict == Some(Verdict::Removed)
+            } else {
+                state.leader.is_some() && self.local.removed.contains(&self.own.id)
+            }
+        })
+    }
+
+    /// Whether `matches` holds for most of the listed members and of the unlisted responders, this
+    /// member included.
+    pub(crate) fn is_majority(&self, matches: impl Fn(&Running) -> bool) -> bool {
+        let is_unlisted = |Reply { from, .. }: &Reply| {
+            !self.listed.contains_key(&from.name)
+                && !self.listed.values().any(|urls| from.has_url_in(urls))
+        };
+        let unlisted = self.others().filter(|(reply, _)| is_unlisted(reply)).count();
+
+        let all = self.others().map(|(_, state)| state).chain([self.local]);
+        2 * all.filter(|state| matches(state)).count() > self.listed.len() + 1 + unlisted
+    }
+}
