@@ -400,6 +400,18 @@ impl Etcd {
         self.process.wait(timeout)
     }
 
+    /// Asserts that a removed member exits with code 0. With automatic membership it must report the
+    /// removal instead, and is then stopped.
+    #[track_caller]
+    pub fn assert_leaves(&mut self, timeout: Duration) {
+        if setup::with_automatic_membership(&self.spec).is_some() {
+            self.wait_log("this member was removed from the cluster", timeout);
+            self.terminate();
+        } else {
+            assert_eq!(self.wait_exit(timeout), Exit::Code(0));
+        }
+    }
+
     /// Sends a signal to the server process.
     pub fn signal(&mut self, signal: Signal) {
         self.process.signal(signal);

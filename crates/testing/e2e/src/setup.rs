@@ -50,7 +50,9 @@ pub(crate) fn with_automatic_membership(spec: &Spec) -> Option<Spec> {
     if !secret.exists() {
         std::fs::write(&secret, "0123456789abcdef").expect("write the join secret");
     }
-    let spec = spec.clone().set("initial-cluster-state", "auto");
+    // The tests expect a removed member to stay out.
+    let spec =
+        spec.clone().set("initial-cluster-state", "auto").set("rejoin-after-removal", "false");
     Some(spec.set("join-secret-file", secret.to_string_lossy()))
 }
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use e2e::wait::SetAtEnd;
-use e2e::{Acknowledged, Authority, Cluster, Exit, Program, Spec, TIMEOUT, TempDir, eventually};
+use e2e::{Acknowledged, Authority, Cluster, Program, Spec, TIMEOUT, TempDir, eventually};
 
 use super::commands::{assert_works, etcdctl, listed};
 use crate::tls::peers::{issue, secure};
@@ -46,7 +46,7 @@ fn a_cluster_grows_to_five_members_and_shrinks_under_load() {
         for number in (1..5).rev() {
             let id = &listed(cluster.member(0), &format!("m{number}"))[0];
             etcdctl(cluster.member(0), &format!("member remove {id}"));
-            assert_eq!(cluster.member_mut(number).wait_exit(TIMEOUT), Exit::Code(0));
+            cluster.member_mut(number).assert_leaves(TIMEOUT);
         }
     });
     println!("{} acknowledged writes", acknowledged.0.len());

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use e2e::etcd::{START_TIMEOUT, Spec, peer_url};
 use e2e::http::{self, Response};
-use e2e::{Cluster, Exit, Program, SetAtEnd, TIMEOUT, eventually};
+use e2e::{Cluster, Program, SetAtEnd, TIMEOUT, eventually};
 use serde_json::Value;
 
 /// The election timeout in milliseconds. If the leader fails, followers wait this long before they
@@ -39,11 +39,12 @@ fn the_v2_api_adds_updates_and_removes_a_member() {
     write_and_read(server, cluster.member(3).client(), "moved");
 
     assert_eq!(change(server, "DELETE", &path, "").status, 204);
-    assert_eq!(cluster.member_mut(3).wait_exit(TIMEOUT), Exit::Code(0));
+    cluster.member_mut(3).assert_leaves(TIMEOUT);
     // The removed member cannot start again with its old data directory, because the other members
     // refuse its requests.
-    let (exit, log) = spec.run_to_end(TIMEOUT);
-    assert!(exit == Exit::Code(0) && log.contains("removed"), "{exit:?}: {log}");
+    let mut removed = spec.spawn();
+    removed.assert_leaves(TIMEOUT);
+    assert!(removed.log().contains("removed"), "{}", removed.log());
     write_and_read(server, cluster.member(1).client(), "left");
     assert!(cluster.members()[..3].iter().all(e2e::Etcd::is_healthy));
 }
@@ -61,7 +62,7 @@ fn writes_continue_while_successive_leaders_are_removed() {
         let longest = writing_meanwhile(survivor, || {
             let path = format!("/v2/members/{}", own_id(server));
             assert_eq!(change(server, "DELETE", &path, "").status, 204);
-            assert_eq!(cluster.member_mut(leader).wait_exit(TIMEOUT), Exit::Code(0));
+            cluster.member_mut(leader).assert_leaves(TIMEOUT);
         });
         assert!(longest < GAP_MAX, "no write for {longest:?} with {} members left", left.len());
     }

@@ -79,7 +79,13 @@ fn remove(cluster: &mut Cluster, through: usize, gone: usize) {
     let request = json!({ "ID": id });
     let left = cluster.connect(through).ok("cluster/member/remove", request);
     assert!(!left["members"].to_string().contains(&id.to_string()), "{left}");
-    cluster.member_mut(gone).wait_exit(TIMEOUT);
+
+    let member = cluster.member_mut(gone);
+    if member.spec().runs(Program::Ours) {
+        member.assert_leaves(TIMEOUT);
+    } else {
+        member.wait_exit(TIMEOUT);
+    }
 }
 
 /// Asserts that these members have the same contents, and returns their list of members.
