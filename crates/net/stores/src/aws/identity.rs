@@ -113,6 +113,13 @@ impl Identity {
             "AWS_CONTAINER_CREDENTIALS_FULL_URI is supported only with \
              AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
         )?;
+
+        // The file is read again for each login, so it may appear later.
+        if (sources.machine.file)(&token_file).is_ok_and(|it| it.contains(char::is_control)) {
+            return Err(format!(
+                "the token in {token_file} contains a line end or a control character; remove it"
+            ));
+        }
         Ok(Some(Self::Pod { uri, token_file }))
     }
 

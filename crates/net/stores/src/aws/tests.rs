@@ -94,6 +94,7 @@ fn read(variables: &str) -> String {
     let file = |path: &str| match path {
         "/h/.aws/credentials" => Ok(CREDENTIALS.into()),
         "/h/.aws/config" | "/h/other" => Ok(CONFIG.into()),
+        "/echoed" => Ok("hidden\n".into()),
         _ => Err(ErrorKind::NotFound.into()),
     };
     let settings = match Settings::read(Machine { variable: &variable, file: &file }) {
@@ -219,4 +220,14 @@ fn a_value_that_cannot_be_part_of_a_request_is_rejected_without_being_shown() {
     ] {
         assert!(read(&format!("AWS_ENDPOINT_URL={url}")).starts_with("the S3 endpoint"), "{url}");
     }
+}
+
+#[test]
+fn a_token_file_with_a_line_end_is_rejected_without_being_shown() {
+    let error = read(
+        "HOME=/none,AWS_CONTAINER_CREDENTIALS_FULL_URI=http://agent,\
+         AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=/echoed",
+    );
+    assert!(error.starts_with("the token in /echoed contains a line end"), "{error}");
+    assert!(!error.contains("hidden"), "{error}");
 }
