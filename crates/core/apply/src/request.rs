@@ -64,6 +64,7 @@ pub fn may_hold_write(entry: &Entry) -> bool {
         Ok(EntryPayload::V3(request)) => !matches!(
             Request::of(&request).0,
             Request::Cluster(_)
+                | Request::Compaction(_)
                 | Request::LeaseCheckpoint(_)
                 | Request::Authenticate(_)
                 | Request::Range(_)

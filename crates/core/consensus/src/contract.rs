@@ -406,4 +406,6 @@ pub struct Status {
     pub first_index: LogIndex,
     /// Last index of the log.
     pub last_index: LogIndex,
+    /// Term of that entry; 0 if unknown.
+    pub last_term: Term,
 }

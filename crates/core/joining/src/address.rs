@@ -1,6 +1,7 @@
 //! Compares the addresses in a member's settings with those in its data.
 
 use membership::{Member, Membership};
+use types::NodeId;
 
 use crate::protocol::Identity;
 use crate::resident::Resident;
@@ -30,8 +31,13 @@ pub fn copy_reason(url: &str, remedy: &str) -> String {
 pub(crate) enum Address {
     /// The settings and the data describe the same cluster.
     Known,
-    /// The settings describe another member of that cluster. Holds the label of the volume's owner.
-    Swapped(String),
+    /// The settings describe another member of that cluster.
+    Swapped {
+        /// The label of the member whose volume this is.
+        owner: String,
+        /// The member whose settings these are.
+        place: NodeId,
+    },
     /// The data knows no address in the settings.
     New,
     /// Like `New`, and another process with the member's ID has responded since the start.
@@ -43,13 +49,10 @@ impl Address {
     pub(crate) fn of(resident: &Resident, membership: &Membership, members: &[Identity]) -> Self {
         let Resident { own, listed, .. } = resident;
 
-        let has_these_settings = |member: &Member| {
-            member.id != own.id && member.name == own.name && own.has_url_in(&member.peer_urls)
-        };
-        if membership.members.values().any(has_these_settings)
+        if let Some(place) = place_of(own, membership)
             && let Some(owner) = membership.members.get(&own.id)
         {
-            return Self::Swapped(owner.label());
+            return Self::Swapped { owner: owner.label(), place };
         }
 
         // The only member of a cluster disturbs nobody, wherever it starts.
@@ -77,4 +80,14 @@ impl Address {
             _ => self.clone(),
         }
     }
+}
+
+/// Returns the other member whose name and peer URL a process has.
+pub(crate) fn place_of(process: &Identity, membership: &Membership) -> Option<NodeId> {
+    let has_these_settings = |member: &&Member| {
+        member.id != process.id
+            && member.name == process.name
+            && process.has_url_in(&member.peer_urls)
+    };
+    membership.members.values().find(has_these_settings).map(|member| member.id)
 }

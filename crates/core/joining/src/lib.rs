@@ -23,6 +23,7 @@ mod precautions;
 mod resident;
 mod rivals;
 mod situation;
+mod source_log;
 mod start_check;
 mod survey;
 
@@ -36,6 +37,7 @@ pub use protocol::{
 };
 pub use recovery::Offer;
 pub use resident::{Action, Conflict, Ending, Orders, Resident};
+pub use source_log::SourceLog;
 pub use start_check::{Lookup, StartCheck, Stored};
 
 #[cfg(test)]

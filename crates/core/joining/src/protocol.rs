@@ -6,6 +6,8 @@ use membership::{Member, Membership};
 use serde::{Deserialize, Serialize};
 use types::{ClusterId, LogIndex, NodeId, Term};
 
+use crate::source_log::SourceLog;
+
 /// Peer URLs by name, as in `--initial-cluster`.
 pub type Listed = BTreeMap<String, Vec<String>>;
 
@@ -147,13 +149,17 @@ pub struct Running {
     /// Why the responder stays out of the cluster, if it does.
     #[serde(default)]
     pub fence: Option<Fence>,
-    /// Up to this entry, the cluster has the writes of `origin`, or the operator has given them up
-    /// (see [`Offer`](crate::Offer)). 0 if unknown.
+    /// What the cluster has of the log of `origin`.
     #[serde(default)]
-    pub origin_index: LogIndex,
-    /// No later entry of the responder's log can hold a write. etch 0.5 sends `None`.
+    pub source_log: SourceLog,
+    /// The members of `origin` whose writes the operator has given up, each up to an entry. Only the
+    /// recovered member knows them; see [`Offer`](crate::Offer).
     #[serde(default)]
-    pub last_write: Option<LogIndex>,
+    pub waived: BTreeMap<NodeId, LogIndex>,
+    /// No entry of the responder's log with a higher term or index can hold a write. etch 0.5 sends
+    /// `None`.
+    #[serde(default)]
+    pub last_write: Option<(Term, LogIndex)>,
     /// Whether the responder has passed its start check.
     #[serde(default)]
     pub has_started: bool,
@@ -213,7 +219,8 @@ impl Running {
             is_established: published.count() > 1,
             is_sender_unlisted: false,
             fence: None,
-            origin_index: LogIndex(0),
+            source_log: SourceLog::default(),
+            waived: BTreeMap::new(),
             last_write: None,
             has_started: false,
             term_jumps: Vec::new(),
@@ -221,8 +228,8 @@ impl Running {
         }
     }
 
-    pub(crate) fn last_write(&self) -> LogIndex {
-        self.last_write.unwrap_or(self.committed)
+    pub(crate) fn last_write(&self) -> (Term, LogIndex) {
+        self.last_write.unwrap_or((self.committed_term, self.committed))
     }
 
     pub(crate) fn has_voter(&self, id: NodeId) -> bool {

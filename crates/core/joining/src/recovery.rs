@@ -2,32 +2,38 @@
 //! members from which a new cluster can be made.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use types::{ClusterId, LogIndex};
+use types::{ClusterId, LogIndex, NodeId};
 
 use crate::protocol::{Identity, Reply, Round, Running, State};
 
-/// The newest data that a member has named as a choice for `--recover-from`.
+/// The data that a member has named as the choices for `--recover-from`.
 ///
-/// If the operator then chooses that member, the writes that it lacks are given up knowingly. A flag
+/// If the operator then chooses that member, the writes of the others are given up knowingly. A flag
 /// that was left set from a drill has no such meaning, although it names the same ID. The two cases
 /// differ in whether the member's volume has stored an offer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Offer {
     /// The cluster to recover.
     pub cluster: ClusterId,
-    /// The last write of any of the members that were named.
-    pub last_write: LogIndex,
+    /// The last write of each member that was named.
+    pub last_writes: BTreeMap<NodeId, LogIndex>,
 }
 
 impl Offer {
-    /// Whether this offer must replace the `stored` one. A survivor that has stopped responding
-    /// since was still among the choices.
+    /// Returns the offer to store after this one. A survivor that has stopped responding since the
+    /// `stored` offer was still among the choices.
     #[must_use]
-    pub fn extends(self, stored: Option<Self>) -> bool {
-        stored.is_none_or(|it| it.cluster != self.cluster || it.last_write < self.last_write)
+    pub fn added_to(mut self, stored: Option<&Self>) -> Self {
+        if let Some(stored) = stored.filter(|stored| stored.cluster == self.cluster) {
+            for (id, last_write) in &stored.last_writes {
+                self.last_writes.entry(*id).or_insert(*last_write);
+            }
+        }
+        self
     }
 }
 
@@ -44,23 +50,34 @@ impl Survivors {
     pub(crate) fn among<'a>(replies: impl Iterator<Item = &'a Reply>) -> Self {
         let replies: Vec<_> = replies.collect();
 
-        let last_entry = |reply: &Reply| match &reply.state {
-            State::Empty { salvageable, .. } => *salvageable,
-            State::Running(running) => Some(running.committed),
+        // A write can be acknowledged before its commit index is durable, so the log's end decides.
+        // The term of a damaged member's last entry is unknown, and counts as the highest.
+        let last_terms = replies.iter().filter_map(|it| Some(it.running()?.last_write().0));
+        let highest_term = last_terms.max().unwrap_or_default();
+        let ends = |reply: &Reply| match &reply.state {
+            State::Empty { salvageable, .. } => {
+                salvageable.map(|index| ((highest_term, index), index))
+            }
+            State::Running(running) => Some((running.last_write(), running.committed)),
         };
-        let mut members: Vec<_> =
-            replies.iter().filter_map(|it| Some((last_entry(it)?, it.from.clone()))).collect();
-        members.retain(|(index, _)| index.0 > 0);
-        members.sort_by_key(|(index, member)| Reverse((*index, member.id)));
+        let mut ranked: Vec<_> =
+            replies.iter().filter_map(|it| Some((ends(it)?, &it.from))).collect();
+        ranked.retain(|((_, committed), _)| committed.0 > 0);
+        ranked.sort_by_key(|(ends, member)| Reverse((*ends, member.id)));
+        let members = ranked
+            .into_iter()
+            .map(|((_, committed), member)| (committed, member.clone()))
+            .collect();
 
-        let newest = replies.iter().filter_map(|it| it.running()).max_by_key(|it| it.last_write());
-        let offer = newest.map(|it| Offer { cluster: it.cluster, last_write: it.last_write() });
+        let intact = || replies.iter().filter_map(|it| Some((it.from.id, it.running()?)));
+        let last_writes = intact().map(|(id, state)| (id, state.last_write().1)).collect();
+        let offer = intact().next().map(|(_, state)| Offer { cluster: state.cluster, last_writes });
         Self { members, offer }
     }
 
     /// `None` if no survivor has intact data.
     pub(crate) fn offer(&self) -> Option<Offer> {
-        self.offer
+        self.offer.clone()
     }
 }
 
@@ -123,4 +140,22 @@ impl fmt::Display for LostMajority {
         }
         Ok(())
     }
+}
+
+#[test]
+fn survivors_are_ranked_by_their_last_write_and_not_by_their_commit_index() {
+    use membership::Membership;
+    use types::Term;
+
+    // The first has a tail that a later leader has replaced. The third has missed the commit of a write.
+    let logs = [(1, 8, (2, 20)), (2, 10, (3, 9)), (3, 9, (3, 10))];
+    let replies = logs.map(|(id, committed, (term, index))| {
+        let from = Identity { id: NodeId(id), name: id.to_string(), peer_urls: Vec::new() };
+        let state =
+            Running::of(&Membership::new(ClusterId(1)), None, (Term(2), LogIndex(committed)));
+        Reply::of(&from, &Running { last_write: Some((Term(term), LogIndex(index))), ..state })
+    });
+
+    let ranked = Survivors::among(replies.iter()).members;
+    assert_eq!(ranked.iter().map(|(_, member)| member.id.0).collect::<Vec<_>>(), [3, 2, 1]);
 }

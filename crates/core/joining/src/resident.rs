@@ -84,18 +84,23 @@ pub struct Resident {
     /// `--initial-cluster`, without this member.
     pub(crate) listed: Listed,
     orders: Orders,
-    /// The offer that the volume had stored at the start.
-    offer: Option<Offer>,
+    /// The offer from which the operator chose this member for a recovery.
+    accepted_offer: Option<Offer>,
     /// Unknown members that have said hello since the last round.
     unlisted: Listed,
 }
 
 impl Resident {
-    /// Creates the state.
+    /// Creates the state. `accepted_offer` is what the volume had stored when it was last recovered.
     #[must_use]
-    pub fn new(own: Identity, mut listed: Listed, orders: Orders, offer: Option<Offer>) -> Self {
+    pub fn new(
+        own: Identity,
+        mut listed: Listed,
+        orders: Orders,
+        accepted_offer: Option<Offer>,
+    ) -> Self {
         listed.retain(|name, urls| *name != own.name && !own.has_url_in(urls));
-        Self { own, listed, orders, offer, unlisted: Listed::new() }
+        Self { own, listed, orders, accepted_offer, unlisted: Listed::new() }
     }
 
     /// Responds with `state`. Notes the sender, because `--initial-cluster` can be as old as the data.
@@ -198,17 +203,22 @@ impl Resident {
 
     /// Adds to this member's state the writes that the operator gave up by recovering from it.
     pub(crate) fn with_offer(&self, mut state: Running) -> Running {
-        if let Some(offer) = self.offer
+        if let Some(offer) = &self.accepted_offer
             && state.origin == Some(offer.cluster)
         {
-            state.origin_index = state.origin_index.max(offer.last_write);
+            state.waived.clone_from(&offer.last_writes);
         }
         state
     }
 
     /// Whether `--set-aside` names this member.
     pub(crate) fn is_discarded(&self) -> bool {
-        self.orders.set_aside.contains(&self.own.id)
+        self.discards(self.own.id)
+    }
+
+    /// Whether `--set-aside` has this ID.
+    pub(crate) fn discards(&self, id: NodeId) -> bool {
+        self.orders.set_aside.contains(&id)
     }
 
     /// Ends with `recovery` if `--recover-from` names this member. Otherwise waits, for a `reason`

@@ -1,5 +1,6 @@
 //! Compares a member's history with those of the others. A *rival* has another one: it is in another
-//! cluster, or in a later state of this cluster that this member's side has left out.
+//! cluster, in a later state of this cluster that this member's side has left out, or was restored
+//! from another snapshot.
 //!
 //! Invariants: starting and running members use the same comparison, and it is antisymmetric. So of
 //!             two sides that see each other, at most one prevails.
@@ -8,7 +9,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use types::TermJumps;
+use types::{NodeId, TermJumps};
 
 use crate::protocol::{Fence, Identity, Listed, Running};
 use crate::resident::Conflict;
@@ -37,7 +38,14 @@ impl<'a> Survey<'a> {
     /// Whether a cluster with a leader has taken the place of this member's, and needs none of its
     /// writes.
     pub(crate) fn is_superseded(&self) -> bool {
-        let supersedes = |other: &Running| other.leader.is_some() && self.covers(other, self.local);
+        // A moved volume where the new cluster already has a member was put there on purpose, as after
+        // a rehearsal. The writes of that cluster are then no reason to prefer it.
+        let is_replacement = |other: &Running| self.is_moved() && other.has_voter_at(self.own);
+        let supersedes = |other: &Running| {
+            other.leader.is_some()
+                && self.covers(other, (self.own.id, self.local))
+                && !is_replacement(other)
+        };
         !self.is_serving(self.local) && self.foreign().any(supersedes)
     }
 
@@ -47,7 +55,8 @@ impl<'a> Survey<'a> {
         let mut rivals = recorded.rivals.clone();
         rivals.retain(|name, _| self.is_still_rival(name));
 
-        let has_forked = recorded.has_diverged || self.has_forked(false);
+        let has_forked =
+            recorded.has_diverged || self.has_forked(false) || self.sees_other_snapshot();
         if has_forked || self.standing() == Standing::Yields {
             rivals.extend(self.rivals(has_forked));
         }
@@ -56,15 +65,17 @@ impl<'a> Survey<'a> {
 
     /// Whether the side of `member` has a leader, or has the running members to elect one.
     pub(crate) fn is_serving(&self, member: &Running) -> bool {
-        let all = self.others().map(|(reply, state)| (reply.from.id, state));
-        let running_voters: BTreeSet<_> = all
-            .chain([(self.own.id, self.local)])
-            .filter(|(id, it)| it.cluster == member.cluster && it.has_started && it.has_voter(*id))
+        // A member that is being repaired may not know the voters yet.
+        let newest = self.side(member).map(|(_, state)| state).max_by_key(|state| state.committed);
+        let newest = newest.unwrap_or(member);
+        let running_voters: BTreeSet<_> = self
+            .side(member)
+            .filter(|(id, state)| state.has_started && newest.has_voter(*id))
             .map(|(id, _)| id)
             .collect();
 
-        self.side(member).any(|state| state.leader.is_some())
-            || 2 * running_voters.len() > member.voters.len()
+        self.side(member).any(|(_, state)| state.leader.is_some())
+            || 2 * running_voters.len() > newest.voters.len()
     }
 
     /// Whether this member's side has continued from an old state. `is_current` tells that a quorum
@@ -94,6 +105,15 @@ impl<'a> Survey<'a> {
         let is_majority = self.is_majority(|state| !self.is_rival(state));
         self.ahead().any(|(_, other)| {
             (is_certain || contradicts(other)) && !(is_majority && local.is_ahead_of(other))
+        })
+    }
+
+    /// Whether a voter of this cluster, running or about to, was restored from another snapshot.
+    fn sees_other_snapshot(&self) -> bool {
+        self.active().any(|(reply, state)| {
+            self.is_own(state)
+                && state.has_voter(reply.from.id)
+                && state.source_log.differs_from(&self.local.source_log)
         })
     }
 
@@ -163,25 +183,34 @@ impl<'a> Survey<'a> {
                 strength(local, other).cmp(&strength(other, local))
             }
             (false, false) => {
-                let covers_all = |side: &Running, rival: &Running| {
-                    self.side(rival).all(|state| self.covers(side, state))
+                // Old volumes of a cluster that has been replaced must not serve, however many they
+                // are. Nor may a rehearsal start again beside a final volume.
+                let strength = |side: &Running, rival: &Running| {
+                    let covers_all = self.side(rival).all(|member| self.covers(side, member));
+                    let has_most = self.is_majority(|state| state.cluster == side.cluster);
+                    let is_outdated = rival.origin == Some(side.cluster) || rival.fence.is_some();
+                    (covers_all, has_most && !is_outdated)
                 };
-                covers_all(local, other).cmp(&covers_all(other, local))
+                strength(local, other).cmp(&strength(other, local))
             }
         }
     }
 
     /// Whether the cluster of `successor` was made from that of `member`, and needs none of its writes.
-    fn covers(&self, successor: &Running, member: &Running) -> bool {
-        self.side(successor).any(|state| {
-            state.origin == Some(member.cluster) && state.origin_index >= member.last_write()
+    fn covers(&self, successor: &Running, (id, member): (NodeId, &Running)) -> bool {
+        let last_write = member.last_write();
+        self.side(successor).any(|(_, state)| {
+            let is_waived = state.waived.get(&id).is_some_and(|index| last_write.1 <= *index);
+            state.origin == Some(member.cluster)
+                && (is_waived || state.source_log.has_writes_up_to(last_write))
         })
     }
 
-    fn is_rival(&self, other: &Running) -> bool {
+    pub(crate) fn is_rival(&self, other: &Running) -> bool {
         let has_diverged = |state: &Running| state.fence == Some(Fence::Diverged);
         !self.is_own(other)
             || other.is_ahead_of(self.local)
+            || other.source_log.differs_from(&self.local.source_log)
             || (has_diverged(self.local) && !has_diverged(other))
     }
 
@@ -190,6 +219,9 @@ impl<'a> Survey<'a> {
     fn is_still_rival(&self, name: &str) -> bool {
         let Some(Ok(reply)) = self.round.get(name) else { return self.listed.contains_key(name) };
         let Some(state) = reply.running() else { return false };
+        if !self.listed.contains_key(name) && self.others().all(|(it, _)| it.from != reply.from) {
+            return false;
+        }
 
         let has_prevailed = self.standing() == Standing::Prevails
             && self.active().any(|(_, ally)| self.is_own(ally));

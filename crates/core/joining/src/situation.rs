@@ -9,7 +9,7 @@ use std::time::Duration;
 use membership::Membership;
 use types::Term;
 
-use crate::address::{Address, Occupant};
+use crate::address::{Address, Occupant, place_of};
 use crate::precautions::precautions;
 use crate::protocol::{Fence, Identity, Listed, Reply};
 use crate::recovery::Survivors;
@@ -29,7 +29,7 @@ pub(crate) const STARTING: &str = "the member is starting";
 pub(crate) enum Situation {
     /// `--set-aside` names it, but a restore has just given it that ID again.
     Restored,
-    /// `--set-aside` names it.
+    /// `--set-aside` names it, or the member in whose place its volume is.
     Discarded,
     /// Its cluster has removed it.
     Removed,
@@ -75,6 +75,9 @@ impl Situation {
         if resident.is_discarded() {
             return if is_just_restored(findings) { Self::Restored } else { Self::Discarded };
         }
+        if matches!(address, Address::Swapped { place, .. } if resident.discards(*place)) {
+            return Self::Discarded;
+        }
         if survey.is_removed() {
             return Self::Removed;
         }
@@ -95,7 +98,7 @@ impl Situation {
         }
 
         match address {
-            Address::Swapped(owner) => Self::Swapped(owner.clone()),
+            Address::Swapped { owner, .. } => Self::Swapped(owner.clone()),
             Address::New | Address::Copied => Self::Moved,
             // Only a voter can elect a leader from old data. Any other member may start at once.
             Address::Known if !survey.local.has_voter(survey.own.id) => Self::Current,
@@ -140,7 +143,7 @@ fn is_just_restored(Findings { survey, is_planned, .. }: &Findings<'_>) -> bool 
     !is_planned
         && survey.local.origin.is_some()
         && has_not_served(survey.local.committed_term)
-        && survey.others().all(|(_, it)| survey.is_own(it) && has_not_served(it.committed_term))
+        && survey.others().all(|(_, it)| !survey.is_rival(it) && has_not_served(it.committed_term))
 }
 
 /// Whether a quorum of this member's cluster responds, and its data knows none of them as a voter.
@@ -184,8 +187,10 @@ fn swapped(findings: &Findings<'_>, owner: &str) -> Action {
         return offer_recovery(findings, &format!("{reason} one member"));
     }
 
-    let others: String = displaced(survey).map(|reply| format!(",{}", reply.from.id)).collect();
-    Action::Wait(format!("{reason} with --set-aside={}{others}", survey.own.id))
+    // The volume may be a copy, whose own ID would also name the member that it was taken from.
+    let place = |process: &Identity| place_of(process, findings.membership).unwrap_or(process.id);
+    let others: String = displaced(survey).map(|it| format!(",{}", place(&it.from))).collect();
+    Action::Wait(format!("{reason} with --set-aside={}{others}", place(survey.own)))
 }
 
 fn moved_reason(Findings { survey, members, .. }: &Findings<'_>) -> String {

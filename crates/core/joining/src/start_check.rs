@@ -11,6 +11,7 @@ use crate::address::{Address, Occupant};
 use crate::protocol::{Fence, Hello, Identity, Listed, Plan, Reply, Round, Running, Verdict};
 use crate::resident::{Action, Conflict, Resident};
 use crate::situation::{self, Findings, LISTEN_TIME, Situation};
+use crate::source_log::SourceLog;
 
 /// A member at a new address asks the stored ones in one of this many rounds, or about every 5 s.
 /// They may belong to a cluster in production, which logs each connection that it rejects.
@@ -22,15 +23,15 @@ pub struct Stored {
     /// The last entry that is known to be committed.
     pub position: (Term, LogIndex),
     /// No later entry can hold a write, whether committed or not.
-    pub last_write: LogIndex,
+    pub last_write: (Term, LogIndex),
     /// The membership at `position`.
     pub committed: Membership,
     /// The membership at the end of the log.
     pub logged: Membership,
     /// The cluster from which this one was restored or recovered.
     pub origin: Option<ClusterId>,
-    /// The last entry of that cluster that this one has.
-    pub origin_index: LogIndex,
+    /// What this cluster has of that one's log.
+    pub source_log: SourceLog,
 }
 
 /// What a starting member has found out about its own address after a round.
@@ -109,15 +110,23 @@ impl StartCheck {
         (agrees && local.fence.is_none() && self.reason.is_none()).then_some(wait_limit)
     }
 
-    /// Returns the URLs of the stored members that no hello reaches. Their member list tells where
-    /// the cluster expects this member now, for example after `member update`.
+    /// Returns the URLs at which to read the member list. It tells where the cluster expects this
+    /// member now, for example after `member update`.
     #[must_use]
     pub fn peer_urls(&self, round: &Round) -> Vec<String> {
-        let mut active = round.values().flatten().filter_map(Reply::active);
-        if active.any(|state| state.leader.is_some()) || !self.is_lookup_due() {
+        if !self.is_lookup_due() {
             return Vec::new();
         }
 
+        // A reply has only the voters, so a learner at a new address needs the list even then.
+        let mut active = round.values().flatten().filter_map(|it| Some((it, it.active()?)));
+        if let Some((reply, state)) = active.find(|(_, state)| state.leader.is_some()) {
+            let is_own = state.cluster == self.stored.logged.cluster_id;
+            let needs_list = self.has_new_address() && !state.has_voter(self.resident.own.id);
+            return if is_own && needs_list { reply.from.peer_urls.clone() } else { Vec::new() };
+        }
+
+        // Otherwise ask the stored members that no hello reaches.
         let Resident { own, listed, .. } = &self.resident;
         let is_unlisted = |member: &&Identity| {
             member.id != own.id && !listed.values().any(|urls| member.has_url_in(urls))
@@ -166,8 +175,11 @@ impl StartCheck {
     }
 
     fn is_lookup_due(&self) -> bool {
-        !matches!(self.address, Address::New | Address::Copied)
-            || self.rounds.is_multiple_of(LOOKUP_ROUNDS)
+        !self.has_new_address() || self.rounds.is_multiple_of(LOOKUP_ROUNDS)
+    }
+
+    fn has_new_address(&self) -> bool {
+        matches!(self.address, Address::New | Address::Copied)
     }
 
     /// Returns this member's entry in the lists of the active members of its cluster, if they can
@@ -185,9 +197,9 @@ impl StartCheck {
     }
 
     fn describe(&self, membership: &Membership) -> Running {
-        let Stored { position, last_write, origin, origin_index, .. } = self.stored;
+        let Stored { position, last_write, origin, .. } = self.stored;
         Running {
-            origin_index,
+            source_log: self.stored.source_log.clone(),
             last_write: Some(last_write),
             fence: self.fence(),
             ..Running::of(membership, origin, position)

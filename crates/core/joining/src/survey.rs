@@ -1,5 +1,7 @@
 //! One round of replies, as a member with data sees it.
 
+use types::NodeId;
+
 use crate::protocol::{Fence, Identity, Listed, Reply, Round, Running, Verdict};
 
 /// The replies to one hello, and the member that has sent it.
@@ -38,10 +40,11 @@ impl<'a> Survey<'a> {
         self.active().filter(|(_, state)| state.is_ahead_of(self.local))
     }
 
-    /// Returns the states of all responders in the same cluster as `member`, this one included.
-    pub(crate) fn side(&self, member: &Running) -> impl Iterator<Item = &'a Running> {
-        let all = self.others().map(|(_, state)| state).chain([self.local]);
-        all.filter(|state| state.cluster == member.cluster)
+    /// Returns the IDs and states of all responders in the same cluster as `member`, this one included.
+    pub(crate) fn side(&self, member: &Running) -> impl Iterator<Item = (NodeId, &'a Running)> {
+        let others = self.others().map(|(reply, state)| (reply.from.id, state));
+        let all = others.chain([(self.own.id, self.local)]);
+        all.filter(|(_, state)| state.cluster == member.cluster)
     }
 
     pub(crate) fn is_own(&self, state: &Running) -> bool {

@@ -45,7 +45,10 @@ fn reply(name: &str, state: &str) -> Result<Reply, String> {
         verdict,
         has_started: true,
         is_established: state.ends_with("successor"),
-        origin_index: LogIndex(if state == "successor" { 9 } else { 8 }),
+        source_log: SourceLog {
+            committed: (types::Term(2), LogIndex(if state == "successor" { 9 } else { 8 })),
+            ..SourceLog::default()
+        },
         removed: (state == "removed").then_some(NodeId(1)).into_iter().collect(),
         ..Running::of(
             &Membership::new(ClusterId(cluster)),

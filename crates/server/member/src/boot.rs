@@ -45,6 +45,7 @@ use crate::shared::history::ViewSource;
 pub(crate) use self::adoption::adoption_op;
 pub use self::error::{BootError, ContradictionError};
 pub(crate) use self::received::replace_database;
+pub(crate) use self::stored::source_log;
 
 /// How many directories above `member/snap` the first start may have created: `member`, the data
 /// directory and its parent.

@@ -53,8 +53,9 @@ pub enum Label {
 #[derive(Clone, Debug, Default)]
 pub struct Labels(pub Vec<Label>);
 
-/// The row that a restore leaves in a database, from which the new cluster labels its histories.
-#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+/// The row that a restore leaves in a database. The new cluster labels its histories from it, and
+/// tells members of the old one which writes it has. Fields from tag 5 on are empty before etch 0.6.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Origin {
     /// The new cluster. Go's tools copy the row into other clusters, where it means nothing.
     #[prost(fixed64, tag = "1")]
@@ -68,6 +69,21 @@ pub struct Origin {
     /// Whether the data came from a data directory, not from a snapshot.
     #[prost(bool, tag = "4")]
     pub is_recovered: bool,
+    /// The term of the entry `index`.
+    #[prost(uint64, tag = "5")]
+    pub term: u64,
+    /// The index of the last entry that was known to be committed.
+    #[prost(uint64, tag = "6")]
+    pub committed_index: u64,
+    /// The term of that entry.
+    #[prost(uint64, tag = "7")]
+    pub committed_term: u64,
+    /// The encoded [`types::TermJumps`] of the source's log.
+    #[prost(bytes = "vec", tag = "8")]
+    pub term_jumps: Vec<u8>,
+    /// The revision of a snapshot, before it was raised; 0 for a data directory.
+    #[prost(int64, tag = "9")]
+    pub revision: i64,
 }
 
 impl Label {
@@ -243,7 +259,7 @@ impl Origin {
 
     /// Returns the change that writes the row.
     #[must_use]
-    pub fn to_op(self) -> Op {
+    pub fn to_op(&self) -> Op {
         Op::put(Self::ROW.0, Self::ROW.1, self.encode_to_vec())
     }
 
@@ -255,7 +271,7 @@ impl Origin {
 
     /// Returns the equivalent label.
     #[must_use]
-    pub fn label(self) -> Label {
+    pub fn label(&self) -> Label {
         let label = if self.is_recovered { Label::Recovered } else { Label::Restored };
         label(ClusterId(self.source), LogIndex(self.index))
     }

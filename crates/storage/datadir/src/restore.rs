@@ -204,11 +204,17 @@ pub fn raise_past(revision: Revision, seen: u64) -> i64 {
 }
 
 fn origin(rows: &Rows) -> Result<Origin, BackupError> {
-    let (source, index) = match rows.v2_position()? {
-        Some(old) => (old.cluster_id.0, old.index),
-        None => (0, rows.position()?.0),
-    };
-    Ok(Origin { source, index: index.0, ..Origin::default() })
+    let (LogIndex(index), Term(term)) = rows.position()?;
+    Ok(Origin {
+        source: rows.v2_position()?.map_or(0, |position| position.cluster_id.0),
+        index,
+        term,
+        committed_index: index,
+        committed_term: term,
+        term_jumps: apply::read_term_jumps(rows)?.encode(),
+        revision: rows.revision()?.0,
+        ..Origin::default()
+    })
 }
 
 /// Rows that store the index and term of the last log entry that the database contains.

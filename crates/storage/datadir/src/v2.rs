@@ -230,16 +230,7 @@ impl Backup<'_> {
         database::assign_to_new_cluster(self.disk.as_ref(), db, start, |old| {
             let cluster = self.cluster.identity.cluster_id;
             if self.keeps_whole_log {
-                let source = past.metadata.cluster_id.0;
-                rows.push(
-                    archive::Origin {
-                        cluster: cluster.0,
-                        source,
-                        index: past.last_index().0,
-                        is_recovered: true,
-                    }
-                    .to_op(),
-                );
+                rows.push(origin(cluster, past, old, start.0)?.to_op());
             }
             if self.keeps_whole_log && old.v2_position()?.is_some() {
                 rows.extend(tree::history_rows(old, past)?);
@@ -327,6 +318,33 @@ pub(crate) fn is_v3(entry: &Entry) -> bool {
     entry.entry_type == EntryType::Normal
         && matches!(decode_payload(&entry.data),
             Ok(EntryPayload::V3(request)) if !is_about_cluster(&request))
+}
+
+/// Describes the source of a recovered cluster. `rows` are the source's, up to the entry `applied`.
+fn origin(
+    cluster: ClusterId,
+    past: &Past,
+    rows: &Rows,
+    applied: LogIndex,
+) -> Result<archive::Origin, BackupError> {
+    let term_at = |index| past.term_at(index).unwrap_or_default();
+    let mut term_jumps = apply::read_term_jumps(rows)?;
+    for index in applied.0 + 1..=past.last_index().0 {
+        term_jumps.record(LogIndex(index), term_at(LogIndex(index - 1)), term_at(LogIndex(index)));
+    }
+
+    let committed = past.commit.max(rows.position()?.0).min(past.last_index());
+    Ok(archive::Origin {
+        cluster: cluster.0,
+        source: past.metadata.cluster_id.0,
+        index: past.last_index().0,
+        is_recovered: true,
+        term: past.last_term().0,
+        committed_index: committed.0,
+        committed_term: term_at(committed).0,
+        term_jumps: term_jumps.encode(),
+        revision: 0,
+    })
 }
 
 /// Returns v3 requests as they are. Other entries are replaced by empty ones, because the tree already contains their

@@ -55,6 +55,7 @@ impl Driver {
             transferee: self.node.transferee(),
             first_index: self.node.log().first(),
             last_index: self.node.last_index(),
+            last_term: self.node.term_at(self.node.last_index()),
         }
     }
 

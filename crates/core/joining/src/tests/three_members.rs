@@ -23,6 +23,8 @@ enum Volume {
     Restored,
     Successor,
     Recovered,
+    /// Restored with the same flags as `Restored`, but from a snapshot of `New`.
+    RestoredFromNew,
     Unrelated,
     /// From a cluster at other addresses.
     MovedOld,
@@ -36,7 +38,10 @@ impl Volume {
     fn all() -> Vec<(Self, bool)> {
         use Volume::*;
         let may_run = [Old, New, Restored, Successor, Recovered, Unrelated, Rehearsal];
-        let starting = may_run.into_iter().chain([Empty, MovedOld, MovedNew]).map(|it| (it, false));
+        let starting = may_run
+            .into_iter()
+            .chain([Empty, RestoredFromNew, MovedOld, MovedNew])
+            .map(|it| (it, false));
         starting.chain(may_run.map(|it| (it, true))).collect()
     }
 
@@ -48,6 +53,7 @@ impl Volume {
             Self::Old => old,
             Self::New => old.written(),
             Self::Restored => at(3, "").made_from(&old),
+            Self::RestoredFromNew => at(3, "").made_from(&old.written()),
             Self::Successor => at(4, "").made_from(&old).written(),
             Self::Unrelated => at(5, "").written(),
             Self::MovedOld => moved,
@@ -153,7 +159,6 @@ fn members_need_no_operator_if_one_side_has_all_writes() {
         [Recovered, Old, Empty],
         [Restored, Restored, Old],
         [Successor, Successor, Old],
-        [Rehearsal, Rehearsal, MovedOld],
     ] {
         for rotation in 0..3 {
             let mut machines = volumes.map(|volume| (volume, false));
@@ -162,6 +167,24 @@ fn members_need_no_operator_if_one_side_has_all_writes() {
             world.settle().unwrap();
             assert!(world.is_whole(), "{machines:?}: {:?}", world.reasons);
         }
+    }
+}
+
+#[test]
+fn a_stopped_majority_starts_unless_the_third_member_was_made_from_it() {
+    use Volume::*;
+    for (majority, third, serves) in
+        [(Restored, New, true), (New, Unrelated, true), (New, Successor, false)]
+    {
+        let mut world = start([majority, majority, third].map(|it| (it, false)), Orders::default());
+        world.settle().unwrap();
+        let serving = [0, 1, 2].map(|number| world.serves(number));
+        assert_eq!(
+            serving,
+            [serves, serves, false],
+            "{majority:?}, {third:?}: {:?}",
+            world.reasons
+        );
     }
 }
 

@@ -20,11 +20,12 @@ pub(super) struct Data {
     pub(super) id: NodeId,
     pub(super) membership: Membership,
     pub(super) position: (Term, LogIndex),
-    pub(super) origin: Option<(ClusterId, LogIndex)>,
+    pub(super) origin: Option<(ClusterId, SourceLog)>,
     /// The acknowledged writes, by the cluster and the entry that made them.
     pub(super) writes: BTreeSet<(ClusterId, LogIndex)>,
     pub(super) conflict: Conflict,
     pub(super) offer: Option<Offer>,
+    pub(super) accepted_offer: Option<Offer>,
 }
 
 impl Data {
@@ -40,11 +41,15 @@ impl Data {
             writes: BTreeSet::new(),
             conflict: Conflict::default(),
             offer: None,
+            accepted_offer: None,
         }
     }
 
     pub(super) fn made_from(self, source: &Self) -> Self {
-        let origin = Some((source.cluster(), source.position.1));
+        let (committed, last) = (source.position, source.position);
+        let revision = 1 + i64::try_from(source.writes.len()).unwrap();
+        let log = SourceLog { committed, last, term_jumps: Vec::new(), revision };
+        let origin = Some((source.cluster(), log));
         Self { origin, writes: source.writes.clone(), ..self }
     }
 
@@ -65,11 +70,11 @@ impl Data {
     pub(super) fn stored(&self) -> Stored {
         Stored {
             position: self.position,
-            last_write: self.position.1,
+            last_write: self.position,
             committed: self.membership.clone(),
             logged: self.membership.clone(),
-            origin: self.origin.map(|it| it.0),
-            origin_index: self.origin.map_or(LogIndex(0), |it| it.1),
+            origin: self.origin.as_ref().map(|it| it.0),
+            source_log: self.origin.clone().unwrap_or_default().1,
         }
     }
 }
@@ -121,7 +126,10 @@ impl World {
             }
             (0..3).try_for_each(|number| self.step(number))?;
             self.elect();
-            if self.leaders.len() > 1 {
+            let served = (0..3).filter(|it| self.serves(*it)).filter_map(|it| self.running(it));
+            let origins: BTreeSet<_> =
+                served.map(|it| (it.cluster(), it.stored().source_log.revision)).collect();
+            if origins.len() > 1 {
                 return Err("two histories are served".to_owned());
             }
         }
@@ -157,7 +165,7 @@ impl World {
     }
 
     fn resident(&self, number: usize) -> Resident {
-        let offer = self.volumes[number].as_ref().and_then(|data| data.offer);
+        let offer = self.volumes[number].as_ref().and_then(|data| data.accepted_offer.clone());
         Resident::new(self.own(number), listed(), self.orders.clone(), offer)
     }
 
@@ -171,12 +179,12 @@ impl World {
 
     fn describe(&self, number: usize, hello: &Hello) -> Running {
         let data = self.volumes[number].as_ref().expect("a running member has data");
-        let Stored { position, origin, origin_index, .. } = data.stored();
+        let Stored { position, origin, source_log, .. } = data.stored();
         Running {
             leader: self.leaders.get(&data.cluster()).cloned(),
             verdict: data.membership.removed.contains(&hello.from.id).then_some(Verdict::Removed),
-            origin_index,
-            last_write: Some(position.1),
+            source_log,
+            last_write: Some(position),
             has_started: true,
             ..Running::of(&data.membership, origin, position)
         }
@@ -230,8 +238,8 @@ impl World {
         let data = self.volumes[number].as_mut().expect("only an empty member lacks data");
         match action {
             Action::Run(_) => self.processes[number] = Process::Running(self.resident(number)),
-            Action::Offer(_, offer) if offer.extends(data.offer) => data.offer = Some(offer),
-            Action::Offer(..) | Action::Wait(_) => {}
+            Action::Offer(_, offer) => data.offer = Some(offer.added_to(data.offer.as_ref())),
+            Action::Wait(_) => {}
             Action::End(ending) => return self.end(number, ending),
         }
         Ok(())
@@ -253,7 +261,7 @@ impl World {
             Ending::Recover => {
                 let id = self.unused_id(number);
                 let new = Data::new(id, &[identity(id, NAMES[number], NAMES[number])], 0);
-                Some(Data { offer: data.offer, ..new.made_from(&data) })
+                Some(Data { accepted_offer: data.offer.clone(), ..new.made_from(&data) })
             }
             Ending::Removed | Ending::SetAside(_) => {
                 let serving = (0..3).filter(|other| *other != number && self.serves(*other));
@@ -305,7 +313,14 @@ impl World {
         let next = next.written();
         for number in self.members(cluster) {
             let data = self.volumes[number].as_mut().expect("a running member has data");
-            *data = Data { id: data.id, offer: data.offer, ..next.clone() };
+            let (offer, accepted_offer) = (data.offer.take(), data.accepted_offer.take());
+            *data = Data {
+                id: data.id,
+                origin: data.origin.take(),
+                offer,
+                accepted_offer,
+                ..next.clone()
+            };
         }
         next
     }
@@ -320,7 +335,7 @@ impl World {
             membership.removed.extend(removed.map(|(id, _)| id));
             membership.members.insert(own.id, own.to_member());
         });
-        self.volumes[number] = Some(Data { id: own.id, offer: None, ..data });
+        self.volumes[number] = Some(Data { id: own.id, offer: None, accepted_offer: None, ..data });
         self.processes[number] = Process::Running(self.resident(number));
     }
 }

@@ -2,7 +2,7 @@
 
 use apply::Machine;
 use backend::View;
-use joining::Stored;
+use joining::{SourceLog, Stored};
 use proto::raftpb::{ConfChange, EntryType};
 use types::{ClusterId, LogIndex, Term};
 use wal::Replay;
@@ -30,19 +30,32 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
         last_write: last_write(machine, log),
         committed,
         logged,
-        origin_index: LogIndex(origin.as_ref().map_or(0, |it| it.index)),
+        source_log: origin.as_ref().map(source_log).unwrap_or_default(),
         origin: origin.map(|it| ClusterId(it.source)),
     }
 }
 
-/// Returns an index after which the data has no write. Members that were stopped one after the other
+/// Returns what a restored or recovered cluster has of the log from which it was made.
+pub(crate) fn source_log(origin: &archive::Origin) -> SourceLog {
+    SourceLog {
+        committed: (Term(origin.committed_term), LogIndex(origin.committed_index)),
+        last: (Term(origin.term), LogIndex(origin.index)),
+        term_jumps: origin.term_jumps.clone(),
+        revision: origin.revision,
+    }
+}
+
+/// Returns an entry after which the data has no write. Members that were stopped one after the other
 /// have logs of different lengths, although no client has written meanwhile.
-fn last_write(machine: &Machine, log: &Replay) -> LogIndex {
+fn last_write(machine: &Machine, log: &Replay) -> (Term, LogIndex) {
     let last_logged = log.entries.last().map_or(log.snapshot.index, |entry| entry.index);
     if machine.consistent_index().0 > last_logged {
-        return machine.consistent_index();
+        // The entry's own term is not in the log, and is at most the member's.
+        return (Term(log.hard_state.term), machine.consistent_index());
     }
 
     let last_write = log.entries.iter().rfind(|entry| apply::may_hold_write(entry));
-    LogIndex(last_write.map_or(log.snapshot.index, |entry| entry.index))
+    let start = (log.snapshot.term, log.snapshot.index);
+    let (term, index) = last_write.map_or(start, |entry| (entry.term, entry.index));
+    (Term(term), LogIndex(index))
 }

@@ -45,9 +45,12 @@ pub struct VolumeState {
     /// The members with another history, which keep this one from starting.
     #[serde(default)]
     pub conflict: Conflict,
-    /// The newest data that the member has named as a choice for `--recover-from`.
+    /// The data that the member has named as the choices for `--recover-from`.
     #[serde(default)]
     pub offer: Option<Offer>,
+    /// What `offer` was when the member was recovered.
+    #[serde(default)]
+    pub accepted_offer: Option<Offer>,
 }
 
 impl VolumeState {
@@ -142,13 +145,14 @@ impl Volume {
         self.save(&VolumeState { conflict, ..self.state()? })
     }
 
-    /// Stores [`VolumeState::offer`], unless the stored one includes it.
+    /// Adds to [`VolumeState::offer`]. Writes only if that changes it.
     pub fn record_offer(&self, offer: Offer) -> io::Result<()> {
         let state = self.state()?;
-        if !offer.extends(state.offer) {
+        let offer = Some(offer.added_to(state.offer.as_ref()));
+        if offer == state.offer {
             return Ok(());
         }
-        self.save(&VolumeState { offer: Some(offer), ..state })
+        self.save(&VolumeState { offer, ..state })
     }
 
     /// Prepares the start that follows an ending. The member's files must be closed.
@@ -160,7 +164,7 @@ impl Volume {
             Ending::Recover | Ending::Salvage => self.save(&VolumeState {
                 is_recovering: true,
                 is_damaged: ending == Ending::Salvage,
-                offer: self.state()?.offer,
+                accepted_offer: self.state()?.offer,
                 ..VolumeState::default()
             }),
             Ending::Conflict(conflict) => self.set_conflict(conflict),

@@ -1,10 +1,10 @@
 //! What a running member tells its peers about itself and its cluster.
 
 use joining::{Conflict, Ending, Hello, Identity, Presence, Reservation, Running, Verdict};
-use types::{ClusterId, LogIndex, NodeId};
+use types::{ClusterId, NodeId};
 
 use crate::message::{Message, ToDuties};
-use crate::{Host, Shared};
+use crate::{Host, Shared, boot};
 
 /// Responds to a hello. If the sender has no data, a leader also starts admitting it to the
 /// cluster.
@@ -37,8 +37,8 @@ pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
         leader,
         verdict,
         is_applied: applied >= Some(committed.1),
-        origin_index: LogIndex(origin.map_or(0, |it| it.index)),
-        last_write: shared.raft.status().map(|it| it.last_index),
+        source_log: origin.as_ref().map(boot::source_log).unwrap_or_default(),
+        last_write: shared.raft.status().map(|it| (it.last_term, it.last_index)),
         has_started: true,
         term_jumps: shared.state.term_jumps().encode(),
         reservation,

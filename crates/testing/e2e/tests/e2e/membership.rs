@@ -21,6 +21,8 @@ mod moves;
 mod procedures;
 mod promotion;
 #[cfg(feature = "slow")]
+mod recoveries;
+#[cfg(feature = "slow")]
 mod resize;
 #[cfg(feature = "real")]
 mod srv_discovery;

@@ -83,7 +83,7 @@ impl Machine {
     }
 
     fn resident(&self) -> Resident {
-        let offer = volume(&self.disk).state().expect("the disk works").offer;
+        let offer = volume(&self.disk).state().expect("the disk works").accepted_offer;
         Resident::new(self.own.clone(), self.listed.clone(), self.orders.clone(), offer)
     }
 
@@ -276,8 +276,8 @@ impl Sites {
 
     /// Returns `phase`, unless the action ends it.
     pub(super) fn act(&mut self, index: usize, action: Action, phase: Phase) -> Started {
-        if let Action::Offer(_, offer) = action {
-            volume(&self.machines[index].disk).record_offer(offer)?;
+        if let Action::Offer(_, offer) = &action {
+            volume(&self.machines[index].disk).record_offer(offer.clone())?;
         }
         let Action::End(ending) = action else {
             self.report(index, action.reason().unwrap_or_default().to_owned());

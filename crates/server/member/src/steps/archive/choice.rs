@@ -215,7 +215,7 @@ impl Chooser {
     /// Whether another log has this cluster's ID and origin, because the same snapshot was restored
     /// before with the same flags. A volume that was rolled back looks the same, but has a bookmark.
     fn is_restored_again(&self, owners: &[(&Candidate, Owner)]) -> bool {
-        let Some(origin) = self.origin().map(Origin::label) else { return false };
+        let Some(origin) = self.origin().as_ref().map(Origin::label) else { return false };
         let is_earlier_restore = |(candidate, owner): &(&Candidate, Owner)| {
             *owner == Owner::Foreign
                 && candidate.id.cluster == self.cluster
@@ -298,7 +298,7 @@ impl Chooser {
             Label::Began(goal.revision),
             Label::Keys(self.options.sealer.fingerprint(), LogIndex(0)),
         ];
-        labels.extend(self.origin().map(Origin::label).into_iter().chain(forced));
+        labels.extend(self.origin().as_ref().map(Origin::label).into_iter().chain(forced));
         Choice {
             id,
             tail: Tail::default(),

@@ -31,18 +31,20 @@ fn replace_volume(member: &mut Etcd, source: &Etcd) {
     respawn(member);
 }
 
-#[test]
-fn a_rehearsal_does_not_displace_the_final_volumes() {
+/// Rehearses a move, lets `meanwhile` use production and the rehearsal, and then moves for good.
+/// The key `kept` is `yes` when the volumes are copied.
+fn move_after_rehearsal(meanwhile: impl FnOnce(&Etcd, &Etcd)) -> Cluster {
     let mut production = start("move", 3, |spec| spec);
-    etcdctl(production.member(0), "put kept no");
+    etcdctl(production.member(0), "put kept yes");
     production.wait_applied();
     production.members_mut().iter_mut().for_each(back_up);
     let mut moved = start_copies(&production);
     follow_advice(&mut moved, 0, "recover-from");
-    moved.members().iter().for_each(|it| drop(wait_readyz(it, "ok")));
+    assert_whole(&moved, "");
 
-    etcdctl(production.member(0), "put kept yes");
     assert_whole(&production, "");
+    meanwhile(production.member(0), moved.member(0));
+    production.wait_applied();
     production.members_mut().iter_mut().for_each(Etcd::kill9);
 
     for number in 0..2 {
@@ -53,6 +55,18 @@ fn a_rehearsal_does_not_displace_the_final_volumes() {
     // The rehearsal's `--recover-from` is still set, and names one of the final volumes too.
     replace_volume(moved.member_mut(2), production.member(2));
     assert_whole(&moved, "");
+    moved
+}
+
+#[test]
+fn a_rehearsal_does_not_displace_the_final_volumes() {
+    let moved = move_after_rehearsal(|production, _| drop(etcdctl(production, "put later yes")));
+    assert_eq!(etcdctl(moved.member(0), "get later"), "later\nyes\n");
+}
+
+#[test]
+fn the_writes_of_a_rehearsal_do_not_reach_an_idle_production() {
+    move_after_rehearsal(|_, rehearsal| drop(etcdctl(rehearsal, "del kept")));
 }
 
 #[test]

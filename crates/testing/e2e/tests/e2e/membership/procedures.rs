@@ -66,3 +66,25 @@ fn an_added_member_gets_the_id_that_member_add_has_printed() {
         assert_whole(&cluster, "");
     }
 }
+
+#[test]
+fn a_standby_that_was_down_while_all_peer_urls_changed_starts_at_its_new_one() {
+    let mut cluster = start("update-standby", 2, |spec| {
+        let is_standby = spec.setting("name") == Some("m1");
+        spec.set("learner-serves-clients", is_standby.to_string())
+    });
+    etcdctl(cluster.member(0), "put kept yes");
+    assert_whole(&cluster, "");
+    cluster.member_mut(1).terminate();
+
+    let specs: Vec<_> = cluster.specs().iter().map(with_new_port).collect();
+    for (number, spec) in specs.iter().enumerate() {
+        let id = &listed(cluster.member(0), &format!("m{number}"))[0];
+        let url = spec.setting("initial-advertise-peer-urls").expect("a URL");
+        etcdctl(cluster.member(0), &format!("member update {id} --peer-urls={url}"));
+    }
+    restart_as(&mut cluster, 0, &specs[0]);
+    wait_readyz(cluster.member(0), "ok");
+    *cluster.member_mut(1) = specs[1].spawn();
+    assert_whole(&cluster, "");
+}

@@ -307,3 +307,18 @@ fn a_member_left_out_of_a_second_restore_is_detected_as_diverged() {
     let conflicts = |it: &Etcd| it.log().contains("different histories");
     eventually("a conflict", TIMEOUT, || cluster.members().iter().any(conflicts).then_some(()));
 }
+
+#[test]
+fn the_remedy_for_a_cloned_volume_spares_the_member_that_it_was_taken_from() {
+    let mut cluster = start("cloned", 3, |spec| spec);
+    etcdctl(cluster.member(0), "put kept yes");
+    assert_whole(&cluster, "");
+    back_up(cluster.member_mut(1));
+    cluster.member_mut(0).kill9();
+    put_back(&cluster.specs()[1], &cluster.specs()[0]);
+    respawn(cluster.member_mut(0));
+
+    follow_advice(&mut cluster, 0, "set-aside");
+    assert_whole(&cluster, "");
+    assert!(!cluster.specs()[1].data_dir().join("auto/retired-1").exists());
+}

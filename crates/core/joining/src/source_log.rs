@@ -1,0 +1,65 @@
+//! What a restored or recovered cluster has of the log from which it was made.
+//!
+//! Invariants: an index alone proves nothing. The source may have ended with entries that a later
+//!             leader has replaced, or have continued from old data.
+//! Source:     raft thesis 3.5 (log matching); docs/guides/volumes.md, "Writes that a recovery lacks".
+
+use serde::{Deserialize, Serialize};
+use types::{LogIndex, Term, TermJumps};
+
+/// The end of that log. The default stands for an unknown log, which has no entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct SourceLog {
+    /// The last entry that was known to be committed.
+    pub committed: (Term, LogIndex),
+    /// The last entry, which may be uncommitted.
+    pub last: (Term, LogIndex),
+    /// The encoded [`TermJumps`] of the log.
+    pub term_jumps: Vec<u8>,
+    /// The revision of a restored snapshot, before it was raised. 0 if unknown.
+    pub revision: i64,
+}
+
+impl SourceLog {
+    /// Whether the log has all acknowledged writes of a member of the same cluster, whose last write
+    /// is this entry.
+    pub(crate) fn has_writes_up_to(&self, (term, index): (Term, LogIndex)) -> bool {
+        let is_committed = index <= self.committed.1 && term <= self.committed.0;
+        let is_from_last_leader = index <= self.last.1 && term == self.last.0;
+        let is_from_other_history = TermJumps::decode(&self.term_jumps).excludes(index, term);
+        (is_committed || is_from_last_leader) && !is_from_other_history
+    }
+
+    /// Whether two members were restored from snapshots with different keys. They get the same
+    /// cluster ID if their flags are equal, so raft would never notice.
+    pub(crate) fn differs_from(&self, other: &Self) -> bool {
+        let are_known = self.revision > 0 && other.revision > 0;
+        are_known && self.revision != other.revision
+    }
+}
+
+#[test]
+fn a_log_has_only_the_entries_that_log_matching_proves() {
+    // Entries 1 to 4 have term 2, and 5 to 9 term 40. Only those up to 7 are known to be committed.
+    let mut jumps = TermJumps::default();
+    jumps.record(LogIndex(5), Term(2), Term(40));
+    let log = SourceLog {
+        committed: (Term(40), LogIndex(7)),
+        last: (Term(40), LogIndex(9)),
+        term_jumps: jumps.encode(),
+        revision: 0,
+    };
+
+    for (term, index, expected, case) in [
+        (2, 4, true, "a member that lagged"),
+        (40, 7, true, "the last committed entry"),
+        (40, 9, true, "an entry whose commit the source has missed"),
+        (40, 10, false, "a later write"),
+        (41, 8, false, "a later leader has replaced the source's tail"),
+        (2, 6, false, "the source has continued from old data"),
+        (90, 6, false, "the member has continued from old data"),
+    ] {
+        assert_eq!(log.has_writes_up_to((Term(term), LogIndex(index))), expected, "{case}");
+    }
+    assert!(!SourceLog::default().has_writes_up_to((Term(0), LogIndex(1))));
+}
