@@ -155,7 +155,7 @@ pub struct Running {
     /// The members of `origin` whose writes the operator has given up, each up to an entry. Only the
     /// recovered member knows them; see [`Offer`](crate::Offer).
     #[serde(default)]
-    pub waived: BTreeMap<NodeId, LogIndex>,
+    pub waived: BTreeMap<NodeId, (Term, LogIndex)>,
     /// No entry of the responder's log with a higher term or index can hold a write. etch 0.5 sends
     /// `None`.
     #[serde(default)]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use types::{ClusterId, LogIndex, NodeId};
+use types::{ClusterId, LogIndex, NodeId, Term};
 
 use crate::protocol::{Identity, Reply, Round, Running, State};
 
@@ -20,7 +20,7 @@ pub struct Offer {
     /// The cluster to recover.
     pub cluster: ClusterId,
     /// The last write of each member that was named.
-    pub last_writes: BTreeMap<NodeId, LogIndex>,
+    pub last_writes: BTreeMap<NodeId, (Term, LogIndex)>,
 }
 
 impl Offer {
@@ -70,7 +70,7 @@ impl Survivors {
             .collect();
 
         let intact = || replies.iter().filter_map(|it| Some((it.from.id, it.running()?)));
-        let last_writes = intact().map(|(id, state)| (id, state.last_write().1)).collect();
+        let last_writes = intact().map(|(id, state)| (id, state.last_write())).collect();
         let offer = intact().next().map(|(_, state)| Offer { cluster: state.cluster, last_writes });
         Self { members, offer }
     }
@@ -145,7 +145,6 @@ impl fmt::Display for LostMajority {
 #[test]
 fn survivors_are_ranked_by_their_last_write_and_not_by_their_commit_index() {
     use membership::Membership;
-    use types::Term;
 
     // The first has a tail that a later leader has replaced. The third has missed the commit of a write.
     let logs = [(1, 8, (2, 20)), (2, 10, (3, 9)), (3, 9, (3, 10))];

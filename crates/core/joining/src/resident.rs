@@ -88,6 +88,8 @@ pub struct Resident {
     accepted_offer: Option<Offer>,
     /// Unknown members that have said hello since the last round.
     unlisted: Listed,
+    /// Whether all listed members were connected at the last look.
+    was_connected: bool,
 }
 
 impl Resident {
@@ -100,7 +102,7 @@ impl Resident {
         accepted_offer: Option<Offer>,
     ) -> Self {
         listed.retain(|name, urls| *name != own.name && !own.has_url_in(urls));
-        Self { own, listed, orders, accepted_offer, unlisted: Listed::new() }
+        Self { own, listed, orders, accepted_offer, unlisted: Listed::new(), was_connected: false }
     }
 
     /// Responds with `state`. Notes the sender, because `--initial-cluster` can be as old as the data.
@@ -133,12 +135,13 @@ impl Resident {
         }
     }
 
-    /// Whether a member that has a leader and these raft connections still has anybody to ask.
-    #[must_use]
-    pub fn has_doubts(&self, membership: &Membership, connected: &[NodeId]) -> bool {
+    /// Whether a member that has a leader and these raft connections still has anybody to ask. It
+    /// asks once more after the last one has connected, because raft compares no snapshots.
+    pub fn has_doubts(&mut self, membership: &Membership, connected: &[NodeId]) -> bool {
         let peers = || connected.iter().filter_map(|id| membership.members.get(id));
-        !self.unlisted.is_empty()
-            || self.listed.keys().any(|name| peers().all(|it| it.name != *name))
+        let is_connected = self.listed.keys().all(|name| peers().any(|it| it.name == *name));
+        let was_connected = std::mem::replace(&mut self.was_connected, is_connected);
+        !self.unlisted.is_empty() || !is_connected || !was_connected
     }
 
     /// Returns the next hello, and its receivers.
@@ -167,7 +170,8 @@ impl Resident {
             return Action::End(Ending::SUPERSEDED);
         }
 
-        let (standing, has_forked) = (survey.standing(), survey.has_forked(is_current));
+        let standing = survey.standing();
+        let has_forked = survey.has_forked(is_current) || survey.sees_other_snapshot();
         let must_stop = match standing {
             Standing::Prevails => false,
             Standing::Tied => survey.is_serving(local),

@@ -108,12 +108,18 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Whether a voter of this cluster, running or about to, was restored from another snapshot.
-    fn sees_other_snapshot(&self) -> bool {
+    /// Whether this member must stay out because a voter was restored from another snapshot. Once
+    /// both have started, only a side without most listed members must.
+    pub(crate) fn sees_other_snapshot(&self) -> bool {
+        let local = self.local;
+        let differs = |state: &Running| {
+            self.is_own(state) && state.source_log.differs_from(&local.source_log)
+        };
+        let is_majority = self.is_majority(|state| !self.is_rival(state));
+
         self.active().any(|(reply, state)| {
-            self.is_own(state)
-                && state.has_voter(reply.from.id)
-                && state.source_log.differs_from(&self.local.source_log)
+            let must_yield = !local.has_started || (state.has_started && !is_majority);
+            state.has_voter(reply.from.id) && differs(state) && must_yield
         })
     }
 
@@ -183,13 +189,15 @@ impl<'a> Survey<'a> {
                 strength(local, other).cmp(&strength(other, local))
             }
             (false, false) => {
-                // Old volumes of a cluster that has been replaced must not serve, however many they
-                // are. Nor may a rehearsal start again beside a final volume.
+                // A mere majority may be old volumes of a cluster that has been replaced. And a
+                // rehearsal must not start again beside a final volume, which is moved.
                 let strength = |side: &Running, rival: &Running| {
                     let covers_all = self.side(rival).all(|member| self.covers(side, member));
                     let has_most = self.is_majority(|state| state.cluster == side.cluster);
-                    let is_outdated = rival.origin == Some(side.cluster) || rival.fence.is_some();
-                    (covers_all, has_most && !is_outdated)
+                    (
+                        covers_all,
+                        has_most && is_restored_later(side, rival) && rival.fence.is_none(),
+                    )
                 };
                 strength(local, other).cmp(&strength(other, local))
             }
@@ -198,9 +206,14 @@ impl<'a> Survey<'a> {
 
     /// Whether the cluster of `successor` was made from that of `member`, and needs none of its writes.
     fn covers(&self, successor: &Running, (id, member): (NodeId, &Running)) -> bool {
+        // It is still open which snapshot such a cluster will keep.
+        if self.side(successor).any(|(_, it)| it.source_log.differs_from(&successor.source_log)) {
+            return false;
+        }
+
         let last_write = member.last_write();
         self.side(successor).any(|(_, state)| {
-            let is_waived = state.waived.get(&id).is_some_and(|index| last_write.1 <= *index);
+            let is_waived = state.waived.get(&id).is_some_and(|waived| last_write <= *waived);
             state.origin == Some(member.cluster)
                 && (is_waived || state.source_log.has_writes_up_to(last_write))
         })
@@ -227,6 +240,12 @@ impl<'a> Survey<'a> {
             && self.active().any(|(_, ally)| self.is_own(ally));
         self.is_rival(state) && (self.is_own(state) || !has_prevailed)
     }
+}
+
+/// Whether `new` was made from `old`, or has just been restored from anything else.
+fn is_restored_later(new: &Running, old: &Running) -> bool {
+    let is_unused = new.origin.is_some() && !new.is_established;
+    new.origin == Some(old.cluster) || (is_unused && old.origin != Some(new.cluster))
 }
 
 /// Whether `new` was made from `old`, and has served at the address of one of its voters.

@@ -182,8 +182,9 @@ fn swapped(findings: &Findings<'_>, owner: &str) -> Action {
         "this volume belongs to member {owner}. Give each member its own volume, or restart"
     );
 
-    let has_active_voter = survey.active().any(|(reply, state)| state.has_voter(reply.from.id));
-    if !has_active_voter {
+    // Without a quorum of other members, this volume may have writes that they lack.
+    let active = || survey.active().map(|(reply, _)| reply);
+    if !survey.active().any(|(_, state)| state.has_quorum_in(active())) {
         return offer_recovery(findings, &format!("{reason} one member"));
     }
 

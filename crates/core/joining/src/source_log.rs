@@ -10,56 +10,63 @@ use types::{LogIndex, Term, TermJumps};
 /// The end of that log. The default stands for an unknown log, which has no entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct SourceLog {
-    /// The last entry that was known to be committed.
+    /// The last entry that was known to be committed. Its term is 0 if etch 0.5 has restored it.
     pub committed: (Term, LogIndex),
     /// The last entry, which may be uncommitted.
     pub last: (Term, LogIndex),
     /// The encoded [`TermJumps`] of the log.
     pub term_jumps: Vec<u8>,
-    /// The revision of a restored snapshot, before it was raised. 0 if unknown.
-    pub revision: i64,
+    /// Tells restored snapshots with different contents apart. 0 if unknown.
+    pub fingerprint: u64,
 }
 
 impl SourceLog {
     /// Whether the log has all acknowledged writes of a member of the same cluster, whose last write
     /// is this entry.
     pub(crate) fn has_writes_up_to(&self, (term, index): (Term, LogIndex)) -> bool {
-        let is_committed = index <= self.committed.1 && term <= self.committed.0;
+        // An entry of an earlier term is in the committed log, or can never be committed.
+        let is_decided = (term, index) <= self.committed
+            || (self.committed.0 == Term(0) && index <= self.committed.1);
         let is_from_last_leader = index <= self.last.1 && term == self.last.0;
         let is_from_other_history = TermJumps::decode(&self.term_jumps).excludes(index, term);
-        (is_committed || is_from_last_leader) && !is_from_other_history
+        (is_decided || is_from_last_leader) && !is_from_other_history
     }
 
-    /// Whether two members were restored from snapshots with different keys. They get the same
+    /// Whether two members were restored from snapshots with different contents. They get the same
     /// cluster ID if their flags are equal, so raft would never notice.
     pub(crate) fn differs_from(&self, other: &Self) -> bool {
-        let are_known = self.revision > 0 && other.revision > 0;
-        are_known && self.revision != other.revision
+        let are_known = self.fingerprint != 0 && other.fingerprint != 0;
+        are_known && self.fingerprint != other.fingerprint
     }
 }
 
 #[test]
 fn a_log_has_only_the_entries_that_log_matching_proves() {
-    // Entries 1 to 4 have term 2, and 5 to 9 term 40. Only those up to 7 are known to be committed.
+    // Entries 1 to 4 have term 2, 5 has term 40, and 6 to 9 term 41. The last two may be uncommitted.
     let mut jumps = TermJumps::default();
     jumps.record(LogIndex(5), Term(2), Term(40));
     let log = SourceLog {
-        committed: (Term(40), LogIndex(7)),
-        last: (Term(40), LogIndex(9)),
+        committed: (Term(41), LogIndex(7)),
+        last: (Term(41), LogIndex(9)),
         term_jumps: jumps.encode(),
-        revision: 0,
+        fingerprint: 0,
     };
 
     for (term, index, expected, case) in [
         (2, 4, true, "a member that lagged"),
-        (40, 7, true, "the last committed entry"),
-        (40, 9, true, "an entry whose commit the source has missed"),
-        (40, 10, false, "a later write"),
-        (41, 8, false, "a later leader has replaced the source's tail"),
+        (40, 20, true, "an old leader's entries that were never committed"),
+        (41, 7, true, "the last committed entry"),
+        (41, 9, true, "an entry whose commit the source has missed"),
+        (41, 10, false, "a later write"),
+        (42, 8, false, "a later leader has replaced the source's tail"),
         (2, 6, false, "the source has continued from old data"),
         (90, 6, false, "the member has continued from old data"),
     ] {
         assert_eq!(log.has_writes_up_to((Term(term), LogIndex(index))), expected, "{case}");
     }
+
+    let without_terms = SourceLog { committed: (Term(0), LogIndex(7)), ..SourceLog::default() };
+    assert!(without_terms.has_writes_up_to((Term(2), LogIndex(7))));
+    assert!(!without_terms.has_writes_up_to((Term(2), LogIndex(8))));
     assert!(!SourceLog::default().has_writes_up_to((Term(0), LogIndex(1))));
 }

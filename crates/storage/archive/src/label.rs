@@ -81,9 +81,9 @@ pub struct Origin {
     /// The encoded [`types::TermJumps`] of the source's log.
     #[prost(bytes = "vec", tag = "8")]
     pub term_jumps: Vec<u8>,
-    /// The revision of a snapshot, before it was raised; 0 for a data directory.
-    #[prost(int64, tag = "9")]
-    pub revision: i64,
+    /// A hash of a snapshot's raised revision, lease IDs and auth settings; 0 for a data directory.
+    #[prost(fixed64, tag = "9")]
+    pub fingerprint: u64,
 }
 
 impl Label {

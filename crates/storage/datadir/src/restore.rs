@@ -148,7 +148,8 @@ pub(crate) fn restore(
     }
     // Without a raise, a snapshot of Go's etcd gets no rows that Go's tool would not write.
     if is_from_etch || options.raise_by != 0 {
-        changes.push(Origin { cluster: cluster.0, ..origin(&rows)? }.to_op());
+        let fingerprint = rows.fingerprint(raised)?;
+        changes.push(Origin { cluster: cluster.0, fingerprint, ..origin(&rows)? }.to_op());
     }
     drop(rows);
     let mut database = database.check()?;
@@ -212,7 +213,6 @@ fn origin(rows: &Rows) -> Result<Origin, BackupError> {
         committed_index: index,
         committed_term: term,
         term_jumps: apply::read_term_jumps(rows)?.encode(),
-        revision: rows.revision()?.0,
         ..Origin::default()
     })
 }

@@ -119,6 +119,23 @@ impl Rows {
         Ok((Revision(raised), rows))
     }
 
+    /// Returns a hash of the `raised` revision, the lease IDs and the auth settings, which is never 0.
+    /// It is equal for two snapshots of a cluster if no v3 client has changed anything in between.
+    pub(crate) fn fingerprint(&self, raised: Revision) -> Result<u64, BackupError> {
+        let mut hash = crc32c::crc32c(&raised.0.to_be_bytes());
+
+        // A lease's row also has its remaining time, which changes without any client.
+        self.0.scan(Bucket::Lease.name(), b"", &mut |id, _| {
+            hash = crc32c::crc32c_append(hash, id);
+            ControlFlow::Continue(())
+        })?;
+        self.0.scan(Bucket::Auth.name(), b"", &mut |_, value| {
+            hash = crc32c::crc32c_append(hash, value);
+            ControlFlow::Continue(())
+        })?;
+        Ok(u64::from(hash) + 1)
+    }
+
     /// Returns changes that delete all rows of these buckets.
     pub(crate) fn deletions(&self, buckets: &[Bucket]) -> Result<Vec<Op>, BackupError> {
         let mut rows = Vec::new();

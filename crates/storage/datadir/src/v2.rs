@@ -343,7 +343,7 @@ fn origin(
         committed_index: committed.0,
         committed_term: term_at(committed).0,
         term_jumps: term_jumps.encode(),
-        revision: 0,
+        fingerprint: 0,
     })
 }
 

@@ -37,11 +37,9 @@ impl Volume {
     /// Each volume, and whether its member is already running.
     fn all() -> Vec<(Self, bool)> {
         use Volume::*;
-        let may_run = [Old, New, Restored, Successor, Recovered, Unrelated, Rehearsal];
-        let starting = may_run
-            .into_iter()
-            .chain([Empty, RestoredFromNew, MovedOld, MovedNew])
-            .map(|it| (it, false));
+        let may_run =
+            [Old, New, Restored, RestoredFromNew, Successor, Recovered, Unrelated, Rehearsal];
+        let starting = may_run.into_iter().chain([Empty, MovedOld, MovedNew]).map(|it| (it, false));
         starting.chain(may_run.map(|it| (it, true))).collect()
     }
 
@@ -171,11 +169,14 @@ fn members_need_no_operator_if_one_side_has_all_writes() {
 }
 
 #[test]
-fn a_stopped_majority_starts_unless_the_third_member_was_made_from_it() {
+fn a_stopped_majority_starts_beside_another_history_only_if_it_was_made_from_that() {
     use Volume::*;
-    for (majority, third, serves) in
-        [(Restored, New, true), (New, Unrelated, true), (New, Successor, false)]
-    {
+    for (majority, third, serves) in [
+        (Restored, New, true),
+        (Successor, New, true),
+        (New, Unrelated, false),
+        (New, Successor, false),
+    ] {
         let mut world = start([majority, majority, third].map(|it| (it, false)), Orders::default());
         world.settle().unwrap();
         let serving = [0, 1, 2].map(|number| world.serves(number));

@@ -47,8 +47,8 @@ impl Data {
 
     pub(super) fn made_from(self, source: &Self) -> Self {
         let (committed, last) = (source.position, source.position);
-        let revision = 1 + i64::try_from(source.writes.len()).unwrap();
-        let log = SourceLog { committed, last, term_jumps: Vec::new(), revision };
+        let fingerprint = 1 + source.writes.len() as u64;
+        let log = SourceLog { committed, last, term_jumps: Vec::new(), fingerprint };
         let origin = Some((source.cluster(), log));
         Self { origin, writes: source.writes.clone(), ..self }
     }
@@ -128,7 +128,7 @@ impl World {
             self.elect();
             let served = (0..3).filter(|it| self.serves(*it)).filter_map(|it| self.running(it));
             let origins: BTreeSet<_> =
-                served.map(|it| (it.cluster(), it.stored().source_log.revision)).collect();
+                served.map(|it| (it.cluster(), it.stored().source_log.fingerprint)).collect();
             if origins.len() > 1 {
                 return Err("two histories are served".to_owned());
             }

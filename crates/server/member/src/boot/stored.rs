@@ -37,11 +37,13 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
 
 /// Returns what a restored or recovered cluster has of the log from which it was made.
 pub(crate) fn source_log(origin: &archive::Origin) -> SourceLog {
+    // A snapshot has only committed entries, so this also holds for a row of etch 0.5.
+    let committed_index = if origin.is_recovered { origin.committed_index } else { origin.index };
     SourceLog {
-        committed: (Term(origin.committed_term), LogIndex(origin.committed_index)),
+        committed: (Term(origin.committed_term), LogIndex(committed_index)),
         last: (Term(origin.term), LogIndex(origin.index)),
         term_jumps: origin.term_jumps.clone(),
-        revision: origin.revision,
+        fingerprint: origin.fingerprint,
     }
 }
 

@@ -140,9 +140,8 @@ impl Automatic {
         loop {
             sleep(RUNNING_PAUSE).await;
             let (connected, mut reason) = (handle.transport().connected_peers(), None);
-            if handle.leader().is_none()
-                || responder.resident().has_doubts(&handle.membership(), &connected)
-            {
+            let has_doubts = responder.resident().has_doubts(&handle.membership(), &connected);
+            if has_doubts || handle.leader().is_none() {
                 let (hello, receivers) = responder.resident().begin_round();
                 let round = self.round(&hello, &receivers, |_| None).await;
                 let local = || hello::describe(&handle, &hello);

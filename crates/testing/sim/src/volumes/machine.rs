@@ -249,10 +249,10 @@ impl Sites {
     fn diagnose(&mut self, index: usize, mut running: Box<Running>) -> Started {
         let hello = Hello::with_data(running.resident.own.clone());
         let (local, service) = (running.describe(&hello), running.process.service.clone());
-        let has_doubts = running
-            .resident
-            .has_doubts(&service.shared.summary.membership(), &self.connected(index, &running));
         let (round, mut read, deadline_us) = running.confirming.take().unwrap_or_else(|| {
+            let (membership, connected) =
+                (service.shared.summary.membership(), self.connected(index, &running));
+            let has_doubts = running.resident.has_doubts(&membership, &connected);
             let asks = has_doubts || local.leader.is_none();
             let round =
                 if asks { self.round(index, running.resident.begin_round()) } else { Round::new() };

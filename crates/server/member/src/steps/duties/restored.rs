@@ -93,6 +93,6 @@ fn has_run_before(shared: &DutiesHandles) -> FatalError {
     FatalError(format!(
         "member {local} has already run in this cluster, and its data directory has since been \
          replaced by a restored snapshot, which is not a part of the cluster's history. To \
-         bring the member back, {replace}"
+         keep that snapshot instead, restore it on all members. To bring the member back, {replace}"
     ))
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use e2e::tempdir::copy_tree;
 use e2e::{Cluster, Etcd, Program, TIMEOUT, eventually, http};
+use nix::sys::signal::Signal;
 
 use super::automatic::{assert_whole, respawn, start, wait_readyz, wipe};
 use super::commands::{assert_works, etcdctl, metric};
@@ -104,4 +105,27 @@ fn members_that_were_restored_from_different_snapshots_do_not_serve_together() {
 
     restart_all_with(&mut cluster, "set-aside", &id);
     assert_whole(&cluster, "");
+}
+
+#[test]
+fn a_member_from_another_snapshot_stops_if_the_others_have_started_while_it_was_paused() {
+    let mut cluster = start("two-snapshots-paused", 3, |spec| spec);
+    let earlier = save_snapshot(&cluster, "earlier.db");
+    // Both snapshots have the same revision.
+    etcdctl(cluster.member(0), "lease grant 1000");
+    let later = save_snapshot(&cluster, "later.db");
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+    for (member, file) in cluster.members().iter().zip([&earlier, &later, &later]) {
+        restore(member, file);
+    }
+
+    respawn(cluster.member_mut(0));
+    wait_readyz(cluster.member(0), "waiting for a leader");
+    cluster.member_mut(0).signal(Signal::SIGSTOP);
+    cluster.members_mut()[1..].iter_mut().for_each(respawn);
+    assert_works(&cluster.members()[1..]);
+
+    cluster.member_mut(0).signal(Signal::SIGCONT);
+    assert_serves_nobody(cluster.member(0), "different histories");
+    assert_works(&cluster.members()[1..]);
 }
