@@ -4,7 +4,7 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 
-use e2e::{Cluster, Program, Shell};
+use e2e::{Cluster, Program, Shell, TIMEOUT, eventually};
 
 use super::load::under_load;
 use super::{assert_equal_hashes, name_of, start_settled, swap, wait_cluster_version};
@@ -31,6 +31,18 @@ fn run_script(cluster: &mut Cluster, program: Program) {
     let home = cluster.directory().join(name_of(program));
     let shell = Shell::new(home, Program::OurEtcdctl, &cluster.endpoints().join(","));
     let etcdutl = Program::OurEtcdutl.path();
+
+    // A restarted member serves up to one redial interval before its peers have connected to it.
+    // Until then, the script's check is right to refuse.
+    let check = format!(
+        r#"'{}' check upgrade "$ETCDCTL_ENDPOINTS" --to {}"#,
+        etcdutl.display(),
+        name_of(program)
+    );
+    eventually("a cluster without obstacles", TIMEOUT, || {
+        shell.command(&check).output().expect("run the check").status.success().then_some(())
+    });
+
     let line = format!(
         r#"EXCHANGE_PATIENCE=60 PATH="$PATH:{}" '{SCRIPT}' {} sh -c 'echo "swap $1"; read -r _' -"#,
         etcdutl.parent().expect("a directory").display(),
