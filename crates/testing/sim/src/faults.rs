@@ -234,7 +234,8 @@ impl World {
         self.raise_quotas();
         let ids: Vec<NodeId> = self.members.keys().copied().collect();
         for id in ids {
-            if self.members[&id].is_disk_faulty {
+            // The disk of a member that is gone may belong to its successor by now.
+            if self.members[&id].is_disk_faulty && !self.members[&id].is_gone {
                 self.power_loss(id);
             }
             if let Some(member) = self.members.get_mut(&id) {
