@@ -149,11 +149,11 @@ pub struct Running {
     /// Why the responder stays out of the cluster, if it does.
     #[serde(default)]
     pub fence: Option<Fence>,
-    /// What the cluster has of the log of `origin`.
+    /// How much of the log of `origin` went into this cluster.
     #[serde(default)]
     pub source_log: SourceLog,
-    /// The members of `origin` whose writes the operator has given up, each up to an entry. Only the
-    /// recovered member knows them; see [`Offer`](crate::Offer).
+    /// By member of `origin`: the last write that the operator gave up by choosing another survivor.
+    /// Empty except on the recovered member; see [`Offer`](crate::Offer).
     #[serde(default)]
     pub waived: BTreeMap<NodeId, (Term, LogIndex)>,
     /// No entry of the responder's log with a higher term or index can hold a write. etch 0.5 sends

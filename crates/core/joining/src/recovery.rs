@@ -10,7 +10,7 @@ use types::{ClusterId, LogIndex, NodeId, Term};
 
 use crate::protocol::{Identity, Reply, Round, Running, State};
 
-/// The data that a member has named as the choices for `--recover-from`.
+/// The survivors that a member has listed in its message as choices for `--recover-from`.
 ///
 /// If the operator then chooses that member, the writes of the others are given up knowingly. A flag
 /// that was left set from a drill has no such meaning, although it names the same ID. The two cases
@@ -50,7 +50,8 @@ impl Survivors {
     pub(crate) fn among<'a>(replies: impl Iterator<Item = &'a Reply>) -> Self {
         let replies: Vec<_> = replies.collect();
 
-        // A write can be acknowledged before its commit index is durable, so the log's end decides.
+        // Rank by the last write in each log. The commit index on disk can lag behind an
+        // acknowledged write, so ranking by it could put a member without that write first.
         // The term of a damaged member's last entry is unknown, and counts as the highest.
         let last_terms = replies.iter().filter_map(|it| Some(it.running()?.last_write().0));
         let highest_term = last_terms.max().unwrap_or_default();
@@ -146,7 +147,9 @@ impl fmt::Display for LostMajority {
 fn survivors_are_ranked_by_their_last_write_and_not_by_their_commit_index() {
     use membership::Membership;
 
-    // The first has a tail that a later leader has replaced. The third has missed the commit of a write.
+    // Each tuple has a member's ID, its commit index, and the term and index of its last write.
+    // Member 1 is an old leader with uncommitted entries. Member 3 has the newest write, but has
+    // not stored that it was committed.
     let logs = [(1, 8, (2, 20)), (2, 10, (3, 9)), (3, 9, (3, 10))];
     let replies = logs.map(|(id, committed, (term, index))| {
         let from = Identity { id: NodeId(id), name: id.to_string(), peer_urls: Vec::new() };

@@ -88,7 +88,7 @@ pub struct Resident {
     accepted_offer: Option<Offer>,
     /// Unknown members that have said hello since the last round.
     unlisted: Listed,
-    /// Whether all listed members were connected at the last look.
+    /// Whether all listed members had a raft connection at the previous call of `has_doubts`.
     was_connected: bool,
 }
 
@@ -135,8 +135,9 @@ impl Resident {
         }
     }
 
-    /// Whether a member that has a leader and these raft connections still has anybody to ask. It
-    /// asks once more after the last one has connected, because raft compares no snapshots.
+    /// Whether a member that has a leader must still send hellos: while a listed member is not
+    /// `connected`, or after an unknown one has said hello. One more round follows when all have
+    /// connected, because only a hello reveals a peer that was restored from a different snapshot.
     pub fn has_doubts(&mut self, membership: &Membership, connected: &[NodeId]) -> bool {
         let peers = || connected.iter().filter_map(|id| membership.members.get(id));
         let is_connected = self.listed.keys().all(|name| peers().any(|it| it.name == *name));

@@ -38,8 +38,8 @@ impl<'a> Survey<'a> {
     /// Whether a cluster with a leader has taken the place of this member's, and needs none of its
     /// writes.
     pub(crate) fn is_superseded(&self) -> bool {
-        // A moved volume where the new cluster already has a member was put there on purpose, as after
-        // a rehearsal. The writes of that cluster are then no reason to prefer it.
+        // If the new cluster already has a voter at this address, the operator has replaced that
+        // voter's volume with this moved one, as after a rehearsal. So its data must be kept.
         let is_replacement = |other: &Running| self.is_moved() && other.has_voter_at(self.own);
         let supersedes = |other: &Running| {
             other.leader.is_some()
@@ -65,7 +65,8 @@ impl<'a> Survey<'a> {
 
     /// Whether the side of `member` has a leader, or has the running members to elect one.
     pub(crate) fn is_serving(&self, member: &Running) -> bool {
-        // A member that is being repaired may not know the voters yet.
+        // Take the voters from the most advanced member. One that is being repaired may have an empty
+        // list, of which any single member would be a majority.
         let newest = self.side(member).map(|(_, state)| state).max_by_key(|state| state.committed);
         let newest = newest.unwrap_or(member);
         let running_voters: BTreeSet<_> = self
@@ -108,8 +109,8 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Whether this member must stay out because a voter was restored from another snapshot. Once
-    /// both have started, only a side without most listed members must.
+    /// Whether this member must stay out because a voter of its cluster was restored from a different
+    /// snapshot. A starting member always must; a running one only if it is in the minority.
     pub(crate) fn sees_other_snapshot(&self) -> bool {
         let local = self.local;
         let differs = |state: &Running| {
@@ -189,8 +190,9 @@ impl<'a> Survey<'a> {
                 strength(local, other).cmp(&strength(other, local))
             }
             (false, false) => {
-                // A mere majority may be old volumes of a cluster that has been replaced. And a
-                // rehearsal must not start again beside a final volume, which is moved.
+                // A majority prevails only if it was restored later, because otherwise it may consist
+                // of outdated volumes. The only fenced rival here is a moved volume of its origin,
+                // which may be the final data after a rehearsal, so it does not prevail over that.
                 let strength = |side: &Running, rival: &Running| {
                     let covers_all = self.side(rival).all(|member| self.covers(side, member));
                     let has_most = self.is_majority(|state| state.cluster == side.cluster);
@@ -206,7 +208,8 @@ impl<'a> Survey<'a> {
 
     /// Whether the cluster of `successor` was made from that of `member`, and needs none of its writes.
     fn covers(&self, successor: &Running, (id, member): (NodeId, &Running)) -> bool {
-        // It is still open which snapshot such a cluster will keep.
+        // If its members come from different snapshots, the operator may yet discard the one that
+        // has these writes.
         if self.side(successor).any(|(_, it)| it.source_log.differs_from(&successor.source_log)) {
             return false;
         }
@@ -242,7 +245,7 @@ impl<'a> Survey<'a> {
     }
 }
 
-/// Whether `new` was made from `old`, or has just been restored from anything else.
+/// Whether `new` was made from `old`, or was restored from another source and has not served yet.
 fn is_restored_later(new: &Running, old: &Running) -> bool {
     let is_unused = new.origin.is_some() && !new.is_established;
     new.origin == Some(old.cluster) || (is_unused && old.origin != Some(new.cluster))

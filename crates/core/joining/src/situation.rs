@@ -29,7 +29,7 @@ pub(crate) const STARTING: &str = "the member is starting";
 pub(crate) enum Situation {
     /// `--set-aside` names it, but a restore has just given it that ID again.
     Restored,
-    /// `--set-aside` names it, or the member in whose place its volume is.
+    /// `--set-aside` has its ID or, if its volume is swapped, the ID that belongs to its settings.
     Discarded,
     /// Its cluster has removed it.
     Removed,
@@ -182,13 +182,15 @@ fn swapped(findings: &Findings<'_>, owner: &str) -> Action {
         "this volume belongs to member {owner}. Give each member its own volume, or restart"
     );
 
-    // Without a quorum of other members, this volume may have writes that they lack.
+    // Setting this volume aside is safe only if the other members form a quorum by themselves.
+    // Otherwise it may hold acknowledged writes that they lack, so offer a recovery instead.
     let active = || survey.active().map(|(reply, _)| reply);
     if !survey.active().any(|(_, state)| state.has_quorum_in(active())) {
         return offer_recovery(findings, &format!("{reason} one member"));
     }
 
-    // The volume may be a copy, whose own ID would also name the member that it was taken from.
+    // Name the member whose settings the process has, not the ID on the volume. If the volume is a
+    // clone, that ID would also discard the healthy member from which it was cloned.
     let place = |process: &Identity| place_of(process, findings.membership).unwrap_or(process.id);
     let others: String = displaced(survey).map(|it| format!(",{}", place(&it.from))).collect();
     Action::Wait(format!("{reason} with --set-aside={}{others}", place(survey.own)))

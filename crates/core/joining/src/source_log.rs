@@ -1,16 +1,17 @@
-//! What a restored or recovered cluster has of the log from which it was made.
+//! Decides whether a restored or recovered cluster has the writes of a member of the old cluster.
+//! The *source* is the snapshot or data directory from which the new cluster was made.
 //!
-//! Invariants: an index alone proves nothing. The source may have ended with entries that a later
-//!             leader has replaced, or have continued from old data.
+//! Invariants: entries are compared by term and index. The same index can hold different entries, if
+//!             the source was an old leader with uncommitted entries, or had been rolled back.
 //! Source:     raft thesis 3.5 (log matching); docs/guides/volumes.md, "Writes that a recovery lacks".
 
 use serde::{Deserialize, Serialize};
 use types::{LogIndex, Term, TermJumps};
 
-/// The end of that log. The default stands for an unknown log, which has no entry.
+/// Where the source's log ended. The default stands for an unknown log, which has no entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct SourceLog {
-    /// The last entry that was known to be committed. Its term is 0 if etch 0.5 has restored it.
+    /// The last entry that was known to be committed. The term is 0 after a restore by etch 0.5.
     pub committed: (Term, LogIndex),
     /// The last entry, which may be uncommitted.
     pub last: (Term, LogIndex),
@@ -24,7 +25,8 @@ impl SourceLog {
     /// Whether the log has all acknowledged writes of a member of the same cluster, whose last write
     /// is this entry.
     pub(crate) fn has_writes_up_to(&self, (term, index): (Term, LogIndex)) -> bool {
-        // An entry of an earlier term is in the committed log, or can never be committed.
+        // Once the source has committed an entry, each entry of an earlier term is either in its log
+        // or can never be committed. Without a recorded term, only the indexes can be compared.
         let is_decided = (term, index) <= self.committed
             || (self.committed.0 == Term(0) && index <= self.committed.1);
         let is_from_last_leader = index <= self.last.1 && term == self.last.0;
@@ -42,7 +44,8 @@ impl SourceLog {
 
 #[test]
 fn a_log_has_only_the_entries_that_log_matching_proves() {
-    // Entries 1 to 4 have term 2, 5 has term 40, and 6 to 9 term 41. The last two may be uncommitted.
+    // The source's log has term 2 at indexes 1 to 4, term 40 at index 5, and term 41 at 6 to 9.
+    // It is known to be committed up to index 7.
     let mut jumps = TermJumps::default();
     jumps.record(LogIndex(5), Term(2), Term(40));
     let log = SourceLog {

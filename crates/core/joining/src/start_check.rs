@@ -30,7 +30,7 @@ pub struct Stored {
     pub logged: Membership,
     /// The cluster from which this one was restored or recovered.
     pub origin: Option<ClusterId>,
-    /// What this cluster has of that one's log.
+    /// How much of the log of `origin` went into this cluster.
     pub source_log: SourceLog,
 }
 
@@ -118,7 +118,8 @@ impl StartCheck {
             return Vec::new();
         }
 
-        // A reply has only the voters, so a learner at a new address needs the list even then.
+        // A reply from a cluster with a leader confirms a voter's address. It does not list the
+        // learners, so a learner at a new address must still read the member list.
         let mut active = round.values().flatten().filter_map(|it| Some((it, it.active()?)));
         if let Some((reply, state)) = active.find(|(_, state)| state.leader.is_some()) {
             let is_own = state.cluster == self.stored.logged.cluster_id;

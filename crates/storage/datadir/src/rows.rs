@@ -120,7 +120,8 @@ impl Rows {
     }
 
     /// Returns a hash of the `raised` revision, the lease IDs and the auth settings, which is never 0.
-    /// It is equal for two snapshots of a cluster if no v3 client has changed anything in between.
+    /// Members compare it to notice that they were restored from different snapshots. It does not
+    /// cover the v2 keys.
     pub(crate) fn fingerprint(&self, raised: Revision) -> Result<u64, BackupError> {
         let mut hash = crc32c::crc32c(&raised.0.to_be_bytes());
 

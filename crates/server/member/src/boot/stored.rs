@@ -37,7 +37,8 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
 
 /// Returns what a restored or recovered cluster has of the log from which it was made.
 pub(crate) fn source_log(origin: &archive::Origin) -> SourceLog {
-    // A snapshot has only committed entries, so this also holds for a row of etch 0.5.
+    // etch 0.5 did not record `committed_index`. For a snapshot it equals `index`, because a
+    // snapshot has only committed entries.
     let committed_index = if origin.is_recovered { origin.committed_index } else { origin.index };
     SourceLog {
         committed: (Term(origin.committed_term), LogIndex(committed_index)),

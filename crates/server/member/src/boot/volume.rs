@@ -45,7 +45,7 @@ pub struct VolumeState {
     /// The members with another history, which keep this one from starting.
     #[serde(default)]
     pub conflict: Conflict,
-    /// The data that the member has named as the choices for `--recover-from`.
+    /// The survivors that this member has listed as choices for `--recover-from`.
     #[serde(default)]
     pub offer: Option<Offer>,
     /// What `offer` was when the member was recovered.
