@@ -113,6 +113,15 @@ export const overview = {
     "Not all members are known to be reliable, so this change may cost the quorum.",
     "无法确认所有成员都可靠，此变更可能导致失去法定人数。",
   ],
+  snapshotsDifferShort: ["Data differs", "数据不一致"],
+  snapshotsDifferTitle: [
+    "The members were restored from different snapshots",
+    "各成员是从不同的快照恢复的",
+  ],
+  snapshotsDifferAdvice: [
+    "Save a snapshot from a member with the right data, and restore that one file on all members.",
+    "请从数据正确的成员保存快照，并在所有成员上恢复这同一个文件。",
+  ],
   panickedShort: ["Internal error", "内部错误"],
   panickedTitle: ["{name} has had an internal error", "{name} 发生过内部错误"],
   panickedAdvice: [

@@ -75,6 +75,8 @@ pub(crate) enum Problem<'a> {
     /// With a learner that could be the third.
     TwoVoters(Option<Member<'a>>),
     Corrupt(Vec<Member<'a>>),
+    /// With the members of each snapshot.
+    DifferentSnapshots(Vec<Vec<Member<'a>>>),
     NoSpace(Vec<Member<'a>>),
     Quota(Member<'a>, u64),
     Damaged(Member<'a>),
@@ -197,6 +199,12 @@ impl Problem<'_> {
                 .cause(format!("the data of {} differs, so writes are rejected", names(members)))
                 .remedy("Run `etcdctl member replace` for the member with the wrong data, then \
                          `etcdctl alarm disarm`."),
+            Self::DifferentSnapshots(groups) => draft("different-snapshots", Critical, &groups.concat())
+                .cause(format!(
+                    "the members were restored from different snapshots, so their data differs: {}",
+                    groups.iter().map(|group| names(group)).collect::<Vec<_>>().join(" against ")))
+                .remedy("Save a snapshot from a member with the right data, and restore that one file on \
+                         all members."),
             Self::NoSpace(members) => draft("no-space", Critical, members)
                 .cause(format!("the quota of {} is full, so puts are rejected", names(members)))
                 .remedy(format!("{FREE_SPACE} Then run `etcdctl alarm disarm`.")),

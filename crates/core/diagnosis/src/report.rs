@@ -56,6 +56,8 @@ pub struct Report {
     pub is_damaged: bool,
     /// The number of panics that its process has survived.
     pub panics: u64,
+    /// The fingerprint of the snapshot from which its data was restored; 0 if none or unknown.
+    pub snapshot_fingerprint: u64,
     /// Whether members of another cluster try to connect to it.
     pub has_foreign_peers: bool,
     /// Whether it has `--archive-url`.

@@ -1,4 +1,4 @@
-//! Problems with disks, clocks, space, certificates and the archive.
+//! Problems with data, disks, clocks, space, certificates and the archive.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +25,7 @@ pub(crate) fn problems<'a>(cluster: &'a MembersResponse, roster: &Roster<'a>) ->
         Some(Vec::from_iter(found)).filter(|found| !found.is_empty())
     };
     let mut problems = Vec::from_iter(alarmed("CORRUPT").map(Problem::Corrupt));
+    problems.extend(different_snapshots(roster));
     problems.extend(alarmed("NOSPACE").map(Problem::NoSpace).or_else(|| quota(&members)));
     problems.extend(roster.seats.iter().flat_map(reported));
     let elections = roster.reports().map(|it| it.elections).max();
@@ -46,6 +47,17 @@ fn reported<'a>(seat: &Seat<'a>) -> Vec<Problem<'a>> {
         report.unready.as_deref().map(|reason| Problem::Unready(member, reason)),
     ];
     problems.into_iter().flatten().collect()
+}
+
+/// Raft does not notice such members, because their logs are equal.
+fn different_snapshots<'a>(roster: &Roster<'a>) -> Option<Problem<'a>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for seat in &roster.seats {
+        if let Some(report) = seat.report().filter(|report| report.snapshot_fingerprint != 0) {
+            groups.entry(report.snapshot_fingerprint).or_default().push(seat.member);
+        }
+    }
+    (groups.len() > 1).then(|| Problem::DifferentSnapshots(groups.into_values().collect()))
 }
 
 fn open_v2<'a>(roster: &Roster<'a>) -> Option<Problem<'a>> {

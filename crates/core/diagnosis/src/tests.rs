@@ -92,6 +92,12 @@ fn check(change: fn(&mut Scene), kinds: &str, may_fail: u32) {
     assert_eq!(scene.verdict(), (kinds.to_owned(), may_fail));
 }
 
+fn restore(scene: &mut Scene, fingerprints: [u64; 3]) {
+    for (id, fingerprint) in (1..).zip(fingerprints) {
+        scene.report(id).snapshot_fingerprint = fingerprint;
+    }
+}
+
 #[test]
 fn each_cluster_problem_is_reported_as_its_own_finding() {
     check(|it| it.expire_in(31), "", 1);
@@ -107,6 +113,8 @@ fn each_cluster_problem_is_reported_as_its_own_finding() {
     check(|it| it.report(1).leader = 0, "no-leader", 0);
     check(|it| it.report(3).applied = LogIndex(99), "lag", 0);
     check(|it| it.report(3).is_damaged = true, "damaged", 0);
+    check(|it| restore(it, [7, 7, 0]), "", 1);
+    check(|it| restore(it, [7, 7, 8]), "different-snapshots", 0);
     check(|it| it.report(3).panics = 1, "panicked", 1);
     check(|it| it.report(3).unready = Some(String::new()), "unready", 0);
     check(|it| it.report(3).has_open_v2 = true, "open-v2", 1);

@@ -18,7 +18,9 @@ mod recovery;
 
 // Members with data.
 mod address;
+mod conflict;
 mod damaged;
+mod history;
 mod precautions;
 mod resident;
 mod rivals;
@@ -28,6 +30,7 @@ mod start_check;
 mod survey;
 
 pub use address::{Occupant, copy_reason};
+pub use conflict::Conflict;
 pub use damaged::Damaged;
 pub use newcomer::{Decision, Newcomer};
 pub use precautions::Precautions;
@@ -36,7 +39,7 @@ pub use protocol::{
     Running, Source, State, Verdict,
 };
 pub use recovery::Offer;
-pub use resident::{Action, Conflict, Ending, Orders, Resident};
+pub use resident::{Action, Ending, Orders, Resident};
 pub use source_log::SourceLog;
 pub use start_check::{Lookup, StartCheck, Stored};
 

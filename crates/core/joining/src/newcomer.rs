@@ -1,6 +1,6 @@
 //! A member without data. It sends rounds of hello messages to the others until it has a plan.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use types::NodeId;
 
@@ -213,8 +213,7 @@ impl Newcomer {
             return lost.to_string();
         }
         let running = || round.values().flatten().filter_map(|it| Some((&it.from, it.running()?)));
-        let clusters: BTreeSet<_> = running().map(|(_, state)| state.cluster).collect();
-        if clusters.len() > 1 {
+        if running().any(|(_, one)| running().any(|(_, other)| !one.shares_history(other))) {
             return "the other members have different histories; their logs name the remedy"
                 .to_owned();
         }

@@ -243,7 +243,7 @@ impl Running {
     /// Whether this member knows of a promotion or a removal that another of its cluster does not.
     pub(crate) fn is_ahead_of(&self, other: &Self) -> bool {
         let is_new = |it: &Identity| !other.has_voter(it.id) && !other.removed.contains(&it.id);
-        self.cluster == other.cluster
+        self.shares_history(other)
             && (self.voters.iter().any(is_new) || !self.removed.is_subset(&other.removed))
     }
 

@@ -103,8 +103,8 @@ impl LostMajority {
     pub(crate) fn find(own: &Reply, round: &Round) -> Option<Self> {
         let replies = || round.values().flatten().chain([own]);
         let running = || replies().filter_map(Reply::active);
-        let Running { cluster, voters, .. } = running().max_by_key(|it| it.committed)?;
-        if running().any(|it| it.leader.is_some() || it.cluster != *cluster) {
+        let newest @ Running { voters, .. } = running().max_by_key(|it| it.committed)?;
+        if running().any(|it| it.leader.is_some() || !it.shares_history(newest)) {
             return None;
         }
 

@@ -1,9 +1,9 @@
 //! A member with data: whom it asks, and what it concludes while it runs.
 
 use membership::Membership;
-use serde::{Deserialize, Serialize};
 use types::NodeId;
 
+use crate::conflict::Conflict;
 use crate::newcomer::UNLISTED_MAX;
 use crate::precautions::Precautions;
 use crate::protocol::{Hello, Identity, Listed, Reply, Round, Running, Verdict};
@@ -65,15 +65,6 @@ impl Ending {
     pub(crate) const DISCARDED: Self = Self::SetAside("--set-aside names this member");
     pub(crate) const SUPERSEDED: Self =
         Self::SetAside("the cluster was restored or recovered without this member");
-}
-
-/// A recorded conflict of histories. The member does not start while `rivals` has entries.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-pub struct Conflict {
-    /// The members with another history.
-    pub rivals: Listed,
-    /// Whether raft has found that a leader's log contradicts this member's.
-    pub has_diverged: bool,
 }
 
 /// The state of a member with data.
@@ -172,7 +163,7 @@ impl Resident {
         }
 
         let standing = survey.standing();
-        let has_forked = survey.has_forked(is_current) || survey.sees_other_snapshot();
+        let has_forked = survey.has_forked(is_current);
         let must_stop = match standing {
             Standing::Prevails => false,
             Standing::Tied => survey.is_serving(local),
@@ -181,7 +172,7 @@ impl Resident {
         if must_stop || has_forked {
             let rivals = survey.rivals(has_forked);
             assert!(!rivals.is_empty(), "a conflict without rivals would not fence the next start");
-            return Action::End(Ending::Conflict(Conflict { rivals, has_diverged: false }));
+            return Action::End(Ending::Conflict(Conflict::new(rivals, false)));
         }
         if standing == Standing::Tied {
             return Action::Wait(survey.choice(&survey.rivals(false)));

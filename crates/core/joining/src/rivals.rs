@@ -1,6 +1,5 @@
-//! Compares a member's history with those of the others. A *rival* has another one: it is in another
-//! cluster, in a later state of this cluster that this member's side has left out, or was restored
-//! from another snapshot.
+//! Compares a member's history with those of the others. A *rival* has another
+//! [history](crate::history), or a later state of this one that this member's side has left out.
 //!
 //! Invariants: starting and running members use the same comparison, and it is antisymmetric. So of
 //!             two sides that see each other, at most one prevails.
@@ -11,8 +10,8 @@ use std::collections::BTreeSet;
 
 use types::{NodeId, TermJumps};
 
+use crate::conflict::Conflict;
 use crate::protocol::{Fence, Identity, Listed, Running};
-use crate::resident::Conflict;
 use crate::survey::Survey;
 
 /// How a member's cluster compares with the strongest other one.
@@ -41,8 +40,11 @@ impl<'a> Survey<'a> {
         // If the new cluster already has a voter at this address, the operator has replaced that
         // voter's volume with this moved one, as after a rehearsal. So its data must be kept.
         let is_replacement = |other: &Running| self.is_moved() && other.has_voter_at(self.own);
+        // Beside a third history, the operator may yet discard the one that has this member's writes.
+        let is_undisputed = |other: &Running| self.foreign().all(|it| it.shares_history(other));
         let supersedes = |other: &Running| {
             other.leader.is_some()
+                && is_undisputed(other)
                 && self.covers(other, (self.own.id, self.local))
                 && !is_replacement(other)
         };
@@ -55,12 +57,11 @@ impl<'a> Survey<'a> {
         let mut rivals = recorded.rivals.clone();
         rivals.retain(|name, _| self.is_still_rival(name));
 
-        let has_forked =
-            recorded.has_diverged || self.has_forked(false) || self.sees_other_snapshot();
+        let has_forked = recorded.has_diverged || self.has_forked(false);
         if has_forked || self.standing() == Standing::Yields {
             rivals.extend(self.rivals(has_forked));
         }
-        Conflict { has_diverged: recorded.has_diverged && !rivals.is_empty(), rivals }
+        Conflict::new(rivals, recorded.has_diverged)
     }
 
     /// Whether the side of `member` has a leader, or has the running members to elect one.
@@ -109,21 +110,6 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Whether this member must stay out because a voter of its cluster was restored from a different
-    /// snapshot. A starting member always must; a running one only if it is in the minority.
-    pub(crate) fn sees_other_snapshot(&self) -> bool {
-        let local = self.local;
-        let differs = |state: &Running| {
-            self.is_own(state) && state.source_log.differs_from(&local.source_log)
-        };
-        let is_majority = self.is_majority(|state| !self.is_rival(state));
-
-        self.active().any(|(reply, state)| {
-            let must_yield = !local.has_started || (state.has_started && !is_majority);
-            state.has_voter(reply.from.id) && differs(state) && must_yield
-        })
-    }
-
     /// Returns the members of other clusters, and after a fork the rivals in this one.
     pub(crate) fn rivals(&self, has_forked: bool) -> Listed {
         self.others()
@@ -147,10 +133,15 @@ impl<'a> Survey<'a> {
         // A silent rival has a name, but no known ID.
         let their_names = Vec::from_iter(rivals.keys().cloned()).join(", ");
         let (_, their_ids) = names_and_ids(side(true));
-        let discard_theirs = if their_ids.is_empty() {
+        let discard_theirs = if !their_ids.is_empty() {
+            format!("restart with --set-aside={their_ids}")
+        } else if self.has_quorum_without(rivals) {
             format!("start {their_names} empty, or drop them from --initial-cluster")
         } else {
-            format!("restart with --set-aside={their_ids}")
+            format!(
+                "start {their_names} empty or, if they will not return, run `etcdutl recover` on {}",
+                self.own.name
+            )
         };
 
         format!(
@@ -159,14 +150,20 @@ impl<'a> Survey<'a> {
         )
     }
 
+    /// Whether this member's cluster could elect a leader if these members never returned.
+    fn has_quorum_without(&self, rivals: &Listed) -> bool {
+        let voters = &self.local.voters;
+        let is_rival = |voter: &&Identity| rivals.values().any(|urls| voter.has_url_in(urls));
+        2 * voters.iter().filter(is_rival).count() < voters.len()
+    }
+
     /// Returns the members of other clusters that compete with this member's.
     ///
     /// A member that stays out has yielded, or its volume was put here by mistake. But a moved
     /// volume of the cluster from which this one was made may be the newer one.
     fn foreign(&self) -> impl Iterator<Item = &'a Running> {
-        let is_moved_origin = |state: &Running| {
-            state.fence == Some(Fence::Moved) && self.local.origin == Some(state.cluster)
-        };
+        let is_moved_origin =
+            |state: &Running| state.fence == Some(Fence::Moved) && self.local.is_made_from(state);
         let others = self.others().map(|(_, state)| state).filter(|state| !self.is_own(state));
         others.filter(move |state| state.fence.is_none() || is_moved_origin(state))
     }
@@ -184,7 +181,7 @@ impl<'a> Survey<'a> {
             (true, true) => {
                 // The sides may have different lists, so that each has most of its own.
                 let strength = |side: &Running, rival: &Running| {
-                    let has_most = self.is_majority(|state| state.cluster == side.cluster);
+                    let has_most = self.is_majority(|state| state.shares_history(side));
                     (has_replaced(side, rival), has_most)
                 };
                 strength(local, other).cmp(&strength(other, local))
@@ -195,7 +192,7 @@ impl<'a> Survey<'a> {
                 // which may be the final data after a rehearsal, so it does not prevail over that.
                 let strength = |side: &Running, rival: &Running| {
                     let covers_all = self.side(rival).all(|member| self.covers(side, member));
-                    let has_most = self.is_majority(|state| state.cluster == side.cluster);
+                    let has_most = self.is_majority(|state| state.shares_history(side));
                     (
                         covers_all,
                         has_most && is_restored_later(side, rival) && rival.fence.is_none(),
@@ -208,16 +205,10 @@ impl<'a> Survey<'a> {
 
     /// Whether the cluster of `successor` was made from that of `member`, and needs none of its writes.
     fn covers(&self, successor: &Running, (id, member): (NodeId, &Running)) -> bool {
-        // If its members come from different snapshots, the operator may yet discard the one that
-        // has these writes.
-        if self.side(successor).any(|(_, it)| it.source_log.differs_from(&successor.source_log)) {
-            return false;
-        }
-
         let last_write = member.last_write();
         self.side(successor).any(|(_, state)| {
             let is_waived = state.waived.get(&id).is_some_and(|waived| last_write <= *waived);
-            state.origin == Some(member.cluster)
+            state.is_made_from(member)
                 && (is_waived || state.source_log.has_writes_up_to(last_write))
         })
     }
@@ -226,7 +217,6 @@ impl<'a> Survey<'a> {
         let has_diverged = |state: &Running| state.fence == Some(Fence::Diverged);
         !self.is_own(other)
             || other.is_ahead_of(self.local)
-            || other.source_log.differs_from(&self.local.source_log)
             || (has_diverged(self.local) && !has_diverged(other))
     }
 
@@ -248,12 +238,12 @@ impl<'a> Survey<'a> {
 /// Whether `new` was made from `old`, or was restored from another source and has not served yet.
 fn is_restored_later(new: &Running, old: &Running) -> bool {
     let is_unused = new.origin.is_some() && !new.is_established;
-    new.origin == Some(old.cluster) || (is_unused && old.origin != Some(new.cluster))
+    new.is_made_from(old) || (is_unused && !old.is_made_from(new))
 }
 
 /// Whether `new` was made from `old`, and has served at the address of one of its voters.
 fn has_replaced(new: &Running, old: &Running) -> bool {
-    new.origin == Some(old.cluster)
+    new.is_made_from(old)
         && new.is_established
         && new.voters.iter().any(|voter| old.has_voter_at(voter))
 }

@@ -10,10 +10,11 @@ use membership::Membership;
 use types::Term;
 
 use crate::address::{Address, Occupant, place_of};
+use crate::conflict::Conflict;
 use crate::precautions::precautions;
-use crate::protocol::{Fence, Identity, Listed, Reply};
+use crate::protocol::{Fence, Identity, Listed, Reply, Running};
 use crate::recovery::Survivors;
-use crate::resident::{Action, Conflict, Ending, Resident};
+use crate::resident::{Action, Ending, Resident};
 use crate::rivals::Standing;
 use crate::survey::Survey;
 
@@ -158,10 +159,15 @@ fn is_outgrown(survey: &Survey<'_>) -> bool {
 fn listening(Findings { survey, members, waited, .. }: &Findings<'_>) -> Option<Situation> {
     let Survey { own, local, listed, round } = **survey;
 
-    // A listed member may have newer data if the stored membership lacks it. One that responds with
-    // a leader which is not this member's is about to stop, or this member would be in conflict.
+    // A rival that is still running is about to stop, or this member would be in conflict. Until
+    // then it can do harm if it has a leader, or if raft takes it for a peer because of its cluster ID.
+    let has_to_stop = |state: &Running| {
+        let passes_for_peer = state.cluster == local.cluster && !survey.is_own(state);
+        state.leader.is_some() || (state.has_started && passes_for_peer)
+    };
+    // A silent member may have newer data if it is listed, but the stored membership lacks it.
     let is_awaited = |(name, urls): &(&String, &Vec<String>)| match round.get(*name) {
-        Some(Ok(reply)) => reply.active().is_some_and(|state| state.leader.is_some()),
+        Some(Ok(reply)) => reply.active().is_some_and(has_to_stop),
         _ => members.iter().all(|member| member.name != **name && !member.has_url_in(urls)),
     };
     let is_led = survey.active().any(|(_, it)| it.leader.is_some() && it.has_voter(own.id));

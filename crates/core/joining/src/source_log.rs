@@ -19,6 +19,9 @@ pub struct SourceLog {
     pub term_jumps: Vec<u8>,
     /// Tells restored snapshots with different contents apart. 0 if unknown.
     pub fingerprint: u64,
+    /// The `fingerprint` that the source's own cluster had; 0 if that was never restored.
+    #[serde(default)]
+    pub source_fingerprint: u64,
 }
 
 impl SourceLog {
@@ -33,13 +36,6 @@ impl SourceLog {
         let is_from_other_history = TermJumps::decode(&self.term_jumps).excludes(index, term);
         (is_decided || is_from_last_leader) && !is_from_other_history
     }
-
-    /// Whether two members were restored from snapshots with different contents. They get the same
-    /// cluster ID if their flags are equal, so raft would never notice.
-    pub(crate) fn differs_from(&self, other: &Self) -> bool {
-        let are_known = self.fingerprint != 0 && other.fingerprint != 0;
-        are_known && self.fingerprint != other.fingerprint
-    }
 }
 
 #[test]
@@ -52,7 +48,7 @@ fn a_log_has_only_the_entries_that_log_matching_proves() {
         committed: (Term(41), LogIndex(7)),
         last: (Term(41), LogIndex(9)),
         term_jumps: jumps.encode(),
-        fingerprint: 0,
+        ..SourceLog::default()
     };
 
     for (term, index, expected, case) in [

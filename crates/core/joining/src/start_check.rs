@@ -8,8 +8,9 @@ use membership::{Member, Membership};
 use types::{ClusterId, LogIndex, Term};
 
 use crate::address::{Address, Occupant};
+use crate::conflict::{Conflict, DataVersion};
 use crate::protocol::{Fence, Hello, Identity, Listed, Plan, Reply, Round, Running, Verdict};
-use crate::resident::{Action, Conflict, Resident};
+use crate::resident::{Action, Resident};
 use crate::situation::{self, Findings, LISTEN_TIME, Situation};
 use crate::source_log::SourceLog;
 
@@ -75,6 +76,7 @@ impl StartCheck {
         let members: Vec<_> =
             stored.logged.members.values().chain(peers).map(Identity::of).collect();
         let address = Address::of(&resident, &stored.logged, &members);
+        let conflict = conflict.concerning(DataVersion::of(resident.own.id, &stored));
         Self { conflict, resident, stored, members, plan, address, rounds: 0, reason: None }
     }
 
@@ -105,7 +107,7 @@ impl StartCheck {
     #[must_use]
     pub fn wait_limit(&self, reply: &Reply) -> Option<Duration> {
         let (local, other) = (self.describe(&self.stored.logged), reply.active()?);
-        let agrees = other.cluster == local.cluster && other.voters == local.voters;
+        let agrees = other.shares_history(&local) && other.voters == local.voters;
         let wait_limit = if other.leader.is_some() { Duration::ZERO } else { LISTEN_TIME };
         (agrees && local.fence.is_none() && self.reason.is_none()).then_some(wait_limit)
     }
@@ -157,7 +159,8 @@ impl StartCheck {
 
         let local = self.resident.with_offer(self.describe(&self.stored.logged));
         let survey = self.resident.survey(&local, round);
-        self.conflict = survey.next_conflict(&self.conflict);
+        let data = DataVersion::of(self.resident.own.id, &self.stored);
+        self.conflict = survey.next_conflict(&self.conflict).concerning(data);
 
         let findings = Findings {
             resident: &self.resident,

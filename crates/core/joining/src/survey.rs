@@ -40,15 +40,15 @@ impl<'a> Survey<'a> {
         self.active().filter(|(_, state)| state.is_ahead_of(self.local))
     }
 
-    /// Returns the IDs and states of all responders in the same cluster as `member`, this one included.
+    /// Returns the IDs and states of all responders with the same history as `member`, this one included.
     pub(crate) fn side(&self, member: &Running) -> impl Iterator<Item = (NodeId, &'a Running)> {
         let others = self.others().map(|(reply, state)| (reply.from.id, state));
         let all = others.chain([(self.own.id, self.local)]);
-        all.filter(|(_, state)| state.cluster == member.cluster)
+        all.filter(|(_, state)| state.shares_history(member))
     }
 
     pub(crate) fn is_own(&self, state: &Running) -> bool {
-        state.cluster == self.local.cluster
+        state.shares_history(self.local)
     }
 
     /// Whether this member's volume is moved or swapped.

@@ -81,9 +81,13 @@ pub struct Origin {
     /// The encoded [`types::TermJumps`] of the source's log.
     #[prost(bytes = "vec", tag = "8")]
     pub term_jumps: Vec<u8>,
-    /// A hash of a snapshot's raised revision, lease IDs and auth settings; 0 for a data directory.
+    /// A hash of a snapshot's raised revision, lease IDs, auth settings and v2 keys; 0 for a data
+    /// directory.
     #[prost(fixed64, tag = "9")]
     pub fingerprint: u64,
+    /// The `fingerprint` in the source's own row; 0 if it had none.
+    #[prost(fixed64, tag = "10")]
+    pub source_fingerprint: u64,
 }
 
 impl Label {

@@ -148,7 +148,7 @@ pub(crate) fn restore(
     }
     // Without a raise, a snapshot of Go's etcd gets no rows that Go's tool would not write.
     if is_from_etch || options.raise_by != 0 {
-        let fingerprint = rows.fingerprint(raised)?;
+        let fingerprint = rows.fingerprint(raised, &tree)?;
         changes.push(Origin { cluster: cluster.0, fingerprint, ..origin(&rows)? }.to_op());
     }
     drop(rows);
@@ -206,8 +206,10 @@ pub fn raise_past(revision: Revision, seen: u64) -> i64 {
 
 fn origin(rows: &Rows) -> Result<Origin, BackupError> {
     let (LogIndex(index), Term(term)) = rows.position()?;
+    let source = rows.v2_position()?.map_or(ClusterId(0), |position| position.cluster_id);
     Ok(Origin {
-        source: rows.v2_position()?.map_or(0, |position| position.cluster_id.0),
+        source: source.0,
+        source_fingerprint: rows.restored_fingerprint(source)?,
         index,
         term,
         committed_index: index,

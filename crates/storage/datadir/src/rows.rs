@@ -8,13 +8,14 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use apply::{FatalError, StampRows, V2Position};
+use archive::Origin;
 use bolt::{UnlockedReader, View};
 use bytes::Bytes;
 use disk::Disk;
 use mvcc::{HashReply, History, HistoryError, Restorer, Run, Store};
 use osdisk::OsDisk;
 use proto::stamp::Stamp;
-use types::{Bucket, LogIndex, Op, RevKey, Revision, Term};
+use types::{Bucket, ClusterId, LogIndex, Op, RevKey, Revision, Term};
 
 use crate::BackupError;
 use crate::restore::RAISE_DEFAULT;
@@ -119,10 +120,14 @@ impl Rows {
         Ok((Revision(raised), rows))
     }
 
-    /// Returns a hash of the `raised` revision, the lease IDs and the auth settings, which is never 0.
-    /// Members compare it to notice that they were restored from different snapshots. It does not
-    /// cover the v2 keys.
-    pub(crate) fn fingerprint(&self, raised: Revision) -> Result<u64, BackupError> {
+    /// Returns a hash of the `raised` revision, the lease IDs, the auth settings and the v2 `tree`,
+    /// which is never 0. Members compare it to notice that they were restored from different
+    /// snapshots. Snapshots that several members take of an idle cluster have the same one.
+    pub(crate) fn fingerprint(
+        &self,
+        raised: Revision,
+        tree: &v2store::Store,
+    ) -> Result<u64, BackupError> {
         let mut hash = crc32c::crc32c(&raised.0.to_be_bytes());
 
         // A lease's row also has its remaining time, which changes without any client.
@@ -134,7 +139,24 @@ impl Rows {
             hash = crc32c::crc32c_append(hash, value);
             ControlFlow::Continue(())
         })?;
+
+        // The namespace `/0` describes the members. Each start of one also raises the v2 index, so
+        // the index counts only if there are v2 keys, whose users can see it.
+        for (path, row) in tree.rows().iter().filter(|(path, _)| !path.starts_with("/0")) {
+            hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, path.as_bytes()), row);
+        }
+        if tree.has_children("/1") {
+            hash = crc32c::crc32c_append(hash, &tree.index().to_be_bytes());
+        }
         Ok(u64::from(hash) + 1)
+    }
+
+    /// Returns the fingerprint of the snapshot from which `cluster`, the owner of this database, was
+    /// restored; 0 if it was not.
+    pub(crate) fn restored_fingerprint(&self, cluster: ClusterId) -> Result<u64, BackupError> {
+        let (bucket, key) = Origin::ROW;
+        let origin = self.0.get(bucket.name(), key)?.and_then(|row| Origin::parse(&row, cluster));
+        Ok(origin.map_or(0, |origin| origin.fingerprint))
     }
 
     /// Returns changes that delete all rows of these buckets.

@@ -344,6 +344,7 @@ fn origin(
         committed_term: term_at(committed).0,
         term_jumps: term_jumps.encode(),
         fingerprint: 0,
+        source_fingerprint: rows.restored_fingerprint(past.metadata.cluster_id)?,
     })
 }
 

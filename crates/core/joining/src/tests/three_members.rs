@@ -25,6 +25,14 @@ enum Volume {
     Recovered,
     /// Restored with the same flags as `Restored`, but from a snapshot of `New`.
     RestoredFromNew,
+    /// `Restored` after two writes.
+    Continued,
+    /// Restored once more with the same flags, from a snapshot between those writes; and that
+    /// cluster after its first write.
+    RestoredAgain,
+    ContinuedAgain,
+    /// Made from `Continued`, with other flags.
+    Descendant,
     Unrelated,
     /// From a cluster at other addresses.
     MovedOld,
@@ -46,11 +54,17 @@ impl Volume {
     fn data(self, number: usize) -> Option<Data> {
         let at = |cluster, site| Data::new(cluster, &voters(cluster, site), number);
         let (old, moved) = (at(1, "").written(), at(2, "far-").written());
+        let restored = at(3, "").made_from(&old);
+        let again = at(3, "").made_from(&restored.clone().written());
         Some(match self {
             Self::Empty => return None,
             Self::Old => old,
             Self::New => old.written(),
-            Self::Restored => at(3, "").made_from(&old),
+            Self::Restored => restored,
+            Self::Continued => restored.written().written(),
+            Self::RestoredAgain => again,
+            Self::ContinuedAgain => again.written(),
+            Self::Descendant => at(10, "").made_from(&restored.written().written()).written(),
             Self::RestoredFromNew => at(3, "").made_from(&old.written()),
             Self::Successor => at(4, "").made_from(&old).written(),
             Self::Unrelated => at(5, "").written(),
@@ -127,7 +141,18 @@ fn start(machines: [(Volume, bool); 3], orders: Orders) -> World {
 
 #[test]
 fn members_serve_one_history_keep_their_writes_and_name_remedies_that_work() {
-    let (all, mut known, mut failures) = (Volume::all(), BTreeSet::new(), Vec::new());
+    explore_all(&Volume::all());
+}
+
+#[test]
+fn restores_with_the_same_flags_are_different_histories() {
+    use Volume::*;
+    let volumes = [Empty, RestoredFromNew, Continued, RestoredAgain, ContinuedAgain, Descendant];
+    explore_all(&volumes.map(|volume| (volume, false)));
+}
+
+fn explore_all(all: &[(Volume, bool)]) {
+    let (mut known, mut failures) = (BTreeSet::new(), Vec::new());
     let pairs = all.iter().flat_map(|a| all.iter().map(move |b| (*a, *b)));
     for machines in pairs.flat_map(|(a, b)| all.iter().map(move |c| [a, b, *c])) {
         // A drill may have left its flag behind, which names the original's volume too.

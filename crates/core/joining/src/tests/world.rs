@@ -2,6 +2,7 @@
 //! to this: a running quorum elects a leader, shares its writes, and admits the empty members.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 
 use membership::{Member, Membership};
@@ -21,8 +22,8 @@ pub(super) struct Data {
     pub(super) membership: Membership,
     pub(super) position: (Term, LogIndex),
     pub(super) origin: Option<(ClusterId, SourceLog)>,
-    /// The acknowledged writes, by the cluster and the entry that made them.
-    pub(super) writes: BTreeSet<(ClusterId, LogIndex)>,
+    /// The acknowledged writes, by the history and the entry that made them.
+    pub(super) writes: BTreeSet<((ClusterId, u64), LogIndex)>,
     pub(super) conflict: Conflict,
     pub(super) offer: Option<Offer>,
     pub(super) accepted_offer: Option<Offer>,
@@ -47,8 +48,11 @@ impl Data {
 
     pub(super) fn made_from(self, source: &Self) -> Self {
         let (committed, last) = (source.position, source.position);
-        let fingerprint = 1 + source.writes.len() as u64;
-        let log = SourceLog { committed, last, term_jumps: Vec::new(), fingerprint };
+        let mut hasher = DefaultHasher::new();
+        source.writes.hash(&mut hasher);
+        let (fingerprint, source_fingerprint) = (hasher.finish(), source.history().1);
+        let log =
+            SourceLog { committed, last, term_jumps: Vec::new(), fingerprint, source_fingerprint };
         let origin = Some((source.cluster(), log));
         Self { origin, writes: source.writes.clone(), ..self }
     }
@@ -56,7 +60,7 @@ impl Data {
     /// Adds a write, as a cluster does that serves clients.
     pub(super) fn written(mut self) -> Self {
         self.position = (self.position.0.max(Term(2)), LogIndex(self.position.1.0 + 10));
-        self.writes.insert((self.cluster(), self.position.1));
+        self.writes.insert((self.history(), self.position.1));
         for member in self.membership.members.values_mut() {
             member.client_urls = vec![member.name.clone()];
         }
@@ -65,6 +69,10 @@ impl Data {
 
     pub(super) fn cluster(&self) -> ClusterId {
         self.membership.cluster_id
+    }
+
+    fn history(&self) -> (ClusterId, u64) {
+        (self.cluster(), self.origin.as_ref().map_or(0, |(_, log)| log.fingerprint))
     }
 
     pub(super) fn stored(&self) -> Stored {
@@ -127,9 +135,8 @@ impl World {
             (0..3).try_for_each(|number| self.step(number))?;
             self.elect();
             let served = (0..3).filter(|it| self.serves(*it)).filter_map(|it| self.running(it));
-            let origins: BTreeSet<_> =
-                served.map(|it| (it.cluster(), it.stored().source_log.fingerprint)).collect();
-            if origins.len() > 1 {
+            let histories: BTreeSet<_> = served.map(Data::history).collect();
+            if histories.len() > 1 {
                 return Err("two histories are served".to_owned());
             }
         }

@@ -45,6 +45,7 @@ pub(crate) fn source_log(origin: &archive::Origin) -> SourceLog {
         last: (Term(origin.term), LogIndex(origin.index)),
         term_jumps: origin.term_jumps.clone(),
         fingerprint: origin.fingerprint,
+        source_fingerprint: origin.source_fingerprint,
     }
 }
 

@@ -52,7 +52,7 @@ pub fn divergence(shared: &Shared) -> Option<Ending> {
     let membership = shared.summary.membership();
     let others = membership.voters().filter(|it| it.id != shared.local);
     let rivals = others.map(|it| (it.name.clone(), it.peer_urls.clone())).collect();
-    shared.raft.has_diverged().then_some(Ending::Conflict(Conflict { rivals, has_diverged: true }))
+    shared.raft.has_diverged().then_some(Ending::Conflict(Conflict::new(rivals, true)))
 }
 
 /// Describes a member whose transport is connected to these members.

@@ -143,7 +143,7 @@ impl State {
     }
 
     /// Returns the source that the cluster was restored or recovered from. Reads the database.
-    pub(crate) fn origin(&self, cluster: types::ClusterId) -> Option<archive::Origin> {
+    pub fn origin(&self, cluster: types::ClusterId) -> Option<archive::Origin> {
         let (bucket, key) = archive::Origin::ROW;
         archive::Origin::parse(&self.view().get(bucket, key).ok()??, cluster)
     }

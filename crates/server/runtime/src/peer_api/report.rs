@@ -56,6 +56,7 @@ pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
         matched: progress.matched,
         is_silent: !progress.recent_active,
     });
+    let origin = handle.inner().shared.state.origin(handle.cluster_id());
     Report {
         id: status.member_id.0,
         leader: status.leader.unwrap_or_default().0,
@@ -71,6 +72,7 @@ pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
             as u64,
         is_damaged: handle.stats().damaged.value() > 0,
         panics: crate::panic_count(),
+        snapshot_fingerprint: origin.map_or(0, |origin| origin.fingerprint),
         has_foreign_peers: is_recent(transport.foreign_peer_at()),
         has_archive: handle.options().archive.is_some(),
         has_open_v2,

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use joining::{
-    Action, Conflict, Damaged, Ending, Lookup, Offer, Orders, Presence, Reply, Resident, State,
-};
+use joining::{Action, Damaged, Ending, Lookup, Offer, Orders, Presence, Reply, Resident, State};
 use membership::Member;
 use parking_lot::Mutex;
 use runtime::boot::Booted;
@@ -32,8 +30,6 @@ impl Automatic {
         let (resident, search) = (self.resident(booted.metadata.node_id)?, Search::new(booted));
         let mut state = self.volume.state().map_err(volume_error)?;
         if state.last_id.replace(resident.own.id) != Some(resident.own.id) {
-            // The operator has replaced the data, and a stored conflict was about the former one.
-            state.conflict = Conflict::default();
             self.volume.save(&state).map_err(volume_error)?;
         }
         let (mut saved, began) = (state.conflict.clone(), Instant::now());

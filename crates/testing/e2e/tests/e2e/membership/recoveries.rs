@@ -1,5 +1,6 @@
 //! Restores and recoveries with automatic membership, after which some member has other data.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use e2e::tempdir::copy_tree;
@@ -9,8 +10,9 @@ use nix::sys::signal::Signal;
 use super::automatic::{assert_whole, respawn, start, wait_readyz, wipe};
 use super::commands::{assert_works, etcdctl, metric};
 use super::volumes::{
-    advice_after, assert_serves_nobody, follow_advice, put_back, restart_all_with,
+    advice_after, assert_serves_nobody, back_up, follow_advice, put_back, restart_all_with,
 };
+use crate::observability::doctor;
 
 fn save_snapshot(cluster: &Cluster, name: &str) -> PathBuf {
     let file = cluster.directory().path().join(name);
@@ -128,4 +130,145 @@ fn a_member_from_another_snapshot_stops_if_the_others_have_started_while_it_was_
     cluster.member_mut(0).signal(Signal::SIGCONT);
     assert_serves_nobody(cluster.member(0), "different histories");
     assert_works(&cluster.members()[1..]);
+}
+
+/// Restores a cluster on member 0 from one snapshot, and on the others from one with another v2 key.
+fn restore_with_different_v2_keys(cluster: &mut Cluster) {
+    let earlier = save_snapshot(cluster, "earlier.db");
+    let form = [("Content-Type", "application/x-www-form-urlencoded")];
+    let created = http::request(cluster.member(0).client(), "PUT", "/v2/keys/k", &form, "value=v");
+    assert_eq!(created.expect("a response").status, 201);
+    let later = save_snapshot(cluster, "later.db");
+
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+    for (member, file) in cluster.members().iter().zip([&earlier, &later, &later]) {
+        restore(member, file);
+    }
+}
+
+#[test]
+fn snapshots_that_differ_only_in_v2_keys_are_different_histories() {
+    let mut cluster = start("two-snapshots-v2", 3, |spec| spec);
+    restore_with_different_v2_keys(&mut cluster);
+
+    cluster.members_mut().iter_mut().for_each(respawn);
+    assert_serves_nobody(cluster.member(0), "different histories");
+    assert_works(&cluster.members()[1..]);
+}
+
+#[test]
+fn doctor_reports_different_snapshots_without_automatic_membership() {
+    let mut cluster = Cluster::start("two-snapshots-plain", Program::Ours, 3);
+    restore_with_different_v2_keys(&mut cluster);
+
+    cluster.members_mut().iter_mut().for_each(respawn);
+    doctor::expect(&cluster.endpoints(), &[], 2, &["different-snapshots"]);
+}
+
+#[test]
+fn each_member_may_be_restored_from_its_own_snapshot_of_an_idle_cluster() {
+    let mut cluster = start("own-snapshots", 3, |spec| spec);
+    etcdctl(cluster.member(0), "put kept yes");
+
+    // A restart adds entries to the log and raises the v2 index, but changes no user's data.
+    let mut files = Vec::new();
+    for number in 0..3 {
+        cluster.member_mut(number).terminate();
+        respawn(cluster.member_mut(number));
+        wait_readyz(cluster.member(number), "ok");
+        cluster.wait_applied();
+        let file = cluster.directory().path().join(format!("{number}.db"));
+        etcdctl(cluster.member(number), &format!("snapshot save {}", file.display()));
+        files.push(file);
+    }
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+    cluster.members().iter().zip(&files).for_each(|(member, file)| restore(member, file));
+
+    cluster.members_mut().iter_mut().for_each(respawn);
+    assert_whole(&cluster, "");
+    doctor::expect(&cluster.endpoints(), &[], 0, &[]);
+}
+
+/// Restores all members from a new snapshot, and waits until they serve.
+fn restore_all(cluster: &mut Cluster, name: &str) {
+    let file = save_snapshot(cluster, name);
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+    cluster.members().iter().for_each(|member| restore(member, &file));
+    cluster.members_mut().iter_mut().for_each(respawn);
+    assert_works(cluster.members());
+}
+
+#[test]
+fn a_snapshot_from_before_a_restore_with_the_same_ids_does_not_cover_later_writes() {
+    let mut cluster = start("same-ids", 3, |spec| spec);
+    restore_all(&mut cluster, "first.db");
+
+    // The snapshot gets a higher term and index than any write after the next restore.
+    for _ in 0..3 {
+        let leader = cluster.wait_leader(TIMEOUT);
+        cluster.member_mut(leader).terminate();
+        respawn(cluster.member_mut(leader));
+        assert_works(cluster.members());
+    }
+    restore_all(&mut cluster, "second.db");
+    etcdctl(cluster.member(2), "put later yes");
+
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+    let file = cluster.directory().path().join("second.db").display().to_string();
+    for member in &mut cluster.members_mut()[..2] {
+        let with_other_ids = member.spec().clone().set("initial-cluster-token", "other");
+        with_other_ids.restore(Program::OurEtcdutl, &["snapshot", "restore", &file]);
+        respawn(member);
+    }
+    assert_works(&cluster.members()[..2]);
+    respawn(cluster.member_mut(2));
+    assert_serves_nobody(cluster.member(2), "different histories");
+}
+
+/// Rolls members 0 and 1 back and lets them continue, so that the log of member 2 contradicts theirs.
+fn diverge(cluster: &mut Cluster) {
+    cluster.members_mut()[..2].iter_mut().for_each(back_up);
+    assert_works(cluster.members());
+    for _ in 0..3 {
+        etcdctl(cluster.member(2), "put kept yes");
+    }
+    cluster.members_mut().iter_mut().for_each(|it| _ = it.terminate());
+
+    for member in &mut cluster.members_mut()[..2] {
+        put_back(member.spec(), member.spec());
+        respawn(member);
+    }
+    assert_works(&cluster.members()[..2]);
+    respawn(cluster.member_mut(2));
+    assert_serves_nobody(cluster.member(2), "different histories");
+}
+
+#[test]
+fn a_conflict_ends_when_a_restored_directory_with_the_same_id_is_moved_into_place() {
+    let mut cluster = start("conflict-replaced", 3, |spec| spec);
+    restore_all(&mut cluster, "first.db");
+    diverge(&mut cluster);
+
+    etcdctl(cluster.member(0), "put kept yes");
+    let file = cluster.directory().path().join("second.db").display().to_string();
+    etcdctl(cluster.member(0), &format!("snapshot save {file}"));
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+    for spec in cluster.members().iter().map(Etcd::spec) {
+        let staging = spec.data_dir().with_extension("restored");
+        let elsewhere = spec.clone().set("data-dir", staging.display().to_string());
+        elsewhere.restore(Program::OurEtcdutl, &["snapshot", "restore", &file]);
+        fs::remove_dir_all(spec.data_dir().join("member")).expect("remove the old data");
+        fs::rename(staging.join("member"), spec.data_dir().join("member")).expect("move the data");
+    }
+
+    cluster.members_mut().iter_mut().for_each(respawn);
+    assert_whole(&cluster, "");
+}
+
+#[test]
+fn a_diverged_member_whose_rivals_are_gone_names_a_remedy_that_needs_no_quorum() {
+    let mut cluster = start("rivals-gone", 3, |spec| spec);
+    diverge(&mut cluster);
+    cluster.members_mut()[..2].iter_mut().for_each(Etcd::kill9);
+    wait_readyz(cluster.member(2), "run `etcdutl recover` on m2");
 }
