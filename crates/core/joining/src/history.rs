@@ -4,23 +4,61 @@
 //! every restore with the same flags gives the same ID, whatever the snapshot holds. A history is
 //! therefore identified by its cluster ID and the fingerprint of the snapshot from which it began.
 
-use types::LogIndex;
+use types::{LogIndex, Term};
 
 use crate::protocol::Running;
+use crate::start_check::Stored;
 
 impl Running {
     /// Whether both members began from the same data, so that raft can bring them into agreement.
     pub(crate) fn shares_history(&self, other: &Self) -> bool {
-        // A member reports no fingerprint if it runs etch 0.5, or has not received its data yet.
-        let (ours, theirs) = (self.source_log.fingerprint, other.source_log.fingerprint);
-        self.cluster == other.cluster && (ours == theirs || ours == 0 || theirs == 0)
+        self.cluster == other.cluster
+            && (self.has_no_data() || other.has_no_data() || self.has_same_source(other))
     }
 
     /// Whether this member's cluster was restored or recovered from the history of `old`.
     pub(crate) fn is_made_from(&self, old: &Self) -> bool {
-        // A member that has joined, but has no data yet, knows only the ID of its cluster.
-        let has_no_data = old.committed == LogIndex(0);
-        self.origin == Some(old.cluster)
-            && (self.source_log.source_fingerprint == old.source_log.fingerprint || has_no_data)
+        // Repeating an earlier restore gives the same history again. The operator then wants to go
+        // back, so such data is newer than the clusters that were made from its first run.
+        let is_source = self.source_log.source_fingerprint == old.source_log.fingerprint
+            && !old.is_newly_restored();
+        self.origin == Some(old.cluster) && (is_source || old.has_no_data())
+    }
+
+    /// Whether the data comes from a snapshot, and no leader has committed an entry since.
+    pub(crate) fn is_newly_restored(&self) -> bool {
+        self.origin.is_some() && self.committed_term == Term(1)
+    }
+
+    /// A member that has joined knows only the ID of its cluster, until the leader sends the data.
+    fn has_no_data(&self) -> bool {
+        self.voters.is_empty()
+    }
+
+    fn has_same_source(&self, other: &Self) -> bool {
+        let (ours, theirs) = (&self.source_log, &other.source_log);
+        match (ours.fingerprint, theirs.fingerprint) {
+            // Neither was restored, or etch 0.5 has restored both, and recorded no fingerprint.
+            (0, 0) => true,
+            // A member that runs etch 0.5 does not report the snapshot's index either.
+            (0, _) | (_, 0) => {
+                let indexes = [ours.last.1, theirs.last.1];
+                self.origin == other.origin
+                    && (indexes[0] == indexes[1] || indexes.contains(&LogIndex(0)))
+            }
+            (ours, theirs) => ours == theirs,
+        }
+    }
+}
+
+impl Stored {
+    /// Returns the fingerprint that raft's peers must share: 0 if the cluster was never restored, and
+    /// `None` if the data does not tell.
+    #[must_use]
+    pub fn known_fingerprint(&self) -> Option<u64> {
+        match self.source_log.fingerprint {
+            0 if self.origin.is_some() || self.committed.members.is_empty() => None,
+            fingerprint => Some(fingerprint),
+        }
     }
 }

@@ -36,7 +36,10 @@ pub(crate) fn precautions(survey: &Survey<'_>, membership: &Membership) -> Preca
         id == own.id || peers().any(|(reply, it)| reply.from.id == id && position(it) <= committed)
     };
     let may_have_grown = local.voters.len() == 1 && local.committed_term > Term(1);
-    let may_be_old = may_have_grown || !membership.members.keys().copied().all(is_heard);
+    // The same snapshot may have been restored before, and that cluster has used the first terms.
+    let may_be_old = may_have_grown
+        || local.is_newly_restored()
+        || !membership.members.keys().copied().all(is_heard);
 
     let own_reply = Reply::of(own, local);
     let may_elect = local.has_voter(own.id)

@@ -79,8 +79,6 @@ pub struct Resident {
     accepted_offer: Option<Offer>,
     /// Unknown members that have said hello since the last round.
     unlisted: Listed,
-    /// Whether all listed members had a raft connection at the previous call of `has_doubts`.
-    was_connected: bool,
 }
 
 impl Resident {
@@ -93,7 +91,7 @@ impl Resident {
         accepted_offer: Option<Offer>,
     ) -> Self {
         listed.retain(|name, urls| *name != own.name && !own.has_url_in(urls));
-        Self { own, listed, orders, accepted_offer, unlisted: Listed::new(), was_connected: false }
+        Self { own, listed, orders, accepted_offer, unlisted: Listed::new() }
     }
 
     /// Responds with `state`. Notes the sender, because `--initial-cluster` can be as old as the data.
@@ -127,13 +125,12 @@ impl Resident {
     }
 
     /// Whether a member that has a leader must still send hellos: while a listed member is not
-    /// `connected`, or after an unknown one has said hello. One more round follows when all have
-    /// connected, because only a hello reveals a peer that was restored from a different snapshot.
-    pub fn has_doubts(&mut self, membership: &Membership, connected: &[NodeId]) -> bool {
+    /// `connected`, or after an unknown one has said hello.
+    #[must_use]
+    pub fn has_doubts(&self, membership: &Membership, connected: &[NodeId]) -> bool {
         let peers = || connected.iter().filter_map(|id| membership.members.get(id));
         let is_connected = self.listed.keys().all(|name| peers().any(|it| it.name == *name));
-        let was_connected = std::mem::replace(&mut self.was_connected, is_connected);
-        !self.unlisted.is_empty() || !is_connected || !was_connected
+        !self.unlisted.is_empty() || !is_connected
     }
 
     /// Returns the next hello, and its receivers.

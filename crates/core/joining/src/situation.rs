@@ -140,11 +140,9 @@ impl Situation {
 /// `snapshot restore` derives the IDs from the flags, so an old `--set-aside` can name the new data.
 /// The flag is meant for that data only if some other member has a history to prefer.
 fn is_just_restored(Findings { survey, is_planned, .. }: &Findings<'_>) -> bool {
-    let has_not_served = |term: Term| term <= Term(1);
     !is_planned
-        && survey.local.origin.is_some()
-        && has_not_served(survey.local.committed_term)
-        && survey.others().all(|(_, it)| !survey.is_rival(it) && has_not_served(it.committed_term))
+        && survey.local.is_newly_restored()
+        && survey.others().all(|(_, it)| !survey.is_rival(it) && it.committed_term <= Term(1))
 }
 
 /// Whether a quorum of this member's cluster responds, and its data knows none of them as a voter.
@@ -160,7 +158,7 @@ fn listening(Findings { survey, members, waited, .. }: &Findings<'_>) -> Option<
     let Survey { own, local, listed, round } = **survey;
 
     // A rival that is still running is about to stop, or this member would be in conflict. Until
-    // then it can do harm if it has a leader, or if raft takes it for a peer because of its cluster ID.
+    // then it can do harm if it has a leader, or if it passes for a peer because of its cluster ID.
     let has_to_stop = |state: &Running| {
         let passes_for_peer = state.cluster == local.cluster && !survey.is_own(state);
         state.leader.is_some() || (state.has_started && passes_for_peer)

@@ -26,6 +26,9 @@ pub struct Options {
     pub local_id: NodeId,
     /// ID of this member's cluster; requests from other clusters are refused.
     pub cluster_id: ClusterId,
+    /// Tells apart the clusters to which `snapshot restore` has given the same ID. A peer with another
+    /// one counts as a member of another cluster. With `None`, every peer is accepted.
+    pub fingerprint: Option<u64>,
     /// Version to send in the header `X-Server-Version`, e.g. `3.5.12`.
     pub version: String,
     /// Whether this member has an archive. This is announced to its peers.
@@ -86,6 +89,7 @@ impl Options {
         Self {
             local_id,
             cluster_id,
+            fingerprint: None,
             version,
             archives,
             removed,

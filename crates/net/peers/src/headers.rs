@@ -18,6 +18,8 @@ pub(crate) const ETCH_ACCEPTS: HeaderName = HeaderName::from_static("x-etch-acce
 pub(crate) const READ_INDEX: &str = "read-index";
 pub(crate) const MIN_CLUSTER_VERSION: HeaderName = HeaderName::from_static("x-min-cluster-version");
 pub(crate) const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
+/// Has [`Options::fingerprint`], if the sender has one.
+const ETCH_FINGERPRINT: HeaderName = HeaderName::from_static("x-etch-fingerprint");
 pub(crate) const PEER_URLS: HeaderName = HeaderName::from_static("x-peerurls");
 pub(crate) const RAFT_TO: HeaderName = HeaderName::from_static("x-raft-to");
 
@@ -40,6 +42,7 @@ pub(crate) fn request_headers(options: &Options) -> HeaderMap {
     name_release(options, &mut headers);
     headers.insert(MIN_CLUSTER_VERSION, HeaderValue::from_static(LOCAL_MIN_CLUSTER_VERSION));
     headers.insert(CLUSTER_ID, value(&options.cluster_id.to_string()));
+    headers.extend(options.fingerprint.map(|it| (ETCH_FINGERPRINT, HeaderValue::from(it))));
     headers.insert(PEER_URLS, value(&options.local_peer_urls.join(",")));
     headers
 }
@@ -145,6 +148,17 @@ pub(crate) fn check_compatible(
         return Err(CLUSTER_ID_MISMATCH);
     }
     Ok(())
+}
+
+/// Checks that a request does not come from a member that was restored from another snapshot.
+pub(crate) fn check_fingerprint(
+    headers: &HeaderMap,
+    local: Option<u64>,
+) -> Result<(), &'static str> {
+    match (headers.get(ETCH_FINGERPRINT), local) {
+        (Some(theirs), Some(ours)) if theirs != HeaderValue::from(ours) => Err(CLUSTER_ID_MISMATCH),
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]

@@ -85,6 +85,11 @@ impl Node {
         let transport = peers::Options::new(local, cluster_id, version, timeout, peer_urls);
         let transport = peers::Options {
             network: start.network,
+            // Without automatic membership, nothing would tell the operator how to resolve that.
+            fingerprint: booted
+                .stored
+                .known_fingerprint()
+                .filter(|_| options.policies.is_automatic),
             archives: options.archive.is_some(),
             removed: booted.stored.committed.removed.clone(),
             ..transport

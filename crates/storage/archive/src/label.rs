@@ -81,7 +81,7 @@ pub struct Origin {
     /// The encoded [`types::TermJumps`] of the source's log.
     #[prost(bytes = "vec", tag = "8")]
     pub term_jumps: Vec<u8>,
-    /// A hash of a snapshot's raised revision, lease IDs, auth settings and v2 keys; 0 for a data
+    /// A hash of a snapshot's raised revision, lease IDs, alarms, auth settings and v2 keys; 0 for a data
     /// directory.
     #[prost(fixed64, tag = "9")]
     pub fingerprint: u64,

@@ -120,7 +120,7 @@ impl Rows {
         Ok((Revision(raised), rows))
     }
 
-    /// Returns a hash of the `raised` revision, the lease IDs, the auth settings and the v2 `tree`,
+    /// Returns a hash of the `raised` revision, the lease IDs, the alarms, the auth settings and the v2 `tree`,
     /// which is never 0. Members compare it to notice that they were restored from different
     /// snapshots. Snapshots that several members take of an idle cluster have the same one.
     pub(crate) fn fingerprint(
@@ -131,10 +131,12 @@ impl Rows {
         let mut hash = crc32c::crc32c(&raised.0.to_be_bytes());
 
         // A lease's row also has its remaining time, which changes without any client.
-        self.0.scan(Bucket::Lease.name(), b"", &mut |id, _| {
-            hash = crc32c::crc32c_append(hash, id);
-            ControlFlow::Continue(())
-        })?;
+        for bucket in [Bucket::Lease, Bucket::Alarm] {
+            self.0.scan(bucket.name(), b"", &mut |key, _| {
+                hash = crc32c::crc32c_append(hash, key);
+                ControlFlow::Continue(())
+            })?;
+        }
         self.0.scan(Bucket::Auth.name(), b"", &mut |_, value| {
             hash = crc32c::crc32c_append(hash, value);
             ControlFlow::Continue(())

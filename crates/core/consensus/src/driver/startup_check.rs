@@ -179,8 +179,8 @@ impl Driver {
     /// Raises the term of a member that has just started by a random amount. If a majority with old
     /// data used a term a second time, raft would take its entries for those of the first time.
     pub fn skip_terms(&mut self) {
-        // Term 1 marks a restored member that is not admitted yet.
-        if self.node.term() > Term(1) {
+        // Term 1 marks a restored member that its peers have not admitted yet.
+        if self.node.term() > Term(1) || !self.has_peers() {
             self.raise_term();
         } else {
             self.startup_check.skips_terms_when_admitted = true;

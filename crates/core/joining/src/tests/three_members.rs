@@ -31,6 +31,8 @@ enum Volume {
     /// cluster after its first write.
     RestoredAgain,
     ContinuedAgain,
+    /// Restored from `Old` with flags that give the ID of the original cluster.
+    RestoredInPlace,
     /// Made from `Continued`, with other flags.
     Descendant,
     Unrelated,
@@ -64,6 +66,7 @@ impl Volume {
             Self::Continued => restored.written().written(),
             Self::RestoredAgain => again,
             Self::ContinuedAgain => again.written(),
+            Self::RestoredInPlace => at(1, "").made_from(&old),
             Self::Descendant => at(10, "").made_from(&restored.written().written()).written(),
             Self::RestoredFromNew => at(3, "").made_from(&old.written()),
             Self::Successor => at(4, "").made_from(&old).written(),
@@ -149,6 +152,7 @@ fn restores_with_the_same_flags_are_different_histories() {
     use Volume::*;
     let volumes = [Empty, RestoredFromNew, Continued, RestoredAgain, ContinuedAgain, Descendant];
     explore_all(&volumes.map(|volume| (volume, false)));
+    explore_all(&[Empty, Old, New, RestoredInPlace].map(|volume| (volume, false)));
 }
 
 fn explore_all(all: &[(Volume, bool)]) {
@@ -181,6 +185,7 @@ fn members_need_no_operator_if_one_side_has_all_writes() {
         [Recovered, Old, Old],
         [Recovered, Old, Empty],
         [Restored, Restored, Old],
+        [RestoredInPlace, RestoredInPlace, Old],
         [Successor, Successor, Old],
     ] {
         for rotation in 0..3 {
@@ -198,6 +203,8 @@ fn a_stopped_majority_starts_beside_another_history_only_if_it_was_made_from_tha
     use Volume::*;
     for (majority, third, serves) in [
         (Restored, New, true),
+        (RestoredInPlace, New, true),
+        (Restored, Descendant, true),
         (Successor, New, true),
         (New, Unrelated, false),
         (New, Successor, false),

@@ -34,9 +34,11 @@ pub(crate) async fn pipeline(transport: &Transport, request: Request<Incoming>) 
 /// Returns the response to a request from another cluster or an incompatible version. If the request
 /// is acceptable, reports the release of its sender and returns `None`.
 pub(crate) fn incompatible(transport: &Transport, received: &HeaderMap) -> Option<Reply> {
-    let Options { version, cluster_id, .. } = &transport.shared().options;
+    let Options { version, cluster_id, fingerprint, .. } = &transport.shared().options;
     let from = headers::text(received, &headers::SERVER_FROM);
-    let Err(refused) = headers::check_compatible(received, version, *cluster_id) else {
+    let verdict = headers::check_compatible(received, version, *cluster_id)
+        .and_then(|()| headers::check_fingerprint(received, *fingerprint));
+    let Err(refused) = verdict else {
         transport.shared().api.release_seen(headers::parse_id(&from)?, headers::release(received)?);
         return None;
     };

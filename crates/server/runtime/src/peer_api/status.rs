@@ -137,6 +137,15 @@ impl Handle {
             let status = serde_json::from_slice(&response.body).map_err(malformed)?;
             return Ok(PeerStatus { cluster_id: response.cluster_id(), ..status });
         }
+        // An etch member that waits before it starts says so at every path.
+        if response.status == StatusCode::SERVICE_UNAVAILABLE {
+            let text = "the member runs, but has not started; its /readyz says why".to_owned();
+            return Err(ClientError::Refused {
+                url: url.to_owned(),
+                status: response.status,
+                text,
+            });
+        }
         let response = calls.call(url, &Call::get("/version"), TIMEOUT).await?;
         let versions: ServerVersions = serde_json::from_slice(&response.body).map_err(malformed)?;
         let cluster_id = calls.call(url, &Call::get("/members"), TIMEOUT).await?.cluster_id();

@@ -1,13 +1,14 @@
 //! Restores and recoveries with automatic membership, after which some member has other data.
 
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use e2e::tempdir::copy_tree;
-use e2e::{Cluster, Etcd, Program, TIMEOUT, eventually, http};
+use e2e::{Cluster, Etcd, Etcdctl, Program, TIMEOUT, eventually, http};
 use nix::sys::signal::Signal;
 
-use super::automatic::{assert_whole, respawn, start, wait_readyz, wipe};
+use super::automatic::{assert_whole, automatic, respawn, start, wait_readyz, wipe};
 use super::commands::{assert_works, etcdctl, metric};
 use super::volumes::{
     advice_after, assert_serves_nobody, back_up, follow_advice, put_back, restart_all_with,
@@ -130,36 +131,54 @@ fn a_member_from_another_snapshot_stops_if_the_others_have_started_while_it_was_
     cluster.member_mut(0).signal(Signal::SIGCONT);
     assert_serves_nobody(cluster.member(0), "different histories");
     assert_works(&cluster.members()[1..]);
+
+    // It has taken no entry of the others: its log still ends with the restore's three.
+    cluster.member_mut(0).kill9();
+    let data_dir = cluster.member(0).spec().data_dir().display().to_string();
+    let table = Etcdctl::offline(Program::OurEtcdutl).ok(&["recover", &data_dir]);
+    let row = table.lines().find(|line| line.contains(&data_dir)).expect("a row");
+    let cells: Vec<_> = row.split('|').map(str::trim).collect();
+    assert_eq!(cells[4], "3", "{table}");
 }
 
-/// Restores a cluster on member 0 from one snapshot, and on the others from one with another v2 key.
-fn restore_with_different_v2_keys(cluster: &mut Cluster) {
-    let earlier = save_snapshot(cluster, "earlier.db");
-    let form = [("Content-Type", "application/x-www-form-urlencoded")];
-    let created = http::request(cluster.member(0).client(), "PUT", "/v2/keys/k", &form, "value=v");
+fn put_v2_key(member: &Etcd) {
+    let created = http::form(member.client(), "PUT", "/v2/keys/k", "value=v");
     assert_eq!(created.expect("a response").status, 201);
+}
+
+fn raise_alarm(member: &Etcd) {
+    let alarm = r#"{"action":"ACTIVATE","memberID":1,"alarm":"NOSPACE"}"#;
+    member.connect().ok("maintenance/alarm", alarm);
+}
+
+/// Restores member 0 from a snapshot after a change, and the others from one before it.
+fn restore_around(cluster: &mut Cluster, change: fn(&Etcd)) {
+    let earlier = save_snapshot(cluster, "earlier.db");
+    change(cluster.member(0));
     let later = save_snapshot(cluster, "later.db");
 
     cluster.members_mut().iter_mut().for_each(Etcd::kill9);
-    for (member, file) in cluster.members().iter().zip([&earlier, &later, &later]) {
+    for (member, file) in cluster.members().iter().zip([&later, &earlier, &earlier]) {
         restore(member, file);
     }
 }
 
 #[test]
-fn snapshots_that_differ_only_in_v2_keys_are_different_histories() {
-    let mut cluster = start("two-snapshots-v2", 3, |spec| spec);
-    restore_with_different_v2_keys(&mut cluster);
+fn snapshots_with_the_same_revision_can_be_different_histories() {
+    for change in [put_v2_key, raise_alarm] {
+        let mut cluster = start("two-snapshots-v2", 3, |spec| spec);
+        restore_around(&mut cluster, change);
 
-    cluster.members_mut().iter_mut().for_each(respawn);
-    assert_serves_nobody(cluster.member(0), "different histories");
-    assert_works(&cluster.members()[1..]);
+        cluster.members_mut().iter_mut().for_each(respawn);
+        assert_serves_nobody(cluster.member(0), "different histories");
+        assert_works(&cluster.members()[1..]);
+    }
 }
 
 #[test]
 fn doctor_reports_different_snapshots_without_automatic_membership() {
     let mut cluster = Cluster::start("two-snapshots-plain", Program::Ours, 3);
-    restore_with_different_v2_keys(&mut cluster);
+    restore_around(&mut cluster, put_v2_key);
 
     cluster.members_mut().iter_mut().for_each(respawn);
     doctor::expect(&cluster.endpoints(), &[], 2, &["different-snapshots"]);
@@ -198,30 +217,69 @@ fn restore_all(cluster: &mut Cluster, name: &str) {
     assert_works(cluster.members());
 }
 
-#[test]
-fn a_snapshot_from_before_a_restore_with_the_same_ids_does_not_cover_later_writes() {
-    let mut cluster = start("same-ids", 3, |spec| spec);
-    restore_all(&mut cluster, "first.db");
-
-    // The snapshot gets a higher term and index than any write after the next restore.
-    for _ in 0..3 {
-        let leader = cluster.wait_leader(TIMEOUT);
-        cluster.member_mut(leader).terminate();
-        respawn(cluster.member_mut(leader));
-        assert_works(cluster.members());
+/// Stops the members in `numbers`, and restores them with this token.
+fn restore_with_token(cluster: &mut Cluster, numbers: Range<usize>, name: &str, token: &str) {
+    let file = cluster.directory().path().join(name).display().to_string();
+    for member in &mut cluster.members_mut()[numbers] {
+        member.kill9();
+        let spec = member.spec().clone().set("initial-cluster-token", token);
+        spec.restore(Program::OurEtcdutl, &["snapshot", "restore", &file]);
     }
-    restore_all(&mut cluster, "second.db");
-    etcdctl(cluster.member(2), "put later yes");
+}
 
+#[test]
+fn a_snapshot_of_an_earlier_restore_with_the_same_ids_does_not_cover_later_writes() {
+    // The cluster is restored from a snapshot of itself, or from the same snapshot again.
+    for name in ["second.db", "first.db"] {
+        let mut cluster = start("same-ids", 3, |spec| spec);
+        restore_all(&mut cluster, "first.db");
+
+        // The second snapshot gets a higher index than any write after the next restore.
+        (0..20).for_each(|_| _ = cluster.connect(0).put("kept", "no"));
+        save_snapshot(&cluster, "second.db");
+        restore_with_token(&mut cluster, 0..3, name, "same-ids");
+        cluster.members_mut().iter_mut().for_each(respawn);
+        assert_works(cluster.members());
+        etcdctl(cluster.member(2), "put later yes");
+
+        cluster.member_mut(2).kill9();
+        restore_with_token(&mut cluster, 0..2, "second.db", "other");
+        cluster.members_mut().iter_mut().for_each(respawn);
+        assert_works(&cluster.members()[..2]);
+        assert_serves_nobody(cluster.member(2), "different histories");
+    }
+}
+
+#[test]
+fn an_earlier_restore_can_be_repeated_one_member_at_a_time() {
+    let mut cluster = start("going-back", 3, |spec| spec);
+    etcdctl(cluster.member(0), "put kept yes");
+    restore_all(&mut cluster, "first.db");
+    etcdctl(cluster.member(0), "put kept no");
+    restore_all(&mut cluster, "second.db");
+
+    for number in 0..3 {
+        restore_with_token(&mut cluster, number..number + 1, "first.db", "going-back");
+        respawn(cluster.member_mut(number));
+        if number == 0 {
+            assert_serves_nobody(cluster.member(0), "different histories");
+        }
+    }
+    assert_whole(&cluster, "");
+}
+
+#[test]
+fn a_restore_that_repeats_the_ids_of_a_manual_bootstrap_leaves_the_third_member_out() {
+    let mut cluster = Cluster::start("manual-ids", Program::Ours, 3);
+    let file = save_snapshot(&cluster, "snapshot.db");
+    etcdctl(cluster.member(2), "put later yes");
     cluster.members_mut().iter_mut().for_each(Etcd::kill9);
-    let file = cluster.directory().path().join("second.db").display().to_string();
-    for member in &mut cluster.members_mut()[..2] {
-        let with_other_ids = member.spec().clone().set("initial-cluster-token", "other");
-        with_other_ids.restore(Program::OurEtcdutl, &["snapshot", "restore", &file]);
-        respawn(member);
+    cluster.members()[..2].iter().for_each(|member| restore(member, &file));
+
+    for member in cluster.members_mut() {
+        *member = automatic(member.spec().clone()).spawn();
     }
     assert_works(&cluster.members()[..2]);
-    respawn(cluster.member_mut(2));
     assert_serves_nobody(cluster.member(2), "different histories");
 }
 
