@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use rustls::crypto::CryptoProvider;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use crate::error::TlsError;
@@ -130,7 +130,7 @@ pub(crate) fn identity_in(
 ) -> Result<CertifiedKey, TlsError> {
     let chain = certificates_in(chain);
     let Some(first) = chain.first() else { return Err(TlsError::NoCertificate) };
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsError::NoKey)?;
+    let key = crate::key_blocks::private_key(key)?;
     let key = provider.key_provider.load_private_key(key).map_err(|_| TlsError::BadKey)?;
     // `CertifiedKey::keys_match` does not support certificates of version 1.
     let own = Outline::parse(first).ok_or_else(|| TlsError::BadCertificate(path.to_owned()))?;

@@ -10,7 +10,7 @@ mod keys;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 pub use keys::{KeyError, Keys};
 
@@ -18,12 +18,21 @@ pub use keys::{KeyError, Keys};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
     /// The time at which the token expires.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "optional_number",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub exp: Option<u64>,
     /// The time from which the token is valid; only other issuers set it.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "optional_number",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub nbf: Option<u64>,
     /// The auth revision at the login.
+    #[serde(deserialize_with = "number")]
     pub revision: u64,
     /// The user who has logged in.
     pub username: String,
@@ -39,6 +48,20 @@ pub struct Login {
     pub fingerprint: String,
     /// When the token was issued. The standard claim `iat` would fail at a Go member whose clock is behind.
     pub unix_ms: u128,
+}
+
+/// Reads any JSON number, and rounds it down as Go does. Other issuers write `1700000000.25` or `1.7e9`.
+fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    serde_json::Number::deserialize(deserializer).map(|number| round_down(&number))
+}
+
+fn optional_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.as_ref().map(round_down))
+}
+
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
+fn round_down(number: &serde_json::Number) -> u64 {
+    number.as_u64().unwrap_or_else(|| number.as_f64().unwrap_or_default() as u64)
 }
 
 impl Claims {
@@ -148,6 +171,21 @@ mod tests {
         let saved =
             |pem| format!("\u{feff}{}", String::from_utf8(pem).unwrap().replace('\n', "\r\n"));
         Keys::new("EdDSA", saved(private).as_bytes(), saved(public).as_bytes()).unwrap();
+    }
+
+    #[test]
+    fn the_label_of_a_key_does_not_matter() {
+        let (private, public) = pair(&rcgen::PKCS_ED25519);
+        let relabel = |pem, from, to| String::from_utf8(pem).unwrap().replace(from, to);
+        let private = relabel(private, "PRIVATE KEY", "ED25519 PRIVATE KEY");
+        let public = relabel(public, "PUBLIC KEY", "RSA PUBLIC KEY");
+        Keys::new("EdDSA", private.as_bytes(), public.as_bytes()).unwrap();
+    }
+
+    #[test]
+    fn numbers_in_claims_may_have_fractions_and_exponents() {
+        let json = r#"{"exp":20.75,"nbf":1e1,"revision":7.0,"username":"a\"b"}"#;
+        assert_eq!(serde_json::from_str::<Claims>(json).unwrap(), claims());
     }
 
     #[test]

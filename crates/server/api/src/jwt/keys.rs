@@ -6,8 +6,6 @@ use aws_lc_rs::signature::{
     self as sig, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _,
     ParsedPublicKey, RsaEncoding, RsaKeyPair, RsaParameters, VerificationAlgorithm,
 };
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, SubjectPublicKeyInfoDer};
 
 /// Why keys cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -59,7 +57,7 @@ impl Keys {
             [] => Err(KeyError::Missing),
             _ => Ok(Material::Secret(Box::new(hmac::Key::new(algorithm, private)))),
         };
-        let pair = |algorithm: Algorithm| algorithm.pair(without_bom(private), without_bom(public));
+        let pair = |algorithm: Algorithm| algorithm.pair(private, public);
         let material = match method {
             "HS256" => secret(hmac::HMAC_SHA256),
             "HS384" => secret(hmac::HMAC_SHA384),
@@ -106,26 +104,34 @@ impl Keys {
 
 impl Algorithm {
     fn pair(self, private: &[u8], public: &[u8]) -> Result<Material, KeyError> {
+        // As in Go, the labels of the PEM blocks do not matter.
+        let blocks = |pem| tls::pem_blocks(pem).into_iter().map(|(_, der)| der);
         let private = match private {
             [] => None,
-            pem => Some(self.private_key(pem).ok_or(KeyError::Unusable("priv-key"))?),
+            pem => {
+                let key = blocks(pem).find_map(|der| self.private_key(&der));
+                Some(key.ok_or(KeyError::Unusable("priv-key"))?)
+            }
         };
         let public = match public {
-            [] => Some(private.as_ref().ok_or(KeyError::Missing)?.public_key().to_vec()),
-            pem => public_key(pem),
+            [] => self.public_key(private.as_ref().ok_or(KeyError::Missing)?.public_key()),
+            pem => blocks(pem).find_map(|der| self.public_key(&der)),
         };
+        Ok(Material::Pair(private, public.ok_or(KeyError::Unusable("pub-key"))?))
+    }
+
+    /// Reads a public key, or takes it from a certificate.
+    fn public_key(self, der: &[u8]) -> Option<ParsedPublicKey> {
         let verification: &'static dyn VerificationAlgorithm = match self {
             Self::Rsa(_, parameters) => parameters,
             Self::Ecdsa(signing) => &**signing,
             Self::Ed25519 => &sig::ED25519,
         };
-        let public = public.and_then(|der| ParsedPublicKey::new(verification, der).ok());
-        Ok(Material::Pair(private, public.ok_or(KeyError::Unusable("pub-key"))?))
+        let key = tls::Outline::parse(der).map_or(der, |certificate| certificate.public_key);
+        ParsedPublicKey::new(verification, key).ok()
     }
 
-    fn private_key(self, pem: &[u8]) -> Option<PrivateKey> {
-        let key = PrivateKeyDer::from_pem_slice(pem).ok()?;
-        let der = key.secret_der();
+    fn private_key(self, der: &[u8]) -> Option<PrivateKey> {
         let key = match self {
             Self::Rsa(padding, _) => RsaKeyPair::from_pkcs8(der)
                 .or_else(|_| RsaKeyPair::from_der(der))
@@ -160,16 +166,4 @@ impl PrivateKey {
             Self::Ed25519(pair) => pair.public_key().as_ref(),
         }
     }
-}
-
-fn public_key(pem: &[u8]) -> Option<Vec<u8>> {
-    if let Ok(key) = SubjectPublicKeyInfoDer::from_pem_slice(pem) {
-        return Some(key.to_vec());
-    }
-    let certificate = CertificateDer::from_pem_slice(pem).ok()?;
-    Some(tls::Outline::parse(&certificate)?.public_key.to_vec())
-}
-
-fn without_bom(pem: &[u8]) -> &[u8] {
-    pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem)
 }
