@@ -17,9 +17,9 @@ use self::requests::{Requests, Step};
 use crate::request_hook::RequestHook;
 use crate::slots::ConnectionSlot;
 
-/// Maximum number of bytes per read of a request head or a chunked body. Other bodies are read
-/// directly into hyper's buffer.
-const READ_BYTES: usize = 8192;
+/// Maximum number of bytes per read. hyper doubles its buffer of 8 KiB whenever a read fills it, and
+/// keeps that memory for as long as the connection lasts.
+const READ_BYTES: usize = 8000;
 /// If the receive buffer has grown beyond this size, its memory is freed when it is empty.
 const KEPT_BYTES: usize = 8192;
 
@@ -232,7 +232,7 @@ fn read_at_most<S: AsyncRead + Unpin>(
     context: &mut Context<'_>,
     buf: &mut ReadBuf<'_>,
 ) -> Poll<io::Result<usize>> {
-    let room = usize::try_from(bytes).unwrap_or(usize::MAX).min(buf.remaining());
+    let room = usize::try_from(bytes).unwrap_or(usize::MAX).min(buf.remaining()).min(READ_BYTES);
     let mut inner = ReadBuf::new(buf.initialize_unfilled_to(room));
     ready!(Pin::new(stream).poll_read(context, &mut inner))?;
     let read = inner.filled().len();

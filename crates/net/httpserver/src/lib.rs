@@ -20,6 +20,7 @@ mod http1;
 mod http2;
 
 mod authority;
+mod disconnects;
 mod drained_body;
 mod frames;
 mod origin;

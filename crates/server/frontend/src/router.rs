@@ -473,6 +473,11 @@ pub async fn serve_connection(
     if let Some(socket) = router.socket {
         client.track_unsent(move || platform::unsent_bytes(socket));
     }
+    // Go's etcd limits pings only where grpc-go serves the connection itself. Over TLS, it does so
+    // only on a port without the HTTP APIs.
+    let is_plain = matches!(router.security, Security::Plain);
+    limits.limits_pings &= router.scope == Scope::Grpc || (router.scope == Scope::All && is_plain);
+
     // Requests that wait for memory must leave enough of the HTTP/2 flow-control window for the
     // requests being read.
     let requests = shares.limit(Resource::RequestMemory);

@@ -37,6 +37,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::socket::Socket;
 use super::{Call, Limits};
+use crate::disconnects::Disconnect;
 use crate::frames::HEAD_BYTES;
 use keep_alive::KeepAlive;
 use turn::{TURN_BYTES, Turn, TurnSocket};
@@ -162,7 +163,7 @@ where
         if self.keep_alive.poll_dead(context, self.turn.last_received()).is_pending() {
             return Poll::Pending;
         }
-        tracing::debug!("client did not respond to a ping");
+        Disconnect::PingTimeout.log(self.socket.remote());
         if let State::Open(connection) = &mut self.state {
             connection.abrupt_shutdown(Reason::NO_ERROR);
             // If there is room to write, this tells the client why the connection closes. A client

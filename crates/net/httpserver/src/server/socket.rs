@@ -19,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{Activity, PREFACE, Pings};
 use crate::Input;
+use crate::disconnects::Disconnect;
 use crate::refusals::note_http2_error;
 
 /// How many bytes the server buffers from a client that sends ahead while its request is still
@@ -63,6 +64,11 @@ impl<S> Socket<S> {
         let buffered =
             Buffered { input, preface_left, pings, remote, activity, held, upgrade: None, stream };
         Self { inner: Arc::new(Mutex::new(buffered)) }
+    }
+
+    /// The client's address, if it has one.
+    pub(super) fn remote(&self) -> Option<SocketAddr> {
+        self.inner.lock().remote
     }
 
     /// When an HTTP/2 client first acknowledged the settings of the server.
@@ -230,8 +236,8 @@ impl<S: AsyncWrite + Unpin> Buffered<S> {
         let Some(pings) = self.pings.as_ref().filter(|pings| pings.are_too_many()) else {
             return false;
         };
+        Disconnect::TooManyPings.log(self.remote);
         if let Some(goaway) = pings.goaway() {
-            tracing::debug!("client pinged too often");
             self.held.extend_from_slice(&goaway);
             let told = Pin::new(&mut self.stream).poll_write(context, &self.held);
             self.held.clear();
@@ -310,7 +316,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Buffered<S> {
             return Poll::Ready(Ok(()));
         }
         let before = buf.filled().len();
-        ready!(self.input.poll_read(&mut self.stream, context, buf))?;
+        ready!(self.input.poll_read(&mut self.stream, context, buf)).inspect_err(|error| {
+            // The system reports a lost machine with the same kind, but with an error number.
+            if error.kind() == io::ErrorKind::TimedOut && error.raw_os_error().is_none() {
+                Disconnect::RequestTimeout.log(self.remote);
+            }
+        })?;
         self.received(&buf.filled()[before..]);
         Poll::Ready(Ok(()))
     }

@@ -116,7 +116,7 @@ flags! {
 
     /// Maximum number of concurrent calls on one gRPC connection, and in the whole JSON gateway.
     pub(crate) max_concurrent_streams: u32 = "4294967295", Clients;
-    /// Minimum interval between two pings of a client.
+    /// Minimum interval between two pings of a client. Over TLS, it applies only with --listen-client-http-urls.
     pub(crate) grpc_keepalive_min_time: Option<Duration> = "5s", Clients;
     /// Idle time before the server pings a client.
     pub(crate) grpc_keepalive_interval: Option<Duration> = "2h", Clients;
