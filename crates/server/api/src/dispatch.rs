@@ -243,7 +243,10 @@ impl PendingCall {
         };
         let (call, receiver) = (call.clone(), call.clone());
         let sent = Box::new(move |bytes| count_messages(&receiver, method, 0, 0, bytes));
-        let interrupt = async move { interrupted(&call, access, call.deadline).await };
+        // A watch stream waits a little for its user to come back; see `grace`.
+        let ends_at_logout = method.service != "etcdserverpb.Watch";
+        let interrupt =
+            async move { interrupted(&call, access, ends_at_logout, call.deadline).await };
         Ok(Output::Many(Responses::new(batches, Box::pin(interrupt), sent)))
     }
 }

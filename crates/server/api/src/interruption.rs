@@ -8,14 +8,20 @@ use crate::error::Error;
 use crate::method::Access;
 
 /// Completes when the server must end an open-ended call, with the error for the client.
-pub(crate) async fn interrupted(call: &Call, access: Access, deadline: Option<Instant>) -> Error {
+/// `ends_at_logout` is false for a handler that checks the login itself.
+pub(crate) async fn interrupted(
+    call: &Call,
+    access: Access,
+    ends_at_logout: bool,
+    deadline: Option<Instant>,
+) -> Error {
     tokio::select! {
         () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
             Error::deadline_exceeded()
         }
         () = call.handle().leader_lost(), if call.caller.needs_leader => EtcdError::NoLeader.into(),
         () = call.handle().streams_closing() => EtcdError::Stopped.into(),
-        error = revoked(call, access), if access != Access::Anyone => error,
+        error = revoked(call, access), if ends_at_logout && access != Access::Anyone => error,
     }
 }
 

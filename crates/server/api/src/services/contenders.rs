@@ -150,7 +150,7 @@ async fn wait(call: &Call, contender: &Contender, queue: &pb::RangeRequest) -> R
         watchers.into_iter().for_each(|spec| stream.create(0, spec, revision + 1));
         tokio::select! {
             events = next_events(&stream) => drop(events?),
-            error = Box::pin(interrupted(call, Access::Keys, None)) => {
+            error = Box::pin(interrupted(call, Access::Keys, true, None)) => {
                 return Err(error);
             }
         }

@@ -102,7 +102,9 @@ impl Observer {
         if std::mem::replace(&mut self.leader, leader.clone()) == leader {
             return Ok(None);
         }
-        self.call.still_may(|may| may.read(&self.first.key, &self.first.range_end))?;
+        let (call, first) = (&self.call, &self.first);
+        let may_read = || call.still_may(|may| may.read(&first.key, &first.range_end));
+        crate::grace::wait_for_access(call.handle(), may_read).await?;
         let header = Some(self.call.header(revision));
         Ok(leader.map(|pair| pb::LeaderResponse { header, kv: Some(StoredKeyValue(pair)) }))
     }

@@ -33,6 +33,7 @@ use types::{EtcdError, KeyRange, Revision, limits};
 
 use crate::call::Call;
 use crate::error::Error;
+use crate::grace::wait_for_access;
 use crate::messages::Batch;
 use events::{Encoder, Events};
 use memory::WatchMemory;
@@ -60,6 +61,7 @@ pub(crate) fn open(call: Call, requests: Requests) -> impl Stream<Item = Result<
         fragment_bytes: call.api.message_max_bytes(),
         encoder: Encoder::default(),
         checks: WatchChecks::new(call.parties()),
+        denied_at: None,
         client: call.handle().client(),
         memory: WatchMemory::default(),
         reserved: None,
@@ -87,6 +89,8 @@ struct Session {
     fragment_bytes: usize,
     encoder: Encoder,
     checks: WatchChecks,
+    /// The auth revision at which the last unsuccessful wait for a permission began.
+    denied_at: Option<u64>,
     client: Client,
     memory: WatchMemory,
     /// The memory for the next large response, and when it is returned unused.
@@ -112,6 +116,9 @@ impl Session {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         ticks.reset();
         let (mut is_open, mut in_a_row) = (true, 0);
+        // A stream that begins without a login stays open, and its watchers are refused, as in etcd.
+        let mut auth_changes = self.call.handle().auth_changes();
+        let is_logged_in = self.call.still_may(|may| may.login()).is_ok();
         loop {
             let takes_more = is_open && in_a_row < REQUESTS_IN_A_ROW && self.stream.has_room();
             let expiry = self.reserved.as_ref().map(|(_, expiry)| *expiry);
@@ -119,6 +126,11 @@ impl Session {
             // sent together.
             tokio::select! {
                 biased;
+                Ok(()) = auth_changes.changed(), if is_logged_in => {
+                    if let Err(error) = Box::pin(self.wait_for_login()).await {
+                        return error;
+                    }
+                }
                 _ = ticks.tick() => self.notify_progress(),
                 request = requests.try_next(), if takes_more => match request {
                     Ok(Some(request)) => {
@@ -146,6 +158,29 @@ impl Session {
                 }
                 () = tokio::task::yield_now(), if in_a_row > 0 => in_a_row = 0,
             }
+        }
+    }
+
+    /// Pauses the stream while its credentials are invalid, and fails if they stay so. By then, a user
+    /// who was deleted and added again has its roles back, and the client's new login succeeds.
+    async fn wait_for_login(&mut self) -> Result<(), Error> {
+        let call = &self.call;
+        let verdict = wait_for_access(call.handle(), || call.still_may(|may| may.login())).await;
+        verdict.map_err(|error| Error::logged_out(error).unwrap_or_else(|| error.into()))
+    }
+
+    /// Pauses the stream while the user may not read an event of these items. It does so only once for
+    /// each change of users and roles, however many watchers that has affected.
+    async fn wait_for_permission(&mut self, items: &[WatchItem]) {
+        let (call, checks) = (&self.call, &self.checks);
+        let may_read = || {
+            items.iter().try_for_each(|item| checks.may_read(&call.checks, call.parties(), item))
+        };
+        let auth_revision = call.handle().auth_revision();
+        if self.denied_at != auth_revision
+            && wait_for_access(call.handle(), may_read).await.is_err()
+        {
+            self.denied_at = auth_revision;
         }
     }
 
@@ -272,6 +307,9 @@ impl Session {
         let mut batch = Batch::with_capacity(if memory.is_some() { 0 } else { bytes });
         let needs_rows = items.iter().any(|item| item.bytes_on_disk() > 0);
         let rows = needs_rows.then(|| self.call.handle().pin_rows());
+        if !self.checks.is_current(self.call.parties()) {
+            Box::pin(self.wait_for_permission(&items)).await;
+        }
         for item in items {
             self.memory.follow(&item);
             let Some(response) = self.encode_permitted(item, &mut batch)? else { continue };

@@ -44,7 +44,7 @@ impl Source {
                 next = &mut next => (Some(next), changes.borrow_and_update().has_changed()),
                 Ok(()) = changes.changed() => (None, true),
             };
-            if has_changed && !check().await {
+            if has_changed && !is_permitted_soon(changes, check).await {
                 return V2Next::Cut;
             }
             if let Some(next) = next {
@@ -52,6 +52,17 @@ impl Source {
             }
         }
     }
+}
+
+/// Whether `check` passes now, or after a change within [`api::ACCESS_GRACE`].
+async fn is_permitted_soon(changes: &mut watch::Receiver<()>, check: &mut Check) -> bool {
+    let deadline = tokio::time::Instant::now() + api::ACCESS_GRACE;
+    while !check().await {
+        if !matches!(tokio::time::timeout_at(deadline, changes.changed()).await, Ok(Ok(()))) {
+            return false;
+        }
+    }
+    true
 }
 
 /// The events of a v2 watch, each as one line of JSON.

@@ -235,6 +235,29 @@ impl WatchChecks {
         Self { first_auth_revision: context.auth_revision(), revoked: BTreeSet::new() }
     }
 
+    /// Whether users and roles are as they were when the stream was opened.
+    pub fn is_current(&self, context: impl Context) -> bool {
+        context.auth_revision() == self.first_auth_revision
+    }
+
+    /// Checks that the user may still read the events of an item, unless its watcher is cancelled
+    /// already. `checks` belongs to the stream's call.
+    ///
+    /// # Errors
+    /// Those of [`Checks::still_may`].
+    pub fn may_read(&self, checks: &Checks, context: impl Context, item: &WatchItem) -> Verdict {
+        match item {
+            WatchItem::Events { id, events, .. }
+                if !self.is_current(context) && !self.revoked.contains(id) =>
+            {
+                checks.still_may(context, |may| {
+                    events.iter().try_for_each(|event| may.read(&event.key, &[]))
+                })
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Decides what to do with the stream's next item. `checks` belongs to the stream's call.
     pub fn delivery(
         &mut self,
@@ -242,13 +265,10 @@ impl WatchChecks {
         context: impl Context,
         item: &WatchItem,
     ) -> Delivery {
-        if let WatchItem::Events { id, revision, ref events, .. } = *item
-            && context.auth_revision() != self.first_auth_revision
-            && let Err(error) = checks.still_may(context, |may| {
-                events.iter().try_for_each(|event| may.read(&event.key, &[]))
-            })
-            && self.revoked.insert(id)
+        if let WatchItem::Events { id, revision, .. } = *item
+            && let Err(error) = self.may_read(checks, context, item)
         {
+            self.revoked.insert(id);
             return Delivery::Revoke { id, revision, error };
         }
         let is_revoked = match item {
