@@ -49,7 +49,7 @@ mod txn;
 mod v2_keys;
 mod watch;
 
-pub use balance::Member;
+pub use balance::{Member, StreamSlot};
 pub use client::Client;
 pub use config::{Config, User};
 pub use election::Election;

@@ -3,6 +3,7 @@
 //! Source:     Go's client also lets its endpoints take turns.
 
 mod liveness;
+mod pool;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,6 +21,8 @@ use crate::connect::{Dialer, Tls};
 use crate::debug::debug_only;
 use crate::endpoint::Endpoint;
 use liveness::{Activity, Monitored, Pings};
+pub use pool::StreamSlot;
+use pool::{Pool, StreamLimit};
 
 /// How long a failed member stays at the end of the order.
 const FAILURE_BACKOFF: Duration = Duration::from_secs(10);
@@ -38,8 +41,6 @@ const WINDOW_MAX_BYTES: u32 = u32::MAX >> 1;
 /// Further streams get another connection. This many cannot exhaust the largest window, even though
 /// the HTTP/2 library charges each small frame 256 bytes against half of it.
 const CONNECTION_STREAMS_MAX: usize = 64;
-/// A connection without streams gets no pings, so it is not trusted after this much silence.
-const IDLE_MAX: Duration = Duration::from_secs(2);
 
 /// A member and the connections to it.
 pub struct Member {
@@ -47,10 +48,14 @@ pub struct Member {
     pub(super) name: String,
     /// The connection for calls, opened lazily.
     pub channel: Channel,
-    /// The connections for streams. Each stream holds a reference to its connection.
-    stream_channels: Mutex<Vec<(Arc<Channel>, Activity)>>,
-    /// The newest connection for overdue renewals, and when it was created.
-    spare_channel: Mutex<Option<(Instant, Channel)>>,
+    /// Counts the renewal streams on `channel`.
+    renewals_on_channel: Mutex<Arc<Channel>>,
+    /// The connections for further renewals, and for overdue ones.
+    renewal_pool: Pool,
+    /// The connections for other streams.
+    stream_pool: Pool,
+    stream_limit: Arc<StreamLimit>,
+    dial_timeout: Duration,
     /// Creates a lazy connection with this flow-control window.
     new_channel: Box<dyn Fn(u32, Activity) -> Channel + Send + Sync>,
     /// The activity of `channel`.
@@ -72,44 +77,47 @@ impl Member {
         }
     }
 
-    /// Returns a connection on which one more stream may stay unread without delaying anything else.
-    pub(super) fn stream_channel(&self) -> Arc<Channel> {
-        let mut channels = self.stream_channels.lock().unwrap_or_else(PoisonError::into_inner);
-        channels
-            .retain(|(channel, activity)| streams(channel) > 0 || activity.silence() < IDLE_MAX);
-        if let Some((free, _)) = channels.iter().find(|it| streams(&it.0) < CONNECTION_STREAMS_MAX)
-        {
-            return Arc::clone(free);
-        }
-        let activity = Activity::new();
-        let channel = Arc::new((self.new_channel)(WINDOW_MAX_BYTES, activity.clone()));
-        channels.push((Arc::clone(&channel), activity));
-        channel
+    /// Returns room for a stream that may stay open and unread without delaying anything else.
+    pub async fn stream_slot(&self) -> StreamSlot {
+        let first_stream = self.stream_limit.learn(self.dial_timeout).await;
+        let streams_max = self.stream_limit.get().min(CONNECTION_STREAMS_MAX);
+        let mut slot = self.stream_pool.take(streams_max, None, |it| self.connect_for_streams(it));
+        slot.first_stream = first_stream;
+        slot
     }
 
-    /// Returns a connection that was created after `time`, for a request that is stuck on an older
-    /// one. Callers share it.
-    pub(super) fn channel_newer_than(&self, time: Instant) -> Channel {
-        let mut spare = self.spare_channel.lock().unwrap_or_else(PoisonError::into_inner);
-        spare.take_if(|(created, _)| *created <= time);
-        let create = || (Instant::now(), (self.new_channel)(WINDOW_MAX_BYTES, Activity::new()));
-        spare.get_or_insert_with(create).1.clone()
+    /// Returns room for a stream of lease renewals, which must not wait behind the events of watches.
+    pub async fn renewal_slot(&self) -> StreamSlot {
+        let first_stream = self.stream_limit.learn(self.dial_timeout).await;
+
+        // The connection for calls is usually open already. Half of it stays free for calls.
+        let on_channel = self.renewals_on_channel.lock().unwrap_or_else(PoisonError::into_inner);
+        let slot = StreamSlot::on(&on_channel, self.stream_limit.get() / 2);
+        let mut slot = slot.unwrap_or_else(|| self.pooled_renewal_slot(None));
+        slot.first_stream = first_stream;
+        slot
+    }
+
+    /// Returns room for renewals on a connection of their own. For one that is stuck on an older
+    /// connection, pass the time at which it was sent as `newer_than`.
+    pub(super) fn pooled_renewal_slot(&self, newer_than: Option<Instant>) -> StreamSlot {
+        self.renewal_pool
+            .take(self.stream_limit.get(), newer_than, |it| self.connect_for_streams(it))
     }
 
     /// The number of open watches, snapshots and searches.
     pub(super) fn stream_count(&self) -> usize {
-        let channels = self.stream_channels.lock().unwrap_or_else(PoisonError::into_inner);
-        channels.iter().map(|(channel, _)| streams(channel)).sum()
+        self.stream_pool.stream_count()
+    }
+
+    fn connect_for_streams(&self, activity: Activity) -> Channel {
+        (self.new_channel)(WINDOW_MAX_BYTES, activity)
     }
 
     fn is_resting(&self) -> bool {
         let failed_at = *self.failed_at.lock().unwrap_or_else(PoisonError::into_inner);
         failed_at.is_some_and(|at| at.elapsed() < FAILURE_BACKOFF)
     }
-}
-
-fn streams(channel: &Arc<Channel>) -> usize {
-    Arc::strong_count(channel) - 1
 }
 
 /// All members that the client can ask.
@@ -199,14 +207,19 @@ fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Membe
         .keep_alive_timeout(NEVER)
         .initial_stream_window_size(STREAM_WINDOW_MAX_BYTES.min(config.unread_max_bytes))
         .keep_alive_while_idle(config.pings_while_idle)
+        // Each late frame of a cancelled call counts as an error, and 1,024 of them in the life of
+        // a connection would close it.
+        .http2_max_local_error_reset_streams(None)
         .user_agent(concat!("etch/", env!("CARGO_PKG_VERSION")))
         .map_err(|_| invalid())?;
-    let dialer = Arc::clone(dialer);
+    let stream_limit = Arc::new(StreamLimit::unknown());
+    let (dialer, limit) = (Arc::clone(dialer), Arc::clone(&stream_limit));
     let new_channel = move |window_bytes: u32, activity: Activity| {
-        let route = (Arc::clone(&dialer), uri.clone(), activity);
+        let route = (Arc::clone(&dialer), uri.clone(), activity, Arc::clone(&limit));
         let connect = tower::service_fn(move |_: Uri| {
-            let (dialer, uri, activity) = route.clone();
-            let monitor = move |io| TokioIo::new(Monitored::new(TokioIo::new(io), activity, pings));
+            let (dialer, uri, activity, limit) = route.clone();
+            let monitor =
+                move |io| TokioIo::new(Monitored::new(TokioIo::new(io), activity, pings, limit));
             async move { dialer.connect(&uri).await.map(monitor) }
         });
         target
@@ -215,11 +228,15 @@ fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Membe
             .connect_with_connector_lazy(connect)
     };
     let activity = Activity::new();
+    let channel = new_channel(config.unread_max_bytes, activity.clone());
     Ok(Arc::new(Member {
         name: name.to_owned(),
-        channel: new_channel(config.unread_max_bytes, activity.clone()),
-        spare_channel: Mutex::default(),
-        stream_channels: Mutex::default(),
+        renewals_on_channel: Mutex::new(Arc::new(channel.clone())),
+        channel,
+        renewal_pool: Pool::default(),
+        stream_pool: Pool::default(),
+        stream_limit,
+        dial_timeout: config.dial_timeout,
         new_channel: Box::new(new_channel),
         activity,
         login: PendingLogin::default(),

@@ -191,6 +191,9 @@ impl From<Status> for Error {
             if let Some(failure) = error.downcast_ref::<Failure>().filter(|it| it.is_unsent()) {
                 return Self::Unsent(failure.clone());
             }
+            if is_turned_away(error) {
+                return Self::Unsent(Failure::Dial(format!("the connection is closing: {error}")));
+            }
             if error.is::<tonic::TimeoutExpired>() {
                 return Self::Refused(Status::deadline_exceeded(error.to_string()));
             }
@@ -208,6 +211,19 @@ impl From<Status> for Error {
             None => status,
         })
     }
+}
+
+/// Whether the server has certainly not processed the request. This is routine behind
+/// nginx, which replaces each connection after 1,000 requests.
+fn is_turned_away(error: &(dyn std::error::Error + 'static)) -> bool {
+    // hyper cancels the requests that were still queued when their connection ended.
+    let is_still_queued =
+        error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled);
+    is_still_queued
+        || error.downcast_ref::<h2::Error>().is_some_and(|error| {
+            error.is_remote()
+                && (error.is_go_away() || error.reason() == Some(h2::Reason::REFUSED_STREAM))
+        })
 }
 
 /// Turns the response that ends a watch into an error.

@@ -117,19 +117,11 @@ impl Failover<'_> {
         None
     }
 
-    /// Completes when the request should move on, because its member has stopped working and
-    /// another one works.
+    /// Completes when the request should move on. A write that has been sent never does.
     async fn abandon(&self, member: &Arc<Member>, client: &Client) {
         loop {
-            sleep(RECHECK_INTERVAL).await;
-            let mut others = client.members().all().to_vec();
-            others.retain(|other| !Arc::ptr_eq(other, member));
-            let check = member.activity.unless_silent(health::RESPONSE_TIMEOUT, member.check());
-            if !others.is_empty()
-                && !matches!(check.await, Some(Ok(Fitness::Working)))
-                && matches!(health::choose(&others).await, Ok((Fitness::Working, _)))
-                && !self.is_sent.is_some_and(|it| it.load(Ordering::Relaxed))
-            {
+            client.wait_for_failover(member).await;
+            if !self.is_sent.is_some_and(|it| it.load(Ordering::Relaxed)) {
                 return;
             }
         }
@@ -140,6 +132,25 @@ impl Failover<'_> {
         match self.last_error.take().filter(|_| error.code() == Some(Code::DeadlineExceeded)) {
             Some(last) => Error::DeadlineExceeded { last: Some(Box::new(last)) },
             None => error,
+        }
+    }
+}
+
+impl Client {
+    /// Completes when `member` has stopped working, and another member works. It is checked every
+    /// second; concurrent callers share the checks.
+    pub async fn wait_for_failover(&self, member: &Arc<Member>) {
+        loop {
+            sleep(RECHECK_INTERVAL).await;
+            let mut others = self.members().all().to_vec();
+            others.retain(|other| !Arc::ptr_eq(other, member));
+            let check = member.activity.unless_silent(health::RESPONSE_TIMEOUT, member.check());
+            if !others.is_empty()
+                && !matches!(check.await, Some(Ok(Fitness::Working)))
+                && matches!(health::choose(&others).await, Ok((Fitness::Working, _)))
+            {
+                return;
+            }
         }
     }
 }

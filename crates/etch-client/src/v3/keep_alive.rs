@@ -14,9 +14,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, timeout_at};
-use tonic::transport::Channel;
 
-use super::balance::Member;
+use super::balance::{Member, StreamSlot};
 use super::client::Client;
 use super::error::Error;
 use super::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
@@ -263,13 +262,12 @@ impl KeepAlive {
         // costs round trips, so only every other attempt takes one.
         let overdue = self.attempts.iter().rfind(|other| Arc::ptr_eq(&other.member, &member));
         let spare = overdue.filter(|it| !it.is_on_spare && stream.is_none());
-        let spare = spare.map(|overdue| member.channel_newer_than(overdue.sent.into_std()));
+        let spare = spare.map(|overdue| member.pooled_renewal_slot(Some(overdue.sent.into_std())));
         let is_on_spare = spare.is_some();
-        let channel = spare.unwrap_or_else(|| member.channel.clone());
         let sent = Instant::now();
         let was_open = stream.is_some();
         let request = LeaseKeepAliveRequest { id: self.id };
-        let reply = exchange(self.client.clone(), Arc::clone(&member), channel, stream, request);
+        let reply = exchange(self.client.clone(), Arc::clone(&member), spare, stream, request);
         self.attempts.push_back(Attempt {
             member,
             sent,
@@ -337,11 +335,11 @@ impl Confirmed {
     }
 }
 
-/// Sends one renewal, on a new stream of `channel` if there is none.
+/// Sends one renewal, on a new stream if there is none. That uses `spare`, if it is given.
 async fn exchange(
     client: Client,
     member: Arc<Member>,
-    channel: Channel,
+    spare: Option<StreamSlot>,
     stream: Option<Renewals>,
     request: LeaseKeepAliveRequest,
 ) -> Result<Reply, Error> {
@@ -353,7 +351,13 @@ async fn exchange(
             stream.send(request);
             stream
         }
-        None => client.open_on(&member, Arc::new(channel), &opening).await?,
+        None => {
+            let slot = match spare {
+                Some(slot) => slot,
+                None => member.renewal_slot().await,
+            };
+            client.open_on(&member, slot, &opening).await?
+        }
     };
     let response = stream.next().await?.ok_or_else(ended)?;
     Ok(Reply { stream, response, received: Instant::now() })

@@ -10,11 +10,10 @@ use http::uri::PathAndQuery;
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
-use tonic::transport::Channel;
 use tonic::{Extensions, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::balance::Member;
+use super::balance::{Member, StreamSlot};
 use super::client::Client;
 use super::error::Error;
 use super::failover::Failover;
@@ -49,8 +48,7 @@ pub(super) struct Stream<Q, A> {
     requests: Option<mpsc::Sender<Q>>,
     first: Option<A>,
     responses: Streaming<A>,
-    /// Counts this stream towards its connection's limit.
-    _channel: Arc<Channel>,
+    _slot: Arc<StreamSlot>,
 }
 
 impl<Q, A> Stream<Q, A> {
@@ -90,7 +88,7 @@ impl Client {
         let mut failover = Failover::for_time(retry_time);
         let attempts = failover.run(self, |member| {
             Box::pin(async move {
-                let stream = self.open_on(&member, member.stream_channel(), opening).await?;
+                let stream = self.open_on(&member, member.stream_slot().await, opening).await?;
                 Ok((member, stream))
             })
         });
@@ -101,7 +99,7 @@ impl Client {
     pub(super) async fn open_on<Q, A>(
         &self,
         member: &Member,
-        channel: Arc<Channel>,
+        slot: StreamSlot,
         opening: &Opening<Q, A>,
     ) -> Result<Stream<Q, A>, Error>
     where
@@ -109,12 +107,13 @@ impl Client {
         A: prost::Message + Default + 'static,
     {
         let refusal = |stream: &Stream<Q, A>| stream.first.as_ref().and_then(opening.refusal);
-        self.signed(member, refusal, |metadata| self.open_with(&channel, opening, metadata)).await
+        let slot = Arc::new(slot);
+        self.signed(member, refusal, |metadata| self.open_with(&slot, opening, metadata)).await
     }
 
     async fn open_with<Q, A>(
         &self,
-        channel: &Arc<Channel>,
+        slot: &Arc<StreamSlot>,
         opening: &Opening<Q, A>,
         mut metadata: MetadataMap,
     ) -> Result<Stream<Q, A>, Error>
@@ -132,11 +131,11 @@ impl Client {
         let _ = requests.try_send(opening.request.clone());
         let requests = opening.has_more_requests.then_some(requests);
         let request = Request::from_parts(metadata, Extensions::new(), ReceiverStream::new(queue));
-        let mut grpc = self.ready(channel).await?;
+        let mut grpc = self.ready(slot.channel()).await?;
         let (path, codec) =
             (PathAndQuery::from_static(opening.path), ProstCodec::<Q, A>::default());
         let mut responses = grpc.streaming(request, path, codec).await?.into_inner();
         let first = responses.message().await?;
-        Ok(Stream { requests, first, responses, _channel: Arc::clone(channel) })
+        Ok(Stream { requests, first, responses, _slot: Arc::clone(slot) })
     }
 }

@@ -13,12 +13,18 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep_until};
 
+use super::pool::StreamLimit;
 use crate::connect::PREFACE;
 
 const FRAME_HEADER_BYTES: usize = 9;
 /// The type and flags of an HTTP/2 ping, and of its response.
 const PING: [u8; 2] = [6, 0];
 const PING_ACK: [u8; 2] = [6, 1];
+/// The ID of the setting `MAX_CONCURRENT_STREAMS`, and the size of a setting with its value.
+const STREAM_LIMIT_SETTING: [u8; 2] = [0, 3];
+const SETTING_BYTES: usize = 6;
+/// How much of a server's first frame is searched for that setting.
+const GREETING_MAX_BYTES: usize = 512;
 
 /// When bytes last moved on a connection.
 #[derive(Clone)]
@@ -65,13 +71,16 @@ pub(super) struct Pings {
 }
 
 /// An HTTP/2 connection that records its activity, and fails if a ping is followed by silence. This
-/// replaces hyper's ping timeout, which accepts nothing but the ping's response.
+/// replaces hyper's ping timeout, which accepts nothing but the ping's response. It also
+/// records the server's limit of streams, which hyper does not tell.
 pub(super) struct Monitored<S> {
     io: S,
     activity: Activity,
     pings: Pings,
     sent: Frames,
     received: Frames,
+    /// The first bytes from the server, until they have shown its limit.
+    greeting: Option<(Vec<u8>, Arc<StreamLimit>)>,
     /// Set while a ping awaits its response.
     ping_deadline: Option<Instant>,
     /// Set while the socket is full, when no ping can be sent.
@@ -80,7 +89,7 @@ pub(super) struct Monitored<S> {
 }
 
 impl<S> Monitored<S> {
-    pub(super) fn new(io: S, activity: Activity, pings: Pings) -> Self {
+    pub(super) fn new(io: S, activity: Activity, pings: Pings, limit: Arc<StreamLimit>) -> Self {
         activity.connections.fetch_add(1, Ordering::Relaxed);
         Self {
             io,
@@ -88,6 +97,7 @@ impl<S> Monitored<S> {
             pings,
             sent: Frames { skip_bytes: PREFACE.len(), ..Frames::default() },
             received: Frames::default(),
+            greeting: Some((Vec::new(), limit)),
             ping_deadline: None,
             write_deadline: None,
             timer: Box::pin(sleep_until(Instant::now())),
@@ -99,6 +109,15 @@ impl<S> Monitored<S> {
         *self.activity.moved_at.lock().unwrap_or_else(PoisonError::into_inner) = now;
         self.ping_deadline = self.ping_deadline.map(|_| now + timeout);
         self.write_deadline = self.write_deadline.map(|_| now + interval + timeout);
+    }
+
+    fn read_greeting(&mut self, bytes: &[u8]) {
+        let Some((greeting, limit)) = &mut self.greeting else { return };
+        greeting.extend(bytes.iter().take(GREETING_MAX_BYTES - greeting.len()));
+        if let Some(streams) = stream_limit_in(greeting) {
+            limit.set(streams);
+            self.greeting = None;
+        }
     }
 
     /// Fails after a deadline, and otherwise has the task woken at it.
@@ -130,6 +149,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Monitored<S> {
         let read = Pin::new(&mut self.io).poll_read(context, buffer);
         if let bytes @ [_, ..] = &buffer.filled()[before..] {
             self.record_activity();
+            self.read_greeting(bytes);
             if self.received.scan(bytes, PING_ACK) {
                 self.ping_deadline = None;
             }
@@ -172,6 +192,16 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Monitored<S> {
     }
 }
 
+/// Returns the limit of streams in the settings with which every server begins, or `None` if they are
+/// incomplete.
+fn stream_limit_in(greeting: &[u8]) -> Option<usize> {
+    let number = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
+    let end = (FRAME_HEADER_BYTES + number(greeting.get(..3)?)).min(GREETING_MAX_BYTES);
+    let mut settings = greeting.get(FRAME_HEADER_BYTES..end)?.chunks_exact(SETTING_BYTES);
+    let limit = settings.rfind(|setting| setting.starts_with(&STREAM_LIMIT_SETTING));
+    Some(limit.map_or(usize::MAX, |setting| number(&setting[2..])))
+}
+
 /// The position in one direction's HTTP/2 frames.
 #[derive(Default)]
 struct Frames {
@@ -202,6 +232,14 @@ impl Frames {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_stream_limit_is_known_once_the_first_frame_is_complete() {
+        let settings = [0, 0, 12, 4, 0, 0, 0, 0, 0, 0, 3, 0, 0, 1, 2, 0, 4, 0, 0, 0, 3];
+        assert_eq!(stream_limit_in(&settings), Some(258));
+        assert!((0..settings.len()).all(|end| stream_limit_in(&settings[..end]).is_none()));
+        assert_eq!(stream_limit_in(&[0, 0, 0, 4, 0, 0, 0, 0, 0]), Some(usize::MAX));
+    }
 
     #[test]
     fn ping_frames_are_detected_across_chunk_boundaries_but_not_inside_data_frames() {
