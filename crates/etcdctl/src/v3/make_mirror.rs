@@ -100,11 +100,24 @@ fn run(call: &Call) -> Result<(), Stop> {
 fn destination(call: &Call) -> Result<Client, Stop> {
     let path = |name: &str| call.flags.text(name).map(Into::into);
     let mut config = Config::new(vec![call.arg(0)]);
+    session::set_timeouts(call, &mut config);
+
+    // In Go's etcdctl, this flag concerns only the source. Scripts for etch 0.5 may rely on it for a
+    // destination too, so it still applies to one that has no CA of its own.
+    let skip_verify =
+        call.globals.is("insecure-skip-tls-verify") && call.flags.text("dest-cacert").is_none();
+    if skip_verify
+        && (call.arg(0).starts_with("https://") || !call.flags.is("dest-insecure-transport"))
+    {
+        hint(
+            "the destination's certificate is not verified either; pass --dest-cacert to verify it",
+        );
+    }
     config.tls = ClientSettings {
         ca: path("dest-cacert"),
         cert: path("dest-cert"),
         key: path("dest-key"),
-        skip_verify: call.globals.is("insecure-skip-tls-verify"),
+        skip_verify,
         ..ClientSettings::default()
     };
     config.is_tls_default = !call.flags.is("dest-insecure-transport");

@@ -215,11 +215,8 @@ pub(crate) async fn config(call: &Call) -> Result<Config, Stop> {
         }
     }
     let (endpoints, domain) = endpoints(call).await?;
-    let seconds = |name, default| flags.time(name).unwrap_or(Duration::from_secs(default));
     let mut config = Config::new(endpoints);
-    config.dial_timeout = dial_timeout(call);
-    config.keep_alive_time = seconds("keepalive-time", 2);
-    config.keep_alive_timeout = seconds("keepalive-timeout", 6);
+    set_timeouts(call, &mut config);
     if let Ok(bytes @ 1..) = usize::try_from(flags.number("max-request-bytes")) {
         config.request_max_bytes = bytes;
     }
@@ -243,6 +240,14 @@ pub(crate) async fn config(call: &Call) -> Result<Config, Stop> {
     Ok(config)
 }
 
+/// Applies the timeouts in the flags of the program, which hold for each of its connections.
+pub(crate) fn set_timeouts(call: &Call, config: &mut Config) {
+    let seconds = |name, default| call.globals.time(name).unwrap_or(Duration::from_secs(default));
+    config.dial_timeout = dial_timeout(call);
+    config.keep_alive_time = seconds("keepalive-time", 2);
+    config.keep_alive_timeout = seconds("keepalive-timeout", 6);
+}
+
 /// Returns the endpoints. If they come from SRV records, also returns the domain that their certificates must name.
 async fn endpoints(call: &Call) -> Result<(Vec<String>, Option<String>), Stop> {
     let flags = &call.globals;
@@ -263,10 +268,7 @@ async fn endpoints(call: &Call) -> Result<(Vec<String>, Option<String>), Stop> {
         });
     }
     if found.is_empty() {
-        let given = flags.texts("endpoints").join(",");
-        let list = if given.is_empty() { flags.string("endpoints") } else { given };
-        found = list.split(',').map(|url| url.trim().to_owned()).collect();
-        found.retain(|url| !url.is_empty());
+        found = flags.list("endpoints");
     }
     Ok((found, domain.filter(|_| !is_insecure)))
 }
@@ -358,7 +360,7 @@ fn debug_lines(call: &Call) -> Vec<String> {
             _ => call.globals.display(name),
         };
         let value = match name {
-            "endpoints" => &format!("[{}]", value.replace(',', " ")),
+            "endpoints" => &format!("[{}]", call.globals.list(name).join(" ")),
             "password" | "auth-jwt-token" if !value.is_empty() => "***",
             "user" => value.split(':').next().unwrap_or_default(),
             _ => &value,

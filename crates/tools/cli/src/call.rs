@@ -152,6 +152,18 @@ impl Flags {
         texts.collect()
     }
 
+    /// The items of a flag that may be repeated and may contain commas, or those of its default.
+    /// Go reads each value as CSV, so an item may be in double quotes.
+    #[must_use]
+    pub fn list(&self, name: &str) -> Vec<String> {
+        let flag = self.table.iter().find(|flag| flag.names[0] == name);
+        let default = flag.map_or("", |flag| flag.default).to_owned();
+        let values = if self.is_given(name) { self.texts(name).join(",") } else { default };
+
+        let items = values.split(',').map(|item| item.trim().trim_matches('"'));
+        items.filter(|item| !item.is_empty()).map(str::to_owned).collect()
+    }
+
     /// The value of a number flag; 0 if there is none.
     #[must_use]
     pub fn number(&self, name: &str) -> i64 {

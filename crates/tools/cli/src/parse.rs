@@ -66,11 +66,13 @@ pub(crate) fn duration(text: &str) -> Option<Duration> {
 }
 
 /// Parses an integer: decimal, or with one of Go's prefixes, as in `0x1f`, `0b11`, `0o17` and `017`.
+/// Underscores may separate its digits.
 fn number(text: &str) -> Result<i64, ValueError> {
-    let (sign, digits) = match text.strip_prefix('-') {
-        Some(digits) => ("-", digits),
-        None => ("", text.strip_prefix('+').unwrap_or(text)),
-    };
+    goflag::parse_signed(text).ok_or_else(|| why_not_a_number(text))
+}
+
+fn why_not_a_number(text: &str) -> ValueError {
+    let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     let lower = digits.to_ascii_lowercase();
     let (radix, digits) = match lower.get(..2) {
         Some("0x") => (16, &lower[2..]),
@@ -79,10 +81,8 @@ fn number(text: &str) -> Result<i64, ValueError> {
         Some(two) if two.starts_with('0') => (8, &lower[1..]),
         _ => (10, lower.as_str()),
     };
-    if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(radix)) {
-        return Err(ValueError::Syntax);
-    }
-    i64::from_str_radix(&format!("{sign}{digits}"), radix).map_err(|_| ValueError::Range)
+    let has_only_digits = !digits.is_empty() && digits.chars().all(|digit| digit.is_digit(radix));
+    if has_only_digits { ValueError::Range } else { ValueError::Syntax }
 }
 
 #[cfg(test)]
