@@ -6,14 +6,15 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
+use http::{HeaderValue, Request, Response};
 use httpserver::RequestBody;
-use rpc::raw::Raw;
 use tokio::sync::mpsc;
 use tonic::body::Body;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Code, Status};
 
 use crate::dialogue;
 use crate::kv::{self, Kv};
+use crate::messages::{Incoming, Outgoing};
 use crate::namespace::Namespace;
 use crate::registry::Registry;
 use crate::upstream::{Call, Caller, Mode, Upstream};
@@ -21,24 +22,6 @@ use crate::watch::{self, Hub};
 
 /// A forwarded stream is ended if its client reads nothing for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Forwarded methods that may be retried on another member.
-const READS: &[&str] = &[
-    "AuthStatus",
-    "Leader",
-    "LeaseLeases",
-    "LeaseTimeToLive",
-    "MemberList",
-    "Observe",
-    "RangeStream",
-    "RoleGet",
-    "RoleList",
-    "Search",
-    "Snapshot",
-    "Status",
-    "UserGet",
-    "UserList",
-];
 
 /// The messages for a client.
 pub(crate) type Responses = BoxStream<'static, Result<Bytes, Status>>;
@@ -56,34 +39,39 @@ pub(crate) struct Proxy {
 
 impl Proxy {
     pub(crate) async fn respond(
-        self: &Arc<Self>,
-        request: http::Request<RequestBody>,
+        &self,
+        request: Request<RequestBody>,
         remote: SocketAddr,
-    ) -> http::Response<Body> {
-        let (path, caller) = (request.uri().path().to_owned(), Caller::of(request.headers()));
-        let proxy = Arc::clone(self);
-        let service = tower::service_fn(move |request: Request<Streaming<Bytes>>| {
-            let (proxy, caller, path) = (Arc::clone(&proxy), caller.clone(), path.clone());
-            async move {
-                let began = Instant::now();
-                let outcome = proxy.dispatch(caller, &path, request.into_inner()).await;
-                if proxy.logs_calls {
-                    let code = outcome.as_ref().map_or_else(Status::code, |_| Code::Ok);
-                    tracing::info!(method = path, %remote, ?code, took = ?began.elapsed(), "answered call");
-                }
-                outcome.map(Response::new)
+    ) -> Response<Body> {
+        let ((head, body), began) = (request.into_parts(), Instant::now());
+        let path = head.uri.path();
+        let outcome = match head.headers.get("grpc-encoding").filter(|it| *it != "identity") {
+            Some(encoding) => Err(Status::unimplemented(format!(
+                "grpc: Decompressor is not installed for grpc-encoding {encoding:?}"
+            ))),
+            None => {
+                let requests = Incoming::new(Body::new(body), self.request_max_bytes);
+                self.dispatch(Caller::of(&head.headers), path, requests).await
             }
-        });
-        let mut grpc =
-            tonic::server::Grpc::new(Raw).max_decoding_message_size(self.request_max_bytes);
-        grpc.streaming(service, request).await
+        };
+        if self.logs_calls {
+            let code = outcome.as_ref().map_or_else(Status::code, |_| Code::Ok);
+            tracing::info!(method = path, %remote, ?code, took = ?began.elapsed(), "answered call");
+        }
+
+        outcome.map_or_else(Status::into_http, |responses| {
+            let mut response = Response::new(Outgoing::response(responses));
+            let content_type = HeaderValue::from_static("application/grpc");
+            response.headers_mut().insert(http::header::CONTENT_TYPE, content_type);
+            response
+        })
     }
 
     async fn dispatch(
         &self,
         caller: Caller,
         path: &str,
-        mut requests: Streaming<Bytes>,
+        mut requests: Incoming,
     ) -> Result<Responses, Status> {
         let method = method(path).ok_or_else(|| Status::unimplemented("malformed method name"))?;
         if path == watch::PATH {
@@ -92,25 +80,24 @@ impl Proxy {
         if matches!(method, "LeaseKeepAlive" | "ServerReflectionInfo") {
             return Ok(dialogue::serve(Arc::clone(&self.upstream), caller, path, requests));
         }
-        let request = receive(&mut requests)
-            .await?
-            .ok_or_else(|| Status::internal("the call has no request"))?;
+        let request =
+            requests.next().await?.ok_or_else(|| Status::internal("the call has no request"))?;
         // A stream that is dropped before its end would be reset.
-        if receive(&mut requests).await?.is_some() {
+        if requests.next().await?.is_some() {
             return Err(Status::internal("the call has more than one request"));
         }
-        let request = self.namespace.request(path, request)?;
+        let (request, mode) = (self.namespace.request(path, request)?, mode(method));
         let response = match path {
             kv::RANGE => self.kv.range(&self.upstream, caller, request).await?,
             "/etcdserverpb.Cluster/MemberList" if self.registry.hides_members() => {
                 self.registry.members(&self.upstream, &caller).await?
             }
-            _ if READS.contains(&method) => {
-                return self.forward(&caller, path, Mode::Read, &request).await;
-            }
+            _ if mode.may_repeat() => return self.forward(&caller, path, mode, &request).await,
             _ => match kv::changed_by(path, &request)? {
-                Some(spans) => self.kv.write(&self.upstream, &caller, path, request, spans).await?,
-                None => return self.forward(&caller, path, Mode::Write, &request).await,
+                Some(spans) => {
+                    self.kv.write(&self.upstream, &caller, (path, mode), request, spans).await?
+                }
+                None => return self.forward(&caller, path, mode, &request).await,
             },
         };
         Ok(stream::iter([self.namespace.respond(path, response)]).boxed())
@@ -138,19 +125,24 @@ impl Proxy {
     }
 }
 
+/// Returns how a method with one request is called. An unknown one may have effects, and take long.
+fn mode(method: &str) -> Mode {
+    match method {
+        "AuthStatus" | "Leader" | "LeaseLeases" | "LeaseTimeToLive" | "MemberList" | "RoleGet"
+        | "RoleList" | "Status" | "UserGet" | "UserList" => Mode::Read,
+        "RangeStream" | "Search" | "Snapshot" => Mode::Download,
+        "Observe" => Mode::Observe,
+        "Authenticate" | "Check" | "DeleteRange" | "LeaseGrant" | "LeaseRevoke" | "Proclaim"
+        | "Put" | "Resign" | "Txn" | "Unlock" => Mode::Write,
+        _ => Mode::LongWrite,
+    }
+}
+
 /// Accepts only the canonical form of a path, because other forms might bypass the namespace.
 fn method(path: &str) -> Option<&str> {
     let (service, method) = path.strip_prefix('/')?.split_once('/')?;
     let is_plain = |it: u8| it.is_ascii_alphanumeric() || b"._".contains(&it);
     service.bytes().chain(method.bytes()).all(is_plain).then_some(method)
-}
-
-/// Returns the next request. One that is too large gets the code that Go's clients know.
-pub(crate) async fn receive(requests: &mut Streaming<Bytes>) -> Result<Option<Bytes>, Status> {
-    requests.message().await.map_err(|status| match status.code() {
-        Code::OutOfRange => Status::resource_exhausted(status.message()),
-        _ => status,
-    })
 }
 
 async fn pump(mut call: Call, out: &mpsc::Sender<Result<Bytes, Status>>) -> Result<(), Status> {

@@ -11,12 +11,15 @@ use futures_util::stream::{self, FuturesUnordered, StreamExt as _};
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::time::{Instant, sleep_until};
-use tonic::{Status, Streaming};
+use tonic::Status;
+use types::EtcdError;
 
-use crate::calls::{Responses, receive};
+use crate::calls::Responses;
+use crate::messages::Incoming;
 use crate::upstream::{Call, Caller, Mode, Upstream, asks_for_login};
 
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 /// After this time without any response, a member that passes a health check is tried too.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// From this many pending renewals on, further ones are read only once the oldest is overdue. Those
@@ -31,7 +34,7 @@ pub(crate) fn serve(
     upstream: Arc<Upstream>,
     caller: Caller,
     path: &str,
-    requests: Streaming<Bytes>,
+    requests: Incoming,
 ) -> Responses {
     let dialogue = Dialogue {
         upstream,
@@ -54,7 +57,7 @@ struct Dialogue {
     upstream: Arc<Upstream>,
     caller: Caller,
     path: String,
-    requests: Streaming<Bytes>,
+    requests: Incoming,
     /// Whether the client has closed its sending side.
     is_closed: bool,
     pending: VecDeque<Pending>,
@@ -107,7 +110,7 @@ impl Dialogue {
                     permit.send(self.pending[position].request.clone());
                     self.pending[position].sent += 1;
                 }
-                request = receive(&mut self.requests), if has_room && !self.is_closed => {
+                request = self.requests.next(), if has_room && !self.is_closed => {
                     self.accept(request?);
                 }
                 Some(response) = OptionFuture::from(self.call.as_mut().map(Call::next)) => {
@@ -143,9 +146,16 @@ impl Dialogue {
     async fn wait_for_request(&mut self) -> Result<(), Status> {
         while self.pending.is_empty() && !self.is_closed {
             tokio::select! {
-                request = receive(&mut self.requests) => self.accept(request?),
+                request = self.requests.next() => self.accept(request?),
                 Some(end) = OptionFuture::from(self.call.as_mut().map(Call::next)) => {
+                    let has_lost_leader =
+                        end.as_ref().is_err_and(|it| it.message() == EtcdError::NoLeader.text());
                     self.end_call(end.err())?;
+
+                    // A client that requires a leader must learn at once that no member has one.
+                    if has_lost_leader {
+                        self.upstream.unary(&self.caller, HEALTH_CHECK, Mode::Read, &Bytes::new()).await?;
+                    }
                 }
             }
         }

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use crate::StartError;
-use crate::flags::{ENDPOINTS, list, path};
+use crate::flags::path;
 
 /// Timeout for checking one endpoint.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,11 +24,7 @@ pub(crate) async fn find(
 ) -> Result<Vec<SrvRecord>, StartError> {
     let mut found = discover(flags, ca_flag).await?;
     if found.is_empty() {
-        let urls = if flags.is_given("endpoints") {
-            list(flags, "endpoints")
-        } else {
-            vec![ENDPOINTS.default.to_owned()]
-        };
+        let urls = flags.list("endpoints");
         found.extend(urls.into_iter().map(|url| SrvRecord { url, priority: 0, weight: 0 }));
     }
     if found.is_empty() {

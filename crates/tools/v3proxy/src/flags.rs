@@ -12,7 +12,7 @@ pub(crate) const TIME_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 const LISTEN: Flag =
     Flag::new(&["listen-addr"], Kind::Text, "host and port for clients").or("127.0.0.1:23790");
-pub(crate) const ENDPOINTS: Flag =
+const ENDPOINTS: Flag =
     Flag::new(&["endpoints"], Kind::Texts, "members, separated by commas").or("127.0.0.1:2379");
 const SRV: Flag =
     Flag::new(&["discovery-srv"], Kind::Text, "domain whose SRV records name the members");
@@ -148,12 +148,6 @@ pub const GRPC_PROXY_FLAGS: &[Flag] = &[
     Flag::new(&["enable-pprof"], Kind::Switch, "no effect: use perf"),
     Flag::new(&["debug"], Kind::Switch, "log details"),
 ];
-
-/// Reads a flag that may be repeated and may contain commas.
-pub(crate) fn list(flags: &Flags, name: &str) -> Vec<String> {
-    let all = flags.texts(name).join(",");
-    all.split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect()
-}
 
 pub(crate) fn path(flags: &Flags, name: &str) -> Option<PathBuf> {
     flags.text(name).map(PathBuf::from)

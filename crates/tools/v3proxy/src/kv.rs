@@ -77,7 +77,7 @@ impl Kv {
         &self,
         upstream: &Upstream,
         caller: &Caller,
-        path: &str,
+        (path, mode): (&str, Mode),
         mut request: Bytes,
         spans: Vec<CachedRange>,
     ) -> Result<Bytes, Status> {
@@ -90,7 +90,7 @@ impl Kv {
                 })
             })?;
         }
-        let response = upstream.unary(caller, path, Mode::Write, &request).await;
+        let response = upstream.unary(caller, path, mode, &request).await;
         // A failed write may still have been applied.
         self.cache().forget(&spans, Instant::now());
         Ok(self.note(response?))

@@ -8,7 +8,7 @@
 //!             member may have executed is not sent again.
 //! Source:     Go's etcd.
 //!
-//! Reading order: `flags`, `tcp_proxy`; then `start`, `serve`, `calls`, `upstream`, `kv`, `watch`.
+//! Reading order: `flags`, `tcp_proxy`; then `start`, `serve`, `calls`, `upstream`, `messages`, `kv`, `watch`.
 
 mod cache;
 mod calls;
@@ -18,6 +18,7 @@ mod error;
 mod flags;
 mod kv;
 mod listen;
+mod messages;
 mod metrics;
 mod namespace;
 mod pages;

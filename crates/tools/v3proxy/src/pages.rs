@@ -68,9 +68,9 @@ async fn check_read(proxy: &Proxy) -> Result<(), String> {
 
 async fn check_watch(proxy: &Proxy) -> Result<(), String> {
     let request = WatchCreateRequest { key: CHECKED_KEY.into(), ..Default::default() };
-    let mut source = proxy.hub.source(Caller::default(), &request);
-    let created = timeout(CHECK_TIMEOUT, source.open()).await.map_err(|_| "WATCH TIMEOUT")?;
-    created.map(drop).map_err(|status| format!("WATCH ERROR:{}", status.message()))
+    let created =
+        timeout(CHECK_TIMEOUT, proxy.hub.probe(request)).await.map_err(|_| "WATCH TIMEOUT")?;
+    created.map_err(|status| format!("WATCH ERROR:{}", status.message()))
 }
 
 fn health(outcome: Result<(), String>) -> Response<Body> {

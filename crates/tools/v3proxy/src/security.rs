@@ -6,14 +6,14 @@ use cli::Flags;
 use tls::suites::Version;
 
 use crate::StartError;
-use crate::flags::{limit, list, path};
+use crate::flags::{limit, path};
 
 /// Returns `None` if clients connect without TLS.
 pub(crate) fn for_clients(flags: &Flags) -> Result<Option<tls::Acceptor>, StartError> {
     let mut settings = tls::ServerSettings::new(PathBuf::new(), PathBuf::new());
     settings.trusted_ca = path(flags, "trusted-ca-file");
     settings.revoked = path(flags, "client-crl-file");
-    settings.cipher_suites = list(flags, "listen-cipher-suites");
+    settings.cipher_suites = flags.list("listen-cipher-suites");
     for (name, version) in
         [("tls-min-version", &mut settings.min), ("tls-max-version", &mut settings.max)]
     {

@@ -15,8 +15,7 @@ use crate::upstream::Upstream;
 use crate::watch::Hub;
 use crate::{StartError, endpoints, listen, security};
 
-/// All clients share one connection to a member. A stream holds at most 1 MiB unread, so it takes
-/// a thousand stalled streams to delay the others.
+/// The short calls of all clients share one connection to a member, and this window.
 const UNREAD_MAX_BYTES: u32 = 1 << 30;
 
 /// Runs the gRPC proxy until SIGINT or SIGTERM. Calls `ready` when clients can connect.

@@ -9,13 +9,12 @@ use tonic::Status;
 
 use crate::calls::Responses;
 
-/// Once this many bytes are queued for the client, its watchers block. One response always fits.
+/// Once this many bytes are queued for the client, its session waits. One response always fits.
 const QUEUE_MAX_BYTES: u32 = 1 << 20;
 /// Minimum size charged per response, which bounds the number of queued responses.
 const RESPONSE_MIN_BYTES: u32 = 4 << 10;
 
-/// The fragments of a response are one item, so nothing gets between them.
-type Item = (Vec<Result<Bytes, Status>>, Reservation);
+type Item = (Result<Bytes, Status>, Reservation);
 
 /// The sending end. Nothing enters the channel without a reservation.
 #[derive(Clone)]
@@ -35,7 +34,7 @@ impl Queue {
         let (items, mut queued) = mpsc::unbounded_channel::<Item>();
         let queued = stream::poll_fn(move |context| queued.poll_recv(context));
         let room = Arc::new(Semaphore::new(QUEUE_MAX_BYTES as usize));
-        (Self { items, room }, queued.flat_map(|(parts, _room)| stream::iter(parts)).boxed())
+        (Self { items, room }, queued.map(|(response, _room)| response).boxed())
     }
 
     /// Waits until a response of this size fits.
@@ -46,14 +45,14 @@ impl Queue {
         Reservation { _permit: Arc::clone(&self.room).acquire_many_owned(bytes).await.ok() }
     }
 
-    /// Queues the fragments of a response. If the client has disconnected, they are dropped.
-    pub(super) fn send(&self, room: Reservation, fragments: Vec<Bytes>) {
-        let _ = self.items.send((fragments.into_iter().map(Ok).collect(), room));
+    /// Queues a response. If the client has disconnected, it is dropped.
+    pub(super) fn send(&self, room: Reservation, response: Bytes) {
+        let _ = self.items.send((Ok(response), room));
     }
 
     /// Ends the stream with an error.
     pub(super) async fn fail(&self, status: Status) {
-        let _ = self.items.send((vec![Err(status)], self.reserve(0).await));
+        let _ = self.items.send((Err(status), self.reserve(0).await));
     }
 
     /// Waits until the client has disconnected.
