@@ -26,6 +26,7 @@ mod maintenance;
 mod memory_limit;
 mod options;
 mod pin;
+mod proxy;
 mod relay;
 mod rows;
 mod run;

@@ -13,6 +13,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 
 use crate::etcdctl::Etcdctl;
+use crate::front::{self, Front};
 use crate::http;
 use crate::machine;
 use crate::process::{Exit, Process};
@@ -228,8 +229,13 @@ impl Spec {
         let label = self.setting("name").unwrap_or("etcd");
         let label = format!("{label} ({:?}, {})", self.program, log.display());
         let before = std::fs::metadata(log).map_or(0, |metadata| metadata.len());
-        let process = Process::spawn(&label, self.command(), log);
-        Etcd { spec: self.clone(), process, log_start: usize::try_from(before).unwrap_or(0) }
+
+        let host = self.host.filter(|host| front::Kind::suits(self, *host));
+        let start_front =
+            |(kind, host)| Front::start(kind, self, host, log.parent().unwrap_or(log));
+        let (front, behind_front) = setup::front().zip(host).map(start_front).unzip();
+        let process = Process::spawn(&label, behind_front.as_ref().unwrap_or(self).command(), log);
+        Etcd { spec: self.clone(), process, front, log_start: usize::try_from(before).unwrap_or(0) }
     }
 
     /// Starts the process and waits until it responds to `GET /health` with 200.
@@ -263,6 +269,8 @@ impl Spec {
 pub struct Etcd {
     spec: Spec,
     process: Process,
+    /// Only in the set-ups that have one, and only while the process runs.
+    front: Option<Front>,
     log_start: usize,
 }
 
@@ -329,16 +337,13 @@ impl Etcd {
     /// If the process does not run.
     #[must_use]
     pub fn resident_bytes(&self) -> u64 {
-        self.process_status("VmRSS:") * 1024
+        self.process.resident_bytes()
     }
 
     /// The number after `label` in `/proc/PID/status`. Sizes are in KiB. The process must run.
     #[must_use]
     pub fn process_status(&self, label: &str) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.id()));
-        let status = status.expect("the process runs");
-        let line = status.lines().find_map(|line| line.strip_prefix(label));
-        line.and_then(|line| line.split_whitespace().next()?.parse().ok()).expect(label)
+        self.process.status(label)
     }
 
     /// The output of the current server process. Output of earlier processes in the same log file
@@ -388,7 +393,7 @@ impl Etcd {
 
     /// How the process ended, or `None` if it still runs.
     pub fn exit(&mut self) -> Option<Exit> {
-        self.process.exit()
+        self.process.exit().inspect(|_| self.front = None)
     }
 
     /// Waits until the process ends.
@@ -397,7 +402,9 @@ impl Etcd {
     /// If the process still runs after `timeout`.
     #[track_caller]
     pub fn wait_exit(&mut self, timeout: Duration) -> Exit {
-        self.process.wait(timeout)
+        let exit = self.process.wait(timeout);
+        self.front = None;
+        exit
     }
 
     /// Asserts that a removed member exits with code 0. With automatic membership it must report the
@@ -420,6 +427,7 @@ impl Etcd {
     /// Kills the process with SIGKILL and waits until it has ended.
     pub fn kill9(&mut self) {
         self.process.kill();
+        self.front = None;
     }
 
     /// Stops the process with SIGTERM and waits until it has ended.
@@ -429,7 +437,7 @@ impl Etcd {
     #[track_caller]
     pub fn terminate(&mut self) -> Exit {
         self.process.signal(Signal::SIGTERM);
-        self.process.wait(STOP_TIMEOUT)
+        self.wait_exit(STOP_TIMEOUT)
     }
 
     /// Kills the process, starts it again, and waits until it is healthy.

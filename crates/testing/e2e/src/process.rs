@@ -66,6 +66,24 @@ impl Process {
         self.child.id()
     }
 
+    /// The resident memory of the process in bytes. The process must run.
+    #[must_use]
+    pub fn resident_bytes(&self) -> u64 {
+        self.status("VmRSS:") * 1024
+    }
+
+    /// The number after `label` in `/proc/PID/status`. Sizes are in KiB.
+    ///
+    /// # Panics
+    /// If the process does not run.
+    #[must_use]
+    pub fn status(&self, label: &str) -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.id()));
+        let status = status.expect("the process runs");
+        let line = status.lines().find_map(|line| line.strip_prefix(label));
+        line.and_then(|line| line.split_whitespace().next()?.parse().ok()).expect(label)
+    }
+
     /// What the process has written so far.
     #[must_use]
     pub fn log(&self) -> String {

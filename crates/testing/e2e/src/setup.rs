@@ -5,13 +5,13 @@
 //! for that reason alone.
 //!
 //! Owns:       the choice of the set-up, and what each set-up changes about a member.
-//! Uses:       `machine` for network namespaces.
+//! Uses:       `machine` for network namespaces; `front` for TLS and proxies.
 
 use std::net::Ipv4Addr;
 
 use crate::etcd::{Spec, client_url};
-use crate::machine;
 use crate::program::Program;
+use crate::{front, machine};
 
 /// The environment variable that names the set-up.
 const VARIABLE: &str = "ETCH_SETUP";
@@ -23,6 +23,11 @@ const AUTO: &str = "auto";
 /// Whether the tests run in the set-up [`ON_DISK`].
 pub(crate) fn keeps_values_on_disk() -> bool {
     std::env::var(VARIABLE).is_ok_and(|name| name == ON_DISK)
+}
+
+/// Returns what the set-up puts in front of our members, if anything.
+pub(crate) fn front() -> Option<front::Kind> {
+    front::Kind::named(&std::env::var(VARIABLE).ok()?)
 }
 
 /// Returns the settings that the set-up [`AUTO`] gives a server instead of `spec`, if any.
@@ -76,10 +81,12 @@ impl Setup {
         let chosen = match std::env::var(VARIABLE).unwrap_or_default().as_str() {
             // These set-ups change the servers' settings, but not their network.
             "" | "default" | ON_DISK | AUTO => Self::Default,
+            _ if front().is_some() => Self::Default,
             "tutorial" => Self::Tutorial,
             other => {
                 panic!(
-                    "invalid {VARIABLE} {other:?}: expected default, {AUTO}, {ON_DISK} or tutorial"
+                    "invalid {VARIABLE} {other:?}: expected default, {AUTO}, {ON_DISK}, grpc-proxy, mutual-tls, \
+                     nginx or tutorial"
                 )
             }
         };

@@ -11,8 +11,8 @@ use super::followers::{self, events, renewals};
 use super::options::Options;
 use super::run::{Run, Samples};
 use super::{
-    beyond_memory, dns, failover, features, kubernetes, lost_leases, maintenance, scale, sizing,
-    stalls, stored, templates, typical, update_rate,
+    beyond_memory, dns, failover, features, kubernetes, lost_leases, maintenance, proxy, scale,
+    sizing, stalls, stored, templates, typical, update_rate,
 };
 use crate::load::{Kind, Load};
 
@@ -55,6 +55,7 @@ const GROUPS: &[(&str, &[Row])] = &[
     ("huge", HUGE),
     ("maintenance", MAINTENANCE),
     ("discovery", DISCOVERY),
+    ("proxy", PROXY),
     ("features", FEATURES),
 ];
 
@@ -190,6 +191,13 @@ const DISCOVERY: &[Row] = &[
     other("dns-delay", "from a put until the DNS answer has it", dns::delay),
     other("template-delay", "from a put until the rendered file has it", templates::measure),
 ];
+
+/// The other servers must have the command `grpc-proxy`.
+const PROXY: &[Row] = &[other(
+    "proxy-watches",
+    "30,000 watches through each gRPC proxy to our member; 200 a second come and go",
+    proxy::measure,
+)];
 
 /// Only etch runs these.
 const FEATURES: &[Row] = &[

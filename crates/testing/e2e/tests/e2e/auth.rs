@@ -4,6 +4,7 @@ mod access;
 pub(crate) mod access_matrix;
 mod client_logins;
 mod key_permissions;
+mod regrants;
 #[cfg(feature = "slow")]
 mod root_password;
 mod tokens;

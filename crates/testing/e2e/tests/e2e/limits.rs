@@ -4,6 +4,8 @@
 mod file_descriptors;
 #[cfg(feature = "real")]
 mod freed_memory;
+#[cfg(feature = "slow")]
+mod idle_clients;
 #[cfg(feature = "real")]
 mod large_store;
 #[cfg(feature = "slow")]

@@ -2,6 +2,8 @@
 
 mod grpc_proxy;
 mod settings;
+#[cfg(feature = "real")]
+mod stream_limits;
 mod watches;
 
 use e2e::Etcdctl;

@@ -5,8 +5,12 @@
 //! Source:     Go's etcd.
 
 mod handshake_warnings;
+#[cfg(feature = "real")]
+mod key_labels;
+mod mirror;
 #[cfg(feature = "slow")]
 pub(crate) mod peers;
+mod pings;
 mod proxy;
 mod requests;
 mod rotation;

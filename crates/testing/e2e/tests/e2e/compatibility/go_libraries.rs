@@ -6,6 +6,7 @@ pub(crate) mod addresses;
 mod certificates;
 mod flags;
 mod templates;
+mod tool_flags;
 mod yaml;
 
 use std::path::PathBuf;

@@ -371,12 +371,7 @@ fn the_grpc_proxy_serves_3000_watches_on_one_stream_in_bounded_memory() {
     const VALUE_BYTES: usize = 32 << 10;
     let cluster = Cluster::start("many-proxied-watches", Program::Ours, 1);
     let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
-    let peak_bytes = || {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", proxy.process.id()));
-        let status = status.expect("the proxy runs");
-        let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
-        kib.and_then(|kib| kib.trim().parse::<usize>().ok()).expect("a size") << 10
-    };
+    let peak_bytes = || usize::try_from(proxy.process.status("VmHWM:") << 10).expect("a size");
     let mut connection = Connection::open(proxy.address);
     let (stream, head) = connection.call(WATCH);
     let create = WatchCreateRequest { key: "k".into(), ..WatchCreateRequest::default() };

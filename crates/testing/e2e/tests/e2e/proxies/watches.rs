@@ -1,8 +1,10 @@
 //! Shared watches, with members that die and clients that do not read.
 
+use e2e::v3::typed::{create, events};
 use e2e::v3::{Stream, TIMEOUT};
 use e2e::{Client, Cluster, Program, Proxy, eventually, metrics};
 use etch_client::WatchResponse;
+use nix::sys::signal::Signal;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchCancelRequest, WatchCreateRequest,
@@ -125,4 +127,130 @@ fn a_slow_watcher_does_not_delay_other_clients_and_misses_nothing() {
     assert_eq!(watch(&client, &[], 1).0.next::<WatchResponse>().compact_revision, last);
     drop(slow);
     metrics::wait_for(proxy.address, "etcd_debugging_mvcc_watcher_total 0");
+}
+
+fn member_gauge(cluster: &Cluster, name: &str) -> u64 {
+    metrics::value(cluster.member(0).client(), &format!("etcd_debugging_mvcc_{name}_total"))
+}
+
+#[test]
+fn the_watches_of_many_clients_take_one_stream_at_the_member() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    let client = Client::new(proxy.address);
+    let first = client.put("all", "");
+
+    // They start now, at the next revision, at a later one, and in the past.
+    let starts = [0, first + 1, first + 2, first];
+    let watch = |number: usize| client.watch("all", format!("k{}", number / 8), starts[number % 4]);
+    let mut streams: Vec<_> = (0..200).map(watch).collect();
+    let [second, third] = [(); 2].map(|()| client.put("all", ""));
+    for (number, stream) in streams.iter_mut().enumerate() {
+        expect(stream, &[first, second, third][[1, 1, 2, 0][number % 4]..]);
+    }
+
+    // A watch moves with its first response that is current.
+    eventually("one stream", TIMEOUT, || {
+        let revision = client.put("all", "");
+        streams.iter_mut().for_each(|stream| expect(stream, &[revision]));
+        let counts = ["watch_stream", "watcher"].map(|name| member_gauge(&cluster, name));
+        (counts == [1, 25]).then_some(())
+    });
+    drop(streams);
+    eventually("no stream", TIMEOUT, || {
+        (member_gauge(&cluster, "watch_stream") == 0).then_some(())
+    });
+}
+
+#[test]
+fn watches_leave_a_frozen_member() {
+    let mut cluster = Cluster::start("proxies", Program::Ours, 3);
+    let leader = cluster.wait_leader(TIMEOUT);
+    let victim = (leader + 1) % 3;
+    let past = cluster.connect(leader).put("other", "");
+    cluster.wait_applied();
+
+    // The first call of a proxy goes to its first endpoint, and the others take turns.
+    let endpoints = [victim, leader].map(|it| cluster.member(it).client_url()).join(",");
+    let proxy = Proxy::start("grpc-proxy", &cluster, &["--endpoints", &endpoints]);
+    let client = Client::new(proxy.address);
+    let mut streams = Vec::from([0, past, past].map(|start| watch(&client, &[], start).0));
+
+    cluster.member_mut(victim).signal(Signal::SIGSTOP);
+    streams.extend([0, past, past].map(|start| watch(&client, &[], start).0));
+    let revision = cluster.connect(leader).put("k", "");
+    streams.iter_mut().for_each(|stream| expect(stream, &[revision]));
+}
+
+#[test]
+fn a_request_that_the_member_rejects_ends_only_the_stream_of_its_client() {
+    let cluster =
+        Cluster::with_options("proxies", &[Program::Ours], &[("max-request-bytes", "1000")]);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &["--max-recv-bytes=600"]);
+    let client = Client::new(proxy.address);
+    let [mut innocent, mut long_key, mut long_value] =
+        ["k", "a", "v"].map(|key| client.watch(key, "", 0));
+
+    long_key.send(&create(vec![b'k'; 1 << 20], "", 0));
+    client.put("v", [0; 700]);
+    for guilty in [&mut long_key, &mut long_value] {
+        let end = guilty.receive(TIMEOUT);
+        assert!(matches!(end, e2e::v3::Received::End(Err(_))), "{end:?}");
+    }
+    let revision = client.put("k", "");
+    assert_eq!(events(&mut innocent)[0].mod_revision, revision);
+}
+
+#[test]
+fn a_watch_that_starts_later_or_in_the_past_does_not_keep_progress_from_others() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    let client = Client::new(proxy.address);
+    let past = client.put("other", "");
+    let _future = watch(&client, &[], past + 1_000);
+
+    for start in [0, past, past + 1] {
+        let (mut stream, _) = watch(&client, &[], start);
+        let revision = client.put("other", "");
+        // A member ignores the request while a watch is behind.
+        eventually("progress", TIMEOUT, || {
+            let request_union = Some(RequestUnion::ProgressRequest(Default::default()));
+            stream.send(&WatchRequest { request_union });
+            let response = e2e::v3::typed::response_within(&mut stream, TIMEOUT / 20)?;
+            assert_eq!((response.events.len(), response.header?.revision), (0, revision));
+            Some(())
+        });
+    }
+}
+
+#[test]
+fn quiet_watches_that_start_in_the_past_are_shared_without_any_event() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    let client = Client::new(proxy.address);
+    let past = client.put("other", "");
+
+    let mut streams = [(); 5].map(|()| watch(&client, &[], past).0);
+    wait_shared(&proxy, 4);
+    let revision = client.put("k", "");
+    streams.iter_mut().for_each(|stream| expect(stream, &[revision]));
+}
+
+#[test]
+fn a_quiet_watch_survives_a_compaction_when_its_client_falls_behind() {
+    let cluster = Cluster::start("proxies", Program::Ours, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    let (direct, client) = (cluster.connect(0), Client::new(proxy.address));
+    let mut stream = client.watch("quiet", "", 0);
+    stream.send(&create("busy", "", 0));
+    assert!(stream.next::<WatchResponse>().created);
+
+    direct.put("other", "");
+    direct.compact(direct.put("other", "")).expect("a compaction");
+    let value = "v".repeat(1 << 20);
+    (0..24).for_each(|_| _ = direct.put("busy", &value));
+    direct.put("quiet", "");
+
+    let received = std::iter::repeat_with(|| events(&mut stream)).flatten();
+    assert_eq!(received.take(25).filter(|pair| pair.key == "quiet").count(), 1);
 }
