@@ -473,10 +473,12 @@ pub async fn serve_connection(
     if let Some(socket) = router.socket {
         client.track_unsent(move || platform::unsent_bytes(socket));
     }
-    // Go's etcd limits pings only where grpc-go serves the connection itself. Over TLS, it does so
-    // only on a port without the HTTP APIs.
+    // Go's etcd limits and sends pings only where grpc-go serves the connection itself. Over TLS, that
+    // is only on a port without the HTTP APIs. Elsewhere, TCP's keepalive finds a lost client.
     let is_plain = matches!(router.security, Security::Plain);
-    limits.limits_pings &= router.scope == Scope::Grpc || (router.scope == Scope::All && is_plain);
+    if !(router.scope == Scope::Grpc || (router.scope == Scope::All && is_plain)) {
+        (limits.limits_pings, limits.ping_interval) = (false, std::time::Duration::MAX);
+    }
 
     // Requests that wait for memory must leave enough of the HTTP/2 flow-control window for the
     // requests being read.

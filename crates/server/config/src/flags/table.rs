@@ -118,7 +118,7 @@ flags! {
     pub(crate) max_concurrent_streams: u32 = "4294967295", Clients;
     /// Minimum interval between two pings of a client. Over TLS, it applies only with --listen-client-http-urls.
     pub(crate) grpc_keepalive_min_time: Option<Duration> = "5s", Clients;
-    /// Idle time before the server pings a client.
+    /// Idle time before the server pings a client. Over TLS, it applies only with --listen-client-http-urls.
     pub(crate) grpc_keepalive_interval: Option<Duration> = "2h", Clients;
     /// Time to wait for the reply to a ping before the connection is closed.
     pub(crate) grpc_keepalive_timeout: Option<Duration> = "20s", Clients;
