@@ -124,24 +124,20 @@ async fn relay(mut client: TcpStream, http: Route, grpc: Route) -> io::Result<()
 }
 
 /// Returns the settings of a member that requires client certificates, and those of its client.
+/// `--client-cert-auth` stays off, because the certificate would then log anonymous clients in.
 fn with_mutual_tls(spec: Spec, member: SocketAddr, directory: &Path) -> (Spec, ClientSettings) {
     let directory = directory.join(format!("front-{}", member.ip()));
     std::fs::create_dir_all(&directory).expect("create the directory for certificates");
     let authority = Authority::new(&directory, "ca");
     let server = authority.server("server", &[&member.ip().to_string()]);
-    // A common name would become the user of requests without a token.
-    let client = authority.issue("client", &[], |params| {
-        params.distinguished_name = rcgen::DistinguishedName::new();
-        params.distinguished_name.push(rcgen::DnType::OrganizationName, "tests");
-    });
+    let client = authority.client("client");
 
     let text = |path: &PathBuf| path.display().to_string();
     let spec = spec
         .set("listen-client-urls", format!("https://{member}"))
         .set("cert-file", text(&server.cert))
         .set("key-file", text(&server.key))
-        .set("trusted-ca-file", text(&authority.ca))
-        .set("client-cert-auth", "true");
+        .set("trusted-ca-file", text(&authority.ca));
     let (ca, cert, key) = (Some(authority.ca), Some(client.cert), Some(client.key));
     (spec, ClientSettings { ca, cert, key, ..ClientSettings::default() })
 }
