@@ -290,6 +290,8 @@ fn a_member_left_out_of_a_second_restore_is_detected_as_diverged() {
     for count in [3, 2] {
         assert_works(cluster.members());
         etcdctl(cluster.member(0), &format!("snapshot save {}", file.display()));
+        // Without a write that the snapshot lacks, the member that is left out would simply rejoin.
+        etcdctl(cluster.member(2), "put after-the-snapshot yes");
         for member in cluster.members_mut() {
             member.terminate();
         }
