@@ -229,6 +229,18 @@ export const bulk = {
     "{key} is a list or a map, and cannot be a name. Put a value that begins with a brace in quotes.",
     "{key} 是列表或映射，不能作为名称。以花括号开头的值请加引号。",
   ],
+  cutOff: [
+    "This output of etcdctl is cut off. List the keys again without --limit or a filter.",
+    "此 etcdctl 输出不完整。请去掉 --limit 或筛选条件后重新列出。",
+  ],
+  noValues: [
+    "This output of etcdctl has no values, as after --keys-only. Use “etcdctl export”.",
+    "此 etcdctl 输出不含值（例如使用了 --keys-only）。请改用“etcdctl export”。",
+  ],
+  doubtfulBase64: [
+    "The value of {key} may be plain text, but Consul's values are Base64. Write a map of names and values, or confirm Base64 by adding “flags”: 0.",
+    "{key} 的值可能是普通文本，但 Consul 的值应为 Base64。请改写为名称到值的映射，或添加“flags”: 0 以确认它是 Base64。",
+  ],
   tooDeep: [
     "The file is nested more than {levels} levels deep, or has a circular reference. Flatten it first.",
     "文件的嵌套超过 {levels} 层，或包含其自身。请先展平。",

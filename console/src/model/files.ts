@@ -89,24 +89,41 @@ function addDocument(content: unknown, add: Add): void {
   if (Array.isArray(content)) {
     for (const entry of content) addConsulEntry(entry, add);
   } else if (isObject(content.header) && (Array.isArray(content.kvs) || isEmptyRange(content))) {
-    for (const pair of Array.isArray(content.kvs) ? content.kvs : [])
-      add(decode(pair?.key, "kvs"), decode(pair?.value, "kvs"));
+    addListing(content, add);
   } else {
     for (const [name, inner] of Object.entries(content)) flatten(name, inner, add);
   }
 }
 
 /** Whether this is what etcdctl prints if it has found no key. */
-const isEmptyRange = ({ header, count, ...rest }: Record<string, unknown>): boolean =>
+const isEmptyRange = ({ header, count, more, ...rest }: Record<string, unknown>): boolean =>
   isObject(header) && "cluster_id" in header && Object.keys(rest).length === 0;
+
+/** Adds the output of `etcdctl get -w json`, unless keys or values are missing from it. */
+function addListing({ kvs, more, count }: Record<string, unknown>, add: Add): void {
+  const pairs = Array.isArray(kvs) ? kvs : [];
+  if (String(more) === "true" || Number(count) > pairs.length) throw new Refusal("cutOff");
+  if (pairs.length > 0 && pairs.every((pair) => pair?.value === undefined))
+    throw new Refusal("noValues");
+
+  for (const pair of pairs) add(decode(pair?.key, "kvs"), decode(pair?.value, "kvs"));
+}
 
 /** Consul's command writes the names in lower case, its HTTP API with capitals. */
 function addConsulEntry(entry: unknown, add: Add): void {
-  // Without its flags, a list of keys with values could be anybody's, and need not be Base64.
-  if (!isObject(entry) || !("flags" in entry || "Flags" in entry)) throw new Refusal("noObject");
+  if (!isObject(entry)) throw new Refusal("noObject");
   const name = entry.key ?? entry.Key;
   if (typeof name !== "string") throw new Refusal("noObject");
-  const value = decode(entry.value ?? entry.Value, name);
+  const encoded = entry.value ?? entry.Value;
+  const value = decode(encoded, name);
+
+  // Without flags, the list could be anybody's, and texts such as `/var/log` are valid Base64.
+  if (!("flags" in entry || "Flags" in entry)) {
+    if (!("value" in entry || "Value" in entry)) throw new Refusal("noObject");
+    if (!String(encoded).endsWith("=") && toText(value) === null)
+      throw new Refusal("doubtfulBase64", { key: name });
+  }
+
   const isFolder = name.endsWith("/") && value === "";
   if (!isFolder) add(fromText(name), value);
 }

@@ -1,5 +1,6 @@
 /** Files for import and export. */
 
+import { readFileSync } from "node:fs";
 import { expect, test } from "@playwright/test";
 import { type Bytes, show, toText } from "../../src/model/bytes";
 import { decodeFile } from "../../src/model/encodings";
@@ -57,39 +58,31 @@ for (const format of EXPORT_FORMATS) {
   });
 }
 
+/** The vectors that `etcdctl apply` is tested with. */
+const vectors: {
+  accepted: { format: ImportFormat; text: string; keys: Record<string, string> }[];
+  refused: { format: ImportFormat; text: string; problem: string }[];
+} = JSON.parse(
+  readFileSync(
+    new URL("../../../crates/tools/keyfile/tests/vectors.json", import.meta.url),
+    "utf8",
+  ),
+);
+
+test("JSON and YAML are read as etcdctl reads them", async () => {
+  for (const { format, text, keys } of vectors.accepted)
+    expect(await read(text, format), text).toEqual(keys);
+  for (const { format, text, problem } of vectors.refused)
+    await expect(read(text, format), text).rejects.toThrow(problem);
+});
+
 test("files of other programs", async () => {
   const cases: [ImportFormat, string | Buffer, Record<string, string>][] = [
-    [
-      "json",
-      '{"a":[1.10,true,null],"b/":{"c":"d"}}',
-      { "a/0": "1.10", "a/1": "true", "a/2": "", "b/c": "d" },
-    ],
-    ["json", '{"header":{},"kvs":[{"key":"YQ==","value":"/w=="}]}', { a: "\\xff" }],
-    [
-      "yaml",
-      "a: 010\nb: no\nc: 1.10\n---\nd: |\n  x\n",
-      { a: "010", b: "no", c: "1.10", d: "x\\n" },
-    ],
-    ["yaml", "a: &x {p: 1}\nb: {<<: *x, q: 2}", { "a/p": "1", "b/p": "1", "b/q": "2" }],
     [
       "properties",
       "a:1\n  b   2 \nc=x\\\n   y\nd\ne\\=f=\\u952e",
       { a: "1", b: "2 ", c: "xy", d: "", "e=f": "键" },
     ],
-    ["json", '{"a":[],"b":{"c":{}}}', { a: "[]", "b/c": "{}" }],
-    ["json", '{"header":{"cluster_id":1,"revision":7}}', {}],
-    [
-      "yaml",
-      "a: []\nb: {}\nc: ~\nd: null\ne: 'null'\nnull: !!str ~",
-      { a: "[]", b: "{}", c: "", d: "", e: "null", null: "~" },
-    ],
-    ["yaml", "a: &x !!binary |\n  /w\n  A=\nb: *x", { a: "\\xff\\x00", b: "\\xff\\x00" }],
-    [
-      "json",
-      '[{"key":"app/","flags":0,"value":""},{"key":"app/a\\\\n","flags":7,"value":"/w=="}]',
-      { "app/a\\\\n": "\\xff" },
-    ],
-    ["json", '[{"Key":"a","Flags":0,"Value":null}]', { a: "" }],
     [
       "env",
       '# note\r\nexport A = 1 # note\r\nB=x#y=z\r\nC=\r\nD=\'$A \\n # "\' # note\r\nE="a\\tb\\"\r\n c"\r\nF= # note',
@@ -102,28 +95,13 @@ test("files of other programs", async () => {
 
 test("a file that could be misread is refused", async () => {
   const cases: [ImportFormat, string | Buffer, string][] = [
-    ["json", "[1]", "noObject"],
-    ["json", '{"a":1,}', "badJson"],
-    ["json", '{"a/b":1,"a":{"b":2}}', "repeatedKey"],
-    ["json", '{"a":1,"a":2}', "repeatedKey"],
-    ["json", '{"a":{"$base64":"*"}}', "badBase64"],
     ["json", Buffer.from('{"a":"\xe9"}', "latin1"), "unknownEncoding"],
     ["properties", Buffer.from("613dd6d0cec4", "hex"), "unknownEncoding"],
     ["properties", Buffer.from("fffe0000610000003d000000", "hex"), "unknownEncoding"],
     ["properties", "[db]\nport=1", "iniSection"],
-    ["json", '{"a":"\\ud800"}', "halfCharacter"],
-    ["json", '[{"key":"a","value":"text"}]', "noObject"],
-    ["yaml", "a: !vault x", "unknownTag"],
-    ["yaml", "a: {{ name }}", "nestedName"],
-    ["yaml", "a: &x [*x]", "tooDeep"],
-    ["yaml", "a: *x", "badYaml"],
-    ["yaml", "a: !!binary '*'", "badBase64"],
     ["env", "A=1\nB", "badEnvLine"],
     ["env", 'A="1\nB=2', "badEnvQuote"],
     ["env", "A='1'2", "badEnvQuote"],
-    ["yaml", "a: 1\na: 2", "repeatedKey"],
-    ["yaml", "a:\n\tb: 1", "badYaml"],
-    ["yaml", "a=1", "noObject"],
     ["properties", "a=1\na=2", "repeatedKey"],
     ["properties", "a=C:\\users", "badEscape"],
   ];

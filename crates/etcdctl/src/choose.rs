@@ -51,8 +51,10 @@ enum Choice {
 
 /// Runs a command line with the right API.
 pub(crate) fn run(args: &[OsString]) -> Result<(), Stop> {
-    let variable = of_variable(&std::env::var_os("ETCDCTL_API").unwrap_or_default())?;
-    let (api, request) = read(variable, args)?;
+    let variable = of_variable(&std::env::var_os("ETCDCTL_API").unwrap_or_default());
+    let (api, request) = variable
+        .and_then(|variable| read(variable, args))
+        .map_err(|stop| if is_diff(args) { v3::files::as_diff_error(stop) } else { stop })?;
     match request {
         Request::Print(text) => print(&text),
         Request::Run(run, call) => run(&call).map_err(|stop| {
@@ -67,6 +69,15 @@ pub(crate) fn run(args: &[OsString]) -> Result<(), Stop> {
             if is_for_script { stop.with_hints_first() } else { stop }
         }),
     }
+}
+
+/// Whether a command line, which may be invalid, is meant for `diff`.
+fn is_diff(args: &[OsString]) -> bool {
+    let is_command = |arg: &&OsString| {
+        let name = std::slice::from_ref(*arg);
+        v3::PROGRAM.known_names(name) + v2::PROGRAM.known_names(name) > 0
+    };
+    global_flags::skip(args).iter().find(is_command).is_some_and(|name| name == "diff")
 }
 
 fn of_variable(value: &OsStr) -> Result<Option<Api>, Stop> {

@@ -21,8 +21,11 @@ pub(crate) fn of_separate_data(call: &Call, api: Api, variable: Option<Api>) -> 
     let name = call.name();
     let path: Vec<&str> = call.path.iter().map(|command| command.name).collect();
     let data = match (api, variable, &path[..]) {
-        (Api::V3, Some(Api::V2), ["put" | "del" | "txn"]) => {
+        (Api::V3, Some(Api::V2), ["put" | "del" | "txn" | "wait"]) => {
             "v3's keys, which are separate from v2's"
+        }
+        (Api::V3, Some(Api::V2), ["apply"]) if !call.flags.is_given("v2") => {
+            "v3's keys, unless you add --v2"
         }
         (Api::V3, Some(Api::V2), ["user" | "role" | "auth", _]) => {
             "v3's auth, which is separate from v2's"
@@ -54,14 +57,10 @@ pub(crate) fn for_v2(args: &[OsString], stop: Stop) -> Stop {
 /// Adds hints to the error for arguments that are not valid in v3.
 pub(crate) fn for_v3(args: &[OsString], stop: Stop) -> Stop {
     let unknown = first_line(&stop).strip_prefix("Error: unknown flag: --");
-    let name = flags().find(|(old, _)| Some(*old) == unknown).map(|(_, new)| new);
-    let renamed = match unknown {
-        Some("ttl") => Some(
-            "v3 keys expire with a lease: `etcdctl lease grant SECONDS`, then `put --lease ID`"
-                .to_owned(),
-        ),
-        _ => name.map(|name| format!("the v3 commands call this flag --{name}")),
-    };
+    let conditions = [("swap-with-value", "if-value"), ("swap-with-index", "if-revision")];
+    let mut renamed_flags = flags().copied().chain(conditions);
+    let name = renamed_flags.find(|(old, _)| Some(*old) == unknown).map(|(_, new)| new);
+    let renamed = name.map(|name| format!("the v3 commands call this flag --{name}"));
     let is_valid = matches!(v2::PROGRAM.read(args), Ok(Request::Run(_, call)) if crate::choose::is_plain(&call));
     let hint = is_valid.then(|| "this is a v2 command: set ETCDCTL_API=2 to use it".to_owned());
     // A mistyped v2 command ends up here, because v3 is the default.

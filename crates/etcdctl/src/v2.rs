@@ -109,7 +109,7 @@ pub(crate) static PROGRAM: Program = Program {
             ETCDCTL_API=2 selects the v2 API for get, watch, member, user, role and auth; other \
             commands do not need it.\n   \
             The commands that only v3 has work too, and `etcdctl help COMMAND` describes them:\n   \
-            alarm, archive, check, compaction, console, defrag, del, doctor, downgrade, du, elect,\n   \
-            endpoint, history, lease, lock, make-mirror, man, move-leader, put, revert, service,\n   \
-            snapshot, template, top, txn, upgrade, version.\n",
+            alarm, apply, archive, check, compaction, console, defrag, del, diff, doctor, downgrade,\n   \
+            du, elect, endpoint, export, history, lease, lock, make-mirror, man, move-leader, put,\n   \
+            revert, service, snapshot, template, top, txn, upgrade, version, wait.\n",
 };

@@ -23,6 +23,7 @@ mod du;
 mod each_member;
 mod elect;
 mod endpoint;
+pub(crate) mod files;
 mod get;
 mod history;
 mod lease;
@@ -34,6 +35,7 @@ mod number;
 mod past;
 mod put;
 mod range;
+mod rerun;
 mod revert;
 mod role;
 mod service;
@@ -48,8 +50,10 @@ mod upgrade;
 mod user;
 mod v2_keys;
 mod version;
+mod wait;
 mod watch;
 mod words;
+mod writer;
 
 use cli::{Flag, Kind, Program, Style};
 
@@ -134,6 +138,10 @@ pub(crate) static PROGRAM: Program = Program {
         del::COMMAND.in_section(KEYS),
         txn::COMMAND.in_section(KEYS),
         watch::COMMAND.in_section(KEYS),
+        wait::COMMAND.in_section(KEYS),
+        files::EXPORT.in_section(KEYS),
+        files::DIFF.in_section(KEYS),
+        files::APPLY.in_section(KEYS),
         history::COMMAND.in_section(KEYS),
         revert::COMMAND.in_section(KEYS),
         du::COMMAND.in_section(KEYS),

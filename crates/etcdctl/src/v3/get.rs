@@ -15,7 +15,7 @@ use offline::archive::{HISTORY, IDENTITY};
 
 use super::past::{self, Source};
 use super::range::{self, Range};
-use super::session::{self, BAD_ARGUMENTS, BAD_FEATURE, Session, failed};
+use super::session::{self, BAD_ARGUMENTS, BAD_FEATURE, Session, UNMET, failed};
 use super::show::{self, line};
 use super::stored;
 use super::v2_keys::{self, Store, Subject};
@@ -50,6 +50,7 @@ const FLAGS: &[Flag] = &[
     Flag::number(&["min-mod-rev"], "omit keys last modified before this revision"),
     Flag::number(&["max-mod-rev"], "omit keys last modified after this revision"),
     Flag::new(&["stream"], Kind::Switch, "fetch the keys in chunks, which suits large ranges"),
+    Flag::new(&["fail"], Kind::Switch, "exit with 75 if no key is found"),
     stored::SEARCH,
     Flag::new(&["v2"], Kind::Switch, "with --search: search the keys of the v2 API"),
     past::FROM,
@@ -105,7 +106,7 @@ fn run(call: &Call) -> Result<(), Stop> {
                 let response = past::read_file(&saved, &request)?;
                 show(&session, &response)?;
                 remark_v3_only(&session, &response).await;
-                return Ok(());
+                return outcome(call, is_found(call, &response));
             }
         }
         if !text.is_empty() {
@@ -122,8 +123,17 @@ fn run(call: &Call) -> Result<(), Stop> {
         if at.is_some() {
             remark_v3_only(&session, &response).await;
         }
-        Ok(())
+        outcome(call, is_found(call, &response))
     })
+}
+
+/// The count of a range includes keys that the filters for revisions have removed.
+fn is_found(call: &Call, response: &RangeResponse) -> bool {
+    if call.flags.is("count-only") { response.count > 0 } else { !response.kvs.is_empty() }
+}
+
+fn outcome(call: &Call, is_found: bool) -> Result<(), Stop> {
+    if is_found || !call.flags.is("fail") { Ok(()) } else { Err(Stop::silent(UNMET)) }
 }
 
 /// Returns the part of the command line that v2 keys do not support, if there is one.
@@ -181,7 +191,7 @@ async fn search(session: &Session, text: &[u8], request: RangeRequest) -> Result
         Some(store) => store.remark(response.count == 0),
         None => remark_v3_only(session, &response).await,
     }
-    Ok(())
+    outcome(&session.call, response.count > 0)
 }
 
 /// Escapes the keys that a search has found. Their values stay as they are, unless the output is a

@@ -3,10 +3,11 @@
 //! Source:     Go's etcdctl.
 
 mod command;
+mod timeout;
 
 use std::time::Duration;
 
-use cli::{Call, Command, Flag, Stop};
+use cli::{Call, Command, Flag, Kind, Stop};
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::{Error, Lock, Session as Lease};
 use futures_util::FutureExt as _;
@@ -21,6 +22,11 @@ const FLAGS: &[Flag] = &[
     )
     .or("10"),
     KILL_FLAG,
+    Flag::new(
+        &["timeout"],
+        Kind::Time,
+        "exit with 75 if others still hold the lock after this time; 0 does not wait",
+    ),
 ];
 
 pub(crate) const COMMAND: Command = Command::new(
@@ -48,6 +54,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         let name = session.call.arg(0);
         let lock = tokio::select! {
             lock = Lock::acquire(&lease, &name) => lock.map_err(|it| not_won(it, &lease, LOST)),
+            stop = timeout::expire(&session, &name, lease.lease()) => Err(stop),
             _ = ended.wait() => Err(Stop::error(FAILED, "context canceled")),
         };
         let held = async { hold(&session, &lease, lock?, &mut ended).await }.await;

@@ -208,7 +208,15 @@ impl Source {
         Ok(found.revision)
     }
 
-    /// Reads a range.
+    /// Reads a range in one response.
+    pub(super) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Stop> {
+        match self {
+            Self::Cluster(client) => client.range(request).await.map_err(unread),
+            Self::File(saved) => read_file(saved, &request),
+        }
+    }
+
+    /// Reads a range in pages.
     pub(super) fn keys(&self, range: RangeRequest) -> Keys<'_> {
         match self {
             Self::Cluster(client) => Keys::Cluster(Pages::new(client.clone(), range)),

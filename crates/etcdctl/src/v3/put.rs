@@ -2,24 +2,32 @@
 //!
 //! Source:     Go's etcdctl.
 
+mod conditional;
+
 use std::io::Read as _;
 
 use cli::{Call, Command, Flag, Kind, Stop};
 use etch_client::etcdserverpb::PutRequest;
 
-use super::session::{self, BAD_ARGUMENTS, Session, failed};
+use super::session::{self, BAD_ARGUMENTS, Session};
+use conditional::{IF_ABSENT, IF_REVISION, IF_VALUE, Options, TTL};
 
 const FLAGS: &[Flag] = &[
     Flag::new(&["lease"], Kind::Text, "ID of the lease for the key, in hexadecimal").or("0"),
     Flag::new(&["prev-kv"], Kind::Switch, "print the previous key and value"),
     Flag::new(&["ignore-value"], Kind::Switch, "keep the current value, to change only the lease"),
     Flag::new(&["ignore-lease"], Kind::Switch, "keep the current lease"),
+    IF_ABSENT,
+    IF_VALUE,
+    IF_REVISION,
+    TTL,
 ];
 
 pub(crate) const COMMAND: Command = Command::new("put", "<key> [value]", "write a key", FLAGS, run)
     .with_details(
         "Without <value>, the value is read from standard input: put key < file.\n\
-         A value that begins with a dash needs `--` before it: put key -- -1.",
+         A value that begins with a dash needs `--` before it: put key -- -1.\n\
+         If a condition does not hold, nothing is written, and the exit code is 75.",
     );
 
 /// Maximum size of a value on standard input, which may be endless. Members take 1.5 MiB by
@@ -29,9 +37,10 @@ const INPUT_MAX_BYTES: usize = 256 << 20;
 const ARGUMENTS: &str = "put command needs 1 argument and input from stdin or 2 arguments";
 
 fn run(call: &Call) -> Result<(), Stop> {
+    let options = Options::of(call)?;
     let request = request(call, input)?;
     session::run(call, async |session: Session| {
-        let response = session.client.put(request).await.map_err(failed)?;
+        let response = options.put(&session.client, request).await?;
         session.show(&response)
     })
 }

@@ -7,19 +7,19 @@
 mod coverage;
 mod plan;
 mod preview;
-mod write;
 
 use archive::Target;
-use cli::{Call, Clock, Command, Flag, Kind, Stop, hint, note, quote};
+use cli::{Call, Clock, Command, Flag, Kind, Stop, hint, note};
 use etch_client::etcdserverpb::RangeRequest;
 use offline::archive::{HISTORY, IDENTITY};
 
 use super::past::{self, FROM, Source};
 use super::range::{PREFIX, Range};
+use super::rerun;
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
-use plan::{Leases, Plan, Rules};
+use super::writer::{Leases, Purpose, Writer};
+use plan::{Plan, Rules};
 use preview::Preview;
-use write::Writer;
 
 const FLAGS: &[Flag] = &[
     PREFIX,
@@ -61,7 +61,7 @@ pub(crate) const COMMAND: Command = Command::new(
     "Shows what would be created, changed and deleted, and writes only with --yes or after asking\n\
      on a terminal. Keys with a lease are listed and skipped. Keys are written in batches of up\n\
      to 128; if interrupted, it prints the command to resume. With a snapshot file, the default\n\
-     is its state. v2 keys cannot be reverted; `history --v2` shows their earlier values.\n\
+     is its state. For v2 keys, use `export --v2 --from` and `apply --v2`.\n\
      Example: etcdctl revert --prefix /app/ --to-time '10 minutes ago'",
 );
 
@@ -70,7 +70,8 @@ fn run(call: &Call) -> Result<(), Stop> {
     let target = target(call, &clock)?;
     session::run(call, async |session: Session| {
         let may_miss_v2 = coverage::check(&session).await?;
-        let (plan, revisions) = session::until_interrupted(look(&session, target, &clock)).await?;
+        let (mut plan, revisions) =
+            session::until_interrupted(look(&session, target, &clock)).await?;
         let Revisions { old, looked } = revisions;
         if plan.is_empty() {
             if !call.flags.is("prefix") && keys(call).any(|key| key.ends_with(b"/")) {
@@ -81,10 +82,9 @@ fn run(call: &Call) -> Result<(), Stop> {
             }
             return Ok(());
         }
-        let again = command(
-            call,
-            &format!("{} --to-revision {old} --looked-at {looked} --yes", source_flags(call)),
-        );
+        let source = rerun::texts(call, &["from", "identity", "history"]);
+        let again =
+            command(call, &format!("{source} --to-revision {old} --looked-at {looked} --yes"));
         if !call.flags.is("yes")
             && !session::until_interrupted(session::confirm("Write these changes?")).await?
         {
@@ -92,8 +92,10 @@ fn run(call: &Call) -> Result<(), Stop> {
             hint(&format!("to write exactly this: {again}"));
             return Ok(());
         }
-        let mut writer = Writer::new(&session.client, call.flags.is("skip-changed"));
-        let outcome = session::until_interrupted(writer.write(plan)).await;
+        let purpose = Purpose::Revert { skips_changed: call.flags.is("skip-changed") };
+        let mut writer = Writer::new(&session.client, purpose);
+        let total = plan.left();
+        let outcome = session::until_interrupted(writer.write(total, &mut || plan.take())).await;
         note(&writer.summary());
         if writer.has_written() {
             hint(&format!("to undo: {}", command(call, &format!(" --to-revision {looked}"))));
@@ -199,31 +201,6 @@ fn ranges(call: &Call) -> Vec<Range> {
 
 /// Returns a command line for the same cluster and keys. It omits the password.
 fn command(call: &Call, flags: &str) -> String {
-    let given = ["endpoints", "cacert", "cert", "key", "user", "password-file"]
-        .into_iter()
-        .filter(|name| call.globals.is_given(name));
-    let global = |name| {
-        let value = if name == "endpoints" {
-            call.globals.texts(name).join(",")
-        } else {
-            call.globals.string(name)
-        };
-        let value =
-            if name == "user" { value.split(':').next().unwrap_or_default() } else { &value };
-        format!(" --{name} {}", quote(value.as_bytes()))
-    };
-    let globals: String = given.map(global).collect();
-    let switches = ["prefix", "include-leased"].into_iter().filter(|name| call.flags.is(name));
-    let switches: String = switches.map(|name| format!(" --{name}")).collect();
-    let quoted = keys(call).map(quote).collect::<Vec<_>>().join(" ");
-    if keys(call).any(|key| key.starts_with(b"-")) {
-        return format!("etcdctl{globals} revert{switches}{flags} -- {quoted}");
-    }
-    format!("etcdctl{globals} revert{switches} {quoted}{flags}")
-}
-
-fn source_flags(call: &Call) -> String {
-    let given =
-        ["from", "identity", "history"].into_iter().filter(|name| call.flags.is_given(name));
-    given.map(|name| format!(" --{name} {}", quote(&call.flags.bytes(name)))).collect()
+    let command = format!("revert{}", rerun::switches(call, &["prefix", "include-leased"]));
+    rerun::line(call, &command, &keys(call).collect::<Vec<_>>(), flags)
 }

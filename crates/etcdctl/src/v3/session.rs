@@ -29,6 +29,9 @@ pub(crate) const BAD_INPUT: i32 = 3;
 pub(crate) const BAD_FEATURE: i32 = 4;
 /// Exit code if the server ends a watch, if a snapshot cannot be saved, or after a signal.
 pub(crate) const INTERRUPTED: i32 = 5;
+/// Exit code if the cluster has confirmed that a condition does not hold. It is `EX_TEMPFAIL`, which
+/// few of the commands that `lock` runs use for themselves.
+pub(crate) const UNMET: i32 = 75;
 /// Exit code for wrong arguments.
 pub(crate) const BAD_ARGUMENTS: i32 = 128;
 
@@ -58,23 +61,46 @@ pub(crate) fn run<'a, F>(call: &Call, work: impl FnOnce(Session) -> F + 'a) -> R
 where
     F: Future<Output = Result<(), Stop>> + 'a,
 {
-    run_boxed(call, Box::new(|session| Box::pin(work(session))))
+    run_boxed(call, Login::Required, Box::new(|session| Box::pin(work(session))))
 }
 
-fn run_boxed<'a>(call: &Call, work: Box<dyn FnOnce(Session) -> Work<'a> + 'a>) -> Result<(), Stop> {
+/// Like [`run`], but the client logs in only when it first sends a v3 request.
+pub(crate) fn run_without_login<'a, F>(
+    call: &Call,
+    work: impl FnOnce(Session) -> F + 'a,
+) -> Result<(), Stop>
+where
+    F: Future<Output = Result<(), Stop>> + 'a,
+{
+    run_boxed(call, Login::Skipped, Box::new(|session| Box::pin(work(session))))
+}
+
+#[derive(PartialEq, Eq)]
+enum Login {
+    Required,
+    Skipped,
+}
+
+fn run_boxed<'a>(
+    call: &Call,
+    login: Login,
+    work: Box<dyn FnOnce(Session) -> Work<'a> + 'a>,
+) -> Result<(), Stop> {
     let call = with_environment(call)?;
     crate::runtime::run(async {
         let session = Session::open(call.clone()).await.map_err(|stop| call.with_choices(stop))?;
-        let (client, limit) = (session.client.clone(), dial_timeout(&call));
+        let client = session.client.clone();
         let done = async {
-            let login = client
-                .with_time_limit(call.globals.time("command-timeout").map(|time| time + limit));
-            login.authenticate().await.map_err(|error| stop(BAD_CONNECTION, error))?;
+            if login == Login::Required {
+                let timeout = call.globals.time("command-timeout");
+                let client = client.with_time_limit(timeout.map(|time| time + dial_timeout(&call)));
+                client.authenticate().await.map_err(|error| stop(BAD_CONNECTION, error))?;
+            }
             work(session).await
         };
         match done.await {
-            Err(stop) if !stop.has_hint() => {
-                let hints = advice::explain(&client, limit, stop.text()).await;
+            Err(stop) if !stop.has_hint() && stop.code() != UNMET => {
+                let hints = advice::explain(&client, dial_timeout(&call), stop.text()).await;
                 Err(stop.with_hints(hints))
             }
             done => done,

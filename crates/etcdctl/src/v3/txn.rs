@@ -10,14 +10,18 @@ use cli::{Call, Command, Flag, Kind, Stop, print};
 use etch_client::etcdserverpb::request_op::Request;
 use etch_client::etcdserverpb::{RequestOp, TxnRequest};
 
-use super::session::{self, BAD_ARGUMENTS, BAD_INPUT, Session, failed};
+use super::session::{self, BAD_ARGUMENTS, BAD_INPUT, Session, UNMET, failed};
 use super::{del, get, put, words};
 
-const FLAGS: &[Flag] =
-    &[Flag::new(&["interactive", "i"], Kind::Switch, "print a prompt for each list")];
+const FLAGS: &[Flag] = &[
+    Flag::new(&["interactive", "i"], Kind::Switch, "print a prompt for each list"),
+    Flag::new(&["fail"], Kind::Switch, "exit with 75 if a comparison fails"),
+];
 
-/// Flags of `get` that need requests of their own, which a transaction cannot hold.
-const NOT_IN_TXN: [&str; 4] = ["from", "at", "search", "v2"];
+/// Flags of `get` and `put` that need requests or an exit code of their own, which an operation of
+/// a transaction does not have.
+const NOT_IN_TXN: [&str; 9] =
+    ["from", "at", "search", "v2", "fail", "if-absent", "if-value", "if-revision", "ttl"];
 
 pub(crate) const COMMAND: Command = Command::new(
     "txn",
@@ -51,7 +55,11 @@ fn run(call: &Call) -> Result<(), Stop> {
         drop(input);
         let request = TxnRequest { compare, success, failure };
         let response = session.client_without_timeout().txn(request).await.map_err(failed)?;
-        session.show(&response)
+        session.show(&response)?;
+        if !response.succeeded && session.call.flags.is("fail") {
+            return Err(Stop::silent(UNMET));
+        }
+        Ok(())
     })
 }
 
@@ -82,14 +90,12 @@ fn operation(line: &str) -> Result<RequestOp, Stop> {
     let Some((name, rest)) = words.split_first().filter(|(_, rest)| !rest.is_empty()) else {
         return Err(invalid("compare request"));
     };
-    let parse = |command: &'static Command| command.parse(rest).map_err(|_| invalid("request"));
+    let parse = |command: &'static Command| match command.parse(rest) {
+        Ok(call) if !NOT_IN_TXN.iter().any(|flag| call.flags.is_given(flag)) => Ok(call),
+        _ => Err(invalid("request")),
+    };
     let request = match name.to_str() {
-        Some("get") => match parse(&get::COMMAND)? {
-            call if NOT_IN_TXN.iter().any(|flag| call.flags.is_given(flag)) => {
-                return Err(invalid("request"));
-            }
-            call => Request::RequestRange(get::request(&call)?),
-        },
+        Some("get") => Request::RequestRange(get::request(&parse(&get::COMMAND)?)?),
         Some("put") => Request::RequestPut(put::request(&parse(&put::COMMAND)?, put::no_input)?),
         Some("del") => Request::RequestDeleteRange(del::request(&parse(&del::COMMAND)?)?),
         _ => return Err(invalid("request")),
@@ -117,6 +123,7 @@ mod tests {
         for (line, expected) in [
             ("frob foo bar", "invalid txn request: frob foo bar"),
             ("get", "invalid txn compare request: get"),
+            ("put a b --if-absent", "invalid txn request: put a b --if-absent"),
             ("get a --bogus", "invalid txn request: get a --bogus"),
         ] {
             assert_eq!(operation(line).unwrap_err(), Stop::error(BAD_INPUT, expected));

@@ -3,6 +3,7 @@
 //! Source:     Go's etcdctl.
 
 mod arguments;
+mod initial;
 mod interactive;
 
 use std::ffi::OsString;
@@ -17,7 +18,7 @@ use supervisor::{Process, Scope};
 use self::arguments::{Arguments, Variables};
 use super::advice;
 use super::range::PREFIX;
-use super::session::{self, FAILED, INTERRUPTED, Session, failed};
+use super::session::{self, BAD_ARGUMENTS, FAILED, INTERRUPTED, Session, failed};
 use super::show::{Format, kind};
 
 const FLAGS: &[Flag] = &[
@@ -28,6 +29,11 @@ const FLAGS: &[Flag] = &[
     ),
     PREFIX,
     Flag::number(&["rev"], "start at this revision"),
+    Flag::new(
+        &["initial"],
+        Kind::Switch,
+        "begin with the current values, as PUT events, and miss no change after them",
+    ),
     Flag::new(&["prev-kv"], Kind::Switch, "also print the previous key and value"),
     Flag::new(
         &["progress-notify"],
@@ -52,26 +58,49 @@ pub(crate) const COMMAND: Command = Command::new(
 fn run(call: &Call) -> Result<(), Stop> {
     let variables = Variables::of_environment()?;
     if call.flags.is("interactive") {
+        if call.flags.is("initial") {
+            let text = "with --interactive, add --initial to each `watch` line";
+            return Err(Stop::error(BAD_ARGUMENTS, text));
+        }
         return session::run(call, async |session| interactive::run(&session, &variables).await);
     }
     let arguments = Arguments::new(call, &variables)?;
     session::run(call, async |session: Session| {
-        let watcher = session.client.watch(arguments.request);
-        follow(watcher, session.format, &arguments.command).await?;
+        let watcher = start(&session, call, arguments.request, &arguments.command).await?;
+        follow(watcher, &session, &arguments.command).await?;
         Err(Stop::error(INTERRUPTED, "watch is canceled by the server"))
     })
 }
 
+/// Prepares a watch. With `--initial`, prints the current values first.
+async fn start(
+    session: &Session,
+    call: &Call,
+    request: WatchCreateRequest,
+    command: &[OsString],
+) -> Result<Watcher, Stop> {
+    if !call.flags.is("initial") {
+        return Ok(session.client.watch(request));
+    }
+    let revision = initial::tell_current(session, &request, command).await?;
+    Ok(session.client.watch(request).after(revision))
+}
+
 /// Prints changes until the server ends the watch.
-async fn follow(mut watcher: Watcher, format: Format, command: &[OsString]) -> Result<(), Stop> {
+async fn follow(mut watcher: Watcher, session: &Session, command: &[OsString]) -> Result<(), Stop> {
     loop {
         let response = watcher.next().await.map_err(failed)?;
-        let is_last = response.canceled && !response.is_history_changed();
-        tell(response, format, command).await?;
+        let is_last = is_last(&response, session.call.flags.is("initial"));
+        tell(response, session.format, command).await?;
         if is_last {
             return Ok(());
         }
     }
+}
+
+/// A watch continues after a restore, unless it has promised to miss nothing.
+fn is_last(response: &WatchResponse, must_miss_nothing: bool) -> bool {
+    response.canceled && (must_miss_nothing || !response.is_history_changed())
 }
 
 /// Prints a response, and runs the command for each event in it.

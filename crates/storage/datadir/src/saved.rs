@@ -11,11 +11,12 @@ use osdisk::OsDisk;
 use proto::etcdserverpb::RangeRequest;
 use proto::etch::{ChangesRequest, ChangesResponse, MomentResponse};
 use types::Revision;
+use v2store::{NodeView, path};
 
 use crate::BackupError;
 use crate::rows::Rows;
 
-/// The v3 keys of a snapshot file, or of the database of a stopped member.
+/// The keys of a snapshot file, or of the database of a stopped member.
 pub struct Saved {
     rows: Rows,
     store: Store,
@@ -46,6 +47,21 @@ impl Saved {
     pub fn range(&self, request: &RangeRequest) -> Result<RangeReply, BackupError> {
         let reply = self.store.range(request, &self.rows).map_err(FatalError::from)?;
         reply.map_err(BackupError::Revision)
+    }
+
+    /// Returns the v2 node at a user's path and then all nodes under it, hidden ones too, with the
+    /// paths that clients see. `None` if the file has no v2 tree.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn v2_nodes(&self, user_path: &str) -> Result<Option<Vec<NodeView>>, BackupError> {
+        let Some(tree) = crate::tree::of_rows(&self.rows)? else { return Ok(None) };
+
+        let mut nodes = tree.nodes(&format!("{}{}", path::KEYS, path::clean(user_path)));
+        for node in &mut nodes {
+            node.key = node.key[path::KEYS.len()..].into();
+        }
+        Ok(Some(nodes))
     }
 
     /// Lists changes, as the method `Changes` of a member does.

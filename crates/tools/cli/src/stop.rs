@@ -47,6 +47,12 @@ impl Stop {
         Self::new(code, format!("Error: {text}\n"))
     }
 
+    /// Replaces the exit code.
+    #[must_use]
+    pub fn with_code(self, code: i32) -> Self {
+        Self { code, ..self }
+    }
+
     /// Adds text before the error message.
     #[must_use]
     pub fn after(mut self, text: &str) -> Self {

@@ -36,7 +36,7 @@ pub(super) async fn check(session: &Session) -> Result<bool, Stop> {
     let prefix = if is_prefix { " --prefix" } else { "" };
     let remedy = format!(
         "on etch, `etcdctl history --v2{prefix} {}` shows their earlier values, and `etcdctl set` \
-         writes them back",
+         writes them back; for a directory, use `export --v2 --from` with a backup, and `apply --v2`",
         quote(&v2_keys::path(key))
     );
     let key = escape(key);

@@ -3,38 +3,18 @@
 //! Never:      keeps more than one page of each state in memory. Steps go to a temporary file.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read as _, Seek as _, Write as _};
 
 use bytes::Bytes;
 use cli::Stop;
-use etch_client::Client;
-use etch_client::etcdserverpb::LeaseTimeToLiveRequest;
 use etch_client::mvccpb::KeyValue;
 use offline::Scratch;
 use prost::Message as _;
 
 use crate::v3::past::Keys;
-use crate::v3::session::failed;
-
-/// Maximum number of cached lease lookups.
-const LEASES_MAX: usize = 100_000;
-
-/// The write or delete that reverts one key.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Step {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub(super) key: Bytes,
-    /// The value to write; `None` to delete the key.
-    #[prost(bytes = "bytes", optional, tag = "2")]
-    pub(super) value: Option<Bytes>,
-    #[prost(int64, tag = "3")]
-    pub(super) lease: i64,
-    /// The key's mod revision when the plan was made, or 0 if the key did not exist.
-    #[prost(int64, tag = "4")]
-    pub(super) seen: i64,
-}
+use crate::v3::writer::{Leases, Step};
 
 /// Why a step is shown but not applied.
 #[derive(Clone, Copy)]
@@ -171,32 +151,5 @@ impl Cursor<'_> {
             self.page = page.into();
         }
         Ok(self.page.front().map(|pair| &pair.key))
-    }
-}
-
-/// Tracks which leases exist in the cluster.
-pub(super) struct Leases {
-    client: Client,
-    gone: BTreeMap<i64, bool>,
-}
-
-impl Leases {
-    pub(super) fn new(client: &Client) -> Self {
-        Self { client: client.clone(), gone: BTreeMap::new() }
-    }
-
-    /// Whether a key with this lease cannot be written. 0 stands for no lease.
-    pub(super) async fn is_gone(&mut self, id: i64) -> Result<bool, Stop> {
-        if id == 0 || self.gone.contains_key(&id) {
-            return Ok(self.gone.get(&id) == Some(&true));
-        }
-        let response =
-            self.client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await;
-        let is_gone = response.map_err(failed)?.ttl < 0;
-        if self.gone.len() >= LEASES_MAX {
-            self.gone.clear();
-        }
-        self.gone.insert(id, is_gone);
-        Ok(is_gone)
     }
 }

@@ -6,10 +6,11 @@ use cli::{Stop, escape, hint, print};
 use gojson::{Object, replace_broken};
 
 use super::Revisions;
-use super::plan::{Skip, Step};
+use super::plan::Skip;
 use crate::v3::session::BAD_FEATURE;
 use crate::v3::show::{Format, Kind};
 use crate::v3::stored::{difference, glimpse};
+use crate::v3::writer::Step;
 
 /// The last two are skips: one for keys whose lease is gone, one for keys with a live lease.
 const ACTIONS: [&str; 5] = ["create", "change", "delete", "skip", "skip"];

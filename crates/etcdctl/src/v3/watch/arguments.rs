@@ -89,6 +89,9 @@ pub(super) fn watch_request(
     if is_prefix && !end.is_empty() {
         return Err("`range_end` and `--prefix` are mutually exclusive");
     }
+    if call.flags.is("initial") && call.flags.is_given("rev") {
+        return Err("--initial cannot be combined with --rev");
+    }
     let (key, end) = match (is_prefix, key.is_empty()) {
         (true, true) => (vec![0], vec![0]),
         (true, false) => (key.clone(), prefix_end(&key)),

@@ -1,7 +1,10 @@
-//! Executes a plan in transactions that first check that each key is unchanged.
+//! Executes a plan of `revert` or `apply` in transactions that first check that each key is unchanged.
 //!
 //! Invariants: a transaction whose outcome is unknown can be sent again. If the first attempt
-//!             succeeded, the retry's comparisons fail and its keys count as already reverted.
+//!             succeeded, the retry's comparisons fail and its keys count as already written.
+
+mod leases;
+mod step;
 
 use std::collections::VecDeque;
 
@@ -12,10 +15,11 @@ use etch_client::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use etch_client::response_op::Response;
-use etch_client::{Client, Error};
+use etch_client::{Client, Error, op};
 
-use super::plan::{Leases, Plan, Step};
-use crate::v3::session::{FAILED, failed};
+use super::session::{FAILED, failed};
+pub(super) use leases::Leases;
+pub(super) use step::Step;
 
 /// Transaction limits, within the server's defaults. A batch that is rejected as too large is
 /// halved.
@@ -24,11 +28,29 @@ const BATCH_BYTES: usize = 1 << 20;
 /// How many times in a row a transaction may end without a result.
 const ATTEMPTS_MAX: u32 = 5;
 
+/// The command that writes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Revert { skips_changed: bool },
+    Apply,
+}
+
+/// The result of writing steps in one request.
+pub(super) enum Commit {
+    /// Each step was written, or was skipped and reported.
+    Done,
+    /// The cluster has rejected the request for its size, so these steps are left.
+    TooLarge(Vec<Step>),
+}
+
+/// Returns the next step of a plan; `None` after the last one.
+type Steps<'a> = &'a mut dyn FnMut() -> Result<Option<Step>, Stop>;
+
 pub(super) struct Writer {
     client: Client,
-    skips_changed: bool,
+    purpose: Purpose,
     keys_max: usize,
-    /// Key counts by outcome: written, already reverted, or skipped for one of three reasons.
+    /// Key counts by outcome: written, already written, or skipped for one of three reasons.
     done: u64,
     found_done: u64,
     changed: u64,
@@ -36,14 +58,21 @@ pub(super) struct Writer {
     too_large: u64,
     /// Number of keys in a transaction whose outcome is unknown.
     open: u64,
+    /// Number of changed keys that a transaction without a response may have written first.
+    unsure: u64,
+    /// The revision of the last response.
+    revision: i64,
 }
 
 impl Writer {
-    pub(super) fn new(client: &Client, skips_changed: bool) -> Self {
-        let client = client.reverting();
+    pub(super) fn new(client: &Client, purpose: Purpose) -> Self {
+        let client = match purpose {
+            Purpose::Revert { .. } => client.reverting(),
+            Purpose::Apply => client.clone(),
+        };
         Self {
             client,
-            skips_changed,
+            purpose,
             keys_max: BATCH_KEYS,
             done: 0,
             found_done: 0,
@@ -51,25 +80,41 @@ impl Writer {
             without_lease: 0,
             too_large: 0,
             open: 0,
+            unsure: 0,
+            revision: 0,
         }
     }
 
     /// Whether a transaction was, or may have been, executed.
     pub(super) fn has_written(&self) -> bool {
-        self.done + self.found_done + self.open > 0
+        self.done + self.found_done + self.open + self.unsure > 0
     }
 
     pub(super) fn has_met_changes(&self) -> bool {
         self.changed > 0
     }
 
+    /// Returns a revision at which all steps so far had taken effect.
+    pub(super) fn revision(&self) -> i64 {
+        self.revision
+    }
+
+    fn verb(&self) -> &'static str {
+        if self.purpose == Purpose::Apply { "applied" } else { "reverted" }
+    }
+
     pub(super) fn summary(&self) -> String {
-        let mut text =
-            format!("reverted {} {}", self.done, if self.done == 1 { "key" } else { "keys" });
+        let mut text = format!(
+            "{} {} {}",
+            self.verb(),
+            self.done,
+            if self.done == 1 { "key" } else { "keys" }
+        );
         for (count, what) in [
             (self.found_done, "had that state already"),
             (self.open, "more may have been written"),
             (self.changed, "left alone, which others have changed"),
+            (self.unsure, "of those may have been written before that"),
             (self.without_lease, "left alone, whose lease has ended"),
             (self.too_large, "left alone, whose value is too large"),
         ] {
@@ -78,46 +123,28 @@ impl Writer {
         text
     }
 
-    pub(super) async fn write(&mut self, mut plan: Plan) -> Result<(), Stop> {
-        let (total, mut bar) = (plan.left(), ProgressBar::new("reverted"));
-        let (mut waiting, mut failures) = (VecDeque::new(), 0);
-        while let Some(batch) = self.next_batch(&mut waiting, &mut plan)? {
-            let was_open = std::mem::replace(&mut self.open, batch.len() as u64) > 0;
-            let outcome = self.client.txn(transaction(&batch)).await;
-            self.open *= u64::from(outcome.as_ref().is_err_and(|error| was_open || is_open(error)));
-            failures = if outcome.is_err() { failures + 1 } else { 0 };
-            let left = match outcome {
-                Ok(response) if response.succeeded => {
-                    self.done += batch.len() as u64;
-                    Vec::new()
+    /// Writes `total` steps, in as many transactions as it takes.
+    pub(super) async fn write(&mut self, total: u64, steps: Steps<'_>) -> Result<(), Stop> {
+        let mut bar = ProgressBar::new(self.verb());
+        let done_before = self.done + self.found_done;
+        let mut waiting = VecDeque::new();
+
+        while let Some(batch) = self.next_batch(&mut waiting, steps)? {
+            match self.commit(batch).await? {
+                Commit::Done => {}
+                Commit::TooLarge(batch) if batch.len() > 1 => {
+                    self.keys_max = batch.len() / 2;
+                    batch.into_iter().rev().for_each(|step| waiting.push_front(step));
                 }
-                Ok(_) => {
-                    let count = batch.len();
-                    // The comparison failed. If no key differs now, then either a key was created
-                    // and deleted again, or the member is faulty.
-                    Some(self.unchanged(batch).await?)
-                        .filter(|left| left.len() < count)
-                        .ok_or_else(keys_changed)?
+                Commit::TooLarge(batch) => {
+                    if let Commit::TooLarge(left) = self.write_large(batch).await? {
+                        left.iter().for_each(|step| self.skip_large(step));
+                    }
                 }
-                Err(error) if error.is_too_large() && batch.len() > 1 => {
-                    (self.keys_max, failures) = (batch.len() / 2, 0);
-                    batch
-                }
-                Err(error) if error.is_too_large() => {
-                    failures = 0;
-                    self.write_large(batch).await?;
-                    Vec::new()
-                }
-                Err(error) if failures >= ATTEMPTS_MAX => return Err(failed(error)),
-                Err(error) if error.is_text("etcdserver: requested lease not found") => {
-                    self.with_leases(batch).await?
-                }
-                Err(error) if is_open(&error) => batch,
-                Err(error) => return Err(failed(error)),
-            };
-            left.into_iter().rev().for_each(|step| waiting.push_front(step));
-            bar.show(self.done + self.found_done, total);
+            }
+            bar.show(self.done + self.found_done - done_before, total);
         }
+
         if self.too_large > 0 {
             let stop = Stop::error(FAILED, "some values are larger than the cluster accepts");
             return Err(stop.with_hint("raise --max-request-bytes on the members, and for etcdctl"));
@@ -125,43 +152,105 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes a value that is too large to share a request with a comparison.
-    async fn write_large(&mut self, batch: Vec<Step>) -> Result<(), Stop> {
-        let Some(Step { key, value, lease, seen }) = self.unchanged(batch).await?.pop() else {
-            return Ok(());
-        };
+    fn skip_large(&mut self, step: &Step) {
+        let value = if self.purpose == Purpose::Apply { "value" } else { "earlier value" };
+        note(&format!("the {value} of {} is larger than the cluster accepts", escape(&step.key)));
+        self.too_large += 1;
+    }
+
+    /// Writes one step, even if it is too large for a transaction.
+    pub(super) async fn write_one(&mut self, step: Step) -> Result<Commit, Stop> {
+        match self.commit(vec![step]).await? {
+            Commit::Done => Ok(Commit::Done),
+            Commit::TooLarge(batch) => self.write_large(batch).await,
+        }
+    }
+
+    /// Writes steps in one revision.
+    pub(super) async fn commit(&mut self, mut batch: Vec<Step>) -> Result<Commit, Stop> {
+        let mut failures = 0;
+        while !batch.is_empty() {
+            // An interrupt drops this future, so the keys count as open before they are sent.
+            let was_open = self.open > 0;
+            self.open = batch.len() as u64;
+            let outcome = self.client.txn(transaction(&batch)).await;
+            if !outcome.as_ref().is_err_and(|error| was_open || is_open(error)) {
+                self.open = 0;
+            }
+
+            failures = if outcome.is_err() { failures + 1 } else { 0 };
+            batch = match outcome {
+                Ok(response) if response.succeeded => {
+                    self.done += batch.len() as u64;
+                    self.revision = response.header.unwrap_or_default().revision;
+                    break;
+                }
+                Ok(_) => self.after_failed_comparison(batch, was_open).await?,
+                Err(error) if error.is_too_large() => return Ok(Commit::TooLarge(batch)),
+                Err(error) if failures >= ATTEMPTS_MAX => return Err(failed(error)),
+                Err(error) if error.is_text("etcdserver: requested lease not found") => {
+                    self.with_leases(batch).await?
+                }
+                Err(error) if is_open(&error) => batch,
+                Err(error) => return Err(failed(error)),
+            };
+        }
+        Ok(Commit::Done)
+    }
+
+    /// Returns the steps that can still be written. `was_open` tells that an earlier attempt has ended
+    /// without a response, so the comparison may have failed on our own writes.
+    async fn after_failed_comparison(
+        &mut self,
+        batch: Vec<Step>,
+        was_open: bool,
+    ) -> Result<Vec<Step>, Stop> {
+        let count = batch.len();
+        let changed_before = self.changed;
+        self.open = if was_open { count as u64 } else { 0 };
+        let left = self.unchanged(batch).await;
+
+        let changed = self.changed - changed_before;
+        if was_open {
+            self.unsure += changed;
+        }
+        // Unless the read has failed, each key has been counted now.
+        if left.is_ok() || changed > 0 {
+            self.open = 0;
+        }
+
+        // If no key differs now, then either a key was created and deleted again, or the member is faulty.
+        let left = left?;
+        if left.len() == count { Err(keys_changed()) } else { Ok(left) }
+    }
+
+    /// Writes a single step that is too large to share a request with a comparison.
+    async fn write_large(&mut self, batch: Vec<Step>) -> Result<Commit, Stop> {
+        let Some(step) = self.unchanged(batch).await?.pop() else { return Ok(Commit::Done) };
+        let key = step.key.clone();
+
         self.open = 1;
-        let header = match value {
-            Some(value) => self
-                .client
-                .put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() })
-                .await
-                .map(|it| it.header),
-            None => self
-                .client
-                .delete_range(DeleteRangeRequest {
-                    key: key.clone(),
-                    ..DeleteRangeRequest::default()
-                })
-                .await
-                .map(|it| it.header),
+        let header = match step.value.clone() {
+            Some(value) => {
+                let request = PutRequest { value, lease: step.lease, ..op::put(&key, "") };
+                self.client.put(request).await.map(|response| response.header)
+            }
+            None => {
+                self.client.delete_range(op::delete(&key)).await.map(|response| response.header)
+            }
         };
         self.open = u64::from(header.as_ref().is_err_and(is_open));
-        let name = escape(&key);
         if header.as_ref().is_err_and(Error::is_too_large) {
-            note(&format!("the earlier value of {name} is larger than the cluster accepts"));
-            self.too_large += 1;
-            return Ok(());
+            return Ok(Commit::TooLarge(vec![step]));
         }
-        let revision = header.map_err(failed)?.unwrap_or_default().revision - 1;
+        self.revision = header.map_err(failed)?.unwrap_or_default().revision;
         self.done += 1;
-        let before = self.client.range(RangeRequest {
-            key,
-            revision,
-            keys_only: true,
-            ..RangeRequest::default()
-        });
-        if before.await.map_err(failed)?.kvs.first().map_or(0, |it| it.mod_revision) != seen {
+
+        // Somebody may have written the key between the check and the write.
+        let revision = self.revision - 1;
+        let before = self.client.range(RangeRequest { revision, keys_only: true, ..op::get(&key) });
+        if before.await.map_err(failed)?.kvs.first().map_or(0, |it| it.mod_revision) != step.seen {
+            let name = escape(&key);
             let stop = Stop::error(
                 FAILED,
                 format!("{name} was changed at the same moment, and that change was overwritten"),
@@ -170,20 +259,20 @@ impl Writer {
                 "to bring it back, revert that key with --to-revision {revision}"
             )));
         }
-        Ok(())
+        Ok(Commit::Done)
     }
 
     /// Takes the steps for one transaction: pending ones first, then more from the plan.
     fn next_batch(
         &self,
         waiting: &mut VecDeque<Step>,
-        plan: &mut Plan,
+        steps: Steps<'_>,
     ) -> Result<Option<Vec<Step>>, Stop> {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         while let Some(step) =
-            waiting.pop_front().map_or_else(|| plan.take(), |step| Ok(Some(step)))?
+            waiting.pop_front().map_or_else(&mut *steps, |step| Ok(Some(step)))?
         {
-            bytes += 2 * step.key.len() + step.value.as_ref().map_or(0, |value| value.len());
+            bytes += step.bytes();
             if !batch.is_empty() && (bytes > BATCH_BYTES || batch.len() == self.keys_max) {
                 waiting.push_front(step);
                 break;
@@ -205,6 +294,8 @@ impl Writer {
             .txn(TxnRequest { success, ..TxnRequest::default() })
             .await
             .map_err(failed)?;
+        self.revision = response.header.unwrap_or_default().revision;
+
         let mut left = Vec::new();
         for (step, response) in batch.into_iter().zip(response.responses) {
             let now = if let Some(Response::Range(mut range)) = response.response {
@@ -226,7 +317,7 @@ impl Writer {
                 self.changed += 1;
             }
         }
-        if self.changed > 0 && !self.skips_changed {
+        if self.changed > 0 && self.purpose != (Purpose::Revert { skips_changed: true }) {
             return Err(keys_changed());
         }
         Ok(left)

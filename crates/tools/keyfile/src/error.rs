@@ -1,0 +1,151 @@
+//! What can be wrong with a source, and where.
+
+use std::io;
+use std::path::PathBuf;
+
+use crate::{BYTES_MAX, DEPTH_MAX, KEYS_MAX};
+
+/// A position in a file. Both numbers start at 1; columns count characters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// The line.
+    pub line: usize,
+    /// The column.
+    pub column: usize,
+}
+
+impl Position {
+    pub(crate) const START: Self = Self { line: 1, column: 1 };
+
+    /// Returns the position after `text`, which begins at this position.
+    pub(crate) fn after(self, text: &str) -> Self {
+        match text.rsplit_once('\n') {
+            Some((_, last_line)) => Self {
+                line: self.line + text.matches('\n').count(),
+                column: 1 + last_line.chars().count(),
+            },
+            None => Self { column: self.column + text.chars().count(), ..self },
+        }
+    }
+}
+
+/// The part of a source that an entry or a problem comes from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Location {
+    /// The source as a whole.
+    Whole,
+    /// A position in the file.
+    At(Position),
+    /// A file under the directory, relative to it.
+    File(PathBuf),
+}
+
+/// A problem with its location.
+#[derive(Debug, thiserror::Error)]
+#[error("{problem}")]
+pub struct Error {
+    /// Where the problem is.
+    pub location: Location,
+    /// What is wrong.
+    pub problem: Problem,
+}
+
+/// Why a source cannot be read. Each message names a remedy.
+#[derive(Debug, thiserror::Error)]
+pub enum Problem {
+    /// The file has another encoding, or is binary.
+    #[error("the file is not UTF-8 or UTF-16 text; save it as UTF-8")]
+    UnknownEncoding,
+    /// The file has nothing but white space and comments.
+    #[error("the file is empty; a file without keys is written as {{}}")]
+    NoDocument,
+    /// The parser's message.
+    #[error("invalid YAML: {0}; check the indentation, quotes and brackets up to here")]
+    BadYaml(String),
+    /// The parser's message.
+    #[error("invalid JSON: {0}")]
+    BadJson(String),
+    /// The document is a scalar, or a list that is not Consul's.
+    #[error("expected names with values, as in `name: value`, or an export of Consul")]
+    NoObject,
+    /// Two entries stand for this key.
+    #[error("{0} occurs twice; remove one of them")]
+    RepeatedKey(String),
+    /// A binary value, or a field of a listing, is invalid.
+    #[error("expected Base64")]
+    BadBase64,
+    /// A list has the shape of Consul's export, but a value looks like plain text.
+    #[error(
+        "this value may be plain text, but Consul's values are Base64; write a map of names and \
+         values, or confirm Base64 by adding \"flags\": 0"
+    )]
+    DoubtfulBase64,
+    /// A tag such as `!vault` gives a value a meaning that a key cannot keep.
+    #[error("this YAML tag is not supported; put a value that begins with ! in quotes")]
+    UnknownTag,
+    /// This is how YAML reads a template's `{{ name }}`.
+    #[error("a name cannot be a list or a map; put a value that begins with a brace in quotes")]
+    NestedName,
+    /// Text from a web page often has them, and YAML does not count them as indentation.
+    #[error("the line is indented with a non-breaking or wide space; use ordinary spaces")]
+    OddIndentation,
+    /// A JSON string has an escape from D800 to DFFF without its other half.
+    #[error("the string contains an unpaired surrogate; correct its \\u escapes")]
+    HalfCharacter,
+    /// See [`DEPTH_MAX`].
+    #[error("nested more than {DEPTH_MAX} levels deep, or contains itself; flatten it")]
+    TooDeep,
+    /// See [`KEYS_MAX`] and [`BYTES_MAX`].
+    #[error(
+        "more than {KEYS_MAX} keys or {} MiB; split the keys by prefix",
+        BYTES_MAX >> 20
+    )]
+    TooLarge,
+    /// The output of `get -w json` lacks some of the keys in its range.
+    #[error("the listing is cut off; list the keys again without --limit or a filter")]
+    CutOff,
+    /// The output of `get -w json` has keys only.
+    #[error("the listing has no values, as after --keys-only; use `etcdctl export`")]
+    NoValues,
+    /// A full name does not begin with the prefix that is to be removed.
+    #[error(
+        "{name} does not begin with {prefix}; set --strip-prefix to the prefix that all names in \
+         the file share"
+    )]
+    OutsidePrefix {
+        /// The name in the file.
+        name: String,
+        /// The prefix.
+        prefix: String,
+    },
+    /// It is not clear whether the names are full or relative.
+    #[error(
+        "all names begin with the prefix {0}; add --strip-prefix {0} if they are full names, or \
+         --strip-prefix '' if they are relative"
+    )]
+    RepeatedPrefix(String),
+    /// Both the prefix and a name are empty.
+    #[error("a key cannot be empty; give the entry a name, or use a prefix")]
+    EmptyKey,
+    /// The directory contains a pipe, a socket or a device.
+    #[error("neither a regular file nor a directory; remove it")]
+    SpecialFile,
+    /// The kubelet has replaced the files of a ConfigMap or Secret.
+    #[error("the volume was updated while it was read; run the command again")]
+    Updated,
+    /// A file or directory cannot be read.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl Problem {
+    pub(crate) fn at(self, position: Position) -> Error {
+        Error { location: Location::At(position), problem: self }
+    }
+}
+
+impl From<Problem> for Error {
+    fn from(problem: Problem) -> Self {
+        Self { location: Location::Whole, problem }
+    }
+}

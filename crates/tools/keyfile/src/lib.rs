@@ -1,0 +1,88 @@
+//! Keys and values as files: writes YAML and JSON, and reads those, other tools' listings and
+//! directories.
+//!
+//! Owns:       the formats of `etcdctl export`, `diff` and `apply`.
+//! Uses:       `saphyr-parser` and `serde_json` for syntax; the file system, to read a directory.
+//! Never:      sends requests, prints, or puts a value into an error message.
+//! Invariants: what [`Export`] writes, [`parse`] reads back byte for byte. A source is read
+//!             completely or not at all. The console reads `tests/vectors.json` to the same keys.
+//! Source:     docs/format/key-files.md.
+//!
+//! Reading order: `contents` (the result), `export`, `name`; then the stages of reading a file:
+//! `text`, `yaml` or `json`, `tree`, and `flatten` or `listing`; then `directory`.
+
+mod contents;
+mod directory;
+mod error;
+mod export;
+mod flatten;
+mod json;
+mod listing;
+mod name;
+mod text;
+mod tree;
+mod yaml;
+
+pub use contents::{Contents, Entry, Naming};
+pub use directory::read_directory;
+pub use error::{Error, Location, Position, Problem};
+pub use export::Export;
+
+use contents::Collector;
+use tree::Content;
+
+/// Maximum size of a file in bytes, and of its names and values with all aliases expanded.
+pub const BYTES_MAX: usize = 1 << 30;
+/// Maximum number of keys in a file or directory.
+pub const KEYS_MAX: usize = 2_000_000;
+/// Maximum nesting of maps, lists or directories. It keeps the recursion within the stack.
+pub const DEPTH_MAX: usize = 100;
+
+/// The syntax of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// YAML, whose scalars all stay text.
+    Yaml,
+    /// JSON, whose numbers stay as typed.
+    Json,
+}
+
+/// Reads a file. Without a format, the file is JSON if it begins with a bracket, and otherwise YAML.
+///
+/// # Errors
+/// The first problem in the file, with its position.
+pub fn parse(bytes: &[u8], format: Option<Format>, naming: Naming<'_>) -> Result<Contents, Error> {
+    if bytes.len() > BYTES_MAX {
+        return Err(Problem::TooLarge.into());
+    }
+    let text = text::decode(bytes)?;
+
+    let has_bracket = text.trim_start().starts_with(['{', '[']);
+    let is_json = match format {
+        Some(Format::Json) => true,
+        // JSON is meant to be valid YAML, but the YAML parser rejects its surrogate pairs.
+        Some(Format::Yaml) => has_bracket && json::check(&text).is_ok(),
+        None => has_bracket,
+    };
+    let documents = if is_json { vec![json::parse(&text)?] } else { yaml::parse(&text)? };
+
+    // A failed command before a pipe or a redirection leaves such a file.
+    if documents.is_empty() {
+        return Err(Problem::NoDocument.into());
+    }
+
+    let mut collector = Collector::new(naming);
+    for document in documents {
+        match &document.content {
+            Content::List(entries) => listing::add_consul(entries, &mut collector)?,
+            Content::Map(_) if listing::is_range_response(&document) => {
+                listing::add_range_response(&document, &mut collector)?;
+            }
+            Content::Map(fields) => flatten::add_fields(fields, &mut collector)?,
+            Content::Text(_) | Content::Binary(_) => {
+                return Err(Problem::NoObject.at(document.position));
+            }
+        }
+    }
+    collector.finish()
+}

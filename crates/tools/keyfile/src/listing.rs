@@ -1,0 +1,102 @@
+//! Reads the listings of other commands: `etcdctl get -w json` and `consul kv export`.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::contents::{Collector, NameKind};
+use crate::tree::{Content, Node};
+use crate::{Error, Location, Problem};
+
+/// The fields of a response that has no keys.
+const EMPTY_RESPONSE_FIELDS: [&str; 3] = ["header", "count", "more"];
+
+/// Whether a document is the output of `get -w json`, and not settings with a field `header`.
+pub(crate) fn is_range_response(document: &Node) -> bool {
+    let (Content::Map(fields), Some(header)) = (&document.content, document.field("header")) else {
+        return false;
+    };
+
+    let has_pairs = matches!(header.content, Content::Map(_)) && pairs(document).is_some();
+    let is_empty_response = header.field("cluster_id").is_some()
+        && fields.iter().all(|field| EMPTY_RESPONSE_FIELDS.contains(&field.name.as_str()));
+    has_pairs || is_empty_response
+}
+
+fn pairs(response: &Node) -> Option<&[Rc<Node>]> {
+    if let Content::List(pairs) = &response.field("kvs")?.content { Some(pairs) } else { None }
+}
+
+pub(crate) fn add_range_response(
+    response: &Node,
+    collector: &mut Collector<'_>,
+) -> Result<(), Error> {
+    let pairs = pairs(response).unwrap_or_default();
+
+    // A partial listing would prune the keys that it lacks, and one without values would empty all.
+    if let Some(more) = response.field("more")
+        && more.text() == Some("true")
+    {
+        return Err(Problem::CutOff.at(more.position));
+    }
+    if let Some(count) = response.field("count")
+        && count.text().and_then(|text| text.parse().ok()) > Some(pairs.len())
+    {
+        return Err(Problem::CutOff.at(count.position));
+    }
+    if let Some(first) = pairs.first()
+        && pairs.iter().all(|pair| pair.field("value").is_none())
+    {
+        return Err(Problem::NoValues.at(first.position));
+    }
+
+    for pair in pairs {
+        let key = pair.field("key").ok_or_else(|| Problem::NoObject.at(pair.position))?.base64()?;
+        let value = decode(pair.field("value"))?;
+
+        // Without its lease, a lock or a registration would stay for ever.
+        if pair.field("lease").is_some_and(|lease| lease.text() != Some("0")) {
+            collector.contents.leased += 1;
+        } else {
+            collector.add(&key, NameKind::Full, value, Location::At(pair.position))?;
+        }
+    }
+    Ok(())
+}
+
+/// Consul's command writes the field names in lower case, and its HTTP API with capitals.
+pub(crate) fn add_consul(entries: &[Rc<Node>], collector: &mut Collector<'_>) -> Result<(), Error> {
+    for entry in entries {
+        let field = |lower, capital| entry.field(lower).or_else(|| entry.field(capital));
+        let Some(name) = field("key", "Key").and_then(Node::text) else {
+            return Err(Problem::NoObject.at(entry.position));
+        };
+        let encoded = field("value", "Value");
+        let value = decode(encoded)?;
+
+        // Without flags, the list could be anybody's, and texts such as `/var/log` are valid Base64.
+        if field("flags", "Flags").is_none() {
+            let encoded = encoded.ok_or_else(|| Problem::NoObject.at(entry.position))?;
+            let is_padded = encoded.text().is_some_and(|text| text.ends_with('='));
+            if !is_padded && str::from_utf8(&value).is_err() {
+                return Err(Problem::DoubtfulBase64.at(encoded.position));
+            }
+        }
+
+        let is_folder = name.ends_with('/') && value.is_empty();
+        if !is_folder {
+            collector.add(
+                name.as_bytes(),
+                NameKind::Consul,
+                value,
+                Location::At(entry.position),
+            )?;
+        }
+    }
+    Ok(())
+}
+
+/// Both tools omit an empty value.
+fn decode(value: Option<&Node>) -> Result<Bytes, Error> {
+    value.map_or(Ok(Bytes::new()), Node::base64)
+}
