@@ -16,6 +16,7 @@ mod device;
 mod dns;
 mod failover;
 mod features;
+mod files;
 mod floods;
 mod floor;
 mod followers;

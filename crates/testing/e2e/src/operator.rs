@@ -170,3 +170,11 @@ impl Operator {
             .for_each(|member| member.wait_ready(crate::etcd::START_TIMEOUT));
     }
 }
+
+/// Returns the command in the hint with this purpose, such as `to undo`.
+#[must_use]
+#[track_caller]
+pub fn hinted(stderr: &str, purpose: &str) -> String {
+    let command = stderr.lines().find_map(|line| line.split_once(&format!("{purpose}: ")));
+    command.unwrap_or_else(|| panic!("no {purpose:?} in {stderr}")).1.to_owned()
+}

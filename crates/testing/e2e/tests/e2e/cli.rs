@@ -3,6 +3,7 @@
 mod api_selection;
 #[cfg(feature = "real")]
 mod completion_and_man_pages;
+mod conditions;
 mod cut_input;
 mod edge_cases;
 #[cfg(feature = "slow")]

@@ -29,6 +29,7 @@ mod proxies;
 mod rust_client;
 mod script_runner;
 mod services;
+mod settings;
 #[cfg(feature = "real")]
 mod setups;
 mod storage;

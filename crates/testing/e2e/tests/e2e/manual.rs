@@ -8,3 +8,4 @@ mod reference;
 #[cfg(feature = "real")]
 mod tls_guide;
 mod tutorial;
+mod use_cases;

@@ -23,7 +23,7 @@ const TYPED: &[Case] = &[
     ("etcdctl --hexx get k", 1, "unknown command", "did you mean `--hex`?"),
     ("etcdctl put k v --endpoint a", 1, "unknown flag", "did you mean `--endpoints`?"),
     ("etcdctl put k -1", 1, "unknown shorthand flag", "put `--` before"),
-    ("etcdctl put k v --ttl 5", 1, "unknown flag: --ttl", "lease grant SECONDS"),
+    ("etcdctl put k v --swap-with-value 5", 1, "unknown flag: --swap-with-value", "--if-value"),
     ("etcdctl put k v --ca-file a", 1, "unknown flag", "call this flag --cacert"),
     ("etcdctl put k v --dial-timeout 5", 1, "missing unit", "such as 500ms"),
     ("etcdctl put k v -w jsno", 4, "unsupported output format", "one of: simple, fields, json"),

@@ -3,16 +3,10 @@
 use std::fs::File;
 use std::io::Write as _;
 
+use e2e::operator::hinted;
 use e2e::v3::json::expand;
 use e2e::{Operator, Program};
 use serde_json::{Value, json};
-
-/// Returns the command in a hint.
-#[track_caller]
-fn hinted(stderr: &str, purpose: &str) -> String {
-    let command = stderr.lines().find_map(|line| line.split_once(&format!("{purpose}: ")));
-    command.unwrap_or_else(|| panic!("no {purpose:?} in {stderr}")).1.to_owned()
-}
 
 /// Writes keys `/many/000` and so on.
 fn fill(site: &Operator, count: usize) {
