@@ -2,6 +2,7 @@
 
 mod applying;
 mod earlier_states;
+mod lost_responses;
 mod sources;
 mod v2_keys;
 

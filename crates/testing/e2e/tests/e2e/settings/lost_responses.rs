@@ -1,0 +1,105 @@
+//! What `apply` reports if a transaction was executed, but its response did not arrive.
+
+use std::io::{Read as _, Write as _};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::thread;
+
+use e2e::operator::hinted;
+use e2e::{Etcdctl, Exit, Finished, Operator, TIMEOUT, eventually};
+
+/// The value that is applied. The relay recognizes the transaction by it.
+const VALUE: &str = "value-from-the-file";
+
+#[test]
+fn a_write_whose_response_is_lost_is_not_repeated() {
+    let mut site = Operator::start("settings-lost", 1, &[]);
+    let output = apply_with_lost_response(&mut site, |_| {});
+
+    assert!(output.stderr.contains("1 had that state already"), "{}", output.stderr);
+    assert!(output.stderr.contains("to undo"), "{}", output.stderr);
+    assert_eq!(output.exit, Exit::Code(0), "{}", output.stderr);
+    assert_eq!(site.json("etcdctl get /app/a")["kvs"][0]["version"], 2);
+}
+
+#[test]
+fn a_write_that_is_overwritten_before_the_retry_is_not_denied() {
+    let mut site = Operator::start("settings-lost-changed", 1, &[]);
+    let output = apply_with_lost_response(&mut site, |site| {
+        site.ok("etcdctl put /app/a theirs");
+    });
+
+    assert_eq!(output.exit, Exit::Code(75), "{}", output.stderr);
+    assert!(output.stderr.contains("1 of those may have been written"), "{}", output.stderr);
+    assert_eq!(site.keys("/app/"), "/app/a theirs");
+
+    site.ok(&format!("(unset ETCDCTL_ENDPOINTS; {} --yes)", hinted(&output.stderr, "to undo")));
+    assert_eq!(site.keys("/app/"), "/app/a old");
+}
+
+/// Applies a file with one change. `meanwhile` runs after the write, and before `etcdctl` learns that
+/// its connection is broken.
+fn apply_with_lost_response(site: &mut Operator, meanwhile: impl Fn(&mut Operator)) -> Finished {
+    site.ok("etcdctl put /app/a old");
+    let listener = TcpListener::bind((site.cluster.addresses().claim(), 0)).expect("bind");
+    let etcdctl =
+        Etcdctl::ours(vec![format!("http://{}", listener.local_addr().expect("an address"))]);
+    let silenced = start_relay(listener, site.cluster.member(0).client());
+
+    let arguments = ["apply", "/app/", "-", "--yes", "--command-timeout", "60s"];
+    let apply = thread::spawn(move || etcdctl.run_with_input(&arguments, &format!("a: {VALUE}")));
+
+    let connection = silenced.recv_timeout(TIMEOUT).expect("the transaction");
+    let client = site.cluster.connect(0);
+    eventually("the write", TIMEOUT, || (client.get("/app/a") == VALUE).then_some(()));
+    meanwhile(site);
+
+    connection.shutdown(Shutdown::Both).expect("close");
+    apply.join().expect("etcdctl ends")
+}
+
+/// Relays connections to a member. When [`VALUE`] is sent for the first time, the relay discards all
+/// further responses on that connection, and hands the connection to the caller.
+fn start_relay(listener: TcpListener, member: SocketAddr) -> mpsc::Receiver<TcpStream> {
+    let (sender, receiver) = mpsc::channel();
+    let has_seen_value = Arc::new(AtomicBool::new(false));
+
+    thread::spawn(move || {
+        for client in listener.incoming().map_while(Result::ok) {
+            let Ok(server) = TcpStream::connect(member) else { return };
+            let [client, server] = [client, server].map(Arc::new);
+            let is_silenced = Arc::new(AtomicBool::new(false));
+
+            thread::spawn({
+                let (client, server) = (client.clone(), server.clone());
+                let is_silenced = is_silenced.clone();
+                move || copy(&server, &client, |_| !is_silenced.load(Ordering::SeqCst))
+            });
+
+            let (sender, has_seen_value) = (sender.clone(), has_seen_value.clone());
+            thread::spawn(move || {
+                copy(&client, &server, |bytes| {
+                    let has_value = String::from_utf8_lossy(bytes).contains(VALUE);
+                    if has_value && !has_seen_value.swap(true, Ordering::SeqCst) {
+                        is_silenced.store(true, Ordering::SeqCst);
+                        let connection = client.try_clone().expect("a second handle");
+                        sender.send(connection).expect("the test waits");
+                    }
+                    true
+                });
+            });
+        }
+    });
+    receiver
+}
+
+/// Copies the bytes that `passes` lets through, until either side is closed.
+fn copy(mut from: &TcpStream, mut to: &TcpStream, passes: impl Fn(&[u8]) -> bool) {
+    let mut buffer = [0; 16 << 10];
+    while let Ok(count @ 1..) = from.read(&mut buffer) {
+        if passes(&buffer[..count]) && to.write_all(&buffer[..count]).is_err() {
+            return;
+        }
+    }
+}
