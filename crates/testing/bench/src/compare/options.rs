@@ -34,7 +34,7 @@ metric, and in brackets etch's ratio to each baseline. Exits with an error if a 
                      number of services and templates; below 200, of updated keys; the row
                      lost-leases has a tenth as many leases, and beyond-memory a sixteenth as
                      many keys
-  --value-bytes N    size of a value in the group huge (default 1200)
+  --value-bytes N    size of a value in the group huge and the row files (default 1200)
   --memory-mib N     memory of each member in the rows sizing and beyond-memory, page cache
                      included; needs root (default: no limit)
   --kills N          leaders killed per server (default 10)
