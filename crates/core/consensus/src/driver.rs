@@ -34,13 +34,13 @@ mod client_requests;
 mod fetch;
 mod flow;
 mod install;
+mod log_check;
 mod network;
 mod read_quorum;
 mod ready;
 mod removed_leader;
 mod role;
 mod start;
-mod startup_check;
 mod view;
 
 /// The raft state machine of one member.
@@ -78,7 +78,7 @@ pub struct Driver {
     pre_vote: bool,
     /// The last term in which this member stopped following its leader before the election timeout.
     gave_up_leader_in: Term,
-    startup_check: startup_check::StartupCheck,
+    log_check: log_check::LogCheck,
     acknowledged: BTreeMap<NodeId, acknowledged::Acknowledged>,
     limits: ByteLimits,
 }
@@ -156,7 +156,7 @@ impl Driver {
 
     /// Returns the effects of all inputs since the last call, in order.
     pub fn drain(&mut self) -> Vec<Effect> {
-        self.run_startup_check();
+        self.run_log_check();
         self.campaign_if_sole_voter();
         self.flush_conf_changes();
         self.pass_on_held_proposals();
@@ -212,7 +212,7 @@ impl Driver {
     }
 
     fn tick(&mut self) {
-        self.tick_startup_check();
+        self.tick_log_check();
         self.remember_acknowledgements();
         if self.node.leads() || self.may_campaign() {
             self.node.tick();

@@ -4,11 +4,11 @@
 //! Owns:       the last committed entry that each member has acknowledged.
 //! Uses:       raft's progress.
 //! Never:      keeps what a member acknowledged before its restart, once that member has sent its
-//!             query (`driver::startup_check`).
+//!             query (`driver::log_check`).
 //! Invariants: an entry reported to a member as acknowledged was acknowledged by that member.
 //! Source:     docs/decisions/0039.
 
-use super::startup_check::RunId;
+use super::log_check::RunId;
 use super::*;
 
 /// What one other member has acknowledged to this member.

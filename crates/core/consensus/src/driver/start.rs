@@ -23,7 +23,7 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         recovered.entries.into_iter().map(translate::entry_in).collect(),
     );
     let node = Node::new(options, log)?;
-    let startup_check = startup_check::StartupCheck::new(options, last_change);
+    let log_check = log_check::LogCheck::new(options, last_change);
     let seen = Seen { term: Term(hard_state.term), leader: None, role: Role::Follower };
     Ok(Driver {
         id: options.id,
@@ -46,7 +46,7 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         sole_voter_change: Some(last_change),
         pre_vote: options.pre_vote,
         gave_up_leader_in: Term(0),
-        startup_check,
+        log_check,
         acknowledged: BTreeMap::new(),
         limits: ByteLimits::default(),
     })

@@ -75,7 +75,7 @@ struct PeerLog {
 }
 
 /// The queries about logs and the replies to them, for one process run of a member.
-pub(super) struct StartupCheck {
+pub(super) struct LogCheck {
     run_id: RunId,
     /// Number of ticks to wait for members that do not reply to the query.
     timeout: usize,
@@ -100,7 +100,7 @@ pub(super) struct StartupCheck {
     skips_terms_when_admitted: bool,
 }
 
-impl StartupCheck {
+impl LogCheck {
     /// Starts the check. This member knows the configuration once the entry at `members_from` is
     /// applied.
     pub(super) fn new(options: &Options, members_from: LogIndex) -> Self {
@@ -163,7 +163,7 @@ impl Driver {
     /// it was started, as far as the other members can tell.
     #[must_use]
     pub fn has_complete_log(&self) -> bool {
-        let StartupCheck { query, missing, given_up, expected, .. } = &self.startup_check;
+        let LogCheck { query, missing, given_up, expected, .. } = &self.log_check;
         *query == Query::Finished
             && missing.is_none()
             && given_up.is_none()
@@ -173,7 +173,7 @@ impl Driver {
     /// Tells a member that has just started that this entry is committed. It helps to elect nobody
     /// who lacks it.
     pub fn expect_entry(&mut self, (term, index): (Term, LogIndex)) {
-        self.startup_check.expected = LogEnd { term, index };
+        self.log_check.expected = LogEnd { term, index };
     }
 
     /// Raises the term of a member that has just started by a random amount. If a majority with old
@@ -183,20 +183,20 @@ impl Driver {
         if self.node.term() > Term(1) || !self.has_peers() {
             self.raise_term();
         } else {
-            self.startup_check.skips_terms_when_admitted = true;
+            self.log_check.skips_terms_when_admitted = true;
         }
     }
 
     fn raise_term(&mut self) {
-        let count = self.startup_check.run_id.0 % SKIPPED_TERMS_MAX;
+        let count = self.log_check.run_id.0 % SKIPPED_TERMS_MAX;
         self.node.become_follower(Term(self.node.term().0 + 1 + count));
     }
 
     /// Tells a member that has just started that it once had a log up to this entry, in a cluster
     /// of `voters`. It votes as if it still had that log.
     pub fn recall_log(&mut self, term: Term, index: LogIndex, voters: &[NodeId]) {
-        self.startup_check.given_up = Some(LogEnd { term, index });
-        self.startup_check.reported_voters.extend(voters.iter().take(MEMBERS_MAX));
+        self.log_check.given_up = Some(LogEnd { term, index });
+        self.log_check.reported_voters.extend(voters.iter().take(MEMBERS_MAX));
     }
 
     /// Whether this member may become a candidate: its log is up to date, and it cannot already
@@ -204,51 +204,51 @@ impl Driver {
     pub(super) fn may_become_candidate(&self) -> bool {
         self.has_complete_log()
             && !self.is_passive()
-            && self.node.term() >= self.startup_check.last_term()
+            && self.node.term() >= self.log_check.last_term()
     }
 
     /// Makes this member ignore all messages and send none until [`Input::Admitted`]. Its data may
     /// come from another cluster history, which the log alone does not show.
     pub fn become_passive(&mut self) {
-        self.startup_check.is_passive = true;
+        self.log_check.is_passive = true;
     }
 
     pub(super) fn become_active(&mut self) {
-        self.startup_check.is_passive = false;
-        if std::mem::take(&mut self.startup_check.skips_terms_when_admitted) {
+        self.log_check.is_passive = false;
+        if std::mem::take(&mut self.log_check.skips_terms_when_admitted) {
             self.raise_term();
         }
     }
 
     pub(super) fn is_passive(&self) -> bool {
-        self.startup_check.is_passive
+        self.log_check.is_passive
     }
 
     /// All known voters except this member; `None` while the configuration is unknown.
     fn other_voters(&self) -> Option<BTreeSet<NodeId>> {
         let voters = self.node.voters();
-        let knows_none = voters.is_empty() && self.startup_check.reported_voters.is_empty();
-        if knows_none || self.apply.applied() < self.startup_check.members_from {
+        let knows_none = voters.is_empty() && self.log_check.reported_voters.is_empty();
+        if knows_none || self.apply.applied() < self.log_check.members_from {
             return None;
         }
-        let known = voters.into_iter().chain(self.startup_check.reported_voters.iter().copied());
+        let known = voters.into_iter().chain(self.log_check.reported_voters.iter().copied());
         Some(known.filter(|&id| id != self.id).collect())
     }
 
     /// Counts a tick, and repeats the query until the check is finished.
-    pub(super) fn tick_startup_check(&mut self) {
-        self.startup_check.ticks += 1;
-        if self.startup_check.query == Query::Sent {
-            self.startup_check.query = Query::Due;
+    pub(super) fn tick_log_check(&mut self) {
+        self.log_check.ticks += 1;
+        if self.log_check.query == Query::Sent {
+            self.log_check.query = Query::Due;
         }
-        self.run_startup_check();
+        self.run_log_check();
         if self.is_passive() {
             return;
         }
         self.depose_leader_if_outdated();
         // This member must not vote or become a candidate in a term that the other members had
         // already reached before it was started.
-        let last_term = self.startup_check.last_term();
+        let last_term = self.log_check.last_term();
         let has_no_leader = self.node.leader().is_none();
         if self.phase() == Phase::Done && has_no_leader && self.node.term() < last_term {
             self.node.become_follower(last_term);
@@ -256,19 +256,18 @@ impl Driver {
     }
 
     /// Sends the query about logs if necessary, and ends the check when the replies allow it.
-    pub(super) fn run_startup_check(&mut self) {
+    pub(super) fn run_log_check(&mut self) {
         self.report_regained();
         match self.phase() {
             Phase::AwaitingReplies => self.send_query_if_due(),
             Phase::CatchingUp => {
-                if self.node.leads() || self.node.log_end() >= self.startup_check.best() {
-                    self.startup_check.query = Query::Finished;
+                if self.node.leads() || self.node.log_end() >= self.log_check.best() {
+                    self.log_check.query = Query::Finished;
                     self.lead_if_asked();
                 } else {
                     self.send_query_if_due();
                 }
-                for request in std::mem::take(&mut self.startup_check.early_requests).into_values()
-                {
+                for request in std::mem::take(&mut self.log_check.early_requests).into_values() {
                     self.receive_vote_request(request);
                 }
             }
@@ -277,7 +276,7 @@ impl Driver {
     }
 
     fn phase(&self) -> Phase {
-        match self.startup_check.query {
+        match self.log_check.query {
             Query::Finished => Phase::Done,
             Query::Due | Query::Sent if self.has_enough_replies() => Phase::CatchingUp,
             Query::Due | Query::Sent => Phase::AwaitingReplies,
@@ -286,17 +285,17 @@ impl Driver {
 
     /// Whether all voters have replied, or the time to wait for the others has passed.
     fn has_enough_replies(&self) -> bool {
-        let has_responded = |id: &NodeId| self.startup_check.replies.contains_key(id);
-        self.startup_check.ticks >= self.startup_check.timeout
+        let has_responded = |id: &NodeId| self.log_check.replies.contains_key(id);
+        self.log_check.ticks >= self.log_check.timeout
             || self.other_voters().is_some_and(|others| others.iter().all(has_responded))
     }
 
     fn send_query_if_due(&mut self) {
-        if self.startup_check.query == Query::Due
+        if self.log_check.query == Query::Due
             && let Some(others) = self.other_voters()
         {
-            self.startup_check.query = Query::Sent;
-            let query = self.log_message(self.startup_check.run_id, Kind::Query);
+            self.log_check.query = Query::Sent;
+            let query = self.log_message(self.log_check.run_id, Kind::Query);
             let queries = others.into_iter().take(MEMBERS_MAX).map(|to| query.encode(to));
             self.effects.push(Effect::Send(queries.collect()));
         }
@@ -313,12 +312,12 @@ impl Driver {
         let Some(LogMessage { from, term, end, run_id, kind }) = decoded else { return false };
         match kind {
             Kind::Query => self.reply(from, run_id, end),
-            Kind::Reply { .. } if run_id != self.startup_check.run_id => {}
+            Kind::Reply { .. } if run_id != self.log_check.run_id => {}
             Kind::Reply { acknowledged, voters } => {
-                self.startup_check.note_voters(voters);
-                self.startup_check.note_log(from, term, end);
+                self.log_check.note_voters(voters);
+                self.log_check.note_log(from, term, end);
                 self.record_missing(from, acknowledged, None);
-                self.run_startup_check();
+                self.run_log_check();
             }
         }
         true

@@ -29,10 +29,10 @@ impl Driver {
         if self.node.log_end() >= end {
             return;
         }
-        let before = self.startup_check.missing.take();
+        let before = self.log_check.missing.take();
         let known = before.as_ref().map_or(LogIndex(0), |missing| missing.end.index);
         let ticks = before.as_ref().map_or(0, |missing| missing.ticks);
-        self.startup_check.missing = Some(match before {
+        self.log_check.missing = Some(match before {
             // A heartbeat does not contain the exact term of the missing entry, so the earlier
             // record is kept.
             Some(missing) if shown_in.is_some() && end.index <= known => {
@@ -49,8 +49,8 @@ impl Driver {
     /// Reports the missing entries as received again once the log contains them.
     pub(super) fn report_regained(&mut self) {
         let own = self.node.log_end();
-        let missing = self.startup_check.missing.take_if(|missing| missing.end <= own);
-        let given_up = self.startup_check.given_up.take_if(|end| *end <= own);
+        let missing = self.log_check.missing.take_if(|missing| missing.end <= own);
+        let given_up = self.log_check.given_up.take_if(|end| *end <= own);
         if let Some(end) = given_up.or(missing.map(|missing| missing.end)) {
             self.effects.push(Effect::RegainedEntries { last: end.index });
         }
@@ -59,12 +59,12 @@ impl Driver {
     /// Makes a leader that does not understand queries about logs step down, by moving to the next
     /// term. The leader elected after that determines this member's progress anew.
     pub(super) fn depose_leader_if_outdated(&mut self) {
-        let Some(missing) = &mut self.startup_check.missing else { return };
+        let Some(missing) = &mut self.log_check.missing else { return };
         missing.ticks += 1;
         // Such heartbeats stop once the leader discards the acknowledgements from before this
         // member's restart, even if resending the missing entries takes a long time.
         let Some(leads_in) = missing.shown_in.take() else { return };
-        if missing.ticks > self.startup_check.timeout && self.node.term() <= leads_in {
+        if missing.ticks > self.log_check.timeout && self.node.term() <= leads_in {
             missing.ticks = 0;
             self.node.become_follower(Term(leads_in.0 + 1));
         }

@@ -1,4 +1,4 @@
-//! Decides which vote requests reach raft, given what the startup check has found.
+//! Decides which vote requests reach raft, given what the log check has found.
 
 use super::*;
 
@@ -22,8 +22,8 @@ impl Driver {
         match self.verdict(candidate, Term(request.term), end) {
             Verdict::LetRaftDecide => {}
             Verdict::Wait => {
-                if self.startup_check.early_requests.len() < MEMBERS_MAX {
-                    self.startup_check.early_requests.insert(candidate, request);
+                if self.log_check.early_requests.len() < MEMBERS_MAX {
+                    self.log_check.early_requests.insert(candidate, request);
                 }
                 return;
             }
@@ -42,9 +42,9 @@ impl Driver {
     fn ask_if_unknown(&mut self, candidate: NodeId) {
         let is_unknown =
             |known: BTreeSet<NodeId>| known.len() < MEMBERS_MAX && !known.contains(&candidate);
-        let is_alone = self.startup_check.replies.is_empty() && self.seen.leader.is_none();
+        let is_alone = self.log_check.replies.is_empty() && self.seen.leader.is_none();
         if is_alone && self.other_voters().is_some_and(is_unknown) {
-            let check = &mut self.startup_check;
+            let check = &mut self.log_check;
             check.reported_voters.insert(candidate);
             check.ticks = 0;
             check.query = Query::Due;
@@ -52,15 +52,15 @@ impl Driver {
     }
 
     fn verdict(&self, candidate: NodeId, term: Term, end: LogEnd) -> Verdict {
-        let startup_check = &self.startup_check;
+        let log_check = &self.log_check;
         let is_repeated = self.node.term() == term && self.node.vote() == candidate;
         if is_repeated || self.node.leads() {
             return Verdict::LetRaftDecide;
         }
-        if end < startup_check.expected.max(startup_check.given_up.unwrap_or_default()) {
+        if end < log_check.expected.max(log_check.given_up.unwrap_or_default()) {
             return Verdict::Refuse;
         }
-        if let Some(missing) = &startup_check.missing
+        if let Some(missing) = &log_check.missing
             && missing.from != candidate
             && end < missing.end
         {
@@ -68,8 +68,8 @@ impl Driver {
         }
         match self.phase() {
             Phase::AwaitingReplies => Verdict::Wait,
-            Phase::CatchingUp if end < startup_check.best() => Verdict::Refuse,
-            Phase::CatchingUp | Phase::Done if term <= startup_check.last_term() => Verdict::Refuse,
+            Phase::CatchingUp if end < log_check.best() => Verdict::Refuse,
+            Phase::CatchingUp | Phase::Done if term <= log_check.last_term() => Verdict::Refuse,
             Phase::CatchingUp | Phase::Done => Verdict::LetRaftDecide,
         }
     }

@@ -1,4 +1,4 @@
-//! The messages of the startup check. Each travels as a heartbeat response with term 0, which raft
+//! The messages of the log check. Each travels as a heartbeat response with term 0, which raft
 //! never sends, and which Go's etcd drops or ignores.
 //!
 //! ```text
