@@ -4,7 +4,7 @@ use super::{Finding, SourceFile};
 
 /// Fields of the header of a crate, in this order (CONTRIBUTING.md).
 const FIELDS: [&str; 5] = ["Owns:", "Uses:", "Never:", "Invariants:", "Source:"];
-/// Maximum number of lines in a file that is not a test. A longer file should be split.
+/// Maximum number of lines of code in a file that is not a test. A longer file should be split.
 const FILE_LINES_MAX: usize = 800;
 
 /// Checks all Rust files except generated ones.
@@ -47,11 +47,15 @@ fn header(file: &SourceFile) -> Option<Finding> {
 }
 
 fn length(file: &SourceFile) -> Option<Finding> {
-    let lines = file.text.lines().count();
-    let too_long = lines > FILE_LINES_MAX && !file.is_test();
-    too_long.then(|| {
-        Finding::whole(&file.path, format!("{lines} lines: look for the second type inside"))
-    })
+    // Comments and blank lines are free, so that nobody removes an explanation to pass this check.
+    let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//");
+    let lines = file.text.lines().map(str::trim).filter(is_code).count();
+    if lines <= FILE_LINES_MAX || file.is_test() {
+        return None;
+    }
+
+    let text = format!("{lines} lines of code: look for the second type inside");
+    Some(Finding::whole(&file.path, text))
 }
 
 /// Finds files that no `mod` declares. They would never be compiled.
@@ -129,8 +133,14 @@ mod tests {
 
     #[test]
     fn overlong_files_are_reported_unless_they_are_tests() {
-        let long = format!("{WHOLE}{}", "\n".repeat(FILE_LINES_MAX));
+        let long = format!("{WHOLE}{}", "use a;\n".repeat(FILE_LINES_MAX + 1));
         assert_eq!(texts(&[file("crates/a/src/lib.rs", &long)]).len(), 1);
         assert_eq!(texts(&[file("crates/a/tests/it/main.rs", &long)]), [""; 0]);
+    }
+
+    #[test]
+    fn comments_and_blank_lines_do_not_count_towards_the_length() {
+        let explained = "/// What.\n\n    // Why.\nuse a;\n".repeat(FILE_LINES_MAX);
+        assert_eq!(texts(&[file("crates/a/src/lib.rs", &format!("{WHOLE}{explained}"))]), [""; 0]);
     }
 }
