@@ -1,4 +1,4 @@
-//! The bytes of the startup check's messages, which members of other releases must understand.
+//! The bytes of the log check's messages, which members of other releases must understand.
 
 use bytes::Bytes;
 use consensus::{Effect, Input};
