@@ -54,11 +54,14 @@ fn positions_are_sane(message: &Message) -> bool {
 
 fn content_is_sane(local: &Local, message: &Message) -> bool {
     match message.message_type {
+        // raft-rs panics on an empty proposal.
         MessageType::Prop => !message.entries.is_empty(),
+        // The only entry holds the context that identifies the read.
         MessageType::ReadIndex => message.entries.len() == 1,
         // Only a leader accepts this message. A follower would forward it with the term set, which
         // makes raft-rs panic.
         MessageType::TransferLeader => local.leads,
+        // raft-rs takes a message with term 0 for a local one, and skips its term checks.
         MessageType::ReadIndexResp => message.term > 0 && message.entries.len() == 1,
         MessageType::App => message.term > 0 && entries_follow(message),
         MessageType::AppResp => message.term > 0 && acknowledges_known(local, message),
@@ -73,19 +76,26 @@ fn content_is_sane(local: &Local, message: &Message) -> bool {
     }
 }
 
+/// Whether the entries of an append continue its previous entry without a gap, in terms that never
+/// decrease and never exceed the leader's term.
 fn entries_follow(message: &Message) -> bool {
     // `MemoryLog` reports term 0 for every index it does not hold, so index and term must both be 0
     // or both be set.
     let anchored = (message.index == 0) == (message.log_term == 0);
-    let (mut index, mut term) = (message.index, message.log_term);
+
+    let mut index = message.index;
+    let mut term = message.log_term;
     anchored
         && message.entries.iter().all(|entry: &Entry| {
             let follows = entry.index == index + 1 && entry.term >= term && entry.term > 0;
-            (index, term) = (entry.index, entry.term);
+            index = entry.index;
+            term = entry.term;
             follows && entry.term <= message.term && entry.index < POSITION_MAX
         })
 }
 
+/// Whether an append response is harmless: it must not make this leader count an entry beyond the
+/// end of its own log as replicated.
 fn acknowledges_known(local: &Local, message: &Message) -> bool {
     let stale = Term(message.term) != local.term || !local.leads;
     stale || message.reject || LogIndex(message.index) <= local.last_index
@@ -117,8 +127,11 @@ pub(crate) fn conf_state_is_sane(conf_state: &ConfState) -> bool {
     let simple = conf_state.voters_outgoing.is_empty()
         && conf_state.learners_next.is_empty()
         && !conf_state.auto_leave;
+
+    // 0 is not a valid ID, so it counts as a duplicate.
     let mut seen = BTreeSet::from([0]);
     let unique = conf_state.voters.iter().chain(&conf_state.learners).all(|&id| seen.insert(id));
+
     simple && unique && !conf_state.voters.is_empty()
 }
 

@@ -38,7 +38,9 @@ pub struct ForcedCluster {
 
 /// Changes this member's log so that the cluster consists of this member only.
 ///
-/// `entries` are the log entries after the snapshot at `start`, whose configuration is `conf_state`.
+/// `entries` are the log entries after the snapshot at `start`, whose configuration is
+/// `conf_state`.
+///
 /// Everything that the backend has applied counts as committed, even if the log ends earlier:
 /// `etcdctl backup` of etcd 3.4 renumbers the entries in the log but not the applied index in the
 /// database. Such a gap is filled with empty entries.
@@ -55,14 +57,19 @@ pub fn force_new_cluster(
     conf_state: &ConfState,
     consistent_index: LogIndex,
 ) -> ForcedCluster {
+    // Decide which entries count as committed, and drop the rest.
     let known = hard_state.commit.max(consistent_index.0);
     let may_be_committed = |entry: &&Entry| entry.entry_type == EntryType::Normal;
     let unknown = entries.iter().filter(|entry| entry.index > known).take_while(may_be_committed);
     let commit = unknown.last().map_or(known, |entry| entry.index);
     entries.retain(|entry| entry.index <= commit);
+
+    // A torn write can leave entries whose term is not recorded. The recorded vote then belongs
+    // to an earlier term.
     let last_term = entries.last().map_or(0, |entry| entry.term);
     let term = hard_state.term.max(last_term);
     let vote = if term == hard_state.term { hard_state.vote } else { 0 };
+
     let effective = Effective::from_log(conf_state, &entries);
     let last = entries.last().map_or(start.0, |entry| entry.index);
     if commit.saturating_sub(last) > GAP_ENTRIES_MAX {
@@ -71,6 +78,8 @@ pub fn force_new_cluster(
     }
     let mut log = Log { last: LogIndex(last.min(commit)), term: Term(term), entries: Vec::new() };
     log.fill_to(LogIndex(commit));
+
+    // Make this member a voter first, because raft refuses to remove the last voter.
     if !effective.voters.contains(&id.0) {
         let context = json::conf_change_context(&survivor(id), effective.learners.contains(&id.0));
         log.push(ConfChangeType::AddNode, id.0, context);
@@ -78,6 +87,7 @@ pub fn force_new_cluster(
     for other in effective.voters.union(&effective.learners).filter(|&&other| other != id.0) {
         log.push(ConfChangeType::RemoveNode, *other, Bytes::new());
     }
+
     let hard_state = HardState { term, vote, commit: log.last.0 };
     ForcedCluster { kept: entries, appended: log.entries, hard_state }
 }

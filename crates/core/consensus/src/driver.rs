@@ -83,6 +83,8 @@ pub struct Driver {
     limits: ByteLimits,
 }
 
+/// Ticks between the early elections of two voters; see [`Driver::campaign_in_turn`].
+const CAMPAIGN_TURN_TICKS: usize = 2;
 /// Number of ticks that an idle member without peers receives in one batch.
 const SOLE_QUIET_TICKS: usize = 100;
 
@@ -104,6 +106,7 @@ impl Driver {
     #[must_use]
     pub fn quiet_ticks(&self) -> usize {
         if self.node.leader().is_none() || !self.has_complete_log() {
+            // Ticks drive the election and the log check, so none may be late.
             0
         } else if !self.node.leads() {
             // The other work of a tick, such as retrying a read, is useful only while messages
@@ -113,6 +116,7 @@ impl Driver {
             || self.has_unrecorded_commit()
             || self.apply.applied() < self.last_index()
         {
+            // A leader needs every tick for heartbeats, or while it has unfinished work.
             0
         } else {
             SOLE_QUIET_TICKS
@@ -151,6 +155,7 @@ impl Driver {
             Input::Admitted => self.become_active(),
             Input::RecordCommit => self.writes.demand_commit(),
         }
+
         self.observe();
     }
 
@@ -158,20 +163,30 @@ impl Driver {
     pub fn drain(&mut self) -> Vec<Effect> {
         self.run_log_check();
         self.campaign_if_sole_voter();
+
+        // Requests reach raft only here, so that all inputs since the last call share their
+        // messages and one write.
         self.flush_conf_changes();
         self.pass_on_held_proposals();
         self.flush_proposals();
         self.flush_reads();
         self.observe();
         self.confirm_reads();
+
+        // Turn raft's work into effects. After a received snapshot, the next `Ready` waits until
+        // the snapshot's log record is durable.
         while !self.snapshots.is_persisting() && self.node.has_ready() {
             self.handle_ready();
             self.observe();
         }
+
+        // These steps act on what the loop left behind: a commit index that no write recorded,
+        // committed entries, and raft's requests for data that is not in memory.
         self.record_commit();
         self.release_apply();
         self.ask_for_entries();
         self.ask_for_snapshot();
+
         std::mem::take(&mut self.effects)
     }
 
@@ -189,6 +204,7 @@ impl Driver {
             assert!(leader.proposals.is_empty(), "proposals were not passed to raft");
             leader.reads.check_invariants();
         }
+
         assert!(self.proposals.is_empty(), "proposals were not passed to raft");
         assert!(self.committed() <= self.last_index(), "a committed entry is missing");
         let evicted = self.node.log().last_evicted();
@@ -196,6 +212,7 @@ impl Driver {
             evicted <= self.apply.applied() || self.snapshots.is_installing(),
             "entry {evicted} was evicted before it was applied"
         );
+
         self.node.log().check_invariants();
         self.writes.check_invariants();
         self.apply.check_invariants(self.committed());
@@ -206,6 +223,8 @@ impl Driver {
     /// and that everything up to its applied index can be read.
     fn may_campaign(&self) -> bool {
         let log_is_durable = self.writes.is_log_durable() && !self.node.has_unstable_entries();
+        // Only a sole voter needs a durable log at the start, because it wins at once. Any other
+        // candidate holds back the votes that it receives until its log is durable.
         !self.snapshots.is_installing()
             && (log_is_durable || !self.node.is_sole_voter())
             && self.may_become_candidate()
@@ -214,16 +233,23 @@ impl Driver {
     fn tick(&mut self) {
         self.tick_log_check();
         self.remember_acknowledgements();
+
+        // A tick may start an election. While the log check forbids an election, the timer still
+        // runs, so that this member forgets a silent leader and can vote for another member.
         if self.node.leads() || self.may_campaign() {
             self.node.tick();
         } else if !self.may_become_candidate() {
             self.node.tick_without_election();
         }
         self.observe();
+
         // The heartbeats of the last round may have been lost.
         self.start_round();
+
         self.notify_of_removal();
         self.held_proposals.tick(self.node.election_ticks());
+
+        // A read request or its response may have been lost.
         if let Some(context) = self.reads.tick() {
             self.send_read(context);
         }
@@ -242,6 +268,7 @@ impl Driver {
         if !self.sole_voter_change.is_some_and(is_known) || !self.may_campaign() {
             return;
         }
+
         self.sole_voter_change = None;
         if self.node.is_sole_voter() && self.seen.leader.is_none() {
             self.campaign();
@@ -255,12 +282,15 @@ impl Driver {
     /// heartbeat makes this member follow it again. This happens at most once per term, so that
     /// wrong hints cannot cause repeated elections.
     fn peer_exited(&mut self, id: NodeId) {
-        let follows_it = self.node.follows() && self.node.leader() == Some(id);
+        let was_leader = self.node.follows() && self.node.leader() == Some(id);
+        // The hint may be wrong. Without pre-votes, the election would raise the term and depose a
+        // working leader.
         let may_act =
             self.pre_vote && self.node.is_voter() && self.gave_up_leader_in < self.node.term();
-        if !follows_it || !may_act {
+        if !was_leader || !may_act {
             return;
         }
+
         self.gave_up_leader_in = self.node.term();
         self.node.forget_leader();
         self.campaign_in_turn(id);
@@ -271,8 +301,10 @@ impl Driver {
     /// time, and two candidates in the same tick would split the votes. Therefore the voters take
     /// turns by ID, two ticks apart.
     fn campaign_in_turn(&mut self, other: NodeId) {
+        // A change of leader draws a new election timeout, so handle it before setting the timer.
         self.observe();
+
         let earlier = self.node.voters().into_iter().filter(|&id| id < self.id && id != other);
-        self.node.time_out_within(1 + 2 * earlier.count());
+        self.node.time_out_within(1 + CAMPAIGN_TURN_TICKS * earlier.count());
     }
 }

@@ -9,6 +9,9 @@
 
 use types::NodeId;
 
+/// The step by which SplitMix64 advances its state: 2^64 divided by the golden ratio.
+const SPLITMIX_INCREMENT: u64 = 0x9e37_79b9_7f4a_7c15;
+
 /// The election timeouts of one member.
 pub(crate) struct Jitter {
     state: u64,
@@ -23,7 +26,7 @@ impl Jitter {
 
     /// Returns the next timeout, in `election_ticks..2 * election_ticks`.
     pub(crate) fn draw(&mut self) -> usize {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        self.state = self.state.wrapping_add(SPLITMIX_INCREMENT);
         let spread = self.election_ticks as u64;
         let extra = mix(self.state) % spread.max(1);
         self.election_ticks + usize::try_from(extra).unwrap_or(0)

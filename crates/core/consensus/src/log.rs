@@ -133,6 +133,8 @@ impl MemoryLog {
             self.first(),
             self.last()
         );
+
+        // A new leader overwrites entries that conflict with its own log.
         while self.last() >= first {
             self.pop_back();
         }
@@ -151,8 +153,11 @@ impl MemoryLog {
         if index <= self.base.index {
             return;
         }
+
+        // Evict first, so that the term of the new base is always found in `evicted`.
         self.evict(index, u64::MAX);
         self.base = LogEnd { term: self.evicted.term(index), index };
+
         if index == self.last_evicted {
             self.evicted = Evicted::default();
         } else {
@@ -169,6 +174,8 @@ impl MemoryLog {
             self.last_evicted = LogIndex(entry.index);
             self.evicted.push(self.last_evicted, Term(entry.term), offset, spacing_bytes);
         }
+
+        // Return the memory of a past burst. The slack avoids reallocating after every eviction.
         let wanted = CAPACITY_KEPT.max(2 * self.entries.len());
         if self.entries.capacity() > 2 * wanted {
             self.entries.shrink_to(wanted);
@@ -179,8 +186,11 @@ impl MemoryLog {
     /// Returns the index up to which the log must be compacted so that at most `bytes` bytes
     /// remain.
     pub(crate) fn index_leaving(&self, bytes: u64) -> LogIndex {
-        let evicted = self.evicted.index_from(self.end_offset.saturating_sub(bytes));
-        evicted.map_or_else(|| self.index_leaving_before(self.last(), bytes), previous)
+        match self.evicted.index_from(self.end_offset.saturating_sub(bytes)) {
+            Some(first_kept) => previous(first_kept),
+            // The remaining entries are all in memory.
+            None => self.index_leaving_before(self.last(), bytes),
+        }
     }
 
     /// Returns the index up to which entries must be evicted so that at most `bytes` bytes remain
@@ -264,7 +274,8 @@ fn advance(offset: &mut u64, entry: &Entry) -> u64 {
 
 /// Copies entries up to a total of `max_bytes` of data, but always at least one.
 fn up_to_bytes<'a>(entries: impl Iterator<Item = &'a Entry>, max_bytes: u64) -> Vec<Entry> {
-    let (mut bytes, mut found) = (0, Vec::new());
+    let mut bytes = 0;
+    let mut found = Vec::new();
     for entry in entries {
         bytes += entry.data.len() as u64;
         if !found.is_empty() && bytes > max_bytes {
@@ -287,29 +298,36 @@ impl Storage for MemoryLog {
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        let (low, high) = (LogIndex(low), LogIndex(high));
+        let low = LogIndex(low);
+        let high = LogIndex(high);
         if low <= self.base.index {
             return Err(StorageError::Compacted.into());
         }
         if high > self.last().next() {
             return Err(StorageError::Unavailable.into());
         }
+
         let max_bytes = max_size.into().unwrap_or(u64::MAX);
         if low > self.last_evicted {
             let range = self.position(low)..self.position(high);
             return Ok(up_to_bytes(self.entries.range(range), max_bytes));
         }
+
+        // The entries are evicted. They are available only while the driver lends them.
         assert!(context.can_async(), "entry {low} is applied, so only a follower can need it");
         if let Ok(start) = self.lent.binary_search_by_key(&low.0, |entry| entry.index) {
             let lent = self.lent[start..].iter().take_while(|entry| entry.index < high.0);
             return Ok(up_to_bytes(lent, max_bytes));
         }
+
+        // The log does no I/O. The driver sees the flag, and has the entries read from the WAL.
         self.has_missed.set(true);
         Err(StorageError::LogTemporarilyUnavailable.into())
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
         let index = LogIndex(index);
+        // Raft needs the term of the last compacted entry for an append that follows it.
         if index == self.base.index {
             return Ok(self.base.term.0);
         }
@@ -340,6 +358,8 @@ impl Storage for MemoryLog {
         {
             return Ok(snapshot.clone());
         }
+
+        // Snapshots are created on demand. The driver requests one, and then makes raft ask again.
         self.wanted.borrow_mut().insert(NodeId(to));
         Err(StorageError::SnapshotTemporarilyUnavailable.into())
     }

@@ -49,16 +49,19 @@ impl Node {
             ..Config::default()
         };
         config.validate().map_err(|error| StartError::Options(error.to_string()))?;
+
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let raw = RawNode::new(&config, log, &logger)
             .map_err(|error| StartError::ConfState(error.to_string()))?;
+
+        // raft-rs has drawn an election timeout from the system's randomness; replace it.
         let mut jitter = Jitter::new(options.id, options.seed, options.election_ticks);
         let mut node = Self { raw, timeout_ticks: jitter.draw(), jitter };
         node.enforce_election_timeout();
         Ok(node)
     }
 
-    /// Processes a message. One from the network must have passed `admit`. Fails if the
+    /// Processes a message. A message from the network must have passed `admit`. Fails if the
     /// sender is unknown or a proposal is refused.
     pub(crate) fn step(&mut self, message: eraftpb::Message) -> raft::Result<()> {
         self.raw.step(message)

@@ -24,11 +24,16 @@ const READS_MAX: usize = 65_536;
 
 /// All pending reads.
 pub(crate) struct ReadRounds {
+    /// Reads that are in no round yet.
     queued: Vec<RequestId>,
     rounds: VecDeque<Round>,
+    /// Number of reads in `queued` and `rounds`.
     waiting: usize,
+    /// The first context; the context with number `n` is `base + n`.
     base: u64,
+    /// Number of contexts issued so far.
     issued: u64,
+    /// Ticks counted towards the next retry.
     ticks: usize,
 }
 
@@ -43,6 +48,7 @@ impl ReadRounds {
     /// Creates the state without any reads. Members with different IDs or seeds issue different
     /// contexts.
     pub(crate) fn new(id: NodeId, seed: u64) -> Self {
+        // The top 16 bits come from the member ID, and the other 48 from the seed of this run.
         let base = (id.0 << 48) | (jitter::mix(seed) >> 16);
         Self { queued: Vec::new(), rounds: VecDeque::new(), waiting: 0, base, issued: 0, ticks: 0 }
     }
@@ -61,9 +67,12 @@ impl ReadRounds {
         if self.queued.is_empty() || self.rounds.len() >= ROUNDS_MAX {
             return None;
         }
+
+        // The retry timer follows the oldest round, so new reads must not postpone it.
         if self.rounds.is_empty() {
             self.ticks = 0;
         }
+
         let requests = mem::take(&mut self.queued);
         self.rounds.push_back(Round { first: self.issued, requests });
         Some(self.issue())
@@ -78,13 +87,21 @@ impl ReadRounds {
     /// Issues a new context for all pending reads.
     pub(crate) fn retry(&mut self) -> Option<[u8; 8]> {
         self.ticks = 0;
-        self.start().or_else(|| (!self.rounds.is_empty()).then(|| self.issue()))
+
+        // The response to a new round completes all earlier rounds too.
+        if let Some(context) = self.start() {
+            return Some(context);
+        }
+        if self.rounds.is_empty() { None } else { Some(self.issue()) }
     }
 
     /// Returns the reads that are completed by raft's response with this context.
     pub(crate) fn respond(&mut self, context: &[u8]) -> Vec<RequestId> {
         let Ok(context) = context.try_into().map(u64::from_be_bytes) else { return Vec::new() };
         let number = context.wrapping_sub(self.base);
+
+        // A context that was not issued here belongs to another member or an earlier run. Any
+        // other context completes the rounds that began no later than it was issued.
         let mut done = Vec::new();
         if number < self.issued {
             let count = self.rounds.partition_point(|round| round.first <= number);

@@ -21,6 +21,7 @@ const CONTEXT_TAG: u8 = 0x22;
 /// Converts a message from the network; `None` when it contains an invalid proposal.
 pub(crate) fn message_in(message: raftpb::Message) -> Option<eraftpb::Message> {
     let proposal = message.message_type == raftpb::MessageType::Prop;
+
     let mut m = eraftpb::Message::default();
     m.set_msg_type(type_in(message.message_type));
     m.to = message.to;
@@ -36,12 +37,15 @@ pub(crate) fn message_in(message: raftpb::Message) -> Option<eraftpb::Message> {
         m.reject_hint = message.reject_hint;
     }
     m.context = message.context;
+
+    // A leader in raft-rs parses proposed configuration changes, so they must be wrapped.
     let entries: Option<Vec<_>> = if proposal {
         message.entries.into_iter().map(proposed_entry).collect()
     } else {
         Some(message.entries.into_iter().map(entry_in).collect())
     };
     m.entries = entries?.into();
+
     if let Some(snapshot) = message.snapshot
         && message.message_type == raftpb::MessageType::Snap
     {
@@ -130,6 +134,7 @@ pub(crate) fn normal_entry(data: Bytes) -> eraftpb::Entry {
 /// `None` when the bytes are not such a change.
 pub(crate) fn conf_change_entry(etcd_bytes: Bytes) -> Option<eraftpb::Entry> {
     raftpb::ConfChange::decode(etcd_bytes.clone()).ok()?;
+
     let mut entry = eraftpb::Entry::default();
     entry.set_entry_type(eraftpb::EntryType::EntryConfChange);
     entry.data = wrap(&etcd_bytes);
@@ -150,6 +155,8 @@ pub(crate) fn unwrap_entry(mut entry: eraftpb::Entry) -> eraftpb::Entry {
     if !entry.context.is_empty() {
         assert_eq!(entry.context.as_ref(), WRAPPED, "only the wrapper uses the entry context");
         entry.context = Bytes::new();
+
+        // Skip the tag and the length, a varint whose last byte has the top bit clear.
         entry.data.advance(1);
         while entry.data.has_remaining() && entry.data.get_u8() >= 0x80 {}
     }

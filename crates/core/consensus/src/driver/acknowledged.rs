@@ -26,8 +26,10 @@ impl Driver {
         if !self.node.leads() {
             return;
         }
+
         self.acknowledged.retain(|id, _| self.node.has_member(*id));
         for (id, progress) in self.node.peers() {
+            // A later leader may overwrite an uncommitted entry, so its absence proves no loss.
             let index = progress.matched.min(self.node.committed());
             let known = self.acknowledged.entry(id).or_default();
             if index > known.committed.index {
@@ -48,12 +50,18 @@ impl Driver {
         if !self.node.has_member(id) {
             return LogEnd::default();
         }
+
+        // Save the member's progress before it is reset below.
         self.remember_acknowledgements();
+
+        // The query is repeated at every tick. Only the first query of a run resets the progress;
+        // a later one would discard acknowledgements from after the restart.
         let known = self.acknowledged.entry(id).or_default();
-        let is_new = known.run_id.replace(run_id) != Some(run_id);
-        if is_new && self.node.leads() {
+        let is_new_run = known.run_id.replace(run_id) != Some(run_id);
+        if is_new_run && self.node.leads() {
             self.node.reset_progress(id, index);
         }
+
         known.committed
     }
 }

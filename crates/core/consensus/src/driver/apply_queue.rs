@@ -54,6 +54,7 @@ impl ApplyQueue {
         !self.outstanding.is_empty()
     }
 
+    /// Records that the caller has applied all entries up to and including `index`.
     pub(super) fn advance(&mut self, index: LogIndex) {
         assert!(
             index <= self.released,
@@ -67,6 +68,7 @@ impl ApplyQueue {
                 was decided"
             );
         }
+
         self.applied = index;
     }
 
@@ -75,6 +77,7 @@ impl ApplyQueue {
         let window_end = self.applied.0 + limits::APPLIED_LAG_MAX;
         let count = self.entries.partition_point(|entry| entry.index <= window_end);
         let released: Vec<Entry> = self.entries.drain(..count).collect();
+
         for entry in &released {
             self.released = self.released.next();
             assert_eq!(
@@ -82,10 +85,13 @@ impl ApplyQueue {
                 self.released,
                 "entries are applied once and in order"
             );
+            // The caller must accept or refuse a configuration change before it reports the
+            // change as applied.
             if entry.entry_type != raftpb::EntryType::Normal {
                 self.outstanding.insert(self.released);
             }
         }
+
         released
     }
 

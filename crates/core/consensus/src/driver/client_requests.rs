@@ -40,6 +40,7 @@ impl Driver {
             RoleState::Leader(leader) if term == self.seen.term => leader,
             _ => return self.reject_proposals(requests, RejectReason::NotLeading),
         };
+
         let room = PROPOSALS_MAX.saturating_sub(leader.proposals.len()).min(requests.len());
         let refused = requests.split_off(room);
         leader.proposals.append(&mut requests);
@@ -70,6 +71,8 @@ impl Driver {
         } else {
             self.propose_normal(of_clients);
         }
+
+        // The leader's own proposals are not subject to the driver's backlog limit.
         if let RoleState::Leader(leader) = &mut self.role {
             let own = std::mem::take(&mut leader.proposals);
             self.propose_normal(own);
@@ -89,6 +92,7 @@ impl Driver {
     pub(super) fn take_forwarded(&mut self, message: eraftpb::Message) {
         let is_change =
             message.entries.iter().any(|entry| entry.entry_type != eraftpb::EntryType::EntryNormal);
+
         if !is_change {
             // To its sender, a proposal that does not fit in the queue looks like a lost message.
             if !self.is_backlog_full() {
@@ -123,10 +127,14 @@ impl Driver {
         if self.node.leader().is_none() {
             return self.reject(requests, RejectReason::NoLeader);
         }
+
         let mut message = eraftpb::Message::default();
         message.set_msg_type(MessageType::MsgPropose);
         message.from = self.id.0;
         message.entries = entries.into();
+
+        // raft-rs returns the same error for every dropped proposal, so the reason is derived from
+        // its state.
         let refusal = if self.is_transferring_leadership() {
             RejectReason::TransferringLeadership
         } else {
@@ -161,6 +169,7 @@ impl Driver {
         } else {
             self.reads.start()
         };
+
         if let Some(context) = context {
             self.send_read(context);
         }
@@ -171,6 +180,7 @@ impl Driver {
         request.set_msg_type(MessageType::MsgReadIndex);
         request.entries = vec![translate::normal_entry(context.to_vec().into())].into();
         request.from = self.id.0;
+
         self.receive_read(request);
     }
 

@@ -12,23 +12,37 @@ use crate::{Fetch, ProgressState};
 /// under full load, every brief lag would cause WAL reads.
 const SLOW_FOLLOWER_TAILS: u64 = 8;
 
+/// Number of offsets that the log remembers for each tail's worth of evicted bytes. The offsets
+/// give the approximate sizes of entries that are no longer in memory.
+const OFFSETS_PER_TAIL: u64 = 16;
+
 impl Driver {
+    /// Drops applied entries from memory, except for a tail that followers may still need.
     pub(super) fn evict(&mut self) {
-        let (applied, tail_bytes) = (self.apply.applied(), self.limits.tail_bytes);
+        let applied = self.apply.applied();
+        let tail_bytes = self.limits.tail_bytes;
         let mut last = self.node.log().index_leaving_before(applied, tail_bytes);
         if last <= self.node.log().last_evicted() {
             return;
         }
+
+        // Keep the entries that the slowest replicating follower has not been sent yet, up to a
+        // limit. Otherwise they would have to be read back from the WAL.
         if self.node.leads() {
-            let followers =
-                self.node.peers().filter(|(_, it)| it.state == ProgressState::Replicate);
-            let sent = followers.map(|(_, it)| LogIndex(it.next.0 - 1)).min();
-            if let Some(sent) = sent.filter(|sent| *sent < last) {
-                let most = tail_bytes.saturating_mul(SLOW_FOLLOWER_TAILS);
-                last = sent.max(self.node.log().index_leaving_before(applied, most));
+            let followers = self
+                .node
+                .peers()
+                .filter(|(_, progress)| progress.state == ProgressState::Replicate);
+            let sent = followers.map(|(_, progress)| LogIndex(progress.next.0 - 1)).min();
+            if let Some(sent) = sent
+                && sent < last
+            {
+                let tail_max_bytes = tail_bytes.saturating_mul(SLOW_FOLLOWER_TAILS);
+                last = sent.max(self.node.log().index_leaving_before(applied, tail_max_bytes));
             }
         }
-        self.node.log_mut().evict(last, tail_bytes / 16);
+
+        self.node.log_mut().evict(last, tail_bytes / OFFSETS_PER_TAIL);
     }
 
     /// Requests the entries that raft did not find in memory.
@@ -37,14 +51,19 @@ impl Driver {
         if !self.node.log().take_missed() {
             return;
         }
+
+        // The log does not record which follower needed the entries, so find the followers that
+        // can take an append and whose next entry is evicted.
         let log = self.node.log();
         let is_evicted = |next| (log.first()..=log.last_evicted()).contains(&next);
         let behind: BTreeMap<NodeId, LogIndex> = self
             .node
             .peers()
-            .filter(|(id, it)| !self.node.is_paused(*id) && is_evicted(it.next))
-            .map(|(id, it)| (id, it.next))
+            .filter(|(id, progress)| !self.node.is_paused(*id) && is_evicted(progress.next))
+            .map(|(id, progress)| (id, progress.next))
             .collect();
+
+        // Each follower has at most one fetch pending, of about the size of the tail.
         for (to, first) in behind {
             if leader.fetching.insert(to) {
                 let last = log.end_of_chunk(first, self.limits.tail_bytes);
@@ -54,13 +73,18 @@ impl Driver {
         }
     }
 
+    /// Sends a follower the entries that the caller has read from the WAL.
     pub(super) fn fetched(&mut self, fetch: Fetch, entries: Vec<Entry>) {
         let Fetch { to, first, last, .. } = fetch;
         let RoleState::Leader(leader) = &mut self.role else { return };
         leader.fetching.remove(&to);
+        // The follower may have been removed during the read, and raft-rs panics on an append to
+        // a member that it does not know.
         if !self.node.has_member(to) {
             return;
         }
+
+        // The WAL also holds entries that a later leader overwrote, which only their term reveals.
         let has_right_term = |entry: &Entry| {
             let index = LogIndex(entry.index);
             let is_compacted = index < self.node.first_index();
@@ -70,7 +94,7 @@ impl Driver {
         if is_complete && entries.iter().all(has_right_term) {
             self.node.send_appends(to, entries);
         } else {
-            // Raft sends a snapshot in place of compacted entries.
+            // The entries cannot be read. Compact them, so that raft sends a snapshot instead.
             self.node.log_mut().compact(last);
             self.node.send_appends(to, Vec::new());
         }

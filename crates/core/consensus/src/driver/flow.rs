@@ -29,6 +29,7 @@ impl Outbox {
             let bytes = entry_bytes(&message);
             let new = LastAppend { to: message.to, position: self.messages.len(), bytes };
             match self.last_appends.iter_mut().find(|last| last.to == message.to) {
+                // An append without data adds no bytes, so it is merged even into a full append.
                 Some(last)
                     if (last.bytes + bytes <= RAFT_MESSAGE_SIZE_MAX_BYTES || bytes == 0)
                         && continues(&self.messages[last.position], &message) =>
@@ -37,10 +38,12 @@ impl Outbox {
                     last.bytes += bytes;
                     return;
                 }
+                // Later appends can only be merged into the newest append to this follower.
                 Some(last) => *last = new,
                 None => self.last_appends.push(new),
             }
         }
+
         self.messages.push(message);
     }
 }
@@ -72,8 +75,10 @@ impl Driver {
     pub(super) fn limit_appends_in_flight(&mut self) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let bytes_max = self.limits.in_flight_bytes;
-        let few = usize::try_from(bytes_max / RAFT_MESSAGE_SIZE_MAX_BYTES)
-            .map_or(RAFT_INFLIGHT_MAX, |few| few.clamp(1, RAFT_INFLIGHT_MAX));
+        let reduced_max = usize::try_from(bytes_max / RAFT_MESSAGE_SIZE_MAX_BYTES)
+            .map_or(RAFT_INFLIGHT_MAX, |appends| appends.clamp(1, RAFT_INFLIGHT_MAX));
+
+        // Find the followers that are far behind, and those that have just caught up.
         let mut changed = Vec::new();
         for (id, progress) in self.node.peers() {
             let is_behind = self.node.log().bytes_after(progress.matched) > bytes_max;
@@ -83,11 +88,14 @@ impl Driver {
                 changed.push((id, is_behind));
             }
         }
+
         leader.far_behind.clear();
         for (id, is_behind) in changed {
-            let appends_max = if is_behind { few } else { RAFT_INFLIGHT_MAX };
+            let appends_max = if is_behind { reduced_max } else { RAFT_INFLIGHT_MAX };
             self.node.limit_appends_in_flight(id, appends_max);
-            leader.far_behind.extend(is_behind.then_some(id));
+            if is_behind {
+                leader.far_behind.push(id);
+            }
         }
     }
 

@@ -53,8 +53,14 @@ impl Snapshots {
         if durable < number {
             return None;
         }
-        self.incoming = if installed { Incoming::None } else { Incoming::Installing { index } };
-        installed.then_some(index)
+
+        if installed {
+            self.incoming = Incoming::None;
+            Some(index)
+        } else {
+            self.incoming = Incoming::Installing { index };
+            None
+        }
     }
 
     /// Records that a snapshot is installed, and returns its index if its log record is durable
@@ -91,9 +97,13 @@ fn change_replaced(conf_state: &mut ConfState, change: &eraftpb::ConfChange) {
         (&mut changed.learners, eraftpb::ConfChangeType::AddLearnerNode),
     ] {
         ids.retain(|id| *id != change.node_id);
-        ids.extend((change.get_change_type() == added_by).then_some(change.node_id));
+        if change.get_change_type() == added_by {
+            ids.push(change.node_id);
+        }
         ids.sort_unstable();
     }
+
+    // Raft refuses a change that would leave no voter.
     if !changed.voters.is_empty() {
         *conf_state = changed;
     }
@@ -102,7 +112,12 @@ fn change_replaced(conf_state: &mut ConfState, change: &eraftpb::ConfChange) {
 impl Driver {
     /// Passes a snapshot to raft, which adopts its configuration at once if it accepts it.
     pub(super) fn receive_snapshot(&mut self, message: eraftpb::Message) {
-        let before = self.node.unstable_snapshot().is_none().then(|| self.conf_state());
+        // The caller may still be applying changes from before the snapshot, and needs the
+        // configuration that they belong to. If an earlier snapshot still waits for its `Ready`,
+        // that configuration is already saved.
+        let before =
+            if self.node.unstable_snapshot().is_none() { Some(self.conf_state()) } else { None };
+
         self.deliver(message);
         if let Some(index) = self.node.unstable_snapshot() {
             self.snapshots.floor = index;
@@ -118,6 +133,7 @@ impl Driver {
         let index = LogIndex(snapshot.metadata.index);
         self.node.log_mut().restart_after(LogEnd { term: Term(snapshot.metadata.term), index });
         self.apply.replace_by_snapshot();
+
         assert!(!self.snapshots.is_installing(), "snapshot {index} overtakes another one");
         self.snapshots.incoming = Incoming::Persisting { number, index, installed: false };
         self.effects.push(Effect::InstallSnapshot(snapshot));
@@ -156,6 +172,8 @@ impl Driver {
     pub(super) fn snapshot_ready(&mut self, snapshot: Snapshot) {
         let Some(to) = self.snapshots.asked_for.take() else { return };
         self.node.log_mut().forget_wanted();
+
+        // The leadership, the members and the log may have changed while the snapshot was created.
         if self.node.leads() && self.is_useful(&snapshot.metadata, to) {
             self.node.send_snapshot(to, snapshot);
         }
@@ -181,14 +199,22 @@ impl Driver {
     pub(super) fn conf_change_applied(&mut self, index: LogIndex, change: Option<ConfChange>) {
         let asked = self.apply.responded(index);
         assert!(asked, "the change at {index} was decided, but never passed to the caller");
+
         let change = change.as_ref().and_then(translate::conf_change_in);
         let conf_state = if index > self.snapshots.floor {
-            change.inspect(|change| self.change_configuration(index, change));
+            if let Some(change) = change {
+                self.change_configuration(index, &change);
+            }
             self.conf_state()
         } else {
-            change.inspect(|change| change_replaced(&mut self.snapshots.replaced, change));
+            // A received snapshot has overtaken this change, so raft's configuration already
+            // contains it. The caller still needs the configuration as of `index`.
+            if let Some(change) = change {
+                change_replaced(&mut self.snapshots.replaced, &change);
+            }
             self.snapshots.replaced.clone()
         };
+
         self.effects.push(Effect::ConfState { index, conf_state });
     }
 
@@ -199,8 +225,12 @@ impl Driver {
         if self.node.apply_conf_change(change).is_err() {
             return;
         }
+
+        // A joining member applies changes from before its own addition. It is in none of those
+        // configurations, but it has not been removed.
         let is_member = self.node.has_member(self.id);
         self.removed = !is_member && (was_member || self.removed);
+
         if change.get_change_type() == eraftpb::ConfChangeType::RemoveNode {
             // The removed member cannot lead any more, so this member does not wait for its
             // heartbeats.
@@ -210,6 +240,7 @@ impl Driver {
             // already committed and must be applied too.
             self.sole_voter_change = self.sole_voter_change.max(Some(index));
         }
+
         if self.removed && self.node.leads() {
             self.step_down_after_removal();
         }
@@ -218,8 +249,9 @@ impl Driver {
     /// Drops the log up to `index`, and more if the rest is too large, but never entries
     /// that are not applied yet.
     pub(super) fn compact(&mut self, index: LogIndex) {
-        let light = self.node.log().index_leaving(self.limits.log_bytes / 2);
-        let index = index.max(light).min(self.apply.applied());
+        let kept_max_bytes = self.limits.log_bytes / 2;
+        let index_by_size = self.node.log().index_leaving(kept_max_bytes);
+        let index = index.max(index_by_size).min(self.apply.applied());
         self.node.log_mut().compact(index);
     }
 }

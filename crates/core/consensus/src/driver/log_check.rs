@@ -41,10 +41,13 @@ use missing::Missing;
 
 /// Limit for the number of members whose replies are kept; larger than any real cluster.
 const MEMBERS_MAX: usize = 64;
+/// Limit for the number of terms that [`Driver::skip_terms`] skips.
 const SKIPPED_TERMS_MAX: u64 = 10_000;
+/// Election timeouts of silence after which another member's log no longer counts.
+const SILENT_TIMEOUTS_MAX: usize = 2;
 
-/// How far the check has come. It is computed each time, because news of another voter can take it
-/// back to the first phase.
+/// The progress of the log check. It is computed each time, because learning of another voter can
+/// take the check back to the first phase.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// Vote requests wait.
@@ -125,13 +128,9 @@ impl LogCheck {
     /// The end of the best log among the members heard from recently. Other members are ignored,
     /// because they may never return.
     fn best(&self) -> LogEnd {
-        let is_there = |response: &&PeerLog| response.heard + 2 * self.timeout >= self.ticks;
-        self.replies
-            .values()
-            .filter(is_there)
-            .map(|response| response.end)
-            .max()
-            .unwrap_or_default()
+        let is_recent =
+            |reply: &&PeerLog| reply.heard + SILENT_TIMEOUTS_MAX * self.timeout >= self.ticks;
+        self.replies.values().filter(is_recent).map(|reply| reply.end).max().unwrap_or_default()
     }
 
     /// The highest term in which this member may have voted before it was started.
@@ -150,6 +149,9 @@ impl LogCheck {
         if self.replies.len() >= MEMBERS_MAX && !self.replies.contains_key(&from) {
             return;
         }
+
+        // Keep the lowest values. What the other member has gained since its first reply cannot
+        // depend on anything that this member promised before its start.
         let heard = self.ticks;
         let response = self.replies.entry(from).or_insert(PeerLog { term, end, heard });
         response.term = response.term.min(term);
@@ -170,14 +172,14 @@ impl Driver {
             && self.node.log_end() >= *expected
     }
 
-    /// Tells a member that has just started that this entry is committed. It helps to elect nobody
-    /// who lacks it.
+    /// Tells a member that has just started that this entry is committed. The member then votes
+    /// for no candidate that lacks the entry, and does not campaign without it.
     pub fn expect_entry(&mut self, (term, index): (Term, LogIndex)) {
         self.log_check.expected = LogEnd { term, index };
     }
 
     /// Raises the term of a member that has just started by a random amount. If a majority with old
-    /// data used a term a second time, raft would take its entries for those of the first time.
+    /// data reused a term, raft could not tell the new entries of that term from the original ones.
     pub fn skip_terms(&mut self) {
         // Term 1 marks a restored member that its peers have not admitted yet.
         if self.node.term() > Term(1) || !self.has_peers() {
@@ -231,6 +233,8 @@ impl Driver {
         if knows_none || self.apply.applied() < self.log_check.members_from {
             return None;
         }
+
+        // This member's own configuration may be outdated, so the reported voters count too.
         let known = voters.into_iter().chain(self.log_check.reported_voters.iter().copied());
         Some(known.filter(|&id| id != self.id).collect())
     }
@@ -242,10 +246,12 @@ impl Driver {
             self.log_check.query = Query::Due;
         }
         self.run_log_check();
+
         if self.is_passive() {
             return;
         }
         self.depose_leader_if_outdated();
+
         // This member must not vote or become a candidate in a term that the other members had
         // already reached before it was started.
         let last_term = self.log_check.last_term();
@@ -261,12 +267,17 @@ impl Driver {
         match self.phase() {
             Phase::AwaitingReplies => self.send_query_if_due(),
             Phase::CatchingUp => {
+                // Once this log is as good as every reported log, raft's own rule for votes
+                // protects the committed entries. Until then, repeated queries show which members
+                // are still alive.
                 if self.node.leads() || self.node.log_end() >= self.log_check.best() {
                     self.log_check.query = Query::Finished;
                     self.lead_if_asked();
                 } else {
                     self.send_query_if_due();
                 }
+
+                // Enough replies have arrived to decide about the vote requests that have waited.
                 for request in std::mem::take(&mut self.log_check.early_requests).into_values() {
                     self.receive_vote_request(request);
                 }
@@ -307,11 +318,15 @@ impl Driver {
 
     /// Handles a query about logs or a reply to one; returns false for any other message.
     pub(super) fn receive_log_message(&mut self, message: &Message) -> bool {
-        let decoded =
-            LogMessage::decode(message).filter(|_| admit::is_addressed(self.id.0, message));
-        let Some(LogMessage { from, term, end, run_id, kind }) = decoded else { return false };
+        let Some(decoded) = LogMessage::decode(message) else { return false };
+        if !admit::is_addressed(self.id.0, message) {
+            return false;
+        }
+
+        let LogMessage { from, term, end, run_id, kind } = decoded;
         match kind {
             Kind::Query => self.reply(from, run_id, end),
+            // A late reply to an earlier run does not cover what this member promised since.
             Kind::Reply { .. } if run_id != self.log_check.run_id => {}
             Kind::Reply { acknowledged, voters } => {
                 self.log_check.note_voters(voters);
@@ -330,6 +345,7 @@ impl Driver {
         if cannot_lead && self.node.log_end() > their_end {
             return;
         }
+
         let acknowledged = self.forget_acknowledgements(to, run_id, their_end.index);
         let kind = Kind::Reply { acknowledged, voters: self.node.voters() };
         let reply = self.log_message(run_id, kind).encode(to);

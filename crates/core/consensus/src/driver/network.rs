@@ -14,27 +14,45 @@ use raft::eraftpb::MessageType;
 const HELD_VOTES_MAX: usize = 64;
 
 impl Driver {
+    /// Checks a message from the network, and passes it to its handler unless it must be dropped
+    /// or held back.
     pub(super) fn receive(&mut self, message: Message) {
         // While the record of a received snapshot is not durable, raft gets no messages.
-        if self.snapshots.is_persisting() || self.receive_log_message(&message) || self.is_passive()
-        {
+        if self.snapshots.is_persisting() {
             return;
         }
+
+        // Messages of the log check are not meant for raft. A passive member handles only these.
+        if self.receive_log_message(&message) || self.is_passive() {
+            return;
+        }
+
+        // raft-rs trusts its peers, and panics on some messages that break its assumptions.
         if !admit::admits(&self.local(), &message) {
             return self.learn_from_refused(&message);
         }
-        if matches!(message.message_type, raftpb::MessageType::App | raftpb::MessageType::Snap)
-            && (self.conflicts_with_committed(&message)
-                || (!message.entries.is_empty() && self.is_apply_far_behind()))
-        {
-            return;
+
+        if matches!(message.message_type, raftpb::MessageType::App | raftpb::MessageType::Snap) {
+            if self.conflicts_with_committed(&message) {
+                return;
+            }
+            // Unapplied entries stay in memory, so a follower that applies too slowly takes no
+            // more. The leader sends them again, as after a lost message.
+            if !message.entries.is_empty() && self.is_apply_far_behind() {
+                return;
+            }
         }
+
         let Some(mut message) = translate::message_in(message) else { return };
         match message.get_msg_type() {
+            // These requests belong to no term, and raft-rs panics if it forwards a proposal that
+            // has a term.
             MessageType::MsgPropose | MessageType::MsgTransferLeader => message.term = 0,
             // Only one snapshot is installed at a time, so a second one is dropped. If the snapshot
             // being installed turns out to be too old, the leader sends another one.
             MessageType::MsgSnapshot if self.snapshots.is_installing() => return,
+            // The leader asks this member to take over, but no election may start yet. If the log
+            // check is the obstacle, `lead_if_asked` starts the election later.
             MessageType::MsgTimeoutNow if !self.may_campaign() => {
                 if !self.may_become_candidate() && Term(message.term) == self.node.term() {
                     self.asked_to_lead = Some(Term(message.term));
@@ -48,6 +66,8 @@ impl Driver {
             {
                 return;
             }
+            // This vote could win the election, and raft-rs panics if a new leader's log is not
+            // durable.
             MessageType::MsgRequestVoteResponse if !self.writes.is_log_durable() => {
                 if self.held_votes.len() < HELD_VOTES_MAX {
                     self.held_votes.push(message);
@@ -56,10 +76,13 @@ impl Driver {
             }
             _ => {}
         }
+
         match message.get_msg_type() {
             MessageType::MsgTimeoutNow => {
                 let term = Term(message.term);
                 self.deliver(message);
+                // Raft starts no election while a committed configuration change is not applied.
+                // Remember the request for `lead_if_asked`.
                 if self.node.follows() && term == self.node.term() {
                     self.asked_to_lead = Some(term);
                 }
@@ -81,8 +104,10 @@ impl Driver {
     /// append; that copy advances nothing, so it gets a response.
     fn receive_append(&mut self, message: eraftpb::Message) {
         let is_empty = message.entries.is_empty();
-        let (commit, mark) = (self.node.committed(), self.node.mark_outbox());
+        let commit = self.node.committed();
+        let mark = self.node.mark_outbox();
         self.deliver(message);
+
         let RoleState::Follower { acknowledged } = &mut self.role else { return };
         let Some(index) = self.node.acknowledged_since(mark) else { return };
         if index > *acknowledged {
@@ -108,25 +133,38 @@ impl Driver {
     /// that case the other members have lost these entries, and following the leader would destroy
     /// the last copy.
     fn conflicts_with_committed(&mut self, message: &Message) -> bool {
-        let (node, last) = (&self.node, self.node.committed());
-        let snapshot = message.snapshot.as_ref().map(|it| &it.metadata).filter(|it| it.index > 0);
+        let node = &self.node;
+        let last = self.node.committed();
+
+        // The message shows the leader's log at its entries and at one anchor: the end of the
+        // snapshot, or the entry before the appended ones.
+        let metadata = message.snapshot.as_ref().map(|snapshot| &snapshot.metadata);
+        let snapshot = metadata.filter(|metadata| metadata.index > 0);
         let anchor = match snapshot {
             Some(snapshot) => LogEnd::new(snapshot.term, snapshot.index),
             None => LogEnd::new(message.log_term, message.index),
         };
         let entries = message.entries.iter().map(|entry| LogEnd::new(entry.term, entry.index));
+
+        // Compare only up to the commit index. A leader may overwrite any later entry.
         let differs = |theirs: &LogEnd| match node.term_at(theirs.index) {
             // A compacted entry has no later term than the entries after it.
             Term(0) => theirs.term > node.log_end().term,
             own => own != theirs.term,
         };
         let mut committed =
-            std::iter::once(anchor).chain(entries).take_while(|it| it.index <= last);
+            std::iter::once(anchor).chain(entries).take_while(|theirs| theirs.index <= last);
         // A snapshot beyond the commit index shows a difference only through its term jumps.
         let is_excluded = snapshot.is_some()
             && types::TermJumps::decode(&message.context).excludes(last, node.term_at(last));
-        let first = committed.find(differs).map(|it| it.index).or(is_excluded.then_some(last));
-        let Some(first) = first.filter(|_| Term(message.term) >= node.term()) else { return false };
+        let first = committed.find(differs).map(|theirs| theirs.index);
+        let Some(first) = first.or(is_excluded.then_some(last)) else { return false };
+
+        // The log of a deposed leader may differ without any loss, and raft ignores its messages.
+        if Term(message.term) < node.term() {
+            return false;
+        }
+
         self.effects.push(Effect::CommittedConflict { leader: NodeId(message.from), first, last });
         true
     }
@@ -150,6 +188,8 @@ impl Driver {
         if !self.may_campaign() {
             return;
         }
+
+        // The request holds only for the term in which it was made. Raft gets it a second time.
         if self.asked_to_lead.take() == Some(self.node.term()) && self.node.follows() {
             let mut message = eraftpb::Message::default();
             message.set_msg_type(MessageType::MsgTimeoutNow);

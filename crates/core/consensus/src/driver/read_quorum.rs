@@ -43,22 +43,28 @@ impl ReadQuorum {
 impl Driver {
     /// Handles a request for a read index, from this member or another one.
     pub(super) fn receive_read(&mut self, mut message: eraftpb::Message) {
+        // raft-rs panics if it forwards a read request that has a term.
         message.term = 0;
-        let (from, committed) = (NodeId(message.from), self.committed());
+
+        let from = NodeId(message.from);
+        let committed = self.committed();
         let is_quorum = self.is_quorum_with(from);
         let RoleState::Leader(leader) = &mut self.role else {
             // Raft forwards the request to the leader.
             return self.deliver(message);
         };
+
         // Earlier leaders may have committed any entry before the first one of this term.
         let index = committed.max(leader.first_index);
         let context = message.entries[0].data.clone();
         let request = Request { from, context, index, round: leader.reads.last_round + 1 };
+
         if is_quorum && index == committed {
             // A follower that has moved to a later term drops the response. So a follower that uses
             // it implicitly confirms the leader's term, though only for this request.
             self.respond_to_read(request);
         } else if leader.reads.requests.len() < REQUESTS_MAX {
+            // The request waits for the next round of heartbeats, and for its index to commit.
             leader.reads.requests.push_back(request);
         }
     }
@@ -67,10 +73,12 @@ impl Driver {
     fn is_quorum_with(&self, sender: NodeId) -> bool {
         // A member that has restarted may have lost its term with its log. It counts again when it
         // has acknowledged an append.
-        let is_known = self.node.progress(sender).is_some_and(|it| it.matched > LogIndex(0));
+        let is_known =
+            self.node.progress(sender).is_some_and(|progress| progress.matched > LogIndex(0));
         is_known && self.node.is_quorum([self.id, sender])
     }
 
+    /// Counts a response to a numbered round of this term. Any other response goes to raft.
     pub(super) fn receive_heartbeat_response(&mut self, response: eraftpb::Message) {
         let from = NodeId(response.from);
         if let RoleState::Leader(Leader { reads, .. }) = &mut self.role
@@ -81,6 +89,8 @@ impl Driver {
         {
             // Keep the response from raft, which would send an append for each one.
             self.node.mark_active(from);
+
+            // Responses may arrive out of order.
             let responded = reads.responded.entry(from).or_default();
             *responded = round.max(*responded);
         } else {
@@ -94,6 +104,7 @@ impl Driver {
         if reads.requests.back().is_some_and(|last| last.round > reads.last_round) {
             self.start_round();
         }
+
         while let Some(request) = self.take_confirmed() {
             self.respond_to_read(request);
         }
@@ -105,16 +116,27 @@ impl Driver {
         if reads.requests.is_empty() {
             return;
         }
+
+        // The leader counts towards the quorum of its own round.
         reads.last_round += 1;
         reads.responded.retain(|id, _| self.node.has_member(*id));
         reads.responded.insert(self.id, reads.last_round);
         self.node.send_heartbeats(&reads.last_round.to_be_bytes());
     }
 
+    /// Removes and returns the oldest request if it can be answered. Requests are sorted by round
+    /// and index, so no later request can be answered before it.
     fn take_confirmed(&mut self) -> Option<Request> {
         let committed = self.committed();
         let RoleState::Leader(Leader { reads, .. }) = &mut self.role else { return None };
-        let oldest = reads.requests.front().filter(|oldest| oldest.index <= committed)?;
+
+        // A new leader's read index is its first entry, which may not be committed yet.
+        let oldest = reads.requests.front()?;
+        if oldest.index > committed {
+            return None;
+        }
+
+        // A response to a later round counts too, since that round also began after the request.
         let responded = reads.responded.iter().filter(|(_, round)| **round >= oldest.round);
         let is_confirmed = self.node.is_quorum(responded.map(|(id, _)| *id));
         if is_confirmed { reads.requests.pop_front() } else { None }
@@ -123,6 +145,7 @@ impl Driver {
     fn respond_to_read(&mut self, Request { from, context, index, .. }: Request) {
         // A follower takes the read index as a commit index.
         assert!(index <= self.committed(), "read index {index} is not committed");
+
         if from == self.id {
             return self.read_confirmed(&context, index);
         }

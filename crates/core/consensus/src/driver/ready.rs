@@ -80,6 +80,7 @@ impl Writes {
     /// on them.
     fn may_precede(&self, message_type: MessageType) -> bool {
         match message_type {
+            // Forwarded requests promise nothing about this member's log or vote.
             MessageType::Prop | MessageType::ReadIndex | MessageType::TransferLeader => true,
             // If heartbeat responses waited for entry writes, slow disks would cost every leader
             // its quorum.
@@ -96,6 +97,8 @@ impl Writes {
             MessageType::AppResp => self.is_durable(LogIndex(message.index)),
             _ => true,
         };
+
+        // A rejection promises nothing.
         !is_durable && !message.reject && Term(message.term) == self.ballot.0
     }
 
@@ -112,8 +115,10 @@ impl Writes {
 
     /// Returns the hard state to write, if `state` adds something to the last one.
     fn record(&mut self, state: HardState) -> Option<HardState> {
+        // A sole voter records a commit index before raft reaches it, so raft's may be lower.
         let state = HardState { commit: state.commit.max(self.recorded.commit), ..state };
-        (std::mem::replace(&mut self.recorded, state) != state).then_some(state)
+        let previous = std::mem::replace(&mut self.recorded, state);
+        (previous != state).then_some(state)
     }
 
     fn is_idle(&self) -> bool {
@@ -124,6 +129,7 @@ impl Writes {
         self.ballot_number <= self.durable
     }
 
+    /// Remembers the write `number` if it changes the term or the vote.
     fn note_ballot(&mut self, number: u64, hard_state: &eraftpb::HardState) {
         let ballot = (Term(hard_state.term), NodeId(hard_state.vote));
         if std::mem::replace(&mut self.ballot, ballot) != ballot {
@@ -132,9 +138,12 @@ impl Writes {
     }
 
     fn push(&mut self, number: u64, indexes: Option<RangeInclusive<LogIndex>>) {
-        if indexes.as_ref().is_some_and(|new| self.pending().any(|old| old.end() >= new.start())) {
+        let overwrites_pending =
+            indexes.as_ref().is_some_and(|new| self.pending().any(|old| old.end() >= new.start()));
+        if overwrites_pending {
             self.overwrite = number;
         }
+
         self.outstanding.push_back(Write { number, indexes, then: Vec::new() });
         self.last = number;
     }
@@ -147,23 +156,32 @@ impl Writes {
             "write {number} is durable, but the last one was {}",
             self.last
         );
-        while let Some(write) = self.outstanding.front_mut().filter(|it| it.number <= number) {
+
+        while let Some(write) = self.outstanding.front_mut()
+            && write.number <= number
+        {
             then.append(&mut write.then);
             self.outstanding.pop_front();
         }
+
         self.durable = self.durable.max(number);
         self.durable >= self.overwrite
     }
 }
 
 impl Driver {
+    /// Takes raft's pending work, and turns it into messages, one write and entries to apply.
     pub(super) fn handle_ready(&mut self) {
         let mut ready = self.node.ready();
         let number = ready.number();
         self.writes.last_ready = number;
+
         for state in ready.take_read_states() {
             self.read_confirmed(&state.request_ctx, LogIndex(state.index));
         }
+
+        // Update the in-memory log, where raft looks for these entries after `finish_ready`. The
+        // snapshot comes first, because the entries follow it.
         let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());
         let entries: Vec<_> =
             ready.take_entries().into_iter().map(translate::unwrap_entry).collect();
@@ -172,10 +190,15 @@ impl Driver {
         }
         self.node.log_mut().append(&entries);
         self.limit_appends_in_flight();
+
+        // Send what need not wait for the disk. A new term or vote holds messages back, so it
+        // must be noted first.
         if let Some(hard_state) = ready.hs() {
             self.writes.note_ballot(number, hard_state);
         }
         let then = self.send_early(&mut ready);
+
+        // Queue the committed entries before the write, because a removal forces a write.
         for entry in ready.take_committed_entries().into_iter().map(translate::entry_out) {
             if entry.entry_type != raftpb::EntryType::Normal {
                 // A restart takes the configuration from the entries that it knows to be committed.
@@ -186,6 +209,7 @@ impl Driver {
             }
             self.apply.queue(entry);
         }
+
         self.write(&ready, entries, snapshot, then);
         self.node.finish_ready(ready);
         if self.writes.is_idle() {
@@ -202,10 +226,14 @@ impl Driver {
     /// gone by then. If this member no longer leads, the message is dropped, and the next leader
     /// sends its own.
     fn send_early(&mut self, ready: &mut Ready) -> Vec<Message> {
+        // A leader may replicate entries while it writes them (raft thesis 10.2.1), but only
+        // once a crash cannot make it forget its term.
         let leads = self.node.leads() && self.writes.is_ballot_durable();
         let mut messages = ready.take_messages();
         messages.append(&mut ready.take_persisted_messages());
-        let (mut early, mut late) = (flow::Outbox::default(), Vec::new());
+
+        let mut early = flow::Outbox::default();
+        let mut late = Vec::new();
         for message in messages.into_iter().filter_map(translate::message_out) {
             if leads || self.writes.may_precede(message.message_type) {
                 early.push(message);
@@ -213,6 +241,7 @@ impl Driver {
                 late.push(message);
             }
         }
+
         self.send(early.messages);
         late
     }
@@ -221,9 +250,12 @@ impl Driver {
         if messages.is_empty() {
             return;
         }
+
         // Checked only in debug builds: a faulty leader that overwrites its own entries could
         // violate this, and that must not crash this server.
         debug_assert_eq!(messages.iter().find(|it| self.writes.is_premature(it)), None);
+
+        // A snapshot travels with the database, so it has an effect of its own.
         let snapshots: Vec<_> =
             messages.extract_if(.., |m| m.message_type == MessageType::Snap).collect();
         if !messages.is_empty() {
@@ -232,6 +264,7 @@ impl Driver {
         self.effects.extend(snapshots.into_iter().map(Effect::SendSnapshot));
     }
 
+    /// Asks the caller to write this `Ready`, and to send the messages in `then` afterwards.
     fn write(
         &mut self,
         ready: &Ready,
@@ -239,13 +272,17 @@ impl Driver {
         snapshot: Option<eraftpb::Snapshot>,
         mut then: Vec<Message>,
     ) {
-        // Raft asks for a sync if there are entries, a snapshot, a new term or a new vote.
-        if !ready.must_sync() && self.writes.removal_number != ready.number() {
+        // Raft asks for a sync if there are entries, a snapshot, a new term or a new vote. A new
+        // commit index alone needs no sync, unless it commits a removal.
+        let needs_write = ready.must_sync() || self.writes.removal_number == ready.number();
+        if !needs_write {
+            // The messages may still depend on an earlier write that is pending.
             return match self.writes.outstanding.back_mut() {
                 Some(write) => write.then.append(&mut then),
                 None => self.send(then),
             };
         }
+
         let mut state = self.node.hard_state();
         // For a sole voter, this write itself commits the entries. The hard state is written after
         // them, so it can already record the commit.
@@ -255,13 +292,16 @@ impl Driver {
         {
             state.commit = last.index;
         }
-        let first = snapshot.as_ref().map(|s| s.get_metadata().index);
-        let start = first.or(entries.first().map(|entry| entry.index));
-        let end = entries.last().map(|entry| entry.index).or(first);
+
+        // Record which part of the log is not durable until this write finishes.
+        let snapshot_index = snapshot.as_ref().map(|snapshot| snapshot.get_metadata().index);
+        let start = snapshot_index.or(entries.first().map(|entry| entry.index));
+        let end = entries.last().map(|entry| entry.index).or(snapshot_index);
         self.writes.push(
             ready.number(),
             start.zip(end).map(|(start, end)| LogIndex(start)..=LogIndex(end)),
         );
+
         let hard_state = self.writes.record(state);
         self.effects.push(Effect::Persist {
             number: ready.number(),
@@ -281,16 +321,20 @@ impl Driver {
 
     /// Writes only the commit index, if that was requested.
     pub(super) fn record_commit(&mut self) {
-        if self.snapshots.is_persisting()
-            || !std::mem::take(&mut self.writes.is_commit_demanded)
-            || !self.has_unrecorded_commit()
-        {
+        // The request stays pending until the record of a received snapshot is durable.
+        if self.snapshots.is_persisting() {
             return;
         }
+        let is_demanded = std::mem::take(&mut self.writes.is_commit_demanded);
+        if !is_demanded || !self.has_unrecorded_commit() {
+            return;
+        }
+
         // This number is unused: a write for that `Ready` would already have recorded the commit
         // index.
         let number = self.writes.last_ready;
         self.writes.push(number, None);
+
         let state = self.node.hard_state();
         let hard_state = self.writes.record(state);
         self.effects.push(Effect::Persist {
@@ -303,21 +347,28 @@ impl Driver {
         });
     }
 
+    /// Continues everything that has waited for the writes up to `number`.
     pub(super) fn persisted(&mut self, number: u64) {
         let mut then = Vec::new();
-        let counts = self.writes.complete(number, &mut then);
+        let raft_may_count = self.writes.complete(number, &mut then);
         self.send(then);
-        if counts {
+
+        // Raft must know that the log is durable before a held vote makes this member the leader.
+        if raft_may_count {
             self.node.report_persisted(self.writes.durable);
         }
         self.snapshot_persisted(number);
         self.deliver_held_votes();
     }
 
+    /// Passes committed entries to the caller for applying.
     pub(super) fn release_apply(&mut self) {
+        // Entries after a snapshot can be applied only to its state. For the wait after a removal,
+        // see `Writes::removal_number`.
         if self.snapshots.is_installing() || self.writes.durable < self.writes.removal_number {
             return;
         }
+
         let entries = self.apply.release();
         if let Some(last) = entries.last().map(|last| LogIndex(last.index)) {
             assert!(self.writes.is_durable(last), "entry {last} is applied before it is durable");
@@ -330,6 +381,8 @@ impl Driver {
             self.apply.advance(index);
             self.node.report_applied(index);
             self.evict();
+
+            // An unapplied configuration change may have kept this member from taking over.
             if self.asked_to_lead.is_some() && !self.apply.awaits_response() {
                 self.lead_if_asked();
             }

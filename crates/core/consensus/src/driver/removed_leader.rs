@@ -20,6 +20,8 @@ const TURN_TICKS: usize = 3;
 /// proposals are dropped, as the network might do.
 const HELD_BYTES_MAX: usize = 16 * 1024 * 1024;
 const HELD_OVERHEAD_BYTES: usize = 1024;
+/// Election timeouts for which proposals are held; see [`HeldProposals::tick`].
+const HELD_ELECTION_TIMEOUTS: usize = 3;
 
 /// Proposals of other members that arrived while no leader could accept them: this member is
 /// transferring its leadership, or has done so and does not know the new leader yet. raft-rs would
@@ -47,7 +49,7 @@ impl HeldProposals {
         self.ticks += 1;
         if self.messages.is_empty() {
             self.ticks = 0;
-        } else if self.ticks > 3 * election_ticks {
+        } else if self.ticks > HELD_ELECTION_TIMEOUTS * election_ticks {
             *self = Self::default();
         }
     }
@@ -79,6 +81,8 @@ impl RemovedLeader {
     /// Tells all other members the commit index, which includes the removal.
     fn commit_notices(&self, from: NodeId) -> impl Iterator<Item = Message> {
         self.others.iter().map(move |&(to, matched)| {
+            // A member takes a heartbeat's commit index without comparing logs, so the index must
+            // not exceed what that member has acknowledged.
             let commit = self.commit.min(matched).0;
             Message { commit, ..self.message(MessageType::Heartbeat, from, to) }
         })
@@ -99,6 +103,7 @@ impl Driver {
         if self.removed {
             return;
         }
+
         // The proposal gets this member's ID as its sender. The original sender may be the new
         // leader, and earlier versions refuse proposals with their own ID as the sender.
         proposal.from = self.id.0;
@@ -127,22 +132,30 @@ impl Driver {
     /// Without this, raft-rs would let the removed leader continue, and panic at the next
     /// acknowledgement.
     pub(super) fn step_down_after_removal(&mut self) {
+        // Rank the successors: members that responded recently first, then by their log.
         let mut known: Vec<_> = self.node.peers().collect();
-        known.sort_by_key(|&(id, it)| (std::cmp::Reverse((it.recent_active, it.matched)), id));
+        known.sort_by_key(|&(id, progress)| {
+            (std::cmp::Reverse((progress.recent_active, progress.matched)), id)
+        });
         let voters = self.node.voters();
         let removed_leader = RemovedLeader {
             term: self.node.term(),
             commit: self.node.committed(),
             ticks: 0,
-            others: known.iter().map(|&(id, it)| (id, it.matched)).collect(),
+            others: known.iter().map(|&(id, progress)| (id, progress.matched)).collect(),
             successors: known.iter().map(|&(id, _)| id).filter(|id| voters.contains(id)).collect(),
         };
+
+        // Stepping down resets raft's progress, so the progress had to be copied first.
         self.node.become_follower(removed_leader.term);
+
         // A member that does not know the commit index yet can win an election at once, and then
         // commits the removal again.
-        self.effects.extend(
-            removed_leader.timeout_now(self.id).map(|timeout_now| Effect::Send(vec![timeout_now])),
-        );
+        if let Some(timeout_now) = removed_leader.timeout_now(self.id) {
+            self.effects.push(Effect::Send(vec![timeout_now]));
+        }
+
+        // `observe` sets the role to follower, so it must come first.
         self.observe();
         self.role = RoleState::RemovedLeader(removed_leader);
     }
@@ -152,6 +165,7 @@ impl Driver {
     pub(super) fn notify_of_removal(&mut self) {
         let RoleState::RemovedLeader(removed_leader) = &mut self.role else { return };
         removed_leader.ticks += 1;
+
         // The request to take over is sent before the commit index: a member that learns the commit
         // index first ignores the request until it has applied the removal.
         let messages = removed_leader

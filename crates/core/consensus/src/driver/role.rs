@@ -45,15 +45,22 @@ impl Driver {
     /// Handles a change of the term, the leader or the role in raft-rs. Must be called after each
     /// call that may cause one.
     pub(super) fn observe(&mut self) {
-        let (term, leader, role) = (self.node.term(), self.node.leader(), self.node.role());
+        let term = self.node.term();
+        let leader = self.node.leader();
+        let role = self.node.role();
         let before = std::mem::replace(&mut self.seen, Seen { term, leader, role });
+
         if before != self.seen {
             self.node.draw_election_timeout();
+            // A leader that is elected again counts as lost too: between its terms, it may have
+            // dropped forwarded proposals.
             let lost_leader =
                 before.leader.is_some() && (before.leader, before.term) != (leader, term);
             self.effects.push(Effect::Role { term, leader, role, lost_leader });
             self.begin_role();
         }
+
+        // raft-rs may have drawn a timeout from the system's randomness even if nothing changed.
         self.node.enforce_election_timeout();
     }
 
@@ -64,6 +71,8 @@ impl Driver {
         } else {
             RoleState::Follower { acknowledged: LogIndex(0) }
         };
+
+        // Proposals that were made for a leader's term must not reach a later leader.
         if let RoleState::Leader(former) = std::mem::replace(&mut self.role, role) {
             self.reject_proposals(former.proposals, RejectReason::NotLeading);
         }

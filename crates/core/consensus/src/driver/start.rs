@@ -16,6 +16,7 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
     check_log(&recovered)?;
     let hard_state = effective_hard_state(&recovered)?;
     let last_change = last_committed_change(&recovered, LogIndex(hard_state.commit));
+
     let log = MemoryLog::new(
         translate::hard_state_in(hard_state),
         translate::conf_state_in(&recovered.snapshot.conf_state),
@@ -23,6 +24,7 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
         recovered.entries.into_iter().map(translate::entry_in).collect(),
     );
     let node = Node::new(options, log)?;
+
     let log_check = log_check::LogCheck::new(options, last_change);
     let seen = Seen { term: Term(hard_state.term), leader: None, role: Role::Follower };
     Ok(Driver {
@@ -67,9 +69,11 @@ fn check_log(recovered: &Recovered) -> Result<(), StartError> {
     if snapshot.index > 0 && !admit::metadata_is_sane(snapshot) {
         return Err(StartError::ConfState(format!("{:?}", snapshot.conf_state)));
     }
+
     let mut previous = LogEnd::new(snapshot.term, snapshot.index);
     for entry in &recovered.entries {
-        let (term, index) = (Term(entry.term), LogIndex(entry.index));
+        let term = Term(entry.term);
+        let index = LogIndex(entry.index);
         if index != previous.index.next() {
             return Err(StartError::LogGap { expected: previous.index.next(), found: index });
         }
@@ -78,6 +82,7 @@ fn check_log(recovered: &Recovered) -> Result<(), StartError> {
         }
         previous = LogEnd { term, index };
     }
+
     Ok(())
 }
 
@@ -87,12 +92,16 @@ fn effective_hard_state(recovered: &Recovered) -> Result<HardState, StartError> 
     let Recovered { snapshot, hard_state, entries, consistent_index } = recovered;
     let last = entries.last().map_or(snapshot.index, |entry| entry.index);
     let last_term = entries.last().map_or(snapshot.term, |entry| entry.term);
+
+    // An entry is durable in the WAL before the backend stores its changes, so a shorter log has
+    // lost writes.
     if last < consistent_index.0 {
         return Err(StartError::LogEndsBelowConsistentIndex {
             last: LogIndex(last),
             consistent_index: *consistent_index,
         });
     }
+
     // A leader appends a configuration change only when the one before is committed. A torn write
     // can lose that commit index, and a member that is two changes behind could win an election
     // with a quorum that does not overlap the current one.
@@ -105,6 +114,7 @@ fn effective_hard_state(recovered: &Recovered) -> Result<HardState, StartError> 
             commit: LogIndex(commit),
         });
     }
+
     // Entries are written before their hard state, so a torn write can leave a log whose term is
     // not recorded. The member has not voted in that term, because the vote would be recorded.
     let (term, vote) = if hard_state.term < last_term {

@@ -42,6 +42,7 @@ impl Driver {
             progress.extend(self.node.members());
             progress.sort_unstable_by_key(|&(id, _)| id);
         }
+
         Status {
             id: self.id,
             term: self.node.term(),

@@ -11,6 +11,7 @@ impl Node {
     /// Counts a tick, which may start an election, with the precondition of [`Self::campaign`].
     pub(crate) fn tick(&mut self) {
         self.raw.tick();
+
         // A voter forgets a silent leader by becoming a candidate, which a learner never does.
         if !self.is_voter() && self.raw.raft.election_elapsed >= self.timeout_ticks {
             self.forget_leader();
@@ -24,6 +25,7 @@ impl Node {
             // A member that still recognises a leader ignores all candidates.
             self.forget_leader();
         }
+
         let elapsed = &mut self.raw.raft.election_elapsed;
         *elapsed = (*elapsed + 1).min(self.timeout_ticks - 1);
     }
@@ -57,7 +59,7 @@ impl Node {
 
     /// Starts an election. raft-rs panics if this member wins it with a log that is not durable.
     pub(crate) fn campaign(&mut self) {
-        // The only possible error is a dropped proposal, and starting an election is not a proposal.
+        // The only possible error is a dropped proposal, and an election is not a proposal.
         let _ = self.raw.campaign();
     }
 

@@ -22,7 +22,8 @@ impl Node {
     /// The index that this member acknowledges for the append that it processed right after `mark`.
     /// Assumes that an append causes at most one message, its response.
     pub(crate) fn acknowledged_since(&self, mark: Mark) -> Option<LogIndex> {
-        self.raw.raft.msgs.get(mark.0).filter(|it| !it.reject).map(|it| LogIndex(it.index))
+        let response = self.raw.raft.msgs.get(mark.0)?;
+        (!response.reject).then_some(LogIndex(response.index))
     }
 
     /// Drops the messages that were queued after `mark`, as the network might.

@@ -52,6 +52,8 @@ impl Node {
         let next = self.last_index().min(last).next();
         let Some(progress) = self.raw.raft.mut_prs().get_mut(id.0) else { return };
         progress.matched = 0;
+
+        // A snapshot transfer that is under way continues; its end starts the probing.
         if progress.state != raft::ProgressState::Snapshot {
             progress.become_probe();
             progress.next_idx = next.0;
@@ -62,6 +64,7 @@ impl Node {
     /// throttles, so that an append still counts when it is acknowledged after its slot was freed.
     pub(crate) fn limit_appends_in_flight(&mut self, id: NodeId, appends_max: usize) {
         let Some(progress) = self.raw.raft.mut_prs().get_mut(id.0) else { return };
+
         // After lost appends, raft-rs frees only one slot per heartbeat, and sends nothing while
         // too many are in flight. So free the oldest slots here.
         while progress.ins.count() > appends_max {
@@ -75,10 +78,18 @@ impl Node {
     /// panics unless `to` is a member.
     pub(crate) fn send_appends(&mut self, to: NodeId, fetched: Vec<Entry>) {
         self.log_mut().lend(fetched.into_iter().map(translate::entry_in).collect());
+
+        // raft-rs sends one append per call. It has no more to send when the next index stays put.
         let mut before = None;
-        while std::mem::replace(&mut before, self.progress(to).map(|it| it.next)) != before {
+        loop {
+            let next = self.progress(to).map(|progress| progress.next);
+            if next == before {
+                break;
+            }
+            before = next;
             self.raw.raft.send_append(to.0);
         }
+
         self.log_mut().lend(Vec::new());
     }
 

@@ -62,6 +62,7 @@ impl LogMessage {
             }
         };
         let numbers = numbers.into_iter().flat_map(u64::to_be_bytes);
+
         Message {
             message_type: MessageType::HeartbeatResp,
             from: self.from.0,
@@ -80,8 +81,10 @@ impl LogMessage {
         if message.message_type != MessageType::HeartbeatResp || message.term != 0 {
             return None;
         }
+
         let (tag, rest) = message.context.split_first_chunk()?;
-        let mut numbers = rest.as_chunks().0.iter().copied().map(u64::from_be_bytes);
+        let (chunks, _) = rest.as_chunks();
+        let mut numbers = chunks.iter().copied().map(u64::from_be_bytes);
         let run_id = RunId(numbers.next()?);
         let kind = match tag {
             QUERY => Kind::Query,
@@ -91,6 +94,7 @@ impl LogMessage {
             },
             _ => return None,
         };
+
         let end = LogEnd::new(message.log_term, message.index);
         Some(Self {
             from: NodeId(message.from),

@@ -29,6 +29,7 @@ impl Driver {
         if self.node.log_end() >= end {
             return;
         }
+
         let before = self.log_check.missing.take();
         let known = before.as_ref().map_or(LogIndex(0), |missing| missing.end.index);
         let ticks = before.as_ref().map_or(0, |missing| missing.ticks);
@@ -40,6 +41,8 @@ impl Driver {
             }
             _ => Missing { from, end, shown_in, ticks },
         });
+
+        // Replies and heartbeats repeat the same evidence, so report only a loss that has grown.
         if end.index > known {
             let first = end.index.min(self.last_index().next());
             self.effects.push(Effect::LostEntries { first, last: end.index });
@@ -61,9 +64,12 @@ impl Driver {
     pub(super) fn depose_leader_if_outdated(&mut self) {
         let Some(missing) = &mut self.log_check.missing else { return };
         missing.ticks += 1;
+
         // Such heartbeats stop once the leader discards the acknowledgements from before this
         // member's restart, even if resending the missing entries takes a long time.
         let Some(leads_in) = missing.shown_in.take() else { return };
+
+        // A leader that understands the query gets an election timeout to react to it.
         if missing.ticks > self.log_check.timeout && self.node.term() <= leads_in {
             missing.ticks = 0;
             self.node.become_follower(Term(leads_in.0 + 1));

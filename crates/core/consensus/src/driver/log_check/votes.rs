@@ -17,8 +17,10 @@ impl Driver {
     /// Passes a vote request to raft, keeps it until this member can decide about it, or changes it
     /// so that raft refuses it.
     pub(in crate::driver) fn receive_vote_request(&mut self, mut request: eraftpb::Message) {
-        let (candidate, end) = (NodeId(request.from), LogEnd::new(request.log_term, request.index));
+        let candidate = NodeId(request.from);
+        let end = LogEnd::new(request.log_term, request.index);
         self.ask_if_unknown(candidate);
+
         match self.verdict(candidate, Term(request.term), end) {
             Verdict::LetRaftDecide => {}
             Verdict::Wait => {
@@ -31,8 +33,12 @@ impl Driver {
             // changed to claim an empty log. If this member's own log is empty, that does not work,
             // and the request is dropped.
             Verdict::Refuse if self.node.log_end() == LogEnd::default() => return,
-            Verdict::Refuse => (request.log_term, request.index) = (0, 0),
+            Verdict::Refuse => {
+                request.log_term = 0;
+                request.index = 0;
+            }
         }
+
         self.deliver(request);
         self.campaign_instead_of(candidate, end);
     }
@@ -53,22 +59,33 @@ impl Driver {
 
     fn verdict(&self, candidate: NodeId, term: Term, end: LogEnd) -> Verdict {
         let log_check = &self.log_check;
+
+        // Repeating a vote promises nothing new, and a leader has every committed entry.
         let is_repeated = self.node.term() == term && self.node.vote() == candidate;
         if is_repeated || self.node.leads() {
             return Verdict::LetRaftDecide;
         }
+
+        // The candidate lacks an entry that is known to be committed, or that this member had
+        // before it discarded its corrupt log.
         if end < log_check.expected.max(log_check.given_up.unwrap_or_default()) {
             return Verdict::Refuse;
         }
+
+        // The candidate may lack committed entries that this member has lost. The member that
+        // reported the loss is exempt, because it has those entries.
         if let Some(missing) = &log_check.missing
             && missing.from != candidate
             && end < missing.end
         {
             return Verdict::Refuse;
         }
+
         match self.phase() {
             Phase::AwaitingReplies => Verdict::Wait,
+            // The better log may hold entries that were committed with this member's help.
             Phase::CatchingUp if end < log_check.best() => Verdict::Refuse,
+            // This member may have voted in that term before its start, and lost the record.
             Phase::CatchingUp | Phase::Done if term <= log_check.last_term() => Verdict::Refuse,
             Phase::CatchingUp | Phase::Done => Verdict::LetRaftDecide,
         }
