@@ -17,7 +17,8 @@ pub enum Occupant {
     Original(String),
 }
 
-/// Explains [`Ending::Copy`](crate::Ending::Copy). `remedy` tells how to make a cluster from the copy.
+/// Explains [`Ending::Copy`](crate::Ending::Copy). `remedy` tells how to make a cluster from the
+/// copy.
 #[must_use]
 pub fn copy_reason(url: &str, remedy: &str) -> String {
     format!(
@@ -45,7 +46,8 @@ pub(crate) enum Address {
 }
 
 impl Address {
-    /// Compares the settings with the data. `members` are those that raft would contact, and this one.
+    /// Compares the settings with the data. `members` are the members that raft would contact, and
+    /// this member.
     pub(crate) fn of(resident: &Resident, membership: &Membership, members: &[Identity]) -> Self {
         let Resident { own, listed, .. } = resident;
 
@@ -58,11 +60,13 @@ impl Address {
         // The only member of a cluster disturbs nobody, wherever it starts.
         let is_alone = listed.is_empty() && members.iter().all(|member| member.id == own.id);
         // A listed learner proves nothing, because a cluster may be moved to its standby's site.
-        let is_learner = |member: &Identity| membership.learners().any(|it| it.id == member.id);
+        let is_learner =
+            |member: &Identity| membership.learners().any(|learner| learner.id == member.id);
         let is_in_settings = |member: &Identity| {
             member.has_url_in(&own.peer_urls)
                 || (!is_learner(member) && listed.values().any(|urls| member.has_url_in(urls)))
         };
+
         if is_alone || members.is_empty() || members.iter().any(is_in_settings) {
             Self::Known
         } else {
@@ -70,11 +74,13 @@ impl Address {
         }
     }
 
-    /// Returns the address after a round. `is_confirmed` tells that the member's cluster expects it.
+    /// Returns the address after a round. `is_confirmed` tells that the cluster expects the member
+    /// at this address.
     pub(crate) fn after(&self, occupant: &Occupant, is_confirmed: bool) -> Self {
         match (self, occupant) {
-            // The stored URL leads to this process, so the new one is only another name for it.
+            // The stored URL leads to this process, so the new URL is only another name for it.
             (_, Occupant::Own) => Self::Known,
+            // The cluster expects the member here, for example after `member update`.
             (Self::New | Self::Copied, _) if is_confirmed => Self::Known,
             (Self::New, Occupant::Original(_)) => Self::Copied,
             _ => self.clone(),

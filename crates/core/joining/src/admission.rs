@@ -73,10 +73,18 @@ pub fn next_change(
     present: &[Presence],
     silent_for: Duration,
 ) -> Result<Change, AdmissionError> {
-    let own = present.iter().find(|it| it.id == newcomer.id).ok_or(AdmissionError::Unreachable)?;
+    // The request may come from a volume that has been lost since, so the newcomer must have
+    // responded to the leader's call.
+    let own = present
+        .iter()
+        .find(|presence| presence.id == newcomer.id)
+        .ok_or(AdmissionError::Unreachable)?;
+
+    // A member with the newcomer's URL or name is its predecessor, and must be removed first.
     let members = || membership.members.values();
-    let at_address = members().find(|it| newcomer.has_url_in(&it.peer_urls));
-    let Some(old) = at_address.or(members().find(|it| it.name == newcomer.name)) else {
+    let at_address = members().find(|member| newcomer.has_url_in(&member.peer_urls));
+    let Some(old) = at_address.or(members().find(|member| member.name == newcomer.name)) else {
+        // Join as a learner if possible, because a learner does not change the quorum.
         let is_learner = membership.learners().count() < membership.max_learners;
         if !is_learner {
             check_direct_vote(membership, own, present, silent_for)?;
@@ -84,12 +92,17 @@ pub fn next_change(
         }
         return Ok(Change::Add(Member { is_learner, ..newcomer.to_member() }));
     };
-    let is_alive = present.iter().any(|it| it.id == old.id || it.connected.contains(&old.id));
+
+    let is_alive = present
+        .iter()
+        .any(|presence| presence.id == old.id || presence.connected.contains(&old.id));
     if is_alive {
         Err(AdmissionError::Alive(old.label()))
     } else if old.is_started() && old.name != newcomer.name {
         Err(AdmissionError::UrlTaken(old.label()))
     } else if at_address.is_none() && silent_for < SILENCE {
+        // A predecessor at another address may only be restarting. A predecessor at the same
+        // address needs no such wait, because the newcomer responds there.
         Err(AdmissionError::Silent(old.label()))
     } else {
         Ok(Change::Remove(old.id))
@@ -110,15 +123,22 @@ fn check_direct_vote(
     if newcomer.wants_vote && voters.is_multiple_of(2) {
         return Ok(());
     }
-    let presence = |member: &Member| present.iter().find(|it| it.id == member.id);
-    let working = membership.voters().filter(|it| it.is_started()).filter_map(presence);
-    let working: Vec<_> = working.filter(|it| !it.is_stopping).collect();
-    let connected = working.iter().filter(|it| working.iter().all(|other| it.reaches(other.id)));
+
+    // The quorum grows by one. The voters that work and reach each other must form that quorum
+    // even if the newcomer never starts.
+    let presence = |member: &Member| present.iter().find(|presence| presence.id == member.id);
+    let working = membership.voters().filter(|voter| voter.is_started()).filter_map(presence);
+    let working: Vec<_> = working.filter(|voter| !voter.is_stopping).collect();
+    let connected =
+        working.iter().filter(|voter| working.iter().all(|other| voter.reaches(other.id)));
     let keeps_quorum = 2 * connected.count() > voters + 1;
+
+    // A promotion will free a learner slot, which is the safer way to join.
     let expects_promotion = membership
         .learners()
         .filter_map(presence)
-        .any(|it| it.wants_vote || (it.is_automatic && !it.is_standby));
+        .any(|learner| learner.wants_vote || (learner.is_automatic && !learner.is_standby));
+
     let learners = membership.learners().map(Member::label).collect::<Vec<_>>().join(", ");
     if !newcomer.wants_vote || !keeps_quorum || expects_promotion {
         Err(AdmissionError::Learners(learners))

@@ -55,31 +55,40 @@ impl Damaged {
     /// Ends a round. The result is never [`Action::Run`].
     pub fn decide(&mut self, round: &Round) -> Action {
         let replies = || round.values().flatten();
-        replies()
-            .filter_map(Reply::active)
-            .flat_map(|it| &it.voters)
-            .for_each(|it| self.resident.ask_next(it));
-        let led = || replies().filter(|it| it.active().is_some_and(|it| it.leader.is_some()));
-        let is_healthy = led().filter_map(Reply::active).any(|it| it.has_quorum_in(led()));
-        let is_removed = self
-            .last_id
-            .is_some_and(|id| led().filter_map(Reply::active).any(|it| it.removed.contains(&id)));
+
+        // Ask the cluster's voters in the next round, because the list may lack them.
+        for voter in replies().filter_map(Reply::active).flat_map(|state| &state.voters) {
+            self.resident.ask_next(voter);
+        }
+
+        // The corrupt files are not needed once a quorum of the other members follows a leader.
+        let led =
+            || replies().filter(|reply| reply.active().is_some_and(|state| state.leader.is_some()));
+        let is_healthy = led().filter_map(Reply::active).any(|state| state.has_quorum_in(led()));
+        let is_removed = self.last_id.is_some_and(|id| {
+            led().filter_map(Reply::active).any(|state| state.removed.contains(&id))
+        });
         if is_healthy && is_removed {
             return Action::End(Ending::Removed);
         }
         if is_healthy {
             return Action::End(Ending::SetAside("the data is damaged"));
         }
+
+        // Without such a quorum, only the operator may give the files up.
         if self.resident.is_discarded() {
             return Action::End(Ending::DISCARDED);
         }
 
-        let (damage, failures) = (&self.description, failures(round));
-        let has_others = replies().filter_map(Reply::running).any(|it| !it.voters.is_empty());
+        let damage = &self.description;
+        let failures = failures(round);
+        let has_others = replies().filter_map(Reply::running).any(|state| !state.voters.is_empty());
         let lost = LostMajority::find(&self.describe(), round);
         let offer = lost.as_ref().and_then(|lost| lost.survivors.offer());
+
         let reason = match lost {
             Some(lost) => format!("{damage}, and {lost}"),
+            // Members with intact data may still form a quorum, or have yet to say hello.
             None if has_others || self.rounds <= LISTEN_ROUNDS => {
                 return Action::Wait(format!(
                     "{damage}; it is replaced once the other members have a quorum{failures}"
@@ -87,6 +96,7 @@ impl Damaged {
             }
             None => format!("{damage}{failures}. {}", self.last_resort(round)),
         };
+
         match self.salvageable {
             Some(_) => self.resident.recover_or_wait(Ending::Salvage, &reason, offer),
             None => Action::Wait(reason),
@@ -94,20 +104,24 @@ impl Damaged {
     }
 
     fn describe(&self) -> Reply {
-        let (listed, obstacle, salvageable) =
-            (Listed::new(), Some(self.description.clone()), self.salvageable);
+        // The empty list keeps the other members from bootstrapping a new cluster.
+        let listed = Listed::new();
+        let obstacle = Some(self.description.clone());
+        let salvageable = self.salvageable;
         let state =
             State::Empty { listed, is_standby: false, has_archive: false, obstacle, salvageable };
         Reply { from: self.resident.own.clone(), plan: None, state }
     }
 
+    /// Names the operator's choices when no member with intact data responds.
     fn last_resort(&self, round: &Round) -> String {
-        let (id, others) =
-            (self.resident.own.id, round.values().flatten().filter(|it| it.is_damaged()));
-        let others: String = others.map(|it| format!(",{}", it.from.id)).collect();
+        let id = self.resident.own.id;
+        let others = round.values().flatten().filter(|reply| reply.is_damaged());
+        let others: String = others.map(|reply| format!(",{}", reply.from.id)).collect();
         let salvage = self.salvageable.map(|index| {
             format!("--recover-from={id} to keep the data up to entry {index}, or with ")
         });
+
         format!(
             "If no other member has better data, restart with {}--set-aside={id}{others} to restore a backup or start empty",
             salvage.unwrap_or_default()

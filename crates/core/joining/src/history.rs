@@ -1,8 +1,9 @@
 //! Tells whether two members have the same history, or whether one history was made from the other.
 //!
-//! The cluster ID alone does not identify a history. `snapshot restore` derives it from the flags, so
-//! every restore with the same flags gives the same ID, whatever the snapshot holds. A history is
-//! therefore identified by its cluster ID and the fingerprint of the snapshot from which it began.
+//! The cluster ID alone does not identify a history. `snapshot restore` derives it from the flags,
+//! so every restore with the same flags gives the same ID, whatever the snapshot holds. A history
+//! is therefore identified by its cluster ID and the fingerprint of the snapshot from which it
+//! began.
 
 use types::{LogIndex, Term};
 
@@ -36,15 +37,17 @@ impl Running {
     }
 
     fn has_same_source(&self, other: &Self) -> bool {
-        let (ours, theirs) = (&self.source_log, &other.source_log);
+        let ours = &self.source_log;
+        let theirs = &other.source_log;
         match (ours.fingerprint, theirs.fingerprint) {
             // Neither was restored, or etch 0.5 has restored both, and recorded no fingerprint.
             (0, 0) => true,
             // A member that runs etch 0.5 does not report the snapshot's index either.
             (0, _) | (_, 0) => {
-                let indexes = [ours.last.1, theirs.last.1];
-                self.origin == other.origin
-                    && (indexes[0] == indexes[1] || indexes.contains(&LogIndex(0)))
+                let (_, our_index) = ours.last;
+                let (_, their_index) = theirs.last;
+                let is_index_unknown = our_index == LogIndex(0) || their_index == LogIndex(0);
+                self.origin == other.origin && (our_index == their_index || is_index_unknown)
             }
             (ours, theirs) => ours == theirs,
         }
@@ -52,8 +55,8 @@ impl Running {
 }
 
 impl Stored {
-    /// Returns the fingerprint that raft's peers must share: 0 if the cluster was never restored, and
-    /// `None` if the data does not tell.
+    /// Returns the fingerprint that raft's peers must share: 0 if the cluster was never restored,
+    /// and `None` if the data does not tell.
     #[must_use]
     pub fn known_fingerprint(&self) -> Option<u64> {
         match self.source_log.fingerprint {

@@ -9,6 +9,7 @@ use crate::protocol::{
 };
 use crate::recovery::LostMajority;
 
+/// Limit for the remembered senders of hellos that are not in `--initial-cluster`.
 pub(crate) const UNLISTED_MAX: usize = 16;
 
 /// What an empty member does after a round.
@@ -36,8 +37,8 @@ pub struct Newcomer {
     pub obstacle: Option<String>,
     /// Whether it has `--archive-url`.
     pub has_archive: bool,
-    /// `--set-aside`, until none of these members is found to be active. Joining them would keep the
-    /// history that the operator wants to discard.
+    /// `--set-aside`, until none of these members is found to be active. Joining them would keep
+    /// the history that the operator wants to discard.
     pub discarded: Vec<NodeId>,
     listed: Listed,
     /// Members with data that have sent a hello but are not in `--initial-cluster`.
@@ -57,29 +58,32 @@ impl Newcomer {
     /// Creates the state. A standby only joins a running cluster; it never helps to bootstrap one.
     #[must_use]
     pub fn new(own: Identity, plan: Option<Plan>, listed: Listed, is_standby: bool) -> Self {
-        let (obstacle, has_archive, unlisted, leader, seen, is_round_stale) = Default::default();
         Self {
             own,
             plan,
-            obstacle,
-            has_archive,
+            obstacle: None,
+            has_archive: false,
             discarded: Vec::new(),
             listed,
-            unlisted,
+            unlisted: Listed::new(),
             is_standby,
-            leader,
-            seen,
-            is_round_stale,
+            leader: None,
+            seen: BTreeMap::new(),
+            is_round_stale: false,
         }
     }
 
     /// Responds to another member.
     pub fn reply(&mut self, Hello { from, is_empty, .. }: &Hello) -> Reply {
         if self.listed.contains_key(&from.name) {
-            self.is_round_stale |= self.seen.insert(from.name.clone(), from.id) != Some(from.id);
+            // An ID belongs to one volume, so an ID that was not seen before may be a new volume.
+            let previous_id = self.seen.insert(from.name.clone(), from.id);
+            self.is_round_stale |= previous_id != Some(from.id);
         } else if !is_empty && self.unlisted.len() < UNLISTED_MAX {
+            // A member with data shows that a cluster exists, even if the list lacks that member.
             self.unlisted.insert(from.name.clone(), from.peer_urls.clone());
         }
+
         self.describe()
     }
 
@@ -92,14 +96,18 @@ impl Newcomer {
     /// Returns the next hello, and its receivers.
     pub fn begin_round(&mut self) -> (Hello, Listed) {
         self.is_round_stale = false;
+
         let mut receivers = self.listed.clone();
         receivers.extend(self.unlisted.clone());
         receivers.remove(&self.own.name);
+        // Only the leader can admit this member, and the list may lack the leader.
         if let Some(Identity { name, peer_urls, .. }) = self.leader.take() {
             receivers.entry(name).or_insert(peer_urls);
         }
+
         let hello = Hello {
             from: self.own.clone(),
+            // Do not ask to join while a member that is to be set aside may still be active.
             is_empty: self.discarded.is_empty(),
             takes_reservation: self.plan.is_none(),
         };
@@ -110,35 +118,49 @@ impl Newcomer {
     pub fn decide(&mut self, round: &Round) -> Decision {
         let replies = || round.values().flatten();
         let running = || replies().filter_map(Reply::running);
-        self.leader = running().find_map(|it| it.leader.clone());
-        if let Some(it) =
-            replies().find(|it| it.active().is_some() && self.discarded.contains(&it.from.id))
-        {
+        self.leader = running().find_map(|state| state.leader.clone());
+
+        // Joining now could copy the history that the operator wants to discard.
+        let must_be_set_aside =
+            |reply: &&Reply| reply.active().is_some() && self.discarded.contains(&reply.from.id);
+        if let Some(reply) = replies().find(must_be_set_aside) {
             return Decision::Wait(format!(
                 "--set-aside also names {}; restart that member too",
-                it.from.name
+                reply.from.name
             ));
         }
         self.discarded.clear();
-        if running().any(|it| it.verdict == Some(Verdict::Removed)) {
+
+        // A cluster never admits a removed ID again.
+        if running().any(|state| state.verdict == Some(Verdict::Removed)) {
             return Decision::ChangeId;
         }
+
+        // `member add` may have cost the cluster its quorum, and then no leader could admit this
+        // member under its own ID. So it takes the ID that was reserved.
         if !self.is_round_stale
             && let Some((id, plan)) = reserved_place(round)
         {
             self.own.id = id;
             return Decision::Follow(plan);
         }
+
         let decision = match self.best_plan(round) {
+            // The plan may come from a volume that has been lost since; see `is_round_stale`.
             Some(_) if self.is_round_stale && self.plan.is_none() => {
                 Decision::Wait("another member has just started".to_owned())
             }
             Some(plan) => Decision::Follow(plan),
-            None if replies().any(|it| it.plan.is_some() || it.running().is_some()) => {
+            // A cluster exists or is planned without this member, so it must not plan another.
+            None if replies().any(|reply| reply.plan.is_some() || reply.running().is_some()) => {
                 Decision::Wait(self.why_not_admitted(round))
             }
-            None => self.initial_members(round).map_or_else(Decision::Wait, Decision::Bootstrap),
+            None => match self.initial_members(round) {
+                Ok(members) => Decision::Bootstrap(members),
+                Err(reason) => Decision::Wait(reason),
+            },
         };
+
         self.check_decision(&decision, round);
         decision
     }
@@ -148,13 +170,13 @@ impl Newcomer {
         match decision {
             Decision::Bootstrap(members) => {
                 assert_eq!(self.plan, None, "a volume plans a second cluster");
-                let planner = members.iter().map(|it| &it.name).min();
+                let planner = members.iter().map(|member| &member.name).min();
                 assert_eq!(planner, Some(&self.own.name), "another voter plans the cluster");
-                let has_data = round.values().flatten().any(|it| it.running().is_some());
+                let has_data = round.values().flatten().any(|reply| reply.running().is_some());
                 assert!(!has_data, "a cluster is planned although a member has data");
             }
             Decision::Follow(plan) if self.plan.as_ref() != Some(plan) => {
-                let is_member = plan.members.iter().any(|it| it.id == self.own.id);
+                let is_member = plan.members.iter().any(|member| member.id == self.own.id);
                 assert!(is_member, "the new plan lacks member {}", self.own.id);
                 match &self.plan {
                     Some(stored) => assert_eq!(stored.cluster, plan.cluster, "an ID is used twice"),
@@ -166,7 +188,8 @@ impl Newcomer {
     }
 
     fn describe(&self) -> Reply {
-        let (listed, obstacle) = (self.listed.clone(), self.obstacle.clone());
+        let listed = self.listed.clone();
+        let obstacle = self.obstacle.clone();
         let state = State::Empty {
             listed,
             is_standby: self.is_standby,
@@ -177,21 +200,30 @@ impl Newcomer {
         Reply { from: self.own.clone(), plan: self.plan.clone(), state }
     }
 
+    /// Returns the plan to follow, from among the stored plan and the plans in the replies.
     fn best_plan(&self, round: &Round) -> Option<Plan> {
         let replies = || round.values().flatten();
-        let admitted =
-            replies().filter_map(Reply::running).filter_map(|it| match it.verdict.clone()? {
+
+        // A plan comes from a cluster that has admitted this member, or from a member that passes
+        // on the plan of a new cluster.
+        let admitted = replies().filter_map(Reply::running).filter_map(|state| {
+            match state.verdict.clone()? {
                 Verdict::Admitted(members) => {
-                    Some(Plan { cluster: it.cluster, members, source: Source::Leader })
+                    Some(Plan { cluster: state.cluster, members, source: Source::Leader })
                 }
                 Verdict::Pending(_) | Verdict::Removed => None,
-            });
-        let of_new_clusters =
-            replies().filter_map(|it| it.plan.clone()).filter(|it| it.source != Source::Leader);
+            }
+        });
+        let of_new_clusters = replies()
+            .filter_map(|reply| reply.plan.clone())
+            .filter(|plan| plan.source != Source::Leader);
+
+        // An ID must never be used in two clusters, so a stored plan fixes the cluster.
         let offered = admitted.chain(of_new_clusters).filter(|plan| {
             plan.members.iter().any(|member| member.id == self.own.id)
                 && self.plan.as_ref().is_none_or(|own| own.cluster == plan.cluster)
         });
+
         offered.chain(self.plan.clone()).min_by_key(|plan| match plan.source {
             Source::Nothing => 0,
             // Prefer the leader: if a member starts late, retention may already have deleted the
@@ -202,17 +234,21 @@ impl Newcomer {
     }
 
     fn why_not_admitted(&self, round: &Round) -> String {
+        // Pass on the reason that another member gives, preferably a member that is active.
         let mut states: Vec<_> = round.values().flatten().filter_map(Reply::running).collect();
-        states.sort_by_key(|it| it.fence.is_some());
+        states.sort_by_key(|state| state.fence.is_some());
         for state in states {
             if let Some(Verdict::Pending(reason)) = &state.verdict {
                 return reason.clone();
             }
         }
+
         if let Some(lost) = LostMajority::find(&self.describe(), round) {
             return lost.to_string();
         }
-        let running = || round.values().flatten().filter_map(|it| Some((&it.from, it.running()?)));
+
+        let running =
+            || round.values().flatten().filter_map(|reply| Some((&reply.from, reply.running()?)));
         if running().any(|(_, one)| running().any(|(_, other)| !one.shares_history(other))) {
             return "the other members have different histories; their logs name the remedy"
                 .to_owned();
@@ -237,7 +273,8 @@ impl Newcomer {
         )
     }
 
-    /// Only the voter whose name sorts first plans a cluster, so that there is one plan.
+    /// Returns the voters of a new cluster if this member must plan it, or else why it waits. Only
+    /// the voter whose name sorts first plans a cluster, so that there is one plan.
     fn initial_members(&self, round: &Round) -> Result<Vec<Identity>, String> {
         if round.values().any(Result::is_err) {
             return Err(format!(
@@ -245,17 +282,24 @@ impl Newcomer {
                 failures(round)
             ));
         }
+        // An unlisted member with data has said hello since this round began.
         if let Some(name) = self.unlisted.keys().find(|name| !round.contains_key(*name)) {
             return Err(format!("{name} has data"));
         }
+
+        // Every listed member must be empty and have the same settings, or the members could
+        // disagree about who plans the cluster and from which source.
         let own = self.describe();
         let mut voters = BTreeMap::new();
         for name in self.listed.keys() {
+            // The round has no entry for this member itself.
             let Ok(Reply { from, state, .. }) = round.get(name).map_or(Ok(&own), Result::as_ref)
             else {
                 continue;
             };
+
             match state {
+                // An empty list marks a member with corrupt data, which may be the last copy.
                 State::Empty { listed, obstacle: Some(obstacle), .. } if listed.is_empty() => {
                     return Err(format!("{name} reports: {obstacle}"));
                 }
@@ -269,7 +313,9 @@ impl Newcomer {
                 State::Empty { listed, is_standby, obstacle, .. }
                     if *listed == self.listed && from.name == *name =>
                 {
-                    voters.extend((!is_standby).then_some((name, (from.clone(), obstacle))));
+                    if !is_standby {
+                        voters.insert(name, (from.clone(), obstacle));
+                    }
                 }
                 _ => {
                     return Err(format!(
@@ -278,13 +324,14 @@ impl Newcomer {
                 }
             }
         }
+
         match voters.first_key_value() {
             None => Err(
                 "all members would stay learners; set --learner-serves-clients only on a standby"
                     .to_owned(),
             ),
             Some((name, _)) if **name == self.own.name => {
-                Ok(voters.into_values().map(|it| it.0).collect())
+                Ok(voters.into_values().map(|(identity, _)| identity).collect())
             }
             Some((name, (_, Some(obstacle)))) => Err(format!("{name} reports: {obstacle}")),
             Some((name, _)) => Err(format!(

@@ -20,7 +20,9 @@ pub(crate) fn precautions(survey: &Survey<'_>, membership: &Membership) -> Preca
     let position = |state: &Running| (state.committed_term, state.committed);
     let peers = || {
         let active = survey.active();
-        active.filter(|(reply, it)| survey.is_own(it) && !local.removed.contains(&reply.from.id))
+        active.filter(|(reply, state)| {
+            survey.is_own(state) && !local.removed.contains(&reply.from.id)
+        })
     };
 
     // Only a voter can bring its entries back, by winning an election.
@@ -33,7 +35,8 @@ pub(crate) fn precautions(survey: &Survey<'_>, membership: &Membership) -> Preca
     // Any member that has not been heard may have later entries. So may the members of a cluster
     // that has grown from a sole voter, whom that voter's old data does not know.
     let is_heard = |id| {
-        id == own.id || peers().any(|(reply, it)| reply.from.id == id && position(it) <= committed)
+        id == own.id
+            || peers().any(|(reply, state)| reply.from.id == id && position(state) <= committed)
     };
     let may_have_grown = local.voters.len() == 1 && local.committed_term > Term(1);
     // The same snapshot may have been restored before, and that cluster has used the first terms.
@@ -41,6 +44,7 @@ pub(crate) fn precautions(survey: &Survey<'_>, membership: &Membership) -> Preca
         || local.is_newly_restored()
         || !membership.members.keys().copied().all(is_heard);
 
+    // Old data can reuse a term only in an election, which takes a quorum that has no leader yet.
     let own_reply = Reply::of(own, local);
     let may_elect = local.has_voter(own.id)
         && local.has_quorum_in(peers().map(|(reply, _)| reply).chain([&own_reply]))

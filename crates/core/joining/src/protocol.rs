@@ -84,13 +84,14 @@ impl Reply {
         if let State::Running(running) = &self.state { Some(running) } else { None }
     }
 
+    /// Whether the responder has corrupt data, which it reports as being empty with an empty list.
     pub(crate) fn is_damaged(&self) -> bool {
         matches!(&self.state, State::Empty { listed, .. } if listed.is_empty())
     }
 
     /// The state of a member that takes part in its cluster, or is about to.
     pub(crate) fn active(&self) -> Option<&Running> {
-        self.running().filter(|it| it.fence.is_none())
+        self.running().filter(|state| state.fence.is_none())
     }
 }
 
@@ -152,8 +153,8 @@ pub struct Running {
     /// How much of the log of `origin` went into this cluster.
     #[serde(default)]
     pub source_log: SourceLog,
-    /// By member of `origin`: the last write that the operator gave up by choosing another survivor.
-    /// Empty except on the recovered member; see [`Offer`](crate::Offer).
+    /// By member of `origin`: the last write that the operator gave up by choosing another
+    /// survivor. Empty except on the recovered member; see [`Offer`](crate::Offer).
     #[serde(default)]
     pub waived: BTreeMap<NodeId, (Term, LogIndex)>,
     /// No entry of the responder's log with a higher term or index can hold a write. etch 0.5 sends
@@ -166,7 +167,7 @@ pub struct Running {
     /// The encoded [`types::TermJumps`] of its log; empty if unknown.
     #[serde(default)]
     pub term_jumps: Vec<u8>,
-    /// The place that `member add` has made for the sender of the [`Hello`].
+    /// The membership entry that `member add` has made for the sender of the [`Hello`].
     #[serde(default)]
     pub reservation: Option<Reservation>,
 }
@@ -190,8 +191,9 @@ impl Reservation {
 
         // The members that a leader adds by itself have a name from the beginning.
         let urls = BTreeSet::from_iter(&hello.from.peer_urls);
-        let is_reserved =
-            |it: &&Member| !it.is_started() && BTreeSet::from_iter(&it.peer_urls) == urls;
+        let is_reserved = |member: &&Member| {
+            !member.is_started() && BTreeSet::from_iter(&member.peer_urls) == urls
+        };
         let id = membership.members.values().find(is_reserved)?.id;
         Some(Self { id, members: membership.members.values().map(Identity::of).collect() })
     }
@@ -205,7 +207,7 @@ impl Running {
         origin: Option<ClusterId>,
         (committed_term, committed): (Term, LogIndex),
     ) -> Self {
-        let published = membership.members.values().filter(|it| !it.client_urls.is_empty());
+        let published = membership.members.values().filter(|member| !member.client_urls.is_empty());
         Self {
             cluster: membership.cluster_id,
             origin,
@@ -228,21 +230,24 @@ impl Running {
         }
     }
 
+    /// The position of the last write, or the commit position if the member does not report it.
     pub(crate) fn last_write(&self) -> (Term, LogIndex) {
         self.last_write.unwrap_or((self.committed_term, self.committed))
     }
 
     pub(crate) fn has_voter(&self, id: NodeId) -> bool {
-        self.voters.iter().any(|it| it.id == id)
+        self.voters.iter().any(|voter| voter.id == id)
     }
 
     pub(crate) fn has_voter_at(&self, member: &Identity) -> bool {
-        self.voters.iter().any(|it| it.has_url_in(&member.peer_urls))
+        self.voters.iter().any(|voter| voter.has_url_in(&member.peer_urls))
     }
 
-    /// Whether this member knows of a promotion or a removal that another of its cluster does not.
+    /// Whether this member knows of a promotion or a removal that `other` does not know of.
     pub(crate) fn is_ahead_of(&self, other: &Self) -> bool {
-        let is_new = |it: &Identity| !other.has_voter(it.id) && !other.removed.contains(&it.id);
+        // If `other` has already removed a voter, that voter shows that this member is behind.
+        let is_new =
+            |voter: &Identity| !other.has_voter(voter.id) && !other.removed.contains(&voter.id);
         self.shares_history(other)
             && (self.voters.iter().any(is_new) || !self.removed.is_subset(&other.removed))
     }
@@ -250,7 +255,7 @@ impl Running {
     /// Whether these replies come from a majority of the voters.
     pub(crate) fn has_quorum_in<'a>(&self, replies: impl Iterator<Item = &'a Reply>) -> bool {
         let ids: BTreeSet<_> =
-            replies.map(|it| it.from.id).filter(|id| self.has_voter(*id)).collect();
+            replies.map(|reply| reply.from.id).filter(|id| self.has_voter(*id)).collect();
         2 * ids.len() > self.voters.len()
     }
 }
@@ -297,6 +302,7 @@ impl Plan {
     pub fn bootstrap(mut members: Vec<Identity>, source: Source) -> Self {
         assert!(!members.is_empty(), "a new cluster needs a voter");
         assert_ne!(source, Source::Leader, "a new cluster has no leader");
+
         members.sort_by_key(|member| member.id);
         let ids: Vec<NodeId> = members.iter().map(|member| member.id).collect();
         Self { cluster: membership::ids::cluster_id(&ids), members, source }
@@ -356,7 +362,8 @@ pub struct Presence {
 }
 
 impl Presence {
-    /// Whether it is this member or is connected to it. True if it does not report its connections.
+    /// Whether the server is the member `id` or is connected to that member. True if the server
+    /// does not report its connections.
     #[must_use]
     pub fn reaches(&self, id: NodeId) -> bool {
         self.id == NodeId(0) || self.id == id || self.connected.contains(&id)

@@ -12,9 +12,9 @@ use crate::protocol::{Identity, Reply, Round, Running, State};
 
 /// The survivors that a member has listed in its message as choices for `--recover-from`.
 ///
-/// If the operator then chooses that member, the writes of the others are given up knowingly. A flag
-/// that was left set from a drill has no such meaning, although it names the same ID. The two cases
-/// differ in whether the member's volume has stored an offer.
+/// If the operator then chooses that member, the writes of the others are given up knowingly. A
+/// flag that was left set from a drill has no such meaning, although it names the same ID. The two
+/// cases differ in whether the member's volume has stored an offer.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Offer {
     /// The cluster to recover.
@@ -37,8 +37,8 @@ impl Offer {
     }
 }
 
-/// The members from which a cluster can be recovered, the most complete first. Displayed as the flag
-/// that chooses each of them.
+/// The members from which a cluster can be recovered, the most complete first. Displayed as the
+/// flag that chooses each of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Survivors {
     members: Vec<(LogIndex, Identity)>,
@@ -53,7 +53,9 @@ impl Survivors {
         // Rank by the last write in each log. The commit index on disk can lag behind an
         // acknowledged write, so ranking by it could put a member without that write first.
         // The term of a damaged member's last entry is unknown, and counts as the highest.
-        let last_terms = replies.iter().filter_map(|it| Some(it.running()?.last_write().0));
+        let last_writes =
+            replies.iter().filter_map(|reply| reply.running()).map(Running::last_write);
+        let last_terms = last_writes.map(|(term, _)| term);
         let highest_term = last_terms.max().unwrap_or_default();
         let ends = |reply: &Reply| match &reply.state {
             State::Empty { salvageable, .. } => {
@@ -61,8 +63,9 @@ impl Survivors {
             }
             State::Running(running) => Some((running.last_write(), running.committed)),
         };
+
         let mut ranked: Vec<_> =
-            replies.iter().filter_map(|it| Some((ends(it)?, &it.from))).collect();
+            replies.iter().filter_map(|reply| Some((ends(reply)?, &reply.from))).collect();
         ranked.retain(|((_, committed), _)| committed.0 > 0);
         ranked.sort_by_key(|(ends, member)| Reverse((*ends, member.id)));
         let members = ranked
@@ -70,7 +73,8 @@ impl Survivors {
             .map(|((_, committed), member)| (committed, member.clone()))
             .collect();
 
-        let intact = || replies.iter().filter_map(|it| Some((it.from.id, it.running()?)));
+        // The offer records only the members with intact data, whose last writes are known.
+        let intact = || replies.iter().filter_map(|reply| Some((reply.from.id, reply.running()?)));
         let last_writes = intact().map(|(id, state)| (id, state.last_write())).collect();
         let offer = intact().next().map(|(_, state)| Offer { cluster: state.cluster, last_writes });
         Self { members, offer }
@@ -100,29 +104,39 @@ pub(crate) struct LostMajority {
 }
 
 impl LostMajority {
+    /// Returns the loss if the replies prove it. Silent voters prove nothing: they may return.
     pub(crate) fn find(own: &Reply, round: &Round) -> Option<Self> {
         let replies = || round.values().flatten().chain([own]);
         let running = || replies().filter_map(Reply::active);
-        let newest @ Running { voters, .. } = running().max_by_key(|it| it.committed)?;
-        if running().any(|it| it.leader.is_some() || !it.shares_history(newest)) {
+        let newest @ Running { voters, .. } = running().max_by_key(|state| state.committed)?;
+
+        // A leader shows that a quorum exists, and two histories are a conflict and not a loss.
+        if running().any(|state| state.leader.is_some() || !state.shares_history(newest)) {
             return None;
         }
 
+        // A voter has lost its data if a process with another ID, no data and no plan responds at
+        // its address.
         let loss = |voter: &Identity| {
-            let mut empty = replies().filter(|it| it.running().is_none() && it.plan.is_none());
-            let reply =
-                empty.find(|it| it.from.id != voter.id && it.from.has_url_in(&voter.peer_urls))?;
+            let mut empty =
+                replies().filter(|reply| reply.running().is_none() && reply.plan.is_none());
+            let reply = empty.find(|reply| {
+                reply.from.id != voter.id && reply.from.has_url_in(&voter.peer_urls)
+            })?;
             Some(format!("{}{}", voter.name, if reply.is_damaged() { " (damaged)" } else { "" }))
         };
         let empty: Vec<_> = voters.iter().filter_map(loss).collect();
+
+        // The remaining voters can still form a quorum if fewer than half are lost.
         if 2 * empty.len() < voters.len().max(1) {
             return None;
         }
 
-        let is_candidate = |reply: &&Reply| reply.running().is_none_or(|it| it.fence.is_none());
+        let is_candidate =
+            |reply: &&Reply| reply.running().is_none_or(|state| state.fence.is_none());
         let survivors = Survivors::among(replies().filter(is_candidate));
         let has_archive =
-            replies().any(|it| matches!(it.state, State::Empty { has_archive: true, .. }));
+            replies().any(|reply| matches!(reply.state, State::Empty { has_archive: true, .. }));
         Some(Self { empty, has_archive, survivors })
     }
 }

@@ -11,7 +11,7 @@ use crate::recovery::{LostMajority, Offer};
 use crate::rivals::Standing;
 use crate::survey::Survey;
 
-/// The operator's decisions. Following one changes the ID that it names, so each acts once.
+/// The operator's decisions. Following a decision changes the ID that it names, so it acts once.
 #[derive(Clone, Debug, Default)]
 pub struct Orders {
     /// `--recover-from`.
@@ -27,7 +27,7 @@ pub enum Action {
     Run(Precautions),
     /// Report this reason, and start another round.
     Wait(String),
-    /// Store the offer, and then wait for this reason, which names the choices for `--recover-from`.
+    /// Store the offer, and wait for this reason, which names the choices for `--recover-from`.
     Offer(String, Offer),
     /// Stop.
     End(Ending),
@@ -53,7 +53,7 @@ pub enum Ending {
     SetAside(&'static str),
     /// It makes a new cluster from its data.
     Recover,
-    /// The same with corrupt data, of which only the database may be readable.
+    /// Like `Recover`, but from corrupt data, of which only the database may be readable.
     Salvage,
     /// It stores its rivals, and starts again to wait until they are gone.
     Conflict(Conflict),
@@ -82,7 +82,7 @@ pub struct Resident {
 }
 
 impl Resident {
-    /// Creates the state. `accepted_offer` is what the volume had stored when it was last recovered.
+    /// Creates the state. `accepted_offer` is what the volume had stored at its last recovery.
     #[must_use]
     pub fn new(
         own: Identity,
@@ -94,7 +94,8 @@ impl Resident {
         Self { own, listed, orders, accepted_offer, unlisted: Listed::new() }
     }
 
-    /// Responds with `state`. Notes the sender, because `--initial-cluster` can be as old as the data.
+    /// Responds with `state`. Notes the sender, because `--initial-cluster` can be as old as the
+    /// data.
     pub fn reply(
         &mut self,
         Hello { from, is_empty, .. }: &Hello,
@@ -105,10 +106,13 @@ impl Resident {
         let is_known = membership
             .members
             .get(&from.id)
-            .is_some_and(|it| !it.is_learner || !from.has_url_in(&it.peer_urls));
+            .is_some_and(|member| !member.is_learner || !from.has_url_in(&member.peer_urls));
         if !is_empty && !is_known {
             self.ask_next(from);
         }
+
+        // The sender's list may be outdated and name an unrelated cluster. It can tell that from
+        // whether this member lists the sender too.
         let is_listed = self.listed.contains_key(&from.name)
             || self.listed.values().any(|urls| from.has_url_in(urls));
         Reply::of(&self.own, &Running { is_sender_unlisted: !is_listed, ..self.with_offer(state) })
@@ -129,7 +133,7 @@ impl Resident {
     #[must_use]
     pub fn has_doubts(&self, membership: &Membership, connected: &[NodeId]) -> bool {
         let peers = || connected.iter().filter_map(|id| membership.members.get(id));
-        let is_connected = self.listed.keys().all(|name| peers().any(|it| it.name == *name));
+        let is_connected = self.listed.keys().all(|name| peers().any(|peer| peer.name == *name));
         !self.unlisted.is_empty() || !is_connected
     }
 
@@ -152,6 +156,7 @@ impl Resident {
     pub fn diagnose(&self, local: &Running, round: &Round, is_current: bool) -> Action {
         let local = &self.with_offer(local.clone());
         let survey = self.survey(local, round);
+
         if survey.is_removed() {
             return Action::End(Ending::Removed);
         }
@@ -163,6 +168,7 @@ impl Resident {
         let has_forked = survey.has_forked(is_current);
         let must_stop = match standing {
             Standing::Prevails => false,
+            // In a tie neither side may serve. A side that is not serving only has to wait.
             Standing::Tied => survey.is_serving(local),
             Standing::Yields => true,
         };
@@ -171,6 +177,7 @@ impl Resident {
             assert!(!rivals.is_empty(), "a conflict without rivals would not fence the next start");
             return Action::End(Ending::Conflict(Conflict::new(rivals, false)));
         }
+
         if standing == Standing::Tied {
             return Action::Wait(survey.choice(&survey.rivals(false)));
         }

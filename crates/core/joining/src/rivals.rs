@@ -26,6 +26,7 @@ pub(crate) enum Standing {
 }
 
 impl<'a> Survey<'a> {
+    /// Compares this member's cluster with every competing cluster; the worst result counts.
     pub(crate) fn standing(&self) -> Standing {
         match self.foreign().map(|other| self.compare(other)).min() {
             None | Some(Ordering::Greater) => Standing::Prevails,
@@ -40,8 +41,11 @@ impl<'a> Survey<'a> {
         // If the new cluster already has a voter at this address, the operator has replaced that
         // voter's volume with this moved one, as after a rehearsal. So its data must be kept.
         let is_replacement = |other: &Running| self.is_moved() && other.has_voter_at(self.own);
-        // Beside a third history, the operator may yet discard the one that has this member's writes.
-        let is_undisputed = |other: &Running| self.foreign().all(|it| it.shares_history(other));
+        // If there is a third history, the operator may yet discard the history that has this
+        // member's writes.
+        let is_undisputed =
+            |other: &Running| self.foreign().all(|state| state.shares_history(other));
+
         let supersedes = |other: &Running| {
             other.leader.is_some()
                 && is_undisputed(other)
@@ -51,7 +55,7 @@ impl<'a> Survey<'a> {
         !self.is_serving(self.local) && self.foreign().any(supersedes)
     }
 
-    /// Returns the conflict that holds after this round. A recorded rival stays one while it is
+    /// Returns the conflict that holds after this round. A recorded rival stays a rival while it is
     /// silent, so that restarting either side decides nothing.
     pub(crate) fn next_conflict(&self, recorded: &Conflict) -> Conflict {
         let mut rivals = recorded.rivals.clone();
@@ -66,8 +70,8 @@ impl<'a> Survey<'a> {
 
     /// Whether the side of `member` has a leader, or has the running members to elect one.
     pub(crate) fn is_serving(&self, member: &Running) -> bool {
-        // Take the voters from the most advanced member. One that is being repaired may have an empty
-        // list, of which any single member would be a majority.
+        // Take the voters from the most advanced member. A member that is being repaired may
+        // have an empty list of voters.
         let newest = self.side(member).map(|(_, state)| state).max_by_key(|state| state.committed);
         let newest = newest.unwrap_or(member);
         let running_voters: BTreeSet<_> = self
@@ -124,6 +128,8 @@ impl<'a> Survey<'a> {
             let responders = self.others().map(|(reply, _)| &reply.from);
             responders.filter(move |member| rivals.contains_key(&member.name) == is_rival)
         };
+
+        // After a fork, only the voters of this member's own membership are on its side.
         let has_forked = self
             .others()
             .any(|(reply, state)| self.is_own(state) && rivals.contains_key(&reply.from.name));
@@ -171,6 +177,7 @@ impl<'a> Survey<'a> {
     /// Compares this member's side with that of `other`. The greater one prevails.
     fn compare(&self, other: &Running) -> Ordering {
         let local = self.local;
+        // A moved or swapped volume always loses; see the guide named in the header.
         if self.is_moved() {
             return Ordering::Less;
         }
@@ -179,7 +186,9 @@ impl<'a> Survey<'a> {
             (true, false) => Ordering::Greater,
             (false, true) => Ordering::Less,
             (true, true) => {
-                // The sides may have different lists, so that each has most of its own.
+                // Both sides serve. A side that has replaced the other prevails, or else the side
+                // with most listed members. The sides may have different lists, so that each has
+                // a majority of its own list.
                 let strength = |side: &Running, rival: &Running| {
                     let has_most = self.is_majority(|state| state.shares_history(side));
                     (has_replaced(side, rival), has_most)
@@ -187,23 +196,26 @@ impl<'a> Survey<'a> {
                 strength(local, other).cmp(&strength(other, local))
             }
             (false, false) => {
-                // A majority prevails only if it was restored later, because otherwise it may consist
-                // of outdated volumes. The only fenced rival here is a moved volume of its origin,
-                // which may be the final data after a rehearsal, so it does not prevail over that.
+                // Neither side serves. A side that has all writes of the other side prevails.
+                //
+                // A majority prevails only if it was restored later, because otherwise it may
+                // consist of outdated volumes. The only fenced rival here is a moved volume of its
+                // origin. That may be the final data after a rehearsal, so a majority does not
+                // prevail over it.
                 let strength = |side: &Running, rival: &Running| {
                     let covers_all = self.side(rival).all(|member| self.covers(side, member));
                     let has_most = self.is_majority(|state| state.shares_history(side));
-                    (
-                        covers_all,
-                        has_most && is_restored_later(side, rival) && rival.fence.is_none(),
-                    )
+                    let is_later_majority =
+                        has_most && is_restored_later(side, rival) && rival.fence.is_none();
+                    (covers_all, is_later_majority)
                 };
                 strength(local, other).cmp(&strength(other, local))
             }
         }
     }
 
-    /// Whether the cluster of `successor` was made from that of `member`, and needs none of its writes.
+    /// Whether the cluster of `successor` was made from the cluster of `member`, and needs none of
+    /// that member's writes.
     fn covers(&self, successor: &Running, (id, member): (NodeId, &Running)) -> bool {
         let last_write = member.last_write();
         self.side(successor).any(|(_, state)| {
@@ -213,6 +225,8 @@ impl<'a> Survey<'a> {
         })
     }
 
+    /// Whether `other` has another history, knows a later membership, or is on the leader's side
+    /// after this member's log has diverged from the leader's.
     pub(crate) fn is_rival(&self, other: &Running) -> bool {
         let has_diverged = |state: &Running| state.fence == Some(Fence::Diverged);
         !self.is_own(other)
@@ -223,9 +237,14 @@ impl<'a> Survey<'a> {
     /// A conflict with a member ends when that member has other data, or is no longer listed. It
     /// also ends when this cluster prevails, and another of its members has started.
     fn is_still_rival(&self, name: &str) -> bool {
+        // Silence does not end a conflict; only dropping the rival from the list does.
         let Some(Ok(reply)) = self.round.get(name) else { return self.listed.contains_key(name) };
+        // The rival no longer has usable data.
         let Some(state) = reply.running() else { return false };
-        if !self.listed.contains_key(name) && self.others().all(|(it, _)| it.from != reply.from) {
+        // The rival responds, but is no longer listed and no longer concerns this member.
+        if !self.listed.contains_key(name)
+            && self.others().all(|(other, _)| other.from != reply.from)
+        {
             return false;
         }
 
@@ -249,6 +268,7 @@ fn has_replaced(new: &Running, old: &Running) -> bool {
 }
 
 fn names_and_ids<'a>(members: impl Iterator<Item = &'a Identity>) -> (String, String) {
-    let (names, ids): (Vec<_>, Vec<_>) = members.map(|it| (&*it.name, it.id.to_string())).unzip();
+    let (names, ids): (Vec<_>, Vec<_>) =
+        members.map(|member| (&*member.name, member.id.to_string())).unzip();
     (names.join(", "), ids.join(","))
 }

@@ -1,7 +1,7 @@
 //! Names what a member with data finds at its start, and maps each situation to an action.
 //!
-//! Invariants: intact data is given up only after a removal, on the operator's word, or if the other
-//!             side has all of it.
+//! Invariants: intact data is given up only after a removal, on the operator's order, or if the
+//!             other side has all of it.
 //! Source:     the first table of docs/guides/volumes.md, which has one row for each situation.
 
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::survey::Survey;
 
 /// How long a start waits for listed members that the data does not know, and for rivals to stop.
 const GRACE: Duration = Duration::from_secs(5);
-/// How long a start that looks fine waits for a late reply, or a sole voter for an unlisted member.
+/// How long a start that looks fine waits for a late reply, or a sole voter for unlisted members.
 pub(crate) const LISTEN_TIME: Duration = Duration::from_millis(750);
 /// The reason of a wait that is part of an ordinary start.
 pub(crate) const STARTING: &str = "the member is starting";
@@ -34,7 +34,7 @@ pub(crate) enum Situation {
     Discarded,
     /// Its cluster has removed it.
     Removed,
-    /// A cluster with a leader was made from its own, and needs none of its writes.
+    /// A cluster with a leader was made from this member's cluster, and needs none of its writes.
     Superseded,
     /// Another process has its ID, at this URL.
     Copy(String),
@@ -91,6 +91,8 @@ impl Situation {
             return Self::Copy(url.clone());
         }
 
+        // A recorded conflict lasts even while the rivals are silent. A tie is not recorded, and
+        // lasts only while both sides see each other.
         if !conflict.rivals.is_empty() {
             return Self::Conflict(conflict.rivals.clone());
         }
@@ -137,12 +139,14 @@ impl Situation {
     }
 }
 
-/// `snapshot restore` derives the IDs from the flags, so an old `--set-aside` can name the new data.
-/// The flag is meant for that data only if some other member has a history to prefer.
+/// `snapshot restore` derives the IDs from the flags, so an old `--set-aside` can name the new
+/// data. The flag is meant for that data only if some other member has a history to prefer.
 fn is_just_restored(Findings { survey, is_planned, .. }: &Findings<'_>) -> bool {
     !is_planned
         && survey.local.is_newly_restored()
-        && survey.others().all(|(_, it)| !survey.is_rival(it) && it.committed_term <= Term(1))
+        && survey
+            .others()
+            .all(|(_, state)| !survey.is_rival(state) && state.committed_term <= Term(1))
 }
 
 /// Whether a quorum of this member's cluster responds, and its data knows none of them as a voter.
@@ -168,7 +172,10 @@ fn listening(Findings { survey, members, waited, .. }: &Findings<'_>) -> Option<
         Some(Ok(reply)) => reply.active().is_some_and(has_to_stop),
         _ => members.iter().all(|member| member.name != **name && !member.has_url_in(urls)),
     };
-    let is_led = survey.active().any(|(_, it)| it.leader.is_some() && it.has_voter(own.id));
+
+    // A leader that counts this member as a voter shows that there is no need to wait.
+    let is_led =
+        survey.active().any(|(_, state)| state.leader.is_some() && state.has_voter(own.id));
     if !is_led
         && *waited < GRACE
         && let Some((name, _)) = listed.iter().find(is_awaited)
@@ -196,12 +203,13 @@ fn swapped(findings: &Findings<'_>, owner: &str) -> Action {
     // Name the member whose settings the process has, not the ID on the volume. If the volume is a
     // clone, that ID would also discard the healthy member from which it was cloned.
     let place = |process: &Identity| place_of(process, findings.membership).unwrap_or(process.id);
-    let others: String = displaced(survey).map(|it| format!(",{}", place(&it.from))).collect();
+    let others: String =
+        displaced(survey).map(|reply| format!(",{}", place(&reply.from))).collect();
     Action::Wait(format!("{reason} with --set-aside={}{others}", place(survey.own)))
 }
 
 fn moved_reason(Findings { survey, members, .. }: &Findings<'_>) -> String {
-    let mut stored: Vec<_> = members.iter().flat_map(|it| &it.peer_urls).cloned().collect();
+    let mut stored: Vec<_> = members.iter().flat_map(|member| &member.peer_urls).cloned().collect();
     stored.sort();
     stored.dedup();
 
@@ -224,6 +232,8 @@ fn offer_recovery(Findings { resident, survey, .. }: &Findings<'_>, reason: &str
 
 /// Returns the other members of this cluster whose volumes are moved or swapped.
 fn displaced<'a>(survey: &Survey<'a>) -> impl Iterator<Item = &'a Reply> {
-    let others = survey.others();
-    others.filter(|(_, it)| survey.is_own(it) && it.fence == Some(Fence::Moved)).map(|it| it.0)
+    survey
+        .others()
+        .filter(|(_, state)| survey.is_own(state) && state.fence == Some(Fence::Moved))
+        .map(|(reply, _)| reply)
 }

@@ -1,9 +1,10 @@
 //! Decides whether a restored or recovered cluster has the writes of a member of the old cluster.
 //! The *source* is the snapshot or data directory from which the new cluster was made.
 //!
-//! Invariants: entries are compared by term and index. The same index can hold different entries, if
-//!             the source was an old leader with uncommitted entries, or had been rolled back.
-//! Source:     raft thesis 3.5 (log matching); docs/guides/volumes.md, "Writes that a recovery lacks".
+//! Invariants: entries are compared by term and index. The same index can hold different entries,
+//!             if the source was an old leader with uncommitted entries, or had been rolled back.
+//! Source:     raft thesis 3.5 (log matching); docs/guides/volumes.md,
+//!             "Writes that a recovery lacks".
 
 use serde::{Deserialize, Serialize};
 use types::{LogIndex, Term, TermJumps};
@@ -25,15 +26,21 @@ pub struct SourceLog {
 }
 
 impl SourceLog {
-    /// Whether the log has all acknowledged writes of a member of the same cluster, whose last write
-    /// is this entry.
+    /// Whether the log has all acknowledged writes of a member of the same cluster, whose last
+    /// write is this entry.
     pub(crate) fn has_writes_up_to(&self, (term, index): (Term, LogIndex)) -> bool {
-        // Once the source has committed an entry, each entry of an earlier term is either in its log
-        // or can never be committed. Without a recorded term, only the indexes can be compared.
+        let (committed_term, committed_index) = self.committed;
+        let (last_term, last_index) = self.last;
+
+        // Once the source has committed an entry, each entry of an earlier term is either in its
+        // log or can never be committed. Without a recorded term, only the indexes can be compared.
         let is_decided = (term, index) <= self.committed
-            || (self.committed.0 == Term(0) && index <= self.committed.1);
-        let is_from_last_leader = index <= self.last.1 && term == self.last.0;
+            || (committed_term == Term(0) && index <= committed_index);
+        // By log matching, two logs with entries of one leader agree up to the shorter log's end.
+        let is_from_last_leader = index <= last_index && term == last_term;
+        // Neither argument holds if one side has continued from old data.
         let is_from_other_history = TermJumps::decode(&self.term_jumps).excludes(index, term);
+
         (is_decided || is_from_last_leader) && !is_from_other_history
     }
 }

@@ -14,7 +14,7 @@ use crate::resident::{Action, Resident};
 use crate::situation::{self, Findings, LISTEN_TIME, Situation};
 use crate::source_log::SourceLog;
 
-/// A member at a new address asks the stored ones in one of this many rounds, or about every 5 s.
+/// A member at a new address asks the stored members once in this many rounds, or about every 5 s.
 /// They may belong to a cluster in production, which logs each connection that it rejects.
 const LOOKUP_ROUNDS: u64 = 16;
 
@@ -83,33 +83,48 @@ impl StartCheck {
     /// Responds to another member.
     pub fn reply(&mut self, hello: &Hello) -> Reply {
         let mut state = self.describe(&self.stored.committed);
+        // A member that stays out passes its reason on, so that the sender can show the remedy.
         state.verdict = if state.fence.is_some() {
             let name = &self.resident.own.name;
             self.reason.as_ref().map(|reason| Verdict::Pending(format!("{name} reports: {reason}")))
         } else {
             state.removed.contains(&hello.from.id).then_some(Verdict::Removed)
         };
+
         Reply { plan: self.plan.clone(), ..self.resident.reply(hello, &self.stored.logged, state) }
     }
 
     /// Returns the next hello, and its receivers.
     pub fn begin_round(&mut self) -> (Hello, Listed) {
-        // A member that lists nobody may have moved alone. The first round has looked for its original.
-        if self.address == Address::New && self.resident.listed.is_empty() && self.rounds > 0 {
-            self.members.iter().for_each(|member| self.resident.ask_next(member));
+        // A member that lists nobody may have moved alone, so it asks its stored peers. It does so
+        // only after the first round, which has looked for its original.
+        let may_have_moved_alone = self.address == Address::New && self.resident.listed.is_empty();
+        if may_have_moved_alone && self.rounds > 0 {
+            for member in &self.members {
+                self.resident.ask_next(member);
+            }
         }
+
+        // Recorded rivals are asked too, because their replies can end the conflict.
         let (hello, listed) = self.resident.begin_round();
         (hello, self.conflict.rivals.clone().into_iter().chain(listed).collect())
     }
 
-    /// Returns how much longer the first round waits for other replies, once this reply has confirmed
-    /// the stored membership. `None` leaves the usual timeout.
+    /// Returns how much longer the first round waits for other replies, once this reply has
+    /// confirmed the stored membership. `None` leaves the usual timeout.
     #[must_use]
     pub fn wait_limit(&self, reply: &Reply) -> Option<Duration> {
-        let (local, other) = (self.describe(&self.stored.logged), reply.active()?);
+        let local = self.describe(&self.stored.logged);
+        let other = reply.active()?;
+
         let agrees = other.shares_history(&local) && other.voters == local.voters;
-        let wait_limit = if other.leader.is_some() { Duration::ZERO } else { LISTEN_TIME };
-        (agrees && local.fence.is_none() && self.reason.is_none()).then_some(wait_limit)
+        let is_ordinary_start = local.fence.is_none() && self.reason.is_none();
+        if !agrees || !is_ordinary_start {
+            return None;
+        }
+
+        // Without a leader, a member that replies late may still have newer data.
+        Some(if other.leader.is_some() { Duration::ZERO } else { LISTEN_TIME })
     }
 
     /// Returns the URLs at which to read the member list. It tells where the cluster expects this
@@ -122,7 +137,8 @@ impl StartCheck {
 
         // A reply from a cluster with a leader confirms a voter's address. It does not list the
         // learners, so a learner at a new address must still read the member list.
-        let mut active = round.values().flatten().filter_map(|it| Some((it, it.active()?)));
+        let mut active =
+            round.values().flatten().filter_map(|reply| Some((reply, reply.active()?)));
         if let Some((reply, state)) = active.find(|(_, state)| state.leader.is_some()) {
             let is_own = state.cluster == self.stored.logged.cluster_id;
             let needs_list = self.has_new_address() && !state.has_voter(self.resident.own.id);
@@ -134,14 +150,22 @@ impl StartCheck {
         let is_unlisted = |member: &&Identity| {
             member.id != own.id && !listed.values().any(|urls| member.has_url_in(urls))
         };
-        self.members.iter().filter(is_unlisted).flat_map(|it| it.peer_urls.clone()).collect()
+        self.members
+            .iter()
+            .filter(is_unlisted)
+            .flat_map(|member| member.peer_urls.clone())
+            .collect()
     }
 
     /// Returns this member's URLs in its data and in the replies. Its original may respond there.
     #[must_use]
     pub fn own_urls(&self, round: &Round) -> BTreeSet<String> {
-        let (id, confirmed) = (self.resident.own.id, self.confirmations(round));
-        let is_alone = self.resident.listed.is_empty() && self.members.iter().all(|it| it.id == id);
+        let id = self.resident.own.id;
+        let confirmed = self.confirmations(round);
+
+        // The only member of a cluster may start anywhere, even beside its original.
+        let is_alone =
+            self.resident.listed.is_empty() && self.members.iter().all(|member| member.id == id);
         if is_alone || (confirmed.is_empty() && !self.is_lookup_due()) {
             return BTreeSet::new();
         }
@@ -150,8 +174,10 @@ impl StartCheck {
         own.flat_map(|member| member.peer_urls.clone()).collect()
     }
 
-    /// Ends a round. `waited` is the time from the beginning of the first round to that of this one.
+    /// Ends a round. `waited` is the time from the start of the first round to the start of this
+    /// round.
     pub fn decide(&mut self, round: &Round, lookup: &Lookup, waited: Duration) -> Action {
+        // Update the address first, because it decides how this member describes itself below.
         let is_confirmed = self.resident.own.has_url_in(&lookup.registered)
             || !self.confirmations(round).is_empty();
         self.address = self.address.after(&lookup.occupant, is_confirmed);
@@ -190,7 +216,7 @@ impl StartCheck {
     /// help it to a quorum.
     fn confirmations<'a>(&self, round: &'a Round) -> Vec<&'a Identity> {
         let helping_state = |reply: &'a Reply| {
-            reply.active().filter(|it| it.has_voter(reply.from.id) || it.voters.len() == 1)
+            reply.active().filter(|state| state.has_voter(reply.from.id) || state.voters.len() == 1)
         };
         let states = round.values().flatten().filter_map(helping_state);
         states

@@ -14,12 +14,15 @@ pub(crate) struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    /// Returns the responders with data that concern this member. An outdated list may name members
-    /// of a cluster that has nothing to do with it.
+    /// Returns the responders with data that concern this member. An outdated list may name
+    /// members of an unrelated cluster.
     pub(crate) fn others(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
         self.round.iter().filter_map(|(name, reply)| {
             let reply = reply.as_ref().ok()?;
             let state = reply.running()?;
+
+            // A listed responder counts if anything else links it to this member. An unlisted
+            // responder counts only if its cluster claims this member or this member's address.
             let claims_this = self.is_own(state) || state.has_voter_at(self.own);
             let counts = if self.listed.contains_key(name) {
                 claims_this || !state.is_sender_unlisted || self.local.has_voter_at(&reply.from)
@@ -30,7 +33,7 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Returns those of [`Self::others`] that take part in their cluster, or are about to.
+    /// Returns the members in [`Self::others`] that take part in their cluster, or are about to.
     pub(crate) fn active(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
         self.others().filter(|(_, state)| state.fence.is_none())
     }
@@ -40,13 +43,15 @@ impl<'a> Survey<'a> {
         self.active().filter(|(_, state)| state.is_ahead_of(self.local))
     }
 
-    /// Returns the IDs and states of all responders with the same history as `member`, this one included.
+    /// Returns the IDs and states of all members with the same history as `member`, among the
+    /// responders and this member.
     pub(crate) fn side(&self, member: &Running) -> impl Iterator<Item = (NodeId, &'a Running)> {
         let others = self.others().map(|(reply, state)| (reply.from.id, state));
         let all = others.chain([(self.own.id, self.local)]);
         all.filter(|(_, state)| state.shares_history(member))
     }
 
+    /// Whether `state` has the same history as this member.
     pub(crate) fn is_own(&self, state: &Running) -> bool {
         state.shares_history(self.local)
     }
@@ -78,6 +83,8 @@ impl<'a> Survey<'a> {
         let unlisted = self.others().filter(|(reply, _)| is_unlisted(reply)).count();
 
         let all = self.others().map(|(_, state)| state).chain([self.local]);
-        2 * all.filter(|state| matches(state)).count() > self.listed.len() + 1 + unlisted
+        let matching = all.filter(|state| matches(state)).count();
+        let total = self.listed.len() + 1 + unlisted;
+        2 * matching > total
     }
 }
