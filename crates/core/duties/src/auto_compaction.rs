@@ -49,23 +49,32 @@ impl AutoCompaction {
             }
             Retention::Period(period) => {
                 let interval = period.min(PERIOD_INTERVAL_MAX);
-                let pause = interval / SAMPLES_PER_INTERVAL;
-                if self.samples.back().is_none_or(|(at, _)| now >= *at + pause) {
+                let sample_interval = interval / SAMPLES_PER_INTERVAL;
+                if self.samples.back().is_none_or(|(at, _)| now >= *at + sample_interval) {
                     self.samples.push_back((now, revision));
                 }
-                (interval, self.revision_at(now.checked_sub(period)?)?)
+
+                // Nothing is known to be old enough until the member has run for a whole period.
+                let period_start = now.checked_sub(period)?;
+                (interval, self.revision_at(period_start)?)
             }
         };
-        (target > Revision::ZERO && now >= self.compacted_at + interval).then_some(target)
+
+        let is_due = target > Revision::ZERO && now >= self.compacted_at + interval;
+        is_due.then_some(target)
     }
 
-    /// Returns the next time after `now` at which [`AutoCompaction::due`] must be called even if the
-    /// revision stays the same.
+    /// Returns the next time after `now` at which [`AutoCompaction::due`] must be called even if
+    /// the revision stays the same.
     #[must_use]
     pub fn next_change(&self, now: Duration) -> Option<Duration> {
         let Retention::Period(period) = self.retention else {
-            return Some(self.compacted_at + REVISIONS_INTERVAL).filter(|at| *at > now);
+            let due_at = self.compacted_at + REVISIONS_INTERVAL;
+            return (due_at > now).then_some(due_at);
         };
+
+        // Take the earliest of these times: the next sample is due, one of the two oldest samples
+        // becomes a period old, or the interval since the last compaction ends.
         let interval = period.min(PERIOD_INTERVAL_MAX);
         let sample =
             self.samples.back().map_or(now, |(at, _)| *at) + interval / SAMPLES_PER_INTERVAL;

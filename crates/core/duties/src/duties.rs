@@ -172,27 +172,38 @@ impl Duties {
     }
 
     fn tick(&mut self, now_ms: u64) -> Vec<Action> {
+        // The members' versions matter only for setting the first cluster version, and for ending
+        // a downgrade.
         if !may_change(self.versions.cluster) && self.downgrade_target.is_none() {
             return Vec::new();
         }
+
         let Some(leading) = &mut self.leading else { return Vec::new() };
         if !is_due(leading.versions_due_ms, now_ms) {
             return Vec::new();
         }
+
         leading.versions_due_ms = Some(now_ms.saturating_add(VERSION_INTERVAL_MS));
         vec![Action::AskVersions]
     }
 
     fn downgrade(&mut self, target: Option<ClusterVersion>) -> Vec<Action> {
         self.downgrade_target = target;
-        let lower = target.filter(|target| Some(*target) < self.versions.cluster);
-        self.propose(lower.map(|target| set_cluster_version(target, self.versions)))
+
+        // A downgrade begins by lowering the cluster version to its target.
+        match target {
+            Some(target) if Some(target) < self.versions.cluster => {
+                self.propose(Some(set_cluster_version(target, self.versions)))
+            }
+            _ => Vec::new(),
+        }
     }
 
     fn versions_seen(&self, seen: &[Option<String>]) -> Vec<Action> {
         if self.is_downgraded(seen) {
             return self.propose(Some(end_downgrade()));
         }
+
         let next = next_version(self.settings, self.versions.cluster, seen);
         self.propose(next.map(|next| set_cluster_version(next, self.versions)))
     }
@@ -207,18 +218,24 @@ impl Duties {
     }
 
     fn propose(&self, proposal: Option<Proposal>) -> Vec<Action> {
-        let action = |(Leading { term, .. }, proposal)| Action::Propose { term, proposal };
-        self.leading.zip(proposal).map(action).into_iter().collect()
+        match (self.leading, proposal) {
+            (Some(Leading { term, .. }), Some(proposal)) => {
+                vec![Action::Propose { term, proposal }]
+            }
+            _ => Vec::new(),
+        }
     }
 
     fn sync(&mut self, now_ms: u64, unix_ns: i64, has_ttl: bool) -> Vec<Action> {
         let Some(leading) = &mut self.leading else { return Vec::new() };
+
         // Even if this leader does not serve the v2 API, it proposes SYNC entries, because other
         // members may serve the API.
         let may_log = self.versions.has_v2() && self.settings.v2_expires;
         if !has_ttl || !may_log || !is_due(leading.sync_due_ms, now_ms) {
             return Vec::new();
         }
+
         leading.sync_due_ms = Some(now_ms.saturating_add(SYNC_INTERVAL_MS - SYNC_SLACK_MS));
         let request = V2Request { method: "SYNC".to_owned(), time: unix_ns, ..Default::default() };
         vec![Action::Propose { term: leading.term, proposal: Proposal::V2(request) }]
@@ -233,6 +250,7 @@ impl Leading {
 
     fn synced(&mut self, was_full: bool) {
         if was_full {
+            // More nodes may have expired, so the next SYNC entry is due at once and is larger.
             self.sync_due_ms = None;
             self.v2_batch_size = (2 * self.v2_batch_size).min(limits::V2_EXPIRE_MAX);
         } else {
@@ -261,17 +279,24 @@ fn next_version(
     if !may_change(current) {
         return None;
     }
+
     let versions: Vec<Option<ClusterVersion>> =
         seen.iter().map(|text| text.as_deref().and_then(parse_server_version)).collect();
     let all_known = !versions.is_empty() && versions.iter().all(Option::is_some);
     let lowest = versions.into_iter().flatten().min();
+
+    // The cluster version exceeds the baseline only if every member is known to support it, and
+    // the v2 API is not needed.
     let next = match lowest {
         Some(lowest) if all_known && !settings.v2_enabled => lowest,
         Some(lowest) => lowest.min(BASELINE),
         None => BASELINE,
     };
-    let raises_placeholder = current.is_none_or(|version| all_known && version < next);
-    raises_placeholder.then_some(next)
+
+    // The first version is set at once. Go's placeholder is raised only when the versions of
+    // all members are known.
+    let must_change = current.is_none_or(|version| all_known && version < next);
+    must_change.then_some(next)
 }
 
 /// Returns the cluster version for a server version, which is its first two numbers.

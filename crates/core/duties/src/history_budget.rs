@@ -8,6 +8,17 @@
 /// would read the whole database to make room for a few writes.
 const FULL_PERCENT: u64 = 95;
 
+/// Without a Go member, the leader compacts at three quarters of the ceiling, or later if the
+/// live data is large.
+const START_QUARTERS: u64 = 3;
+/// With a Go member, the leader compacts once history fills a third of the room. The
+/// margin is an estimate, because no member sees the size of a Go member's file.
+const GO_START_DIVISOR: u64 = 3;
+/// With a Go member, writes wait once history fills a further sixteenth of the room.
+const GO_HOLD_DIVISOR: u64 = 16;
+/// A compaction gives up a fifth of the history that fits under the start size.
+const FREED_DIVISOR: u64 = 5;
+
 /// The space that a database may use.
 #[derive(Clone, Copy, Debug)]
 pub struct Space {
@@ -40,15 +51,22 @@ impl HistoryBudget {
         if live_bytes >= ceiling.min(space.quota_bytes / 100 * FULL_PERCENT) {
             return None;
         }
+
+        // The room is the space that history may use.
         let room = ceiling - live_bytes;
         let (start_bytes, hold_bytes) = if space.has_go_member {
-            let start = live_bytes + room / 3;
-            (start, start + room / 16)
+            let start = live_bytes + room / GO_START_DIVISOR;
+            (start, start + room / GO_HOLD_DIVISOR)
         } else {
-            let start = (ceiling / 4 * 3).max(live_bytes + room / 2);
-            (start, start + (ceiling - start) / 3)
+            // However large the live data is, history gets at least half of the room.
+            let half_of_room = room / 2;
+            let start = (ceiling / 4 * START_QUARTERS).max(live_bytes + half_of_room);
+            // Writes continue for a third of the remaining space while the compaction runs.
+            let headroom_bytes = (ceiling - start) / 3;
+            (start, start + headroom_bytes)
         };
-        let target_bytes = start_bytes - (start_bytes - live_bytes) / 5;
+
+        let target_bytes = start_bytes - (start_bytes - live_bytes) / FREED_DIVISOR;
         Some(Self { target_bytes, start_bytes, hold_bytes })
     }
 
@@ -62,7 +80,8 @@ impl HistoryBudget {
     /// compacts somewhat under the start size too, or the next few writes would cause a new survey.
     #[must_use]
     pub fn excess_bytes(&self, size: u64) -> Option<u64> {
-        (size > self.target_bytes.midpoint(self.start_bytes)).then(|| size - self.target_bytes)
+        let threshold_bytes = self.target_bytes.midpoint(self.start_bytes);
+        (size > threshold_bytes).then(|| size - self.target_bytes)
     }
 }
 

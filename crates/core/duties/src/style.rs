@@ -4,8 +4,9 @@
 //! Owns:       the decision which of the two formats is used.
 //! Uses:       `proto`, `membership` for JSON and versions.
 //! Never:      sets request IDs; the code that proposes the entry does.
-//! Invariants: Go etcd 3.4 crashes on the v3 format and 3.7 on the v2 format; 3.5 and 3.6 read both.
-//!             The v2 format is used until a later release is involved, so that 3.4 can still join.
+//! Invariants: Go etcd 3.4 crashes on the v3 format and 3.7 on the v2 format; 3.5 and 3.6 read
+//!             both. The v2 format is used until a later release is involved, so that 3.4 can still
+//!             join.
 //! Source:     internals/peer-protocol.md.
 
 use membership::{ClusterVersion, Member};
@@ -63,6 +64,7 @@ pub fn publish_attributes(member: &Member, versions: Versions) -> Proposal {
             ..Default::default()
         }));
     }
+
     let path = format!("/0/members/{}/attributes", member.id);
     let json = membership::json::attributes_to_json(&member.name, &member.client_urls);
     Proposal::V2(put(path, json))
@@ -77,6 +79,7 @@ pub fn set_cluster_version(next: ClusterVersion, versions: Versions) -> Proposal
             ..Default::default()
         }));
     }
+
     Proposal::V2(put("/0/version".to_owned(), next.to_string()))
 }
 
