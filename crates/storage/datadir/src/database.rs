@@ -1,9 +1,10 @@
-//! The database of a backup: copied from the member's database or created, then given the rows of the new cluster.
+//! The database of a backup: copied from the member's database or created, then given the rows of
+//! the new cluster.
 //!
 //! Owns:       the database file that it writes.
 //! Uses:       `bolt`, first to read the member's database without a lock, then to change the copy.
-//! Never:      waits for the lock of the member's database. etcd's tool waits until the member stops; this module reads
-//!             the last commit of the database while the member runs.
+//! Never:      waits for the lock of the member's database. etcd's tool waits until the member
+//!             stops; this module reads the last commit of the database while the member runs.
 //! Invariants: a finished copy holds the state of exactly one commit of the database.
 //! Source:     internals/disk-formats.md; decision 0035.
 
@@ -18,8 +19,8 @@ use types::{Bucket, LogIndex, Op, Term};
 use crate::BackupError;
 use crate::rows::{CONSISTENT_INDEX, Rows, TERM};
 
-/// How long to keep trying to copy the database of a busy member. A copy succeeds only if it fits between two commits
-/// of the database, which can follow each other after 100 ms.
+/// How long to keep trying to copy the database of a busy member. A copy succeeds only if it fits
+/// between two commits of the database, which can follow each other after 100 ms.
 const COPY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for the next commit of the member's database, so that the copy can start right
 /// after it.
@@ -37,12 +38,16 @@ pub(crate) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), Backup
     loop {
         let reader = UnlockedReader::open(disk, from)?;
         let copied = try_copy(disk, &reader, to);
+
+        // The pages of a commit stay unchanged only until the next commit is complete. If the
+        // member has committed meanwhile, the copy may be inconsistent and its errors mean nothing.
         if reader.is_current()? {
             return copied;
         }
         if Instant::now() >= deadline {
             return Err(BackupError::TooBusy { path: from.to_path_buf() });
         }
+
         // Starting right after a commit of the database leaves the whole time until the next commit
         // for the copy.
         wait_for_commit(&UnlockedReader::open(disk, from)?)?;
@@ -52,7 +57,9 @@ pub(crate) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), Backup
 fn try_copy(disk: &dyn Disk, reader: &UnlockedReader, to: &Path) -> Result<(), BackupError> {
     let failed = || BackupError::io("write", to);
     let copy = disk.open(to, OpenMode::CreateOrOpen).map_err(BackupError::io("open", to))?;
+    // An earlier attempt may have left a copy of another commit.
     copy.set_len(0).map_err(failed())?;
+
     let view = reader.view();
     let mut chunk = vec![0; CHUNK_BYTES];
     let mut done = 0;
@@ -72,8 +79,8 @@ fn wait_for_commit(reader: &UnlockedReader) -> Result<(), BoltError> {
     Ok(())
 }
 
-/// Replaces the log position in a database, and all rows that name the old cluster, by those of a new cluster. Creates
-/// the database if it is missing.
+/// Replaces the log position in a database, and all rows that name the old cluster, by those of a
+/// new cluster. Creates the database if it is missing.
 pub(crate) fn assign_to_new_cluster(
     disk: &dyn Disk,
     path: &Path,
@@ -81,6 +88,7 @@ pub(crate) fn assign_to_new_cluster(
     new_rows: impl FnOnce(&Rows) -> Result<Vec<Op>, BackupError>,
 ) -> Result<(), BackupError> {
     let mut database = Bolt::create_or_open(disk, path, bolt::Options::default())?;
+
     let mut changes = Rows(database.view()).deletions(&OF_CLUSTER)?;
     changes.extend(new_rows(&Rows(database.view()))?);
     changes.extend([
@@ -93,14 +101,15 @@ pub(crate) fn assign_to_new_cluster(
     Ok(database.erase_unused()?)
 }
 
-/// Makes the server rebuild the v2 tree from the snapshot and the log, instead of reading it from the database. Only
-/// the row with the position of the v2 tree is deleted. The other rows of its bucket stay, because they record that v2
-/// is enabled.
+/// Makes the server rebuild the v2 tree from the snapshot and the log, instead of reading it from
+/// the database. Only the row with the position of the v2 tree is deleted. The other rows of its
+/// bucket stay, because they record that v2 is enabled.
 pub(crate) fn distrust_v2_rows() -> Op {
     Op::delete(Bucket::V2Meta, &b"position"[..])
 }
 
-/// Sorts changes as the storage engine requires. Of several changes to the same row, only the last is kept.
+/// Sorts changes as the storage engine requires. Of several changes to the same row, only the last
+/// is kept.
 pub(crate) fn batch(changes: Vec<Op>) -> SortedBatch {
     let mut overlay = Overlay::new();
     overlay.extend(changes);

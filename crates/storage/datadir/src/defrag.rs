@@ -1,8 +1,9 @@
 //! `defrag --data-dir`: rewrites the database of a stopped member without its unused space.
 //!
-//! Owns:       `db.tmp.defrag` beside the database. If one is left over, the server removes it when it starts.
-//! Invariants: the copy replaces the database only when it is complete and durable, and while the database lock is
-//!             held.
+//! Owns:       `db.tmp.defrag` beside the database. If one is left over, the server removes it when
+//!             it starts.
+//! Invariants: the copy replaces the database only when it is complete and durable, and while the
+//!             database lock is held.
 //! Source:     internals/disk-formats.md.
 
 use std::ops::ControlFlow;
@@ -30,8 +31,8 @@ pub struct Sizes {
     pub after: u64,
 }
 
-/// Defragments the database in a data directory. If a member is using it, this calls `waiting` once and waits until the
-/// member stops.
+/// Defragments the database in a data directory. If a member is using it, this calls `waiting` once
+/// and waits until the member stops.
 ///
 /// # Errors
 /// Fails if there is no database, if it is corrupt, or if the copy cannot be written.
@@ -50,8 +51,13 @@ pub fn run_on(
 ) -> Result<Sizes, BackupError> {
     let paths = Paths::new(data_dir, None);
     let db = paths.db();
+
+    // `open` would create a missing database, so check first that it exists.
     drop(disk.open(&db, disk::OpenMode::Read).map_err(BackupError::io("stat", &db))?);
     let database = open(disk, &db, waiting)?;
+
+    // `database` holds the lock until the copy has replaced the file, so no member can start and
+    // write to the old file meanwhile.
     let copy = paths.snap.join(COPY_NAME);
     let _ = disk.remove_file(&copy);
     let written = write(disk, &database.view(), &copy).and_then(|after| {
@@ -76,6 +82,7 @@ fn open(
             Err(BoltError::Locked) => {}
             opened => return Ok(opened?),
         }
+
         if !is_told && began.elapsed() >= QUIET_WAIT {
             is_told = true;
             waiting(db);

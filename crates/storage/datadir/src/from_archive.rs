@@ -1,4 +1,5 @@
-//! Makes a snapshot file from an archive: writes the rows of a base, and applies the entries after it.
+//! Makes a snapshot file from an archive: writes the rows of a base, and applies the entries after
+//! it.
 //!
 //! Owns:       the file that it writes.
 //! Uses:       `archive` for the objects; `apply`, with the same rules as a member.
@@ -32,7 +33,8 @@ const VALUE_MEMORY_BYTES: usize = 16 << 20;
 pub struct Options {
     /// What becomes of compacted revisions.
     pub compacted: Compacted,
-    /// The highest revision that clients may have seen. `snapshot restore` raises the revision above it.
+    /// The highest revision that clients may have seen. `snapshot restore` raises the revision
+    /// above it.
     pub revision_seen: u64,
 }
 
@@ -62,8 +64,10 @@ pub fn run(
     if disk.exists(path).map_err(BackupError::io("stat", path))? {
         return Err(in_the_way("file exists"));
     }
+
     let [lock_path, replayed, packed] = [".part", ".replayed.part", ".packed.part"]
         .map(|suffix| PathBuf::from(OsString::from_iter([path.as_os_str(), suffix.as_ref()])));
+
     // The lock distinguishes the files of a running restore from those of an interrupted one.
     let lock = disk
         .open(&lock_path, OpenMode::CreateOrOpen)
@@ -71,6 +75,9 @@ pub fn run(
     if lock.try_lock(LockKind::Flock).is_ok_and(|is_ours| !is_ours) {
         return Err(in_the_way("another restore is writing it"));
     }
+
+    // If an object is unusable, the plan may find another way to the same state. The replay then
+    // starts over with an empty database.
     let remove = |paths: &[&PathBuf]| paths.iter().for_each(|path| drop(disk.remove_file(path)));
     let result = loop {
         remove(&[&replayed, &packed]);
@@ -81,14 +88,18 @@ pub fn run(
             result => break result,
         }
     };
+
     let result = result.and_then(|(outcome, database)| {
-        // The quota counts free pages too.
+        // The replay leaves free pages, and the quota counts those too. So the rows are packed into
+        // a second file.
         let length = defrag::write(disk, &database.view(), &packed)?;
         snapshot_file::append_hash(disk, &packed, length)?;
+
         disk.rename(&packed, path).map_err(BackupError::io("rename", &packed))?;
         disk::sync_names_above(disk, path, 1).map_err(BackupError::io("sync", path))?;
         Ok(outcome)
     });
+
     remove(&[&replayed, &packed, &lock_path]);
     result
 }
@@ -117,11 +128,14 @@ fn replay(
     observe: &mut dyn FnMut(Event<'_>),
 ) -> Result<(Outcome, Bolt), BackupError> {
     let head = plan.head()?;
-    let (mut done, total) = (0, plan.objects());
+    let total = plan.objects();
+    let mut done = 0;
     let mut count = || {
         done += 1;
         observe(Event::Progress(done, total));
     };
+
+    // Write the rows of the base. This database is temporary, so its commits need no sync.
     let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
     let mut file = Bolt::create_or_open(disk, path, options)?;
     plan.parts(|part| {
@@ -129,8 +143,12 @@ fn replay(
         let ops = part.rows.into_iter().map(row_op).collect::<Result<_, _>>()?;
         Ok::<_, BackupError>(file.commit(&database::batch(ops))?)
     })?;
+
+    // Clients may have seen revisions beyond the restored state. `snapshot restore` reads this row
+    // to raise the revision past them.
     let seen = Op::put(Bucket::V2Meta, REVISION_SEEN, revision_seen.to_be_bytes().to_vec());
     file.commit(&database::batch(vec![seen]))?;
+
     let (settings, base) = start(plan, head);
     let mut replay = Replay::begin(file, settings, base, plan.revision, compacted)?;
     plan.entries(|entries| {

@@ -45,6 +45,7 @@ pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Inspection, Ba
     let db = source.snap.join("db");
     std::fs::metadata(&db).map_err(BackupError::io("stat", &db))?;
     let rows = Rows::open(&OsDisk, &db)?;
+
     let storage_version = storage_version::row(&rows)?;
     let stored = membership_of(&rows)?;
     let (membership, has_v2_data, entries) = match source.read(None) {
@@ -53,6 +54,7 @@ pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Inspection, Ba
         // etcd 3.8 has no v2 tree and no `.snap` files.
         Ok(_) | Err(_) => (stored, false, source.entries_after_last_record()?),
     };
+
     let downgrade = rows.0.get(Bucket::Cluster.name(), b"downgrade")?;
     let mut alarms = Vec::new();
     rows.0.scan(Bucket::Alarm.name(), b"", &mut |key, _| {
@@ -60,6 +62,7 @@ pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Inspection, Ba
         ControlFlow::Continue(())
     })?;
     let downgrade_target = downgrade.and_then(|row| json::downgrade_target(&row));
+
     Ok(Inspection { membership, storage_version, downgrade_target, alarms, has_v2_data, entries })
 }
 
@@ -68,8 +71,11 @@ fn replay(
     mut past: Past,
     stored: &Membership,
 ) -> Result<(Membership, bool, Vec<Entry>), BackupError> {
+    // An unknown kind of entry cannot be applied, so the replay ends before it. The caller still
+    // gets all entries.
     let entries = past.entries.clone();
-    past.entries.truncate(entries.iter().take_while(|it| apply::is_known_entry(it)).count());
+    let known = entries.iter().take_while(|entry| apply::is_known_entry(entry)).count();
+    past.entries.truncate(known);
     let V2State { tree, membership, .. } = V2State::of(&past)?;
     let version = stored.version.or(membership.version);
     Ok((Membership { version, ..membership }, apply::has_v2_data(&tree), entries))
@@ -86,6 +92,7 @@ fn membership_of(rows: &Rows) -> Result<Membership, BackupError> {
         };
         rows.scan(bucket, b"", &mut add).map_err(apply::FatalError::from)?;
     }
+
     let malformed = |error: member_rows::RowError| apply::FatalError::BadRow {
         bucket: std::str::from_utf8(error.bucket.name()).unwrap_or("?"),
         reason: error.to_string(),

@@ -38,12 +38,16 @@ impl Lag {
     /// Returns `None` if the file is up to date, is missing, or is a snapshot with a checksum.
     #[must_use]
     pub fn of(file: &Path) -> Option<Self> {
-        std::fs::metadata(file).ok().filter(|it| it.is_file() && !has_hash(it.len()))?;
+        let metadata = std::fs::metadata(file).ok()?;
+        if !metadata.is_file() || has_hash(metadata.len()) {
+            return None;
+        }
         // Either the file or `snap` may be a symbolic link.
         let paths = [std::path::absolute(file), file.canonicalize()];
         let Some(member_dir) = paths.iter().flatten().find_map(|path| member_dir(path)) else {
             return Some(Self::NoWal);
         };
+
         compare(file, member_dir).unwrap_or_else(|error| Some(Self::Unreadable(error)))
     }
 }
@@ -57,10 +61,16 @@ fn member_dir(file: &Path) -> Option<&Path> {
 fn compare(file: &Path, member_dir: &Path) -> Result<Option<Lag>, BackupError> {
     let (index, _) = Rows::open(&OsDisk, file)?.position()?;
     let past = Source::in_member_dir(Arc::new(OsDisk), member_dir, None).read(Some(index))?;
+
     let later = past.entries.iter().filter(|entry| entry.index > index.0);
-    let missing: Vec<_> = later.filter(|it| is_v3(it) || is_v2_write(it)).cloned().collect();
+    let missing: Vec<_> =
+        later.filter(|entry| is_v3(entry) || is_v2_write(entry)).cloned().collect();
+    if missing.is_empty() {
+        return Ok(None);
+    }
+
     let committed = missing.partition_point(|entry| entry.index <= past.commit.0);
-    Ok((!missing.is_empty()).then(|| Lag::Behind {
+    Ok(Some(Lag::Behind {
         member_dir: member_dir.into(),
         requests: missing.len(),
         unconfirmed: apply::summarize_requests(&missing[committed..]),

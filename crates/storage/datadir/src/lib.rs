@@ -1,16 +1,17 @@
-//! Works on the files of members without a server: makes backups, restores saved databases, and recovers a cluster that
-//! lost its majority.
+//! Works on the files of members without a server: makes backups, restores saved databases, and
+//! recovers a cluster that lost its majority.
 //!
 //! Owns:       the rules for what a new directory inherits from a log, a snapshot and a database.
 //! Uses:       `wal`, `bolt` and `backend` for the formats, `apply` to replay a log.
 //! Never:      changes the files that it copies from; uses code of the server; prints.
-//! Invariants: a copy holds everything that its source had acknowledged. Its files appear only when it is
-//!             complete, so that a server never starts from a half-written one.
+//! Invariants: a copy holds everything that its source had acknowledged. Its files appear only when
+//!             it is complete, so that a server never starts from a half-written one.
 //! Source:     etcdctl 3.4; internals/disk-formats.md; decision 0035.
 //!
-//! Reading order: `rows` (reads a database), `past` (reads snapshot and log), `replay` (applies entries), `tree` (builds
-//! the v2 tree), `staging` (writes a new directory), `owner`; then the commands `restore`, `v2` (backup), `recover`,
-//! `defrag`, `storage_version`, `inspect`, `from_archive`, `saved`, `lag`.
+//! Reading order: `rows` (reads a database), `past` (reads snapshot and log), `replay` (applies
+//! entries), `tree` (builds the v2 tree), `staging` (writes a new directory), `owner`; then the
+//! commands `restore`, `v2` (backup), `recover`, `defrag`, `storage_version`, `inspect`,
+//! `from_archive`, `saved`, `lag`.
 
 mod database;
 pub mod defrag;

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use disk::{Disk, Paths};
 use osdisk::OwnerDisk;
 
-/// Returns the file system for changing a member's data directory. New files belong to the owner of its database.
+/// Returns the file system for changing a member's data directory. New files belong to the owner of
+/// its database.
 #[must_use]
 pub fn disk_for_member(data_dir: &Path) -> Arc<dyn Disk> {
     let paths = Paths::new(data_dir, None);

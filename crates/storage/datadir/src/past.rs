@@ -3,8 +3,9 @@
 //! Owns:       nothing.
 //! Uses:       `wal`.
 //! Never:      locks, repairs or renames a file.
-//! Invariants: the entries follow the snapshot without a gap. They include every entry that was acknowledged. The last
-//!             entries may not have reached a quorum, so their clients may not have a response yet.
+//! Invariants: the entries follow the snapshot without a gap. They include every entry that was
+//!             acknowledged. The last entries may not have reached a quorum, so their clients may
+//!             not have a response yet.
 //! Source:     internals/disk-formats.md; etcdctl 3.4.
 
 use std::path::{Path, PathBuf};
@@ -63,6 +64,9 @@ impl Source {
         for dir in [&self.snap, &self.wal] {
             drop(self.disk.list(dir).map_err(BackupError::io("open", dir))?);
         }
+
+        // A running member may delete a file or be in the middle of a record, so a WAL error does
+        // not prove corruption until it has repeated.
         let mut attempt = 1;
         loop {
             match self.try_read(at_most) {
@@ -81,15 +85,19 @@ impl Source {
 
     fn try_read(&self, at_most: Option<LogIndex>) -> Result<Past, BackupError> {
         let disk = self.disk.as_ref();
+
+        // A `.snap` file counts only if the log has a committed record of it.
         let mut valid = Wal::valid_snapshots(disk, &self.wal)?;
         valid.retain(|snapshot| at_most.is_none_or(|index| snapshot.index <= index.0));
         let snapshot = SnapStore::new(Arc::clone(&self.disk), &self.snap).find_newest(&valid)?;
+
         let start = snapshot.as_ref().map_or_else(WalSnapshot::default, |snapshot| WalSnapshot {
             index: snapshot.metadata.index,
             term: snapshot.metadata.term,
             conf_state: None,
         });
         let replay = Wal::read(disk, &self.wal, start)?;
+
         let last_term = replay.entries.last().map_or(0, |entry| entry.term);
         Ok(Past {
             snapshot,
@@ -102,7 +110,8 @@ impl Source {
 }
 
 impl Past {
-    /// Reads the data directory of a member without changing or locking it. The member may be running.
+    /// Reads the data directory of a member without changing or locking it. The member may be
+    /// running.
     ///
     /// # Errors
     /// Fails if there is no member in the directory, or if its files are corrupt.
@@ -118,7 +127,7 @@ impl Past {
     pub(crate) fn start(&self) -> (LogIndex, Term) {
         self.snapshot
             .as_ref()
-            .map(|it| (LogIndex(it.metadata.index), Term(it.metadata.term)))
+            .map(|snapshot| (LogIndex(snapshot.metadata.index), Term(snapshot.metadata.term)))
             .unwrap_or_default()
     }
 
@@ -130,17 +139,20 @@ impl Past {
     /// Index of the last entry.
     #[must_use]
     pub fn last_index(&self) -> LogIndex {
-        self.entries.last().map_or(self.start().0, |entry| LogIndex(entry.index))
+        let (start_index, _) = self.start();
+        self.entries.last().map_or(start_index, |entry| LogIndex(entry.index))
     }
 
     /// Term of the last entry.
     pub(crate) fn last_term(&self) -> Term {
-        self.entries.last().map_or(self.start().1, |entry| Term(entry.term))
+        let (_, start_term) = self.start();
+        self.entries.last().map_or(start_term, |entry| Term(entry.term))
     }
 
     /// The error for a database whose log position does not match the snapshot and the log.
     pub(crate) fn apart_from(&self, database: LogIndex) -> BackupError {
-        BackupError::Apart { database, first: self.start().0, last: self.last_index() }
+        let (first, _) = self.start();
+        BackupError::Apart { database, first, last: self.last_index() }
     }
 
     /// Term of the entry at an index; `None` if the log does not contain it.
@@ -149,6 +161,8 @@ impl Past {
         if index == start {
             return Some(term);
         }
+
+        // The entries follow the snapshot without a gap, so the index gives the position.
         let position = usize::try_from(index.0.checked_sub(start.0)?.checked_sub(1)?).ok()?;
         self.entries.get(position).map(|entry| Term(entry.term))
     }

@@ -6,7 +6,8 @@
 //!
 //! Owns:       the new directory.
 //! Uses:       the code of `backup` and `snapshot restore`.
-//! Never:      changes a source. Each source directory is locked, so that its member cannot start meanwhile.
+//! Never:      changes a source. Each source directory is locked, so that its member cannot start
+//!             meanwhile.
 //! Invariants: those of the module `staging`: a server never starts from an incomplete directory.
 //! Source:     raft thesis 3.6.1 (which of two logs is more up to date); decision 0043.
 
@@ -62,6 +63,9 @@ impl Found {
         if disk.list(path).is_ok() {
             return Self::read_directory(disk, path, wal_dir);
         }
+
+        // Anything that is not a directory must be a saved database. It contains only applied
+        // entries, so its last entry is committed.
         drop(disk.open(path, OpenMode::Read).map_err(BackupError::io("open", path))?);
         let (index, term, revision, keys) = read_database(disk.as_ref(), path)?;
         Ok(Self {
@@ -83,11 +87,13 @@ impl Found {
     /// # Errors
     /// As [`Found::read`].
     pub fn salvage(disk: &Arc<dyn Disk>, path: &Path) -> Result<Self, BackupError> {
-        let whole = Self::read(disk, path, None).ok().filter(|it| it.last_index >= it.commit_index);
-        whole.map_or_else(
-            || Self::read(disk, &source_at(disk, path, None).snap.join("db"), None),
-            Ok,
-        )
+        // The commit index is at least the database's index, so a log that ends before the commit
+        // index is older than the database.
+        let whole = Self::read(disk, path, None).ok();
+        match whole.filter(|found| found.last_index >= found.commit_index) {
+            Some(found) => Ok(found),
+            None => Self::read(disk, &source_at(disk, path, None).snap.join("db"), None),
+        }
     }
 
     fn read_directory(
@@ -101,13 +107,17 @@ impl Found {
         let lock = if is_there { Some(lock(disk.as_ref(), &db)?) } else { None };
         let (index, _, revision, keys) =
             if is_there { read_database(disk.as_ref(), &db)? } else { Default::default() };
+
+        // A snapshot that is newer than the database would hide entries that the database lacks.
         let past = source.read(Some(index))?;
         if past.last_index() == LogIndex(0) {
             return Err(BackupError::NothingLogged { path: source.wal });
         }
+
         let state = V2State::of(&past)?;
         let name = state.membership.members.get(&state.local).map(|member| member.name.clone());
         let name = name.filter(|name| !name.is_empty());
+
         Ok(Self {
             path: path.to_path_buf(),
             wal_dir: wal_dir.map(Path::to_path_buf),
@@ -151,22 +161,24 @@ fn read_database(
     Ok((index, term, store.current_revision(), store.key_count()))
 }
 
-/// Returns the position of the source with the most up-to-date log. As in raft, the higher last term wins, then the
-/// higher last index. A source without a known term counts as having the highest term of all. If two sources are equal,
-/// a data directory wins over a saved database: it also has the v2 keys that other releases of etcd keep outside the
-/// database.
+/// Returns the position of the source with the most up-to-date log. As in raft, the higher last
+/// term wins, then the higher last index. A source without a known term counts as having the
+/// highest term of all. If two sources are equal, a data directory wins over a saved database: it
+/// also has the v2 keys that other releases of etcd keep outside the database.
 #[must_use]
 pub fn longest(found: &[Found]) -> Option<usize> {
-    let highest = found.iter().map(|it| it.term).max()?;
+    let highest = found.iter().map(|source| source.term).max()?;
     let rank = |position: &usize| {
-        let it = &found[*position];
-        let term = if it.term == Term(0) { highest } else { it.term };
-        (term, it.last_index, it.member.is_some(), std::cmp::Reverse(*position))
+        let source = &found[*position];
+        let term = if source.term == Term(0) { highest } else { source.term };
+        let is_directory = source.member.is_some();
+        (term, source.last_index, is_directory, std::cmp::Reverse(*position))
     };
     (0..found.len()).max_by_key(rank)
 }
 
-/// A new data directory that is being written. Dropping it before [`Recovery::finish`] deletes the directory.
+/// A new data directory that is being written. Dropping it before [`Recovery::finish`] deletes the
+/// directory.
 pub struct Recovery {
     disk: Arc<dyn Disk>,
     staged: StagedDirectory,
@@ -197,6 +209,8 @@ impl Recovery {
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<(), BackupError> {
         let cluster = NewCluster::new(self.identity, name.to_owned(), peer_urls.to_vec());
+
+        // A data directory is copied like a backup, with its v3 data and its whole log.
         if from.member.is_some() {
             let source = source_at(&self.disk, &from.path, from.wal_dir.as_deref());
             let backup = Backup {
@@ -207,6 +221,9 @@ impl Recovery {
             };
             return backup.make(&source, true, &mut |_| {}).map(drop);
         }
+
+        // A saved database is restored. It may be a plain copy of `member/snap/db`, which has no
+        // checksum. Its revision is raised in a separate step, by `Recovery::raise`.
         let file = self.disk.open(&from.path, OpenMode::Read);
         let len = file.and_then(|file| file.len()).map_err(BackupError::io("stat", &from.path))?;
         let options = restore::Options {
@@ -217,8 +234,9 @@ impl Recovery {
             raise_by: 0,
             unix_ms: 0,
         };
-        let (paths, initial_members) = (&self.staged.unfinished, cluster.initial_members());
-        restore::restore(&self.disk, paths, &options, &initial_members, progress).map(drop)
+        let initial_members = cluster.initial_members();
+        restore::restore(&self.disk, &self.staged.unfinished, &options, &initial_members, progress)
+            .map(drop)
     }
 
     /// Raises the revision, and records `unix_ms` as its time. Log entries that are missing in the
@@ -228,12 +246,14 @@ impl Recovery {
     /// Fails if the revision would exceed the maximum, or if the database cannot be changed.
     pub fn raise(&self, by: i64, unix_ms: u64) -> Result<Restored, BackupError> {
         self.catch_up()?;
+
         let db = self.staged.unfinished.db();
         let mut database = Bolt::create_or_open(self.disk.as_ref(), &db, bolt::Options::default())?;
         let rows = Rows(database.view());
         let revision = rows.revision()?;
         let (raised, changes) = rows.raise(by, unix_ms)?;
         drop(rows);
+
         database.commit(&database::batch(changes))?;
         Ok(Restored { revision, raised })
     }
@@ -243,11 +263,13 @@ impl Recovery {
     fn catch_up(&self) -> Result<(), BackupError> {
         let Paths { snap, wal } = self.staged.unfinished.clone();
         let past = Source { disk: Arc::clone(&self.disk), snap, wal }.read(None)?;
+
         let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
         let file = Bolt::create_or_open(self.disk.as_ref(), &self.staged.unfinished.db(), options)?;
         let settings = tree::settings(past.metadata.node_id, past.metadata.cluster_id);
         let mut replay =
             Replay::begin(file, settings, tree::base(&past)?, None, Compacted::Pending)?;
+
         if !past.entries.is_empty() {
             let flow = replay.apply_all(past.entries)?;
             assert!(flow.is_continue(), "a replay without a last revision ended early");

@@ -65,8 +65,10 @@ pub(crate) struct Replay {
     compacted: Compacted,
     /// If compacted revisions are kept, the row of the base that names its last compaction.
     first_compaction: Option<Op>,
-    /// The revision at the last deletion of compacted rows, and the bytes committed since.
-    swept: (Revision, u64),
+    /// The revision at the last deletion of compacted rows.
+    swept_revision: Revision,
+    /// The bytes committed since that deletion.
+    unswept_bytes: u64,
 }
 
 /// The database with the changes that are not committed yet.
@@ -86,12 +88,17 @@ impl Replay {
         let mut changes = Changes { overlay: Overlay::new(), committed: Rows(file.view()) };
         let (machine, restored) = Machine::restore(&changes.committed, settings, base)?;
         changes.overlay.extend(restored.ops);
+
+        // Replayed compactions overwrite this row. To keep their revisions readable, `finish`
+        // writes the row back as it is in the base.
         let value = changes.committed.0.get(Bucket::Meta.name(), SCHEDULED_COMPACT)?;
         let compaction =
             Op { bucket: Bucket::Meta, key: Bytes::from_static(SCHEDULED_COMPACT), value };
+
         Ok(Self {
             file,
-            swept: (machine.store().current_revision(), 0),
+            swept_revision: machine.store().current_revision(),
+            unswept_bytes: 0,
             machine,
             changes,
             last_revision: last_revision.map(|revision| Revision(revision.cast_signed())),
@@ -116,6 +123,10 @@ impl Replay {
 
     fn apply(&mut self, entry: &Entry) -> Result<ControlFlow<()>, BackupError> {
         assert!(self.end.is_none(), "entry {} follows the end of the replay", entry.index);
+
+        // Several entries can share the last revision, and only applying an entry shows whether
+        // it raises the revision. The machine cannot undo an entry, so record the state before it,
+        // and drop the entry's changes if it goes too far.
         let may_end = Some(self.machine.store().current_revision()) == self.last_revision;
         let before = may_end.then(|| (self.machine.meta_ops(), self.outcome()));
         let applied = apply_entry(&mut self.machine, entry, &self.changes)?;
@@ -123,6 +134,7 @@ impl Replay {
             self.end = before;
             return Ok(ControlFlow::Break(()));
         }
+
         self.changes.overlay.extend(applied.ops);
         let waiting = self.changes.overlay.active();
         if waiting.ops() >= BATCH_ROWS || waiting.bytes() >= BATCH_BYTES {
@@ -131,14 +143,18 @@ impl Replay {
                 self.sweep()?;
             }
         }
+
         Ok(ControlFlow::Continue(()))
     }
 
     /// Commits the rest. Returns the state, and the database.
     pub(crate) fn finish(mut self) -> Result<(Outcome, Bolt), BackupError> {
+        // If the replay ended early, the machine is one entry ahead of the rows, so the state that
+        // was recorded before that entry takes precedence.
         let (ops, outcome) =
             self.end.take().unwrap_or_else(|| (self.machine.meta_ops(), self.outcome()));
         self.changes.overlay.extend(ops.into_iter().chain(self.first_compaction.clone()));
+
         self.commit()?;
         self.sweep()?;
         Ok((outcome, self.file))
@@ -155,7 +171,7 @@ impl Replay {
 
     fn commit(&mut self) -> Result<(), BackupError> {
         let waiting = std::mem::take(&mut self.changes.overlay);
-        self.swept.1 += waiting.active().bytes() as u64;
+        self.unswept_bytes += waiting.active().bytes() as u64;
         self.file.commit(&waiting.active().to_first_batch())?;
         self.changes.committed = Rows(self.file.view());
         Ok(())
@@ -164,20 +180,23 @@ impl Replay {
     fn is_sweep_due(&self) -> bool {
         let store = self.machine.store();
         let keys = store.key_count().try_into().unwrap_or(i64::MAX);
-        store.current_revision().0 - self.swept.0.0 >= SWEEP_REVISIONS.max(keys)
-            || self.swept.1 >= SWEEP_BYTES
+        let unswept_revisions = store.current_revision().0 - self.swept_revision.0;
+        unswept_revisions >= SWEEP_REVISIONS.max(keys) || self.unswept_bytes >= SWEEP_BYTES
     }
 
     /// Deletes the rows and stamps of the last compaction. All changes must be committed.
     fn sweep(&mut self) -> Result<(), BackupError> {
         assert_eq!(self.changes.overlay.active().ops(), 0, "a sweep would miss uncommitted rows");
-        let pending = self.machine.store().pending_compaction();
-        let Some(at) = pending.filter(|_| self.compacted == Compacted::Removed) else {
+
+        if self.compacted != Compacted::Removed {
             return Ok(());
-        };
+        }
+        let Some(at) = self.machine.store().pending_compaction() else { return Ok(()) };
         let mut pruner = Pruner::default();
         let mut from = Some(RevKey::default());
         while let Some(start) = from.take() {
+            // Read one batch of rows, to bound memory use. `from` is set again only if more rows
+            // remain up to the compacted revision.
             let mut rows = Vec::new();
             let scanned =
                 self.changes.committed.scan(start, &mut |revision, is_tombstone, value| {
@@ -185,12 +204,16 @@ impl Replay {
                         from = Some(revision).filter(|revision| revision.main <= at);
                         return ControlFlow::Break(());
                     }
+
                     // A slice would keep the whole value in memory.
                     let key = mvcc::kv::key_of(value).map(|key| Bytes::copy_from_slice(&key));
                     rows.extend(key.map(|key| (revision, is_tombstone, key)));
                     ControlFlow::Continue(())
                 });
             scanned.map_err(FatalError::from)?;
+
+            // A revision keeps its stamp if the compaction keeps one of its rows. The pruner must
+            // know all such revisions before it prunes past them.
             for (revision, _, key) in &rows {
                 if self.machine.store().compaction_keeps(key, *revision, at) {
                     pruner.keep(revision.main.0.cast_unsigned());
@@ -199,11 +222,14 @@ impl Replay {
             let passed = from.map_or(at, |next| next.main).0.cast_unsigned();
             let stamps = pruner.prune_before(passed, &StampRows(&self.changes.committed));
             self.changes.overlay.extend(stamps.map_err(FatalError::from)?);
+
             self.changes.overlay.extend(self.machine.compact_step(&rows, at));
             self.commit()?;
         }
+
         self.changes.overlay.extend(self.machine.compact_finish(at));
-        self.swept = (self.machine.store().current_revision(), 0);
+        self.swept_revision = self.machine.store().current_revision();
+        self.unswept_bytes = 0;
         self.commit()
     }
 }
@@ -223,22 +249,30 @@ pub(crate) fn apply_entry(
 /// Applies a membership change, with the same result as in raft.
 fn change_members(machine: &mut Machine, entry: &Entry) -> Result<Applied, FatalError> {
     let decision = machine.check_conf_change(entry)?;
+
+    // A rejected change leaves voters and learners as they are, and so does an update of a member.
+    // Any other change takes the member out of both lists, and an addition puts it into one.
     let mut changed = machine.conf_state().clone();
-    if let Some(change) =
-        decision.change.as_ref().filter(|it| it.change_type != ConfChangeType::UpdateNode)
+    if let Some(change) = &decision.change
+        && change.change_type != ConfChangeType::UpdateNode
     {
         for (ids, added_by) in [
             (&mut changed.voters, ConfChangeType::AddNode),
             (&mut changed.learners, ConfChangeType::AddLearnerNode),
         ] {
             ids.retain(|id| *id != change.node_id);
-            ids.extend((change.change_type == added_by).then_some(change.node_id));
+            if change.change_type == added_by {
+                ids.push(change.node_id);
+            }
             ids.sort_unstable();
         }
     }
+
+    // A cluster without voters could never commit again, so the last voter stays.
     if changed.voters.is_empty() {
         changed.clone_from(machine.conf_state());
     }
+
     machine.apply_conf_change(entry, decision, &changed)
 }
 

@@ -32,16 +32,16 @@ use crate::rows::{CONSISTENT_INDEX, REVISION_MAX, Rows, TERM};
 use crate::staging::StagedDirectory;
 use crate::{BackupError, database, disk_for_copy, tree};
 
-/// Default for how much the revision is raised. It has to be more than the number of writes between the snapshot and
-/// the restore; etcd's guide recommends this value.
+/// Default for how much the revision is raised. It has to be more than the number of writes between
+/// the snapshot and the restore; etcd's guide recommends this value.
 pub const RAISE_DEFAULT: i64 = 1_000_000_000;
 
 /// Size of one read and of one write; the checksum is computed over chunks of this size.
 const CHUNK_BYTES: usize = 1 << 20;
 /// Maximum number of chunks that wait for the thread that computes the checksum.
 const CHUNKS_MAX: usize = 4;
-/// Length of the checksum. A database is a multiple of [`SECTOR_BYTES`] long, so a file that is 32 bytes longer than
-/// such a multiple ends with a checksum.
+/// Length of the checksum. A database is a multiple of [`SECTOR_BYTES`] long, so a file that is 32
+/// bytes longer than such a multiple ends with a checksum.
 const HASH_BYTES: u64 = 32;
 const SECTOR_BYTES: u64 = 512;
 
@@ -78,8 +78,8 @@ pub struct InitialMembers {
 pub struct Restored {
     /// The newest revision in the saved database.
     pub revision: Revision,
-    /// The revision with which the new cluster begins. If it is higher than `revision`, all earlier revisions count as
-    /// compacted.
+    /// The revision with which the new cluster begins. If it is higher than `revision`, all earlier
+    /// revisions count as compacted.
     pub raised: Revision,
 }
 
@@ -121,6 +121,8 @@ pub(crate) fn restore(
 ) -> Result<Restored, BackupError> {
     let db = paths.db();
     copy(disk.as_ref(), options, &db, progress)?;
+
+    // The new log has only the entries that add the initial members. The snapshot covers them all.
     let (entries, hard_state) = new_cluster(&initial_members.members);
     assert_eq!(hard_state.commit, entries.len() as u64, "the snapshot must cover the whole log");
     let mut voters: Vec<u64> = initial_members.members.iter().map(|member| member.id.0).collect();
@@ -132,26 +134,37 @@ pub(crate) fn restore(
     let rows = Rows(database.view());
     let tree = with_members(tree::of_rows(&rows)?.unwrap_or_default(), &initial_members.members);
     let revision = rows.revision()?;
+
+    // Clients may have seen later revisions of the old cluster. A raise keeps the new cluster from
+    // giving them out again with other contents (decision 0043).
     let (raised, mut changes) = match options.raise_by {
         0 => (revision, Vec::new()),
         by => rows.raise(by, options.unix_ms)?,
     };
+
+    // The members, the log position and the origin in the copy are those of the old cluster.
     changes.extend(rows.deletions(&[Bucket::Members, Bucket::MembersRemoved])?);
     changes.extend(initial_members.members.iter().map(member_rows::member_row));
     changes.extend(position(&metadata));
-    changes.push(Op::delete(Origin::ROW.0, Origin::ROW.1));
+    let (origin_bucket, origin_key) = Origin::ROW;
+    changes.push(Op::delete(origin_bucket, origin_key));
+
+    // If etch wrote the snapshot, store its v2 tree as that of the new cluster. Without that, the
+    // server would rebuild the tree, and drop the v2 events and the authors.
     let cluster = initial_members.cluster_id;
     let is_from_etch = rows.v2_position()?.is_some();
     if is_from_etch {
         let start = (LogIndex(metadata.index), Term(metadata.term));
         changes.extend(tree::adopt(&rows, &tree, cluster, start)?);
     }
+
     // Without a raise, a snapshot of Go's etcd gets no rows that Go's tool would not write.
     if is_from_etch || options.raise_by != 0 {
         let fingerprint = rows.fingerprint(raised, &tree)?;
         changes.push(Origin { cluster: cluster.0, fingerprint, ..origin(&rows)? }.to_op());
     }
     drop(rows);
+
     let mut database = database.check()?;
     database.commit(&database::batch(changes))?;
 
@@ -159,15 +172,18 @@ pub(crate) fn restore(
     database.erase_unused()?;
     drop(database);
 
+    // The `.snap` file goes first, so that the log never names a snapshot that does not exist.
     let data = Bytes::from(tree.to_json());
     let snapshot = Snapshot { data, metadata };
     SnapStore::new(Arc::clone(disk), &paths.snap).save(&snapshot)?;
+
     let identity =
         Metadata { node_id: initial_members.local, cluster_id: initial_members.cluster_id };
     let mut log = Wal::create(Arc::clone(disk), &paths.wal, identity, wal::Options::default())?;
     log.append(&entries, Some(&hard_state))?;
     let SnapshotMetadata { conf_state, index, term } = snapshot.metadata;
     log.save_snapshot(&WalSnapshot { index, term, conf_state: Some(conf_state) })?;
+
     Ok(Restored { revision, raised })
 }
 
@@ -191,6 +207,7 @@ pub fn checksum(disk: &dyn Disk, path: &Path) -> Result<[u8; 32], BackupError> {
     if !has_hash(len) {
         return Err(BackupError::MissingHash);
     }
+
     let mut sum = [0; 32];
     file.read_exact_at(len - HASH_BYTES, &mut sum).map_err(BackupError::io("read", path))?;
     Ok(sum)
@@ -201,7 +218,9 @@ pub fn checksum(disk: &dyn Disk, path: &Path) -> Result<[u8; 32], BackupError> {
 #[must_use]
 pub fn raise_past(revision: Revision, seen: u64) -> i64 {
     let seen = seen.cast_signed().clamp(revision.0, REVISION_MAX.max(revision.0));
-    RAISE_DEFAULT + (seen - revision.0 + RAISE_DEFAULT / 2) / RAISE_DEFAULT * RAISE_DEFAULT
+    let gap = seen - revision.0;
+    let rounded_gap = (gap + RAISE_DEFAULT / 2) / RAISE_DEFAULT * RAISE_DEFAULT;
+    RAISE_DEFAULT + rounded_gap
 }
 
 fn origin(rows: &Rows) -> Result<Origin, BackupError> {
@@ -229,8 +248,8 @@ fn position(metadata: &SnapshotMetadata) -> Vec<Op> {
     ]
 }
 
-/// Replaces the members in the v2 tree. The new members have not started yet, so they have no names or client URLs
-/// there.
+/// Replaces the members in the v2 tree. The new members have not started yet, so they have no names
+/// or client URLs there.
 fn with_members(mut tree: Store, members: &[Member]) -> Store {
     let file = |member: &Member| {
         let attributes = json::raft_attributes_to_json(&member.peer_urls, false);
@@ -251,20 +270,26 @@ fn copy(
     let Options { file: path, skip_hash_check, .. } = options;
     let from = disk.open(path, OpenMode::Read).map_err(BackupError::io("open", path))?;
     let len = from.len().map_err(BackupError::io("stat", path))?;
+
     let has_hash = has_hash(len);
     if !has_hash && !skip_hash_check {
         return Err(BackupError::MissingHash);
     }
+
+    // The checksum is not part of the database.
     let len = if has_hash { len - HASH_BYTES } else { len };
-    let to = (disk.open(to, OpenMode::CreateNew).map_err(BackupError::io("open", to))?, to);
+    let copy = disk.open(to, OpenMode::CreateNew).map_err(BackupError::io("open", to))?;
     let is_summed = has_hash && !skip_hash_check;
     if !is_summed {
-        copy_chunks((&from, path), (&to.0, to.1), len, &mut |_| {}, progress)?;
+        copy_chunks((&from, path), (&copy, to), len, &mut |_| {}, progress)?;
         return Ok(());
     }
+
     let mut expected = [0; 32];
     from.read_exact_at(len, &mut expected).map_err(BackupError::io("read", path))?;
-    // Hashing takes about half of the time, so another thread hashes while the calling thread reads and writes.
+
+    // Hashing takes about half of the time, so another thread hashes while the calling thread reads
+    // and writes.
     let found = std::thread::scope(|scope| {
         let (sender, chunks) = mpsc::sync_channel::<Bytes>(CHUNKS_MAX);
         let sum = scope.spawn(move || {
@@ -272,15 +297,20 @@ fn copy(
             chunks.iter().for_each(|chunk| sum.update(&chunk));
             crate::snapshot_file::finish_hash(sum)
         });
+
         let mut send = |chunk: &Bytes| {
             // Sending cannot fail: the hashing thread receives until `sender` is dropped.
             let _ = sender.send(chunk.clone());
         };
-        let copied = copy_chunks((&from, path), (&to.0, to.1), len, &mut send, progress);
+        let copied = copy_chunks((&from, path), (&copy, to), len, &mut send, progress);
+
+        // The hashing thread ends only when the channel closes, so close it even if the copy
+        // failed.
         drop(sender);
         let found = sum.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         copied.map(|()| found)
     })?;
+
     if found == expected { Ok(()) } else { Err(BackupError::WrongHash { expected, found }) }
 }
 
@@ -301,6 +331,7 @@ fn copy_chunks(
 ) -> Result<(), BackupError> {
     let file = Arc::clone(to);
     let mut write_back = WriteBack::new(move || file.sync_data());
+
     let mut done = 0;
     while done < len {
         let size = usize::try_from(len - done).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
@@ -308,11 +339,13 @@ fn copy_chunks(
         from.read_exact_at(done, &mut chunk).map_err(BackupError::io("read", from_path))?;
         let chunk = Bytes::from(chunk);
         also(&chunk);
+
         let written = to.write_at(done, &chunk).and_then(|()| write_back.wrote(size));
         written.map_err(BackupError::io("write", to_path))?;
         done += size as u64;
         progress(done, len);
     }
+
     write_back.wait().map_err(BackupError::io("write", to_path))
 }
 

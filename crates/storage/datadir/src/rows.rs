@@ -37,7 +37,8 @@ impl Rows {
         Ok(Self(UnlockedReader::open(disk, path)?.view()))
     }
 
-    /// Index and term of the last entry that was applied to the database. The term is 0 in a database of etcd 3.4.
+    /// Index and term of the last entry that was applied to the database. The term is 0 in a
+    /// database of etcd 3.4.
     pub(crate) fn position(&self) -> Result<(LogIndex, Term), BackupError> {
         Ok((
             LogIndex(self.number(Bucket::Meta, CONSISTENT_INDEX)?),
@@ -54,15 +55,21 @@ impl Rows {
     pub(crate) fn v2_position(&self) -> Result<Option<V2Position>, BackupError> {
         let position = self.position()?;
         let row = self.0.get(Bucket::V2Meta.name(), b"position")?;
-        Ok(row.and_then(|row| V2Position::parse(&row)).filter(|it| (it.index, it.term) == position))
+
+        // Go's etcd keeps this row but never updates it. So the row is stale unless it names the
+        // database's own position.
+        let stored = row.and_then(|row| V2Position::parse(&row));
+        Ok(stored.filter(|v2| (v2.index, v2.term) == position))
     }
 
-    /// The newest revision of the key space. It is found by a binary search, without reading all rows.
+    /// The newest revision of the key space. It is found by a binary search, without reading all
+    /// rows.
     pub(crate) fn revision(&self) -> Result<Revision, BackupError> {
+        // A compaction may have deleted the newest rows, so its revision is a lower bound. A key
+        // space without rows is at revision 1.
         let compacted = self.compacted(FINISHED_COMPACT)?.max(self.compacted(SCHEDULED_COMPACT)?);
-        // A key space without rows is at revision 1.
-        let (mut newest, mut highest) =
-            (compacted.unwrap_or_default().max(Revision(1)), Revision(REVISION_MAX));
+        let mut newest = compacted.unwrap_or_default().max(Revision(1));
+        let mut highest = Revision(REVISION_MAX);
         while newest < highest {
             let middle = newest + (highest.0 - newest.0 + 1) / 2;
             match self.first_from(middle)? {
@@ -89,25 +96,31 @@ impl Rows {
         Ok(row.and_then(|row| RevKey::parse(&row)).map(|(revision, _)| revision.main))
     }
 
-    /// Raises the revision by `by`. Returns the new revision and the rows that set it. These rows also mark all earlier
-    /// revisions as compacted, so that watchers and caches notice the change and read all keys again. The new revision gets
-    /// the time `unix_ms`, so that the first write after it can be undone by time.
+    /// Raises the revision by `by`. Returns the new revision and the rows that set it. These rows
+    /// also mark all earlier revisions as compacted, so that watchers and caches notice the change
+    /// and read all keys again. The new revision gets the time `unix_ms`, so that the first write
+    /// after it can be undone by time.
     pub(crate) fn raise(
         &self,
         mut by: i64,
         unix_ms: u64,
     ) -> Result<(Revision, Vec<Op>), BackupError> {
+        // If the file came from an archive, clients may have seen much later revisions. The default
+        // raise must pass those too; any other amount is taken as given.
         let revision = self.revision()?;
         if by == RAISE_DEFAULT {
             by = crate::restore::raise_past(revision, self.number(Bucket::V2Meta, REVISION_SEEN)?);
         }
         let raised = revision.0.checked_add(by).filter(|raised| *raised <= REVISION_MAX);
         let raised = raised.ok_or(BackupError::RevisionTooHigh { revision, by })?;
+
+        // A server takes its revision from the newest row, so an empty row sets the revision.
         let key = RevKey::new(Revision(raised), 0).to_live().to_vec();
         let mut rows = vec![
             Op::put(Bucket::Key, key.clone(), Bytes::new()),
             Op::put(Bucket::Meta, SCHEDULED_COMPACT, key),
         ];
+
         let stamps = authors::Log::restore(
             &StampRows(self),
             revision.0.cast_unsigned(),
@@ -117,12 +130,14 @@ impl Rows {
         let mut stamps = stamps.map_err(FatalError::from)?;
         stamps.push_v3(raised.cast_unsigned(), Stamp { unix_ms, author: &[] }, &mut rows);
         rows.extend(stamps.open_rows());
+
         Ok((Revision(raised), rows))
     }
 
-    /// Returns a hash of the `raised` revision, the lease IDs, the alarms, the auth settings and the v2 `tree`,
-    /// which is never 0. Members compare it to notice that they were restored from different
-    /// snapshots. Snapshots that several members take of an idle cluster have the same one.
+    /// Returns a hash of the `raised` revision, the lease IDs, the alarms, the auth settings and
+    /// the v2 `tree`, which is never 0. Members compare it to notice that they were restored from
+    /// different snapshots. Snapshots that several members take of an idle cluster have the same
+    /// one.
     pub(crate) fn fingerprint(
         &self,
         raised: Revision,
@@ -150,11 +165,12 @@ impl Rows {
         if tree.has_children("/1") {
             hash = crc32c::crc32c_append(hash, &tree.index().to_be_bytes());
         }
+
         Ok(u64::from(hash) + 1)
     }
 
-    /// Returns the fingerprint of the snapshot from which `cluster`, the owner of this database, was
-    /// restored; 0 if it was not.
+    /// Returns the fingerprint of the snapshot from which `cluster`, the owner of this database,
+    /// was restored; 0 if it was not.
     pub(crate) fn restored_fingerprint(&self, cluster: ClusterId) -> Result<u64, BackupError> {
         let (bucket, key) = Origin::ROW;
         let origin = self.0.get(bucket.name(), key)?.and_then(|row| Origin::parse(&row, cluster));
@@ -182,8 +198,8 @@ impl Rows {
     }
 }
 
-/// Returns the hash of all keys up to a revision; 0 means the newest revision. Members compare this hash to check that
-/// they have the same keys.
+/// Returns the hash of all keys up to a revision; 0 means the newest revision. Members compare this
+/// hash to check that they have the same keys.
 ///
 /// # Errors
 /// Fails if the file is not a database, or if the revision is compacted or in the future.
@@ -238,6 +254,10 @@ impl History for Rows {
             }
         };
         self.0.scan(Bucket::Key.name(), &from.to_live(), &mut each).map_err(unreadable)?;
-        malformed.map_or(Ok(()), |text| Err(HistoryError(text)))
+
+        match malformed {
+            Some(message) => Err(HistoryError(message)),
+            None => Ok(()),
+        }
     }
 }

@@ -80,7 +80,7 @@ impl Saved {
     /// The file cannot be read.
     pub fn moment(&self, unix_ms: u64) -> Result<MomentResponse, BackupError> {
         let [oldest, newest] = [self.store.compacted_revision(), self.revision()]
-            .map(|it| it.0.max(0).cast_unsigned());
+            .map(|revision| revision.0.max(0).cast_unsigned());
         let found =
             authors::find_moment(&StampRows(&self.rows), Series::V3, (oldest..=newest, 1), unix_ms);
         Ok(found.map_err(FatalError::from)?)

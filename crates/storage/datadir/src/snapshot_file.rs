@@ -16,10 +16,15 @@ use crate::error::BackupError;
 
 /// Size in bytes of one read.
 const CHUNK_BYTES: usize = 1 << 20;
+/// Size in bytes of the SHA-256 at the end of a snapshot file.
+const HASH_BYTES: u64 = 32;
 
 /// Turns a file whose first `length` bytes are a database into a durable snapshot file.
 pub(crate) fn append_hash(disk: &dyn Disk, path: &Path, length: u64) -> Result<(), BackupError> {
-    assert!(crate::restore::has_hash(length + 32), "no reader would find a checksum at {length}");
+    assert!(
+        crate::restore::has_hash(length + HASH_BYTES),
+        "no reader would find a checksum at {length}"
+    );
     let written = disk.open(path, OpenMode::ReadWrite).and_then(|file| {
         file.set_len(length)?;
         file.write_at(length, &hash(file.as_ref(), length)?)?;
@@ -31,13 +36,17 @@ pub(crate) fn append_hash(disk: &dyn Disk, path: &Path, length: u64) -> Result<(
 /// Compares a file with the checksum at its end, if it has one.
 pub(crate) fn check_hash(disk: &dyn Disk, path: &Path) -> Result<(), BackupError> {
     let read = disk.open(path, OpenMode::Read).and_then(|file| {
-        let (length, mut expected) = (file.len()?, [0; 32]);
+        let length = file.len()?;
         if !crate::restore::has_hash(length) {
             return Ok(None);
         }
-        file.read_exact_at(length - 32, &mut expected)?;
-        Ok(Some((expected, hash(file.as_ref(), length - 32)?)))
+
+        let database_len = length - HASH_BYTES;
+        let mut expected = [0; 32];
+        file.read_exact_at(database_len, &mut expected)?;
+        Ok(Some((expected, hash(file.as_ref(), database_len)?)))
     });
+
     match read.map_err(BackupError::io("read", path))? {
         Some((expected, found)) if expected != found => {
             Err(BackupError::WrongHash { expected, found })
@@ -47,10 +56,11 @@ pub(crate) fn check_hash(disk: &dyn Disk, path: &Path) -> Result<(), BackupError
 }
 
 fn hash(file: &dyn BlockFile, length: u64) -> std::io::Result<[u8; 32]> {
-    let (mut sum, mut buffer) = (digest::Context::new(&SHA256), vec![0; CHUNK_BYTES]);
+    let mut sum = digest::Context::new(&SHA256);
+    let mut buffer = vec![0; CHUNK_BYTES];
     for offset in (0..length).step_by(CHUNK_BYTES) {
-        let chunk =
-            &mut buffer[..usize::try_from(length - offset).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
+        let size = usize::try_from(length - offset).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
+        let chunk = &mut buffer[..size];
         file.read_exact_at(offset, chunk)?;
         sum.update(chunk);
     }
@@ -90,6 +100,7 @@ impl SnapshotSummary {
     pub fn read(path: &Path) -> Result<Self, BackupError> {
         Self::require_file(path)?;
         let view = UnlockedReader::open(&OsDisk, path)?.view();
+
         let mut summary = Self { bytes: view.len(), ..Self::default() };
         for bucket in view.buckets()? {
             let is_key_space = *bucket == *Bucket::Key.name();
@@ -97,7 +108,10 @@ impl SnapshotSummary {
             view.scan(&bucket, b"", &mut |key, value| {
                 hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, key), value);
                 summary.rows += 1;
-                if let Some((key, _)) = RevKey::parse(key).filter(|_| is_key_space) {
+
+                // The rows of the key space are ordered by revision, so the last row has the
+                // newest.
+                if is_key_space && let Some((key, _)) = RevKey::parse(key) {
                     summary.revision = key.main;
                 }
                 ControlFlow::Continue(())

@@ -1,11 +1,11 @@
 //! Creates the data directory of a member so that it appears only when it is complete.
 //!
 //! Owns:       the directories whose names end with `unfinished`.
-//! Never:      changes data that existed before; renames or removes a directory that existed before, because it may be
-//!             a mount point.
-//! Invariants: files get their final names only when all are durable, and the log gets its name last. In this order an
-//!             interruption does no harm: a server refuses a database without a log, but with a log and no database it
-//!             would start an empty cluster.
+//! Never:      changes data that existed before; renames or removes a directory that existed
+//!             before, because it may be a mount point.
+//! Invariants: files get their final names only when all are durable, and the log gets its name
+//!             last. In this order an interruption does no harm: a server refuses a database
+//!             without a log, but with a log and no database it would start an empty cluster.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -61,6 +61,9 @@ impl StagedDirectory {
     pub(crate) fn plan(disk: &Arc<dyn Disk>, data_dir: &Path, wal_dir: Option<&Path>) -> Self {
         let finished = Paths::new(data_dir, wal_dir);
         let member = Part::new(disk.as_ref(), &data_dir.join("member"));
+
+        // If `member` does not exist yet, everything inside it is staged together and appears with
+        // one rename. Any other directory is a part of its own, and the log's part comes last.
         let mut parts = Vec::new();
         let mut unfinished_of = |dir: &Path| match dir.strip_prefix(&member.finished) {
             Ok(inside) if !member.exists => member.unfinished.join(inside),
@@ -76,12 +79,22 @@ impl StagedDirectory {
         if !member.exists {
             parts.insert(0, member);
         }
+
+        // Remember which parent directories are new: `finish` must sync their names, and `discard`
+        // may remove no others.
         let is_missing =
             |dir: &&Path| !dir.as_os_str().is_empty() && !disk.exists(dir).unwrap_or(true);
         let above = parts.iter().flat_map(|part| part.finished.ancestors().skip(1));
         let missing = above.filter(is_missing).map(Path::to_path_buf).collect();
-        let (disk, data_dir) = (Arc::clone(disk), data_dir.to_path_buf());
-        Self { disk, data_dir, unfinished, finished, parts, missing }
+
+        Self {
+            disk: Arc::clone(disk),
+            data_dir: data_dir.to_path_buf(),
+            unfinished,
+            finished,
+            parts,
+            missing,
+        }
     }
 
     /// Starts writing a data directory. It and the log's directory must be missing or empty.
@@ -91,6 +104,7 @@ impl StagedDirectory {
         wal_dir: Option<&Path>,
     ) -> Result<Self, BackupError> {
         let staged = Self::plan(disk, data_dir, wal_dir);
+
         let names = staged.contents(&staged.data_dir);
         if !names.is_ok_and(|names| names.iter().all(|name| staged.is_left_by_auto(name))) {
             return Err(BackupError::NotEmpty { path: staged.data_dir });
@@ -98,6 +112,7 @@ impl StagedDirectory {
         if !staged.is_empty(&staged.finished.wal) {
             return Err(BackupError::WalDirExists { path: staged.finished.wal });
         }
+
         staged.create().map_err(BackupError::io("mkdir", &staged.parts[0].unfinished))?;
         Ok(staged)
     }
@@ -141,6 +156,7 @@ impl StagedDirectory {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             names => names?,
         };
+
         names.retain(|name| {
             let path = dir.join(name);
             let Paths { snap, wal } = &self.finished;
@@ -157,29 +173,40 @@ impl StagedDirectory {
         let finished = self.remove_auto_state().and_then(|()| {
             self.parts.iter().try_for_each(|part| self.finish_part(part, &mut named))
         });
+
+        // A failed command must leave no partial directory. Undo the renames in reverse order, so
+        // that a log never exists without its database.
         if finished.is_err() {
             for path in named.iter().rev() {
                 let _ = self.disk.remove_file(path).or_else(|_| self.disk.remove_dir_all(path));
             }
         }
+
         self.remove_unfinished();
         finished
     }
 
     fn finish_part(&self, part: &Part, named: &mut Vec<PathBuf>) -> Result<(), BackupError> {
-        let (disk, Part { finished, unfinished, exists }) = (self.disk.as_ref(), part);
+        let disk = self.disk.as_ref();
+        let Part { finished, unfinished, exists } = part;
         let mut rename = |from: &Path, to: &Path| {
             disk.rename(from, to).map_err(BackupError::io("rename", to))?;
             named.push(to.to_path_buf());
-            // The new directory entries in newly created parent directories have to be durable, too.
+            // The new directory entries in newly created parent directories have to be durable,
+            // too.
             disk::sync_names_above(disk, to, 1 + self.missing.len())
                 .map_err(BackupError::io("fsync", to))
         };
+
+        // The files must be durable in their directory before it gets its final name.
         disk.sync_dir(unfinished).map_err(BackupError::io("fsync", unfinished))?;
         if !exists {
             return rename(unfinished, finished);
         }
-        // In this order the database comes first, and the segment without which a log cannot be opened comes last.
+
+        // An existing directory may be a mount point, which cannot be replaced, so the files move
+        // into it one by one. In descending order of names the database comes first, and the
+        // segment without which a log cannot be opened comes last.
         let names = disk.list(unfinished).map_err(BackupError::io("open", unfinished))?;
         names.iter().rev().try_for_each(|name| rename(&unfinished.join(name), &finished.join(name)))
     }

@@ -3,7 +3,8 @@
 //! them.
 //!
 //! Owns:       the row `meta/storageVersion`.
-//! Invariants: a database is not converted for a release that cannot read the log, unless the user forces it.
+//! Invariants: a database is not converted for a release that cannot read the log, unless the user
+//!             forces it.
 //! Source:     internals/disk-formats.md; etcd `server/storage/schema`.
 
 use std::path::Path;
@@ -34,8 +35,8 @@ const STORAGE_VERSION: &[u8] = b"storageVersion";
 /// The reason why a database cannot be converted to the format of another release.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MigrationError {
-    /// The database does not contain the raft term of its last entry. That is the case with etcd 3.4, and with 3.5
-    /// until the member makes its first snapshot.
+    /// The database does not contain the raft term of its last entry. That is the case with etcd
+    /// 3.4, and with 3.5 until the member makes its first snapshot.
     #[error("cannot detect storage schema version: missing term information")]
     Undetected,
     /// The storage format of the requested release is unknown.
@@ -64,11 +65,12 @@ pub enum MigrationError {
     NotApplied(LogIndex),
 }
 
-/// Converts the database in a data directory to the storage format of a release. Returns the release whose format it
-/// had before.
+/// Converts the database in a data directory to the storage format of a release. Returns the
+/// release whose format it had before.
 ///
 /// # Errors
-/// Fails for the reasons in [`MigrationError`] unless `is_forced`, or if the files cannot be read or written.
+/// Fails if the files cannot be read or written, or for the reasons in [`MigrationError`].
+/// `is_forced` overrides all of these reasons except [`MigrationError::Undetected`].
 pub fn migrate(
     data_dir: &Path,
     target: ClusterVersion,
@@ -76,15 +78,22 @@ pub fn migrate(
 ) -> Result<ClusterVersion, BackupError> {
     let disk = disk_for_member(data_dir);
     let db = Paths::new(data_dir, None).db();
+
+    // `create_or_open` would create a missing database, so check first that it exists.
     std::fs::metadata(&db).map_err(BackupError::io("stat", &db))?;
     let mut database = match Bolt::create_or_open(disk.as_ref(), &db, bolt::Options::default()) {
         Err(BoltError::Locked) => return Err(BackupError::InUse { path: db }),
         opened => opened?,
     };
+
     let rows = Rows(database.view());
     let current = detect(&rows)?;
-    let (source, (applied, _)) = (Source::new(disk, data_dir, None), rows.position()?);
+    let source = Source::new(disk, data_dir, None);
+    let (applied, _) = rows.position()?;
     drop(rows);
+
+    // The target release replays the log when it starts, so the log must suit it too. Forcing
+    // overrides only the objections to the migration, not errors in reading or writing files.
     let prepared = source.read(Some(applied)).and_then(|past| {
         check(&past, current, target)?;
         hide_harmful_entries(&source, past, applied, target)
@@ -93,9 +102,12 @@ pub fn migrate(
         Err(BackupError::Migration(_)) if is_forced => {}
         prepared => prepared?,
     }
+
     if current == target {
         return Ok(current);
     }
+
+    // Releases before 3.6 have no such row, so its absence stands for their format.
     let row = match target < FIRST_WITH_ROW {
         true => Op::delete(Bucket::Meta, STORAGE_VERSION),
         false => Op::put(Bucket::Meta, STORAGE_VERSION, target.to_string()),
@@ -115,6 +127,8 @@ fn detect(rows: &Rows) -> Result<ClusterVersion, BackupError> {
     if let Some(version) = row(rows)? {
         return Ok(version);
     }
+
+    // Without the row, the format is older than 3.6. Only the term tells 3.5 from 3.4.
     match rows.position()? {
         (_, Term(0)) => Err(MigrationError::Undetected.into()),
         _ => Ok(OLDEST),
@@ -125,9 +139,12 @@ fn check(past: &Past, current: ClusterVersion, target: ClusterVersion) -> Result
     if let Some(unknown) = [target, current].into_iter().find(|version| *version > NEWEST) {
         return Err(MigrationError::Unsupported(unknown).into());
     }
+
+    // Only a downgrade can meet entries that are newer than the target release.
     if target >= current {
         return Ok(());
     }
+
     let needed = past.entries.iter().filter_map(needed_release).max();
     match needed.filter(|needed| target < *needed) {
         Some(needed) => Err(MigrationError::NewerEntries { target, needed }.into()),
@@ -135,7 +152,8 @@ fn check(past: &Past, current: ClusterVersion, target: ClusterVersion) -> Result
     }
 }
 
-/// Writes a snapshot at the last `applied` entry, if `target` would otherwise replay an entry that it cannot apply.
+/// Writes a snapshot at the last `applied` entry, if `target` would otherwise replay an entry that
+/// it cannot apply.
 fn hide_harmful_entries(
     source: &Source,
     mut past: Past,
@@ -146,6 +164,9 @@ fn hide_harmful_entries(
     if past.has_v2_tree() && !release.has_v2() && apply::has_v2_data(&tree::end_state(&past)?.v2) {
         return Err(MigrationError::V2Data.into());
     }
+
+    // A member replays only the entries after its newest snapshot, so a snapshot hides the earlier
+    // ones. But it may cover only entries that the database already contains.
     match past.entries.iter().rfind(|entry| !release.can_apply(entry)) {
         None => return Ok(()),
         Some(last) if last.index > applied.0 => {
@@ -153,19 +174,25 @@ fn hide_harmful_entries(
         }
         Some(_) => {}
     }
+
+    // The snapshot needs the v2 tree and the members as they were at `applied`.
     let term = past.term_at(applied).ok_or_else(|| past.apart_from(applied))?;
     past.entries.retain(|entry| entry.index <= applied.0);
     assert_eq!(past.last_index(), applied, "the snapshot would have the tree of another index");
     let state = tree::end_state(&past)?;
     let conf_state = state.membership.conf_state();
+
     let (start_index, start_term) = past.start();
     let start = WalSnapshot { index: start_index.0, term: start_term.0, conf_state: None };
     let (mut log, replay) =
         Wal::open(Arc::clone(&source.disk), &source.wal, start, wal::Options::default())?;
+
+    // The `.snap` file goes first, so that the log never names a snapshot that does not exist.
     let metadata =
         SnapshotMetadata { conf_state: conf_state.clone(), index: applied.0, term: term.0 };
     let snapshot = Snapshot { data: state.v2.to_json().into(), metadata };
     SnapStore::new(Arc::clone(&source.disk), &source.snap).save(&snapshot)?;
+
     // A snapshot record is valid only at or below the log's commit index.
     log.append(
         &[],

@@ -4,7 +4,8 @@
 //! Uses:       `replay`.
 //! Never:      applies v3 requests. `apply` is told that the database already contains their
 //!             effects.
-//! Invariants: the tree equals the member's own tree at the same index, including its event history and indexes.
+//! Invariants: the tree equals the member's own tree at the same index, including its event history
+//!             and indexes.
 //! Source:     docs/format/engine-rows.md ("an entry at or below `consistent_index`").
 
 use std::ops::ControlFlow;
@@ -45,8 +46,7 @@ impl V2State {
     /// Fails if the log is empty or contains an entry that etcd never writes.
     pub fn of(past: &Past) -> Result<Self, BackupError> {
         let state = end_state(past)?;
-        let (tree, membership) = (state.v2, state.membership);
-        Ok(Self { tree, membership, local: past.metadata.node_id })
+        Ok(Self { tree: state.v2, membership: state.membership, local: past.metadata.node_id })
     }
 
     /// The member to which the directory belongs.
@@ -73,18 +73,20 @@ impl V2State {
 pub enum Owner<'a> {
     /// The directory belongs to the only member of a cluster.
     Alone(&'a Member),
-    /// The directory belongs to no member yet: it is a backup, from which `--force-new-cluster` makes a cluster.
+    /// The directory belongs to no member yet: it is a backup, from which `--force-new-cluster`
+    /// makes a cluster.
     Backup,
     /// The directory belongs to one of several members; this is their number.
     OneOf(usize),
 }
 
-/// Reads the v2 tree from a database. `None` if the database has no v2 tree, or only an outdated one that another
-/// version of etcd left behind.
+/// Reads the v2 tree from a database. `None` if the database has no v2 tree, or only an outdated
+/// one that another version of etcd left behind.
 pub(crate) fn of_rows(rows: &Rows) -> Result<Option<v2store::Store>, BackupError> {
     let Some(V2Position { cluster_id, index, term, .. }) = rows.v2_position()? else {
         return Ok(None);
     };
+
     let base = SnapshotBase { index, term, ..SnapshotBase::default() };
     let settings = settings(NodeId(0), cluster_id);
     let (machine, _) = Machine::restore(&V2Rows(rows), settings, base)?;
@@ -93,10 +95,14 @@ pub(crate) fn of_rows(rows: &Rows) -> Result<Option<v2store::Store>, BackupError
 
 /// Applies the whole log.
 pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
-    let (index, term) = (past.last_index(), past.last_term());
+    // The machine is told that the database is at the end of the log. It then skips the v3
+    // requests, and applies only what changes the v2 tree and the members.
+    let index = past.last_index();
+    let term = past.last_term();
     let wal::Metadata { node_id: local, cluster_id } = past.metadata;
     let (mut machine, _) =
         Machine::restore(&Position { index, term }, settings(local, cluster_id), base(past)?)?;
+
     for entry in &past.entries {
         drop(apply_entry(&mut machine, entry, &NoHistory)?);
     }
@@ -108,11 +114,15 @@ pub(crate) fn history_rows(rows: &Rows, past: &Past) -> Result<Vec<Op>, BackupEr
     let wal::Metadata { node_id, cluster_id } = past.metadata;
     let (mut machine, restored) =
         Machine::restore(rows, settings(node_id, cluster_id), base(past)?)?;
+
+    // The v3 requests stay in the new log and are applied from there. Here each is replaced by an
+    // empty entry, because the machine requires consecutive indexes.
     let mut ops = restored.ops;
     for entry in &past.entries {
         let data = if is_v3(entry) { Bytes::new() } else { entry.data.clone() };
         ops.extend(apply_entry(&mut machine, &Entry { data, ..entry.clone() }, &NoHistory)?.ops);
     }
+
     ops.extend(machine.meta_ops());
     ops.retain(|op| matches!(op.bucket, Bucket::V2Events | Bucket::V2Meta | Bucket::Authors));
     Ok(ops)

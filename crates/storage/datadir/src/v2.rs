@@ -1,4 +1,5 @@
-//! `etcdctl backup`: makes a data directory from which `--force-new-cluster` starts a cluster with all v2 keys.
+//! `etcdctl backup`: makes a data directory from which `--force-new-cluster` starts a cluster with
+//! all v2 keys.
 //!
 //! ```text
 //! source: newest .snap + log  -> v2 tree at its end    -> <backup>/member/snap/<term>-<S>.snap
@@ -6,10 +7,11 @@
 //!         log after S         -> only its v3 requests  -> <backup>/member/wal
 //! ```
 //!
-//! S is the index at which the backup begins: that of the last entry in the copied database or, without a database,
-//! that of the last entry in the log. The v2 tree always contains the whole log, so it can be ahead of S. Replaying v2
-//! requests in the backup instead would give other results: the log of the backup lacks the entries about the old
-//! members. These entries increase the v2 index, and the names of in-order keys come from that index.
+//! S is the index at which the backup begins: that of the last entry in the copied database or,
+//! without a database, that of the last entry in the log. The v2 tree always contains the whole
+//! log, so it can be ahead of S. Replaying v2 requests in the backup instead would give other
+//! results: the log of the backup lacks the entries about the old members. These entries increase
+//! the v2 index, and the names of in-order keys come from that index.
 //!
 //! Owns:       the backup directory.
 //! Uses:       `past`, `tree`, `database`, `staging`.
@@ -42,10 +44,11 @@ use crate::rows::Rows;
 use crate::staging::StagedDirectory;
 use crate::{BackupError, database, disk_for_copy, tree};
 
-/// Name of the only member in a backup. This member does not exist: `--force-new-cluster` replaces it by a real one.
+/// Name of the only member in a backup. This member does not exist: `--force-new-cluster` replaces
+/// it by a real one.
 pub(crate) const PLACEHOLDER_NAME: &str = "etcdctl-v2-backup";
-/// Peer URL of the only member in a backup. It reminds users who have forgotten `--force-new-cluster` and look for the
-/// reason in the log.
+/// Peer URL of the only member in a backup. It reminds users who have forgotten
+/// `--force-new-cluster` and look for the reason in the log.
 const PLACEHOLDER_URL: &str = "http://use-flag--force-new-cluster:2080";
 /// The log is written whenever this many bytes of entries are queued.
 const WRITE_BYTES: usize = 4 << 20;
@@ -127,10 +130,11 @@ pub fn run_on(
         cluster: NewCluster::of_placeholder(),
         keeps_whole_log: false,
     };
+
     let mut make = || {
         if options.data_dir == options.backup_dir {
-            // At this point etcd's tool has already created the snapshot directory, so its error message names the log
-            // directory.
+            // At this point etcd's tool has already created the snapshot directory, so its error
+            // message names the log directory.
             drop(disk.list(&source.wal).map_err(BackupError::io("open", &source.wal))?);
         }
         let index = backup.make(&source, options.with_v3, note)?;
@@ -145,6 +149,7 @@ fn prepare(disk: &Arc<dyn Disk>, options: &Options) -> Result<StagedDirectory, B
         StagedDirectory::plan(disk, &options.backup_dir, options.backup_wal_dir.as_deref());
     let Paths { snap, wal } = &staged.finished;
     let failed = |reason| BackupError::Destination { path: snap.clone(), reason };
+
     let names = staged.contents(snap).unwrap_or_default();
     if !names.is_empty() {
         let names: Vec<String> = names.iter().map(|name| format!("{name:?}")).collect();
@@ -154,6 +159,8 @@ fn prepare(disk: &Arc<dyn Disk>, options: &Options) -> Result<StagedDirectory, B
     if Wal::exists(disk.as_ref(), wal).map_err(BackupError::io("open", wal))? {
         return Err(BackupError::LogExists);
     }
+
+    // Look for the missing directory first, because `create` changes what exists.
     let missing = first_missing(disk.as_ref(), &options.backup_dir);
     let created = staged.create();
     created
@@ -183,16 +190,25 @@ impl Backup<'_> {
         if with_v3 {
             let disk = self.disk.as_ref();
             let from = source.snap.join("db");
-            // Without a database, a backup is still complete if the log reaches back to the first entry of the cluster.
+            // Without a database, a backup is still complete if the log reaches back to the first
+            // entry of the cluster.
             let is_there = disk.exists(&from).map_err(BackupError::io("stat", &from))?;
             if is_there {
                 database::copy(disk, &from, &db)?;
             }
+
             // The log is read after the database, so that the log cannot be behind the database.
-            let index = if is_there { Rows::open(disk, &db)?.position()?.0 } else { LogIndex(0) };
+            let (index, _) =
+                if is_there { Rows::open(disk, &db)?.position()? } else { Default::default() };
             copied = Some(index);
         }
+
+        // A snapshot that is newer than the copied database would hide entries that the copy lacks.
         let mut past = source.read(copied)?;
+
+        // The backup marks its whole log as committed. So leave out the last entries if a clean
+        // stop proves that they were never acknowledged. Entries in the database are committed,
+        // even if the log's commit index lags behind.
         if !self.keeps_whole_log {
             let commit = past.commit.max(copied.unwrap_or_default());
             CleanStop::split_off_unacknowledged(
@@ -205,7 +221,13 @@ impl Backup<'_> {
         if past.last_index() == LogIndex(0) {
             return Err(BackupError::NothingLogged { path: source.wal.clone() });
         }
-        past.entries.iter().filter_map(|entry| left_out(entry, with_v3)).for_each(|it| note(&it));
+
+        for ignored in past.entries.iter().filter_map(|entry| left_out(entry, with_v3)) {
+            note(&ignored);
+        }
+
+        // Without a database no v3 request is kept, and the v2 tree already contains all other
+        // entries, so the backup begins at the end of the log.
         let start = match copied {
             Some(index) => start_after(&past, index)?,
             None => (past.last_index(), past.last_term()),
@@ -222,16 +244,26 @@ impl Backup<'_> {
         start: (LogIndex, Term),
         db: &Path,
     ) -> Result<(), BackupError> {
-        assert_eq!(past.term_at(start.0), Some(start.1), "the backup starts outside the log");
+        let (start_index, start_term) = start;
+        assert_eq!(
+            past.term_at(start_index),
+            Some(start_term),
+            "the backup starts outside the log"
+        );
         let mut rows = self.cluster.rows();
         rows.extend(state.membership.version.map(rows::version_row));
+
         let snapshot = self.cluster.snapshot(start, &mut state.v2);
         SnapStore::new(Arc::clone(self.disk), &self.paths.snap).save(&snapshot)?;
+
         database::assign_to_new_cluster(self.disk.as_ref(), db, start, |old| {
             let cluster = self.cluster.identity.cluster_id;
             if self.keeps_whole_log {
-                rows.push(origin(cluster, past, old, start.0)?.to_op());
+                rows.push(origin(cluster, past, old, start_index)?.to_op());
             }
+
+            // A recovery keeps the v2 events and the authors, which the server would drop if it had
+            // to rebuild the tree. That is possible only if etch wrote the database last.
             if self.keeps_whole_log && old.v2_position()?.is_some() {
                 rows.extend(tree::history_rows(old, past)?);
                 rows.extend(tree::adopt(old, &state.v2, cluster, start)?);
@@ -242,6 +274,7 @@ impl Backup<'_> {
             }
             Ok(rows)
         })?;
+
         self.write_log(past, &snapshot.metadata)
     }
 
@@ -249,6 +282,8 @@ impl Backup<'_> {
         let options = wal::Options { segment_bytes: SEGMENT_BYTES, no_sync: false };
         let identity = self.cluster.identity;
         let mut log = Wal::create(Arc::clone(self.disk), &self.paths.wal, identity, options)?;
+
+        // A snapshot record is valid only at or below the log's commit index.
         let committed = |commit| HardState { term: past.term.0, vote: 0, commit };
         log.append(&[], Some(&committed(start.index)))?;
         log.save_snapshot(&WalSnapshot {
@@ -256,6 +291,7 @@ impl Backup<'_> {
             term: start.term,
             conf_state: Some(start.conf_state.clone()),
         })?;
+
         let mut queued_bytes = 0;
         for entry in past.entries.iter().filter(|entry| entry.index > start.index).map(only_v3) {
             queued_bytes += size_of::<Entry>() + entry.data.len();
@@ -265,13 +301,16 @@ impl Backup<'_> {
                 log.flush(false)?;
             }
         }
+
+        // Any of these entries may have been acknowledged, even beyond the commit index that the
+        // source had stored. So all of them are marked as committed.
         log.append(&[], Some(&committed(past.last_index().0)))?;
         Ok(log.flush(true)?)
     }
 }
 
-/// Returns the topmost missing directory in the path `dir`. `mkdir` names it in its error if the parent directories
-/// cannot be created either.
+/// Returns the topmost missing directory in the path `dir`. `mkdir` names it in its error if the
+/// parent directories cannot be created either.
 fn first_missing(disk: &dyn Disk, dir: &Path) -> PathBuf {
     let is_missing =
         |dir: &&Path| !dir.as_os_str().is_empty() && !disk.exists(dir).unwrap_or(false);
@@ -301,7 +340,9 @@ fn is_about_member(method: &str, path: &str) -> bool {
 /// applied to the database. So the log never begins at 0, where the entries of the initial members
 /// are.
 fn start_after(past: &Past, index: LogIndex) -> Result<(LogIndex, Term), BackupError> {
+    // If the log does not contain the database's last entry, the two do not belong together.
     past.term_at(index).ok_or_else(|| past.apart_from(index))?;
+
     let missing = past.entries.iter().find(|entry| entry.index > index.0 && is_v3(entry));
     let start = missing.map_or(past.last_index(), |entry| LogIndex(entry.index - 1));
     assert!(start >= index, "entries after {start} would be applied twice, up to {index}");
@@ -328,12 +369,16 @@ fn origin(
     applied: LogIndex,
 ) -> Result<archive::Origin, BackupError> {
     let term_at = |index| past.term_at(index).unwrap_or_default();
+
+    // The database knows the term jumps only up to its last entry. The log has the rest.
     let mut term_jumps = apply::read_term_jumps(rows)?;
     for index in applied.0 + 1..=past.last_index().0 {
         term_jumps.record(LogIndex(index), term_at(LogIndex(index - 1)), term_at(LogIndex(index)));
     }
 
-    let committed = past.commit.max(rows.position()?.0).min(past.last_index());
+    // Applied entries are committed, even if the log's commit index lags behind.
+    let (database_index, _) = rows.position()?;
+    let committed = past.commit.max(database_index).min(past.last_index());
     Ok(archive::Origin {
         cluster: cluster.0,
         source: past.metadata.cluster_id.0,
@@ -348,8 +393,8 @@ fn origin(
     })
 }
 
-/// Returns v3 requests as they are. Other entries are replaced by empty ones, because the tree already contains their
-/// effects.
+/// Returns v3 requests as they are. Other entries are replaced by empty ones, because the tree
+/// already contains their effects.
 fn only_v3(entry: &Entry) -> Entry {
     if is_v3(entry) {
         entry.clone()
@@ -402,8 +447,8 @@ impl NewCluster {
         vec![rows::member_row(&self.member), Op::put(Bucket::Meta, &b"confState"[..], conf_state)]
     }
 
-    /// Makes the snapshot with which the backup begins: the v2 tree, with the members of the new cluster instead of the
-    /// old ones.
+    /// Makes the snapshot with which the backup begins: the v2 tree, with the members of the new
+    /// cluster instead of the old ones.
     fn snapshot(&self, (index, term): (LogIndex, Term), tree: &mut Store) -> Snapshot {
         let Member { id, peer_urls, name, client_urls, .. } = &self.member;
         let attributes = json::raft_attributes_to_json(peer_urls, false);
@@ -412,10 +457,12 @@ impl NewCluster {
             (v2_tree::raft_attributes_path(*id), attributes),
             (v2_tree::attributes_path(*id), published),
         ];
-        // Replacing the members must not change the v2 index: in-order keys get their names from this index, and
-        // compare-and-swap compares it.
+
+        // Replacing the members must not change the v2 index: in-order keys get their names from
+        // this index, and compare-and-swap compares it.
         tree.replace(v2_tree::MEMBERS_PATH, &files);
         tree.replace(v2_tree::REMOVED_PATH, &[]);
+
         let conf_state = self.conf_state.clone();
         Snapshot {
             data: Bytes::from(tree.to_json()),
