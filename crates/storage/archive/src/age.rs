@@ -14,8 +14,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 
 const VERSION_LINE: &str = "age-encryption.org/v1\n";
+/// The format encrypts the payload in chunks of this size.
 const CHUNK_BYTES: usize = 64 * 1024;
+/// Size of the authentication tag after each chunk.
 const TAG_BYTES: usize = 16;
+/// Length of the header's MAC: 32 bytes in Base64 without padding.
+const MAC_CHARS: usize = 43;
+/// Length of a key in Bech32: 52 digits of five bits for its 32 bytes, and 6 for the checksum.
+const KEY_DIGITS: usize = 58;
 
 type Key = [u8; 32];
 type FileKey = [u8; 16];
@@ -40,9 +46,12 @@ impl FromStr for Recipient {
         if text.to_ascii_uppercase().starts_with("AGE-SECRET-KEY") {
             return Err("this is a secret key; `age-keygen -y` prints its public key");
         }
+
         let recipient =
             bech32(text, "age").map(|key| Self { key, text: text.to_ascii_lowercase() });
-        // Key agreement always fails for a few invalid keys.
+
+        // Key agreement always fails for a few invalid keys. A trial encryption rejects them here,
+        // and not only when the first object is written.
         let usable =
             recipient.filter(|recipient| encrypt(std::slice::from_ref(recipient), b"").is_ok());
         usable.ok_or(
@@ -68,6 +77,7 @@ impl FromStr for Identities {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
         let keys = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+
         let key = |(number, line): (u32, &str)| {
             let key = bech32(line, "age-secret-key-");
             key.ok_or_else(|| format!("line {number} is not a valid AGE-SECRET-KEY-1 key"))
@@ -104,21 +114,28 @@ impl Identities {
     /// # Errors
     /// See [`DecryptError`].
     pub fn decrypt(&self, file: &[u8]) -> Result<Vec<u8>, DecryptError> {
+        // The header ends with the line `--- MAC`, and the MAC covers it up to the dashes. The
+        // nonce and the payload follow.
         let end =
             file.windows(5).position(|bytes| bytes == b"\n--- ").ok_or(DecryptError::Corrupt)?;
         let (header, rest) = file.split_at(end + "\n---".len());
-        let (mac, rest) = rest[1..].split_at_checked(43).ok_or(DecryptError::Corrupt)?;
+        let (mac, rest) = rest[1..].split_at_checked(MAC_CHARS).ok_or(DecryptError::Corrupt)?;
         let rest = rest.strip_prefix(b"\n").and_then(|rest| rest.split_first_chunk::<16>());
-        let (nonce, payload) = rest.filter(|it| !it.1.is_empty()).ok_or(DecryptError::Corrupt)?;
+        let (nonce, payload) =
+            rest.filter(|(_, payload)| !payload.is_empty()).ok_or(DecryptError::Corrupt)?;
+
+        // Each recipient has a stanza of two lines, which holds the file key encrypted to it.
         let stanzas = str::from_utf8(header).ok().and_then(|text| text.strip_prefix(VERSION_LINE));
         let lines: Vec<&str> = stanzas.ok_or(DecryptError::Corrupt)?.lines().collect();
         let file_key = lines.windows(2).find_map(|stanza| self.unwrap(stanza[0], stanza[1]));
         let file_key = file_key.ok_or(DecryptError::WrongIdentity)?;
+
+        // The MAC's key is derived from the file key, so the header can be verified only here.
         let mac = BASE64.decode(mac).map_err(|_| DecryptError::Corrupt)?;
         hmac::verify(&header_key(&file_key)?, header, &mac)?;
 
-        let (key, count) =
-            (cipher(&file_key, nonce, "payload")?, payload.len().div_ceil(CHUNK_BYTES + TAG_BYTES));
+        let key = cipher(&file_key, nonce, "payload")?;
+        let count = payload.len().div_ceil(CHUNK_BYTES + TAG_BYTES);
         let mut plain = Vec::with_capacity(payload.len());
         for (number, chunk) in payload.chunks(CHUNK_BYTES + TAG_BYTES).enumerate() {
             let start = plain.len();
@@ -136,8 +153,9 @@ impl Identities {
         self.0.iter().find_map(|secret| {
             let secret = PrivateKey::from_private_key(&X25519, secret).ok()?;
             let salt = [&share, secret.compute_public_key().ok()?.as_ref()].concat();
-            let (key, mut body) =
-                (wrapping_key(&secret, &share, &salt).ok()?, BASE64.decode(body).ok()?);
+            let key = wrapping_key(&secret, &share, &salt).ok()?;
+
+            let mut body = BASE64.decode(body).ok()?;
             let file_key = key.open_in_place(chunk_nonce(0, 0), Aad::empty(), &mut body).ok()?;
             FileKey::try_from(&*file_key).ok()
         })
@@ -146,26 +164,34 @@ impl Identities {
 
 /// Encrypts bytes so that the secret key of each recipient decrypts them.
 pub(crate) fn encrypt(recipients: &[Recipient], plain: &[u8]) -> Result<Vec<u8>, Unspecified> {
-    let (mut file_key, mut nonce) = (FileKey::default(), [0; 16]);
+    let mut file_key = FileKey::default();
+    let mut nonce = [0; 16];
     rand::fill(&mut file_key).and_then(|()| rand::fill(&mut nonce))?;
+
+    // Encrypt the file key to each recipient. Every stanza has a new ephemeral key, so the
+    // all-zero nonce is never used twice with one key.
     let mut header = VERSION_LINE.to_owned();
     for Recipient { key: recipient, .. } in recipients {
         let secret = PrivateKey::generate(&X25519)?;
-        let (share, mut body) = (secret.compute_public_key()?, file_key.to_vec());
+        let share = secret.compute_public_key()?;
+        let mut body = file_key.to_vec();
         let key = wrapping_key(&secret, recipient, &[share.as_ref(), recipient].concat())?;
         key.seal_in_place_append_tag(chunk_nonce(0, 0), Aad::empty(), &mut body)?;
         header += &format!("-> X25519 {}\n{}\n", BASE64.encode(share), BASE64.encode(body));
     }
+
     header += "---";
     let mac = BASE64.encode(hmac::sign(&header_key(&file_key)?, header.as_bytes()));
     let mut file = format!("{header} {mac}\n").into_bytes();
 
-    let (key, count) =
-        (cipher(&file_key, &nonce, "payload")?, plain.len().div_ceil(CHUNK_BYTES).max(1));
+    // Even an empty payload has one chunk, whose nonce marks it as the last.
+    let key = cipher(&file_key, &nonce, "payload")?;
+    let count = plain.len().div_ceil(CHUNK_BYTES).max(1);
     file.reserve(nonce.len() + plain.len() + count * TAG_BYTES);
     file.extend_from_slice(&nonce);
     for number in 0..count {
-        let (start, rest) = (file.len(), &plain[number * CHUNK_BYTES..]);
+        let start = file.len();
+        let rest = &plain[number * CHUNK_BYTES..];
         file.extend_from_slice(&rest[..rest.len().min(CHUNK_BYTES)]);
         let nonce = chunk_nonce(number, count);
         let tag = key.seal_in_place_separate_tag(nonce, Aad::empty(), &mut file[start..])?;
@@ -193,13 +219,14 @@ fn cipher(secret: &[u8], salt: &[u8], purpose: &str) -> Result<LessSafeKey, Unsp
 }
 
 fn derive(secret: &[u8], salt: &[u8], purpose: &str) -> Result<Key, Unspecified> {
-    let (mut key, extracted) =
-        (Key::default(), hkdf::Salt::new(hkdf::HKDF_SHA256, salt).extract(secret));
+    let mut key = Key::default();
+    let extracted = hkdf::Salt::new(hkdf::HKDF_SHA256, salt).extract(secret);
     extracted.expand(&[purpose.as_bytes()], hkdf::HKDF_SHA256)?.fill(&mut key)?;
     Ok(key)
 }
 
-/// The number of the chunk, and whether it is the last of `count`.
+/// Returns a nonce with the number of the chunk, and whether it is the last of `count`. So a file
+/// whose chunks were reordered or cut off fails authentication. A `count` of 0 sets no flag.
 fn chunk_nonce(number: usize, count: usize) -> Nonce {
     let mut nonce = [0; 12];
     nonce[3..11].copy_from_slice(&(number as u64).to_be_bytes());
@@ -211,16 +238,23 @@ fn chunk_nonce(number: usize, count: usize) -> Nonce {
 fn bech32(text: &str, prefix: &str) -> Option<Key> {
     const DIGITS: &[u8] = b"qpzry9x8gf2tvdw0s3jn54khce6mua7l";
     const GENERATOR: [u32; 5] = [0x3b6a_57b2, 0x2650_8e6d, 0x1ea1_19fa, 0x3d42_33dd, 0x2a14_62b3];
+
     let text = text.to_ascii_lowercase();
     let digit = |letter| (0..).zip(DIGITS).find(|(_, it)| **it == letter).map(|(value, _)| value);
     let digits = text.strip_prefix(prefix)?.strip_prefix('1')?.bytes().map(digit);
-    let digits = digits.collect::<Option<Vec<u8>>>().filter(|digits| digits.len() == 58)?;
-    let (high, low) = (prefix.bytes().map(|it| it >> 5), prefix.bytes().map(|it| it & 31));
+    let digits = digits.collect::<Option<Vec<u8>>>().filter(|digits| digits.len() == KEY_DIGITS)?;
+
+    // BIP 173's checksum covers the high bits of the prefix, a zero, its low bits, and the digits.
+    // It is 1 for a valid string.
+    let high = prefix.bytes().map(|letter| letter >> 5);
+    let low = prefix.bytes().map(|letter| letter & 31);
     let checksum =
         high.chain([0]).chain(low).chain(digits.iter().copied()).fold(1, |sum: u32, digit| {
             let terms = (25..).zip(GENERATOR).filter(|(bit, _)| (sum >> bit) & 1 == 1);
             terms.fold(((sum & 0x1ff_ffff) << 5) ^ u32::from(digit), |sum, (_, term)| sum ^ term)
         });
+
+    // Regroup the five-bit digits into bytes, most significant bit first.
     let bit = |position: usize| (digits[position / 5] >> (4 - position % 5)) & 1;
     let byte =
         |number: usize| (0..8).fold(0, |byte, position| (byte << 1) | bit(8 * number + position));

@@ -75,9 +75,10 @@ impl Base {
         let object = |name: &str| {
             let (stem, seal) = Seal::split(name)?;
             let (kind, number) =
-                stem.split_once('-').filter(|it| matches!(it.0, "head" | "part"))?;
+                stem.split_once('-').filter(|(kind, _)| matches!(*kind, "head" | "part"))?;
             Some((kind == "head", counter(number)?, seal))
         };
+
         let mut base = Self { id, head: None, parts: Vec::new() };
         for (is_head, number, seal) in list(store, &history.base_prefix(&id), object)? {
             if is_head { base.head = Some((number, seal)) } else { base.parts.push((number, seal)) }
@@ -92,7 +93,8 @@ impl Base {
     }
 
     pub(crate) fn missing_parts(&self) -> impl Iterator<Item = u64> {
-        let is_missing = |number: &u64| self.parts.binary_search_by_key(number, |it| it.0).is_err();
+        let is_missing =
+            |number: &u64| self.parts.binary_search_by_key(number, |(part, _)| *part).is_err();
         (0..self.head.map_or(0, |(parts, _)| parts)).filter(is_missing)
     }
 
@@ -129,12 +131,20 @@ impl Tail {
     /// The store failed.
     pub fn of(store: &dyn Store, history: &HistoryId) -> Result<Self, StoreError> {
         let mut tail = Self { marks: marks(store, history)?, ..Self::default() };
+
+        // A group may have no complete segment, so go back until a group has one.
         for group in groups(store, history)?.into_iter().rev() {
             let segments = segments(store, history, group)?;
             tail.group_len = segments.len();
             tail.is_encrypted = segments.iter().any(|(_, seal)| seal.is_encrypted);
-            let pairs = segments.windows(2).filter(|pair| pair[1].0.first <= pair[0].0.end.index);
+
+            let pairs = segments.windows(2).filter(|pair| {
+                let (earlier, _) = &pair[0];
+                let (later, _) = &pair[1];
+                later.first <= earlier.end.index
+            });
             tail.overlapping = pairs.flatten().map(|(id, _)| *id).collect();
+
             tail.last = segments.into_iter().map(|(id, _)| id).max_by_key(|id| id.end);
             if tail.last.is_some() {
                 break;
@@ -192,6 +202,8 @@ impl History {
     pub(crate) fn outlines(store: &dyn Store) -> Result<Vec<Self>, StoreError> {
         let outline = |id| {
             let tail = Tail::of(store, &id)?;
+
+            // Bases before the newest complete base stay unlisted, and so look incomplete.
             let unlisted = |id| Base { id, head: None, parts: Vec::new() };
             let mut bases = Vec::from_iter(base_ids(store, &id)?.into_iter().map(unlisted));
             for base in bases.iter_mut().rev() {
@@ -200,6 +212,7 @@ impl History {
                     break;
                 }
             }
+
             let end = last_mark(tail.last.iter(), &tail.marks, LogIndex(u64::MAX));
             let labels = Labels::of(store, &id)?;
             Ok(Self {
@@ -217,11 +230,15 @@ impl History {
 
     /// Lists a history's objects. Marks are listed first, so that no mark is ahead of the segments.
     fn of(store: &dyn Store, id: HistoryId) -> Result<Self, StoreError> {
-        let (marks, bases, mut all) = (marks(store, &id)?, bases(store, &id)?, Vec::new());
+        let marks = marks(store, &id)?;
+        let bases = bases(store, &id)?;
+
+        let mut all = Vec::new();
         for group in groups(store, &id)? {
             all.extend(segments(store, &id, group)?);
         }
         all.sort_unstable();
+
         let mut history = Self {
             id,
             labels: Labels::of(store, &id)?,
@@ -263,10 +280,13 @@ impl History {
     pub fn spans(&self) -> Vec<RestorableRange> {
         let mut spans: Vec<RestorableRange> = Vec::new();
         for base in self.bases.iter().filter(|base| base.is_complete()).map(|base| base.id) {
+            // A base within the previous span only shortens the replay, and adds no states.
             if spans.last().is_some_and(|span| base.index <= span.end.index) {
                 continue;
             }
-            let index = self.after(base.index).last().map_or(base.index, |it| it.0.end.index);
+
+            let index =
+                self.after(base.index).last().map_or(base.index, |(segment, _)| segment.end.index);
             let last = self.mark_at(index);
             let end = Mark { index, revision: last.revision.max(base.revision), ..last };
             spans.push(RestorableRange { history: self.id, base, end });
@@ -286,7 +306,9 @@ impl History {
     pub(crate) fn after(&self, mut index: LogIndex) -> impl Iterator<Item = &(SegmentId, Seal)> {
         self.segments.iter().filter(move |(segment, _)| {
             let continues = segment.first <= index.next() && index < segment.end.index;
-            index = if continues { segment.end.index } else { index };
+            if continues {
+                index = segment.end.index;
+            }
             continues
         })
     }
@@ -304,9 +326,14 @@ fn last_mark<'a>(
     index: LogIndex,
 ) -> Mark {
     let ends = segments.map(|segment| (segment.end, false));
-    let all = ends.chain(marks.iter().map(|mark| (*mark, true))).filter(|it| it.0.index <= index);
+    let all =
+        ends.chain(marks.iter().map(|mark| (*mark, true))).filter(|(mark, _)| mark.index <= index);
+
+    // A name may carry an earlier revision than that at its index, so the highest revision counts.
     let revision = all.clone().map(|(mark, _)| mark.revision).max().unwrap_or(0);
-    // A mark is written after the segment with its index.
+
+    // A mark is written after the segment with its index, so the mark wins a tie.
     let last = all.max_by_key(|(mark, is_mark)| (mark.index, *is_mark, mark.until_ms));
-    Mark { revision, ..last.unwrap_or_default().0 }
+    let (last, _) = last.unwrap_or_default();
+    Mark { revision, ..last }
 }

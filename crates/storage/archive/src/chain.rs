@@ -78,6 +78,8 @@ impl Scan {
     /// The store failed. The step can be repeated.
     pub fn step(&mut self, store: &dyn Store) -> Result<Scanned, StoreError> {
         let (end, open_group) = self.end;
+
+        // The first step finds the base and the names of the groups.
         let Some((chain, unlisted)) = &mut self.found else {
             let Some(base) = self.newest_base(store)? else {
                 return Ok(Scanned::Broken(Break::NoBase));
@@ -92,6 +94,8 @@ impl Scan {
             self.found = Some((chain, groups(store, &self.history)?));
             return Ok(Scanned::Pending);
         };
+
+        // A gap may only mean that its group is not listed yet. It is a break once all groups are.
         Ok(match (chain.find_break(end), unlisted.last()) {
             (None, _) => Scanned::Intact(chain.clone()),
             (Some(found), None) => Scanned::Broken(found),
@@ -105,8 +109,8 @@ impl Scan {
 
     fn newest_base(&self, store: &dyn Store) -> Result<Option<BaseId>, StoreError> {
         for id in base_ids(store, &self.history)?.into_iter().rev().take(BASES_MAX) {
-            if id.index >= self.base_index_min && Base::of(store, &self.history, id)?.is_complete()
-            {
+            let has_known_keys = id.index >= self.base_index_min;
+            if has_known_keys && Base::of(store, &self.history, id)?.is_complete() {
                 return Ok(Some(id));
             }
         }
@@ -128,16 +132,23 @@ impl Chain {
         if !Base::of(store, &self.history, self.base)?.is_complete() {
             return Ok(Err(Break::NoBase));
         }
+
+        // Listing every group would take too many requests. So each check lists the next older
+        // group, and starts over after the last.
         let older = || self.runs.range(..self.open_group).map(|(group, _)| *group);
         if let Some(group) = older().find(|group| *group > self.rotation).or_else(|| older().next())
         {
             self.list_group(store, group)?;
             self.rotation = group;
         }
+
+        // Groups that have been filled since the last check have segments that are not recorded
+        // yet.
         while self.open_group < open_group {
             self.list_group(store, self.open_group)?;
             self.open_group += 1;
         }
+
         let count = self.list_group(store, open_group)?;
         Ok(self.find_break(end).map_or(Ok(count), Err))
     }
@@ -151,6 +162,7 @@ impl Chain {
     }
 
     fn find_break(&self, end: LogIndex) -> Option<Break> {
+        // The base stands for all entries up to its index, so the first run always begins at 0.
         let runs = self.runs.values().flatten().cloned().chain([LogIndex(0)..=self.base.index]);
         let reached = *merge(runs.collect())[0].end();
         (reached < end).then_some(Break::Missing(reached.next()))

@@ -11,6 +11,8 @@ use types::LogIndex;
 
 /// The field of an `InternalRaftRequest` that holds a login request.
 const LOGIN_FIELD: u32 = 1012;
+/// Shifting a request ID right by this many bits leaves the low 16 bits of its proposer's ID.
+const PROPOSER_SHIFT_BITS: u32 = 48;
 
 /// Consecutive entries of the log.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -77,7 +79,8 @@ impl ArchivedEntry {
     #[must_use]
     pub fn of(Entry { term, entry_type, data, .. }: Entry) -> Self {
         let is_conf_change = entry_type != EntryType::Normal;
-        let is_login = !is_conf_change && delimited_fields(&data).any(|it| it.0 == LOGIN_FIELD);
+        let is_login =
+            !is_conf_change && delimited_fields(&data).any(|(field, _)| field == LOGIN_FIELD);
         let data = if is_login { without_secrets(&data).unwrap_or(data) } else { data };
         Self { term, is_conf_change, data }
     }
@@ -108,19 +111,25 @@ impl ArchivedEntry {
             EntryPayload::V2(request) => request.id,
             EntryPayload::V3(request) => request.header.as_ref().map_or(request.id, |it| it.id),
         };
-        Some(id >> 48)
+        Some(id >> PROPOSER_SHIFT_BITS)
     }
 
     /// Returns the time in its stamp.
     pub(crate) fn unix_ms(&self) -> Option<u64> {
-        Stamp::of(&self.data).filter(|_| !self.is_conf_change).map(|stamp| stamp.unix_ms)
+        if self.is_conf_change {
+            return None;
+        }
+        Stamp::of(&self.data).map(|stamp| stamp.unix_ms)
     }
 }
 
 fn without_secrets(data: &Bytes) -> Option<Bytes> {
     let mut request = InternalRaftRequest::decode(data.clone()).ok()?;
     let login = request.authenticate.as_mut()?;
-    (login.password, login.simple_token) = Default::default();
+    login.password = Default::default();
+    login.simple_token = Default::default();
+
+    // The stamp is in a field that the message type does not know, so decoding has dropped it.
     let mut encoded = request.encode_to_vec();
     if let Some(Stamp { unix_ms, author }) = Stamp::of(data) {
         stamp::append(&mut encoded, unix_ms, &Author::decode(author));

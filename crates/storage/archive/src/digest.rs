@@ -27,6 +27,8 @@ impl Digest {
             Bucket::Lease => &[],
             _ => return,
         };
+
+        // The lengths keep the boundary between key and value from being ambiguous.
         for field in [key, value] {
             self.hash = crc32c::crc32c_append(self.hash, &(field.len() as u64).to_be_bytes());
             self.hash = crc32c::crc32c_append(self.hash, field);

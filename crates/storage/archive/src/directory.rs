@@ -27,12 +27,16 @@ impl DirectoryStore {
     }
 
     fn write(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        let (disk, dir) = (self.disk.as_ref(), path.parent().unwrap_or(&self.root));
-        // An earlier attempt may have created the directories but failed to sync them.
+        let disk = self.disk.as_ref();
+        let dir = path.parent().unwrap_or(&self.root);
+
+        // An earlier attempt may have created the directories but failed to sync them. So an empty
+        // directory is treated like a missing directory.
         if self.list_path(dir)?.is_empty() {
             disk.create_dir_all(dir)?;
             disk::sync_names_above(disk, dir, usize::MAX)?;
         }
+
         // Two writers of the same name write the same bytes, so they may share this file.
         let unfinished =
             PathBuf::from(OsString::from_iter([path.as_os_str(), UNFINISHED.as_ref()]));
@@ -42,10 +46,12 @@ impl DirectoryStore {
             disk.rename(&unfinished, path)
         });
         written.inspect_err(|_| drop(disk.remove_file(&unfinished)))?;
+
         disk.sync_dir(dir)
     }
 
-    /// Names are formatted from numbers, and never copied from a listing.
+    /// Returns the path of an object to write or delete. Names are formatted from numbers and never
+    /// copied from a listing, so a name outside the archive is a bug.
     fn path_to_change(&self, name: &str) -> PathBuf {
         let is_inside = Path::new(name).components().all(|it| matches!(it, Component::Normal(_)));
         assert!(is_inside, "object {name} is outside the archive");
@@ -59,7 +65,8 @@ impl DirectoryStore {
         }
     }
 
-    /// Removes a directory and its parents, stopping at the first that is not empty.
+    /// Removes a directory and its parents, stopping at the first that is not empty. Unfinished
+    /// files do not count as content.
     fn remove_if_empty(&self, dir: &Path) -> io::Result<()> {
         for dir in dir.ancestors().take_while(|dir| *dir != self.root) {
             if !self.list_path(dir)?.iter().all(|name| name.ends_with(UNFINISHED)) {
@@ -103,6 +110,8 @@ impl Store for DirectoryStore {
         let mut paths = names.iter().map(|name| self.path_to_change(name)).peekable();
         while let Some(path) = paths.next() {
             ignore_missing(self.disk.remove_file(&path)).map_err(failed("delete", &path))?;
+
+            // Listing and syncing a directory is needed only after the last of its files in a row.
             let dir = path.parent().unwrap_or(&self.root);
             if paths.peek().is_none_or(|next| next.parent() != Some(dir)) {
                 self.remove_if_empty(dir).map_err(failed("delete", dir))?;

@@ -27,8 +27,8 @@ pub enum Label {
     /// Its cluster was recovered from a member of another cluster at this index, or has moved to
     /// other addresses.
     Recovered(ClusterId, LogIndex),
-    /// Its cluster was restored a second time from the same snapshot, and so has the ID and the origin
-    /// of an earlier history.
+    /// Its cluster was restored a second time from the same snapshot, and so has the ID and the
+    /// origin of an earlier history.
     RestoredAgain,
     /// It is encrypted to the keys with this [fingerprint](crate::Sealer::fingerprint), from this
     /// index on.
@@ -54,7 +54,8 @@ pub enum Label {
 pub struct Labels(pub Vec<Label>);
 
 /// The row that a restore leaves in a database. The new cluster labels its histories from it, and
-/// tells members of the old one which writes it has. Fields from tag 5 on are empty before etch 0.6.
+/// tells members of the old one which writes it has. Fields from tag 5 on are empty before etch
+/// 0.6.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Origin {
     /// The new cluster. Go's tools copy the row into other clusters, where it means nothing.
@@ -81,8 +82,8 @@ pub struct Origin {
     /// The encoded [`types::TermJumps`] of the source's log.
     #[prost(bytes = "vec", tag = "8")]
     pub term_jumps: Vec<u8>,
-    /// A hash of a snapshot's raised revision, lease IDs, alarms, auth settings and v2 keys; 0 for a data
-    /// directory.
+    /// A hash of a snapshot's raised revision, lease IDs, alarms, auth settings and v2 keys; 0 for
+    /// a data directory.
     #[prost(fixed64, tag = "9")]
     pub fingerprint: u64,
     /// The `fingerprint` in the source's own row; 0 if it had none.
@@ -97,11 +98,13 @@ impl Label {
         let add = |hash, url: &str| {
             crc32c::crc32c_append(hash, url.rsplit("://").next().unwrap_or(url).as_bytes())
         };
-        // Single members on different machines often share such a peer URL.
+
+        // Single members on different machines often share a default peer URL. Their client URL is
+        // added to tell them apart.
         let is_default = ["//localhost:2380", "//127.0.0.1:2380", "//0.0.0.0:2380"]
             .iter()
             .any(|it| peer_url.ends_with(it));
-        let client_url = client_urls.iter().min().filter(|_| is_default);
+        let client_url = if is_default { client_urls.iter().min() } else { None };
         add(add(0, peer_url), client_url.map_or("", String::as_str)).into()
     }
 
@@ -201,6 +204,8 @@ impl Labels {
     /// Returns the labels to add, so that [`Self::addresses`] returns `current`.
     #[must_use]
     pub fn address_changes(&self, current: &[u64]) -> Vec<Label> {
+        // Labels are only added, so a vacated address needs a new label when it is used again. The
+        // count makes that label differ from the cancelled label.
         let count = |hash| {
             let counts = self.0.iter().filter_map(|label| match *label {
                 Label::Vacated(other, count) if other == hash => Some(count.saturating_add(1)),
@@ -208,10 +213,12 @@ impl Labels {
             });
             counts.max().unwrap_or(0)
         };
+
         let used = self.0.iter().filter(|it| matches!(it, Label::Address(..))).count();
         let added = current.iter().map(|hash| Label::Address(*hash, count(*hash)));
         let added =
             added.filter(|it| !self.0.contains(it)).take(ADDRESSES_MAX.saturating_sub(used));
+
         let vacated = self.0.iter().filter_map(|label| match *label {
             Label::Address(hash, count) if !current.contains(&hash) => {
                 Some(Label::Vacated(hash, count))
@@ -221,7 +228,8 @@ impl Labels {
         added.chain(vacated.filter(|it| !self.0.contains(it))).collect()
     }
 
-    /// Returns the number and the label of the operator's last choice. [`Label::Chosen`] wins a tie.
+    /// Returns the number and the label of the operator's last choice. [`Label::Chosen`] wins a
+    /// tie.
     #[must_use]
     pub fn last_choice(&self) -> Option<(u64, Label)> {
         let choices = self.0.iter().filter_map(|label| match *label {
@@ -239,6 +247,7 @@ impl Labels {
         if let Some((history, _)) = self.followed().max_by_key(|(_, index)| *index) {
             return format!("continues {history}");
         }
+
         let describe = |label: &Label| match label {
             Label::Began(1) => Some("began empty".to_owned()),
             Label::Began(revision) => Some(format!("began at revision {revision}")),
@@ -253,6 +262,8 @@ impl Labels {
             }
             _ => None,
         };
+
+        // Labels are sorted, so in reverse an origin comes before the less informative `Began`.
         self.0.iter().rev().find_map(describe).unwrap_or_else(|| "origin unknown".to_owned())
     }
 }
@@ -264,7 +275,8 @@ impl Origin {
     /// Returns the change that writes the row.
     #[must_use]
     pub fn to_op(&self) -> Op {
-        Op::put(Self::ROW.0, Self::ROW.1, self.encode_to_vec())
+        let (bucket, key) = Self::ROW;
+        Op::put(bucket, key, self.encode_to_vec())
     }
 
     /// Decodes the row in a database of `cluster`.

@@ -9,7 +9,8 @@
 //! Uses:       a [`Store`]; `disk` for the store that is a directory.
 //! Never:      reads a clock; takes a time or an order from the store; touches an object whose name
 //!             it cannot parse.
-//! Invariants: a name stands for one content, so a write can be repeated and two writers do no harm.
+//! Invariants: a name stands for one content, so a write can be repeated and two writers do no
+//!             harm.
 //! Source:     docs/format/archive.md; docs/decisions/0069-archive.md.
 
 mod directory;

@@ -17,23 +17,29 @@ use crate::store::{Store, StoreError};
 
 /// An idle cluster writes a mark at this interval, in milliseconds, unless a label names another.
 const IDLE_INTERVAL_MS: u64 = 10_000;
+/// Longest time for which a restore waits to see whether another cluster is still writing.
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Returns the restorable histories that are neither rejected nor superseded by a restorable one.
 #[must_use]
 pub fn tips(histories: &[History]) -> Vec<&History> {
-    let mut tips: Vec<&History> = candidates(histories).filter(|it| it.has_base()).collect();
-    // Two histories of one log can follow each other. Keep the one that ends later.
-    tips.sort_by_key(|it| it.end);
+    let mut tips: Vec<&History> =
+        candidates(histories).filter(|history| history.has_base()).collect();
+
+    // Two histories of one log can follow each other, and would then remove each other. So the
+    // history that ends later goes first, and a removed history removes no others.
+    tips.sort_by_key(|history| history.end);
     for history in tips.clone().into_iter().rev() {
         if tips.iter().any(|it| it.id == history.id) {
             let mut ancestors = superseded(history, histories);
-            // The previous writer may have finished a base that the new one has not reached yet.
+
+            // The previous writer may have finished a base that the new writer has not reached
+            // yet. The earlier history then still has the newest state, and stays.
             let reached = restorable_index(history).max(history.end.index);
-            ancestors.retain(|it| {
-                restorable_index(it) <= reached || !has_same_log(history, it, histories)
+            ancestors.retain(|ancestor| {
+                restorable_index(ancestor) <= reached || !has_same_log(history, ancestor, histories)
             });
-            tips.retain(|tip| ancestors.iter().all(|it| it.id != tip.id));
+            tips.retain(|tip| ancestors.iter().all(|ancestor| ancestor.id != tip.id));
         }
     }
     tips
@@ -48,13 +54,16 @@ pub fn rivals(store: &dyn Store, own: HistoryId) -> Result<Vec<HistoryId>, Store
     let Some(own) = histories.iter().find(|it| it.id == own && it.has_base()) else {
         return Ok(Vec::new());
     };
+
     let mut rivals = tips(&histories);
     if matches!(*rivals, [only] if has_same_log(own, only, &histories)) {
+        // A restore would take this log, even if under the name of another history.
         rivals.clear();
     } else if rivals.is_empty() {
         // The chosen history is gone.
         rivals.extend(&histories);
     }
+
     // An unattended restore also refuses while another history has writes but no base.
     rivals.extend(broken(&histories).into_iter().filter(|it| !it.has_base()));
     Ok(rivals.into_iter().map(|it| it.id).filter(|id| *id != own.id).collect())
@@ -70,17 +79,25 @@ pub fn choose(
     chosen: &History,
     histories: &[History],
 ) -> Result<Vec<HistoryId>, StoreError> {
-    let last = histories.iter().filter_map(|it| it.labels.last_choice()).max();
+    // The label with the highest number counts, so the new choice overrides all earlier choices.
+    let last = histories.iter().filter_map(|history| history.labels.last_choice()).max();
     let number = last.map_or(1, |(number, _)| number.saturating_add(1));
+
+    // The histories that led to the chosen history are superseded, not rejected, so that their
+    // states can still be restored by time or revision.
     let past = closure(chosen, histories, |later, earlier| {
         !is_rejected(earlier, histories) && (succeeds(later, earlier) || replaces(later, earlier))
     });
+
+    // The choice is recorded on every history, because retention may delete the chosen history.
     let mut rejected = Vec::new();
     store.put(&chosen.id.label(&Label::Chosen(number)), Bytes::new())?;
-    for history in histories.iter().filter(|it| it.id != chosen.id) {
-        let label = if closure(history, histories, follows).iter().any(|it| it.id == chosen.id) {
+    for history in histories.iter().filter(|history| history.id != chosen.id) {
+        let continues_chosen =
+            closure(history, histories, follows).iter().any(|earlier| earlier.id == chosen.id);
+        let label = if continues_chosen {
             Label::Chosen(number)
-        } else if past.iter().any(|it| it.id == history.id) {
+        } else if past.iter().any(|earlier| earlier.id == history.id) {
             Label::Superseded(number, history.end.until_ms)
         } else {
             rejected.push(history.id);
@@ -91,16 +108,19 @@ pub fn choose(
     Ok(rejected)
 }
 
-/// Whether the operator's choice excludes a history. The only one, as with `--history`, is never
-/// rejected.
+/// Whether the operator's choice excludes a history. If there is only one history, as with
+/// `--history`, it is never rejected.
 #[must_use]
 pub fn is_rejected(history: &History, histories: &[History]) -> bool {
     match history.labels.last_choice() {
         _ if histories.len() == 1 => false,
         Some((_, Label::Chosen(_))) => false,
+        // If a superseded history was written after the choice, its cluster is still running
+        // beside the chosen cluster.
         Some((_, Label::Superseded(_, until_ms))) => history.end.until_ms > until_ms,
         Some(_) => true,
-        // A later drill: it began elsewhere, and the chosen history went on.
+        // No choice has covered this history. It counts as a drill if it has another log and other
+        // addresses, and the chosen history was still written well after it began.
         None => histories.iter().filter(|it| is_chosen(it)).any(|chosen| {
             chosen.end.until_ms.saturating_sub(CLOCK_SKEW_MS) > history.id.unix_ms
                 && !shares_address(history, chosen)
@@ -130,6 +150,8 @@ fn candidates(histories: &[History]) -> impl Iterator<Item = &History> {
 
 fn superseded<'a>(history: &'a History, histories: &'a [History]) -> Vec<&'a History> {
     closure(history, histories, |later, earlier| {
+        // A cluster at other addresses may be a drill, so having all the data is not enough to take
+        // the place of a chosen history. That requires the same log, or the same address.
         let inherits = if is_chosen(earlier) { follows } else { succeeds };
         (inherits(later, earlier) || replaces(later, earlier)) && !is_rejected(earlier, histories)
     })
@@ -141,7 +163,8 @@ pub fn ancestors<'a>(history: &'a History, histories: &'a [History]) -> Vec<&'a 
     closure(history, histories, succeeds)
 }
 
-/// Whether two histories are known to have the same log, so that their states at an index are equal.
+/// Whether two histories are known to have the same log, so that their states at an index are
+/// equal.
 pub(crate) fn has_same_log(one: &History, other: &History, histories: &[History]) -> bool {
     let is_related = |a: &History, b: &History| follows(a, b) || follows(b, a);
     one.id == other.id || closure(one, histories, is_related).iter().any(|it| it.id == other.id)
@@ -161,6 +184,7 @@ fn restorable_index(history: &History) -> LogIndex {
     history.spans().last().map_or(LogIndex(0), |span| span.end.index)
 }
 
+/// Returns the histories that `start` leads to, directly or not, without `start` itself.
 fn closure<'a>(
     start: &'a History,
     histories: &'a [History],
@@ -170,10 +194,13 @@ fn closure<'a>(
         histories.iter().rev().filter(|it| it.id != start.id).collect();
     let mut reached = vec![start];
     let mut next = 0;
+
+    // In this breadth-first search, `reached` is also the queue.
     while let Some(&from) = reached.get(next) {
         reached.extend(unreached.extract_if(.., |to| leads_to(from, to)));
         next += 1;
     }
+
     reached.split_off(1)
 }
 
@@ -181,14 +208,18 @@ fn follows(later: &History, earlier: &History) -> bool {
     later.labels.follows(earlier.id, earlier.end.index)
 }
 
+/// Whether `later` began with all the data of `earlier`.
 fn succeeds(later: &History, earlier: &History) -> bool {
     if follows(later, earlier) {
         return true;
     }
+
+    // If `earlier` was still written after `later` began, the two clusters ran side by side.
     let end = earlier.end;
     if end.until_ms > later.id.unix_ms {
         return false;
     }
+
     let labels = &later.labels.0;
     if !labels.iter().any(|label| matches!(label, Label::Began(_))) {
         // etch 0.3 recorded no origin. A cluster that has lost data restarts at a lower index or
@@ -196,7 +227,10 @@ fn succeeds(later: &History, earlier: &History) -> bool {
         let first = later.bases.first().map(|base| (base.id.revision, base.id.index));
         return first >= Some((end.revision, end.index));
     }
+
+    // Otherwise the origin must prove that the data reaches to the last entry of `earlier`.
     let has_all = |cluster, index| cluster == earlier.id.cluster && index >= end.index;
+
     // At other addresses, a restored snapshot may be a drill until the original has missed a mark.
     let is_original_gone =
         replaces(later, earlier) || later.end.until_ms >= next_mark_deadline_ms(earlier);
@@ -214,26 +248,37 @@ fn next_mark_deadline_ms(history: &History) -> u64 {
             Label::Interval(ms) => longest.max(*ms),
             _ => longest,
         });
-    history.end.until_ms.saturating_add(interval_ms.saturating_mul(3) / 2)
+
+    // Half an interval is added, so that a mark may be late.
+    let wait_ms = interval_ms.saturating_mul(3) / 2;
+    history.end.until_ms.saturating_add(wait_ms)
 }
 
-/// Returns how long a restore must wait before it lists the archive again, at most a minute. The
-/// newest history has then just succeeded one at other addresses, whose cluster may only be idle.
+/// Returns how long a restore must wait before it lists the archive again, at most a minute.
+///
+/// The newest history may have just succeeded a history at other addresses. That cluster may only
+/// be idle, in which case its next mark shows that it is still running.
 #[must_use]
 pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
     let [tip] = *tips(histories) else { return None };
-    let may_be_original = |it: &&History| {
+
+    // There is nothing to wait for if the operator has chosen, or if a shared address or log shows
+    // that the two histories are not separate running clusters.
+    let may_be_original = |earlier: &&History| {
         !is_chosen(tip)
-            && it.labels.addresses().next().is_some()
-            && !shares_address(tip, it)
-            && !has_same_log(tip, it, histories)
+            && earlier.labels.addresses().next().is_some()
+            && !shares_address(tip, earlier)
+            && !has_same_log(tip, earlier, histories)
     };
     let originals = superseded(tip, histories).into_iter().filter(may_be_original);
+
     let deadline_ms = originals.map(next_mark_deadline_ms).max()?;
     let left_ms = deadline_ms.checked_sub(now_ms.max(tip.end.until_ms))?;
     Some(Duration::from_millis(left_ms).min(SETTLING_TIME_MAX))
 }
 
+/// Whether `later` was restored or recovered at an address of `earlier`, after `earlier` had ended.
+/// Two clusters cannot listen at one address, so `later` is not a drill.
 fn replaces(later: &History, earlier: &History) -> bool {
     // All histories of a cluster repeat its origin, even one from a volume that was rolled back.
     let is_new_origin = |label: &Label| match label {
@@ -243,9 +288,9 @@ fn replaces(later: &History, earlier: &History) -> bool {
         Label::RestoredAgain => true,
         _ => false,
     };
-    earlier.end.until_ms.max(earlier.id.unix_ms) <= later.id.unix_ms
-        && later.labels.0.iter().any(is_new_origin)
-        && shares_address(later, earlier)
+
+    let began_after = earlier.end.until_ms.max(earlier.id.unix_ms) <= later.id.unix_ms;
+    began_after && later.labels.0.iter().any(is_new_origin) && shares_address(later, earlier)
 }
 
 /// Returns the histories whose newest writes cannot be restored, even from a successor.

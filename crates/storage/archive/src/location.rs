@@ -28,11 +28,14 @@ impl FromStr for Location {
                 "the URL takes no parameters; select the server with AWS_ENDPOINT_URL and AWS_REGION",
             );
         }
+
         if let Some(path) = url.strip_prefix("file://") {
-            let directory = path.starts_with('/').then(|| Self::Directory(path.into()));
-            return directory
-                .ok_or("the directory must be absolute, as in file:///var/backups/etcd");
+            if !path.starts_with('/') {
+                return Err("the directory must be absolute, as in file:///var/backups/etcd");
+            }
+            return Ok(Self::Directory(path.into()));
         }
+
         let rest = url.strip_prefix("s3://").ok_or("expected file:///DIR or s3://BUCKET/PREFIX")?;
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         let is_name = |letter: char| letter.is_ascii_alphanumeric() || ".-_".contains(letter);
@@ -42,6 +45,7 @@ impl FromStr for Location {
                 the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
             );
         }
+
         let prefix = prefix.trim_matches('/');
         if !prefix.is_empty() && prefix.split('/').any(|name| matches!(name, "" | "." | "..")) {
             return Err("the prefix must not contain //, /./ or /../");

@@ -63,22 +63,31 @@ pub(crate) fn find(
     let around = |at: usize, margin: usize| at.saturating_sub(margin)..chain.len().min(at + margin);
     let join = |a: Range<usize>, b: Range<usize>| a.start.min(b.start)..a.end.max(b.end);
 
+    // Guess from the times in the names. If they allow two results, the window covers both.
     let mut names = TimeSearch::new(unix_ms);
     let ends = chain.iter().map(|(id, _)| id.end).filter(|end| end.until_ms > 0);
     ends.for_each(|end| names.add(end.index.0, end.until_ms));
     let guess = |index| around(position(LogIndex(index)), 2 * MARGIN);
     let mut range = join(guess(names.best()), guess(names.rival().unwrap_or(names.best())));
+
     loop {
         let start = chain[..range.start].last().map_or(span.base.index, |(id, _)| id.end.index);
         let mut window = Window::read(reader, history, &chain[range.clone()], start, unix_ms)?;
+
+        // The names do not reach the target time. Only a writer whose clock was behind could still
+        // have covered it.
         if window.behind_last_ms <= 0 && !may_reach(history, span, unix_ms) {
             return Err(Error::NotCovered);
         }
+
         // The last mark may be the only sign that the clock has jumped back.
         if range.end == chain.len() && history.marks.iter().any(|it| it.index == span.end.index) {
             let until_ms = span.end.until_ms.saturating_add_signed(window.behind_last_ms.max(0));
             window.search.add(span.end.index.next().0, until_ms.max(unix_ms + 1));
         }
+
+        // Near an end of the window, stamps that were not read could change the result. Unless the
+        // window has a margin on both sides, widen it and search again.
         let at = position(window.best());
         if join(range.clone(), around(at, MARGIN)) == range {
             return window.decide(span, names.contradictions());
@@ -100,7 +109,10 @@ fn corrected_stamp(entry: &ArchivedEntry, seen: &Seen, seen_ms: u64) -> Option<u
     let stamp = entry.unix_ms()?;
     let skew = seen.skews.iter().find(|it| Some(it.member) == entry.proposer());
     let corrected = stamp.saturating_add_signed(skew.map_or(0, |it| it.behind_ms));
-    // The clock may have been set right since it was measured.
+
+    // The clock may have been set right since it was measured, and the correction would then make
+    // the stamp wrong. A clock that is ahead stamps an entry later than the writer saw it. For a
+    // clock that is behind, the corrected stamp must not be clearly later than that.
     let is_still_wrong = if corrected < stamp {
         stamp > seen_ms
     } else {
@@ -131,7 +143,13 @@ impl Window {
             behind_max_ms: 0,
             unreadable: Vec::new(),
         };
-        reader.fetch_all(segments.iter().map(|it| (history.name_of(it), it.0)), |object, id| {
+
+        let names = segments.iter().map(|&sealed| {
+            let (id, _) = sealed;
+            (history.name_of(sealed), *id)
+        });
+        reader.fetch_all(names, |object, id| {
+            // An unreadable segment matters only if it could change the result; see `decide`.
             match reader.segment(&object?, &id) {
                 Ok(segment) => window.add(id.first, &segment),
                 Err(error) => window.unreadable.push((id, error)),
@@ -146,9 +164,13 @@ impl Window {
     fn add(&mut self, first: LogIndex, segment: &Segment) {
         let never = Seen { unix_ms: u64::MAX, ..Seen::default() };
         let mut seen = segment.seen.iter().peekable();
-        for (index, entry) in
-            (first.0..).map(LogIndex).zip(&segment.entries).filter(|it| it.0 > self.reached)
+        for (index, entry) in (first.0..)
+            .map(LogIndex)
+            .zip(&segment.entries)
+            .filter(|(index, _)| *index > self.reached)
         {
+            // Find when the writer first saw this entry, and correct that time for the writer's own
+            // clock.
             while seen.next_if(|seen| seen.index < index.0).is_some() {}
             let seen = seen.peek().copied().unwrap_or(&never);
             self.behind_last_ms = seen.behind_ms.unwrap_or(0);
@@ -156,22 +178,35 @@ impl Window {
                 self.behind_max_ms.max(self.behind_last_ms.try_into().unwrap_or(0));
             self.has_skew |= self.behind_last_ms != 0 || !seen.skews.is_empty();
             let seen_ms = seen.unix_ms.saturating_add_signed(self.behind_last_ms);
+
             let mut stamp = corrected_stamp(entry, seen, seen_ms);
             self.ignored_stamps += u64::from(stamp != entry.unix_ms());
-            let from_future = stamp.take_if(|stamp| stamp.saturating_sub(CLOCK_SKEW_MS) > seen_ms);
-            self.ignored_stamps += u64::from(from_future.is_some());
-            let unix_ms = stamp.unwrap_or(seen_ms);
-            let other_ms = unix_ms.saturating_add_signed(seen.doubt_ms);
-            if other_ms.abs_diff(unix_ms) > CLOCK_SKEW_MS
-                && (other_ms > self.unix_ms) != (unix_ms > self.unix_ms)
-            {
-                self.undecided.get_or_insert((index, index)).1 = index;
+
+            // An entry cannot have been made long after the writer saw it, so such a stamp is
+            // wrong.
+            let is_from_future =
+                stamp.is_some_and(|stamp| stamp.saturating_sub(CLOCK_SKEW_MS) > seen_ms);
+            if is_from_future {
+                stamp = None;
+                self.ignored_stamps += 1;
             }
+            let unix_ms = stamp.unwrap_or(seen_ms);
+
+            // If the clocks were split evenly, nobody knows which half was right. That matters only
+            // if the halves put the entry on different sides of the target time.
+            let other_ms = unix_ms.saturating_add_signed(seen.doubt_ms);
+            let halves_differ = other_ms.abs_diff(unix_ms) > CLOCK_SKEW_MS;
+            if halves_differ && (other_ms > self.unix_ms) != (unix_ms > self.unix_ms) {
+                let (_, last) = self.undecided.get_or_insert((index, index));
+                *last = index;
+            }
+
             if unix_ms > self.unix_ms {
                 self.last_late = index;
             } else if seen_ms > self.unix_ms + CLOCK_SKEW_MS {
                 self.first_disputed.get_or_insert(index);
             }
+
             // The writer may see an entry long after it was made, so a late sighting does not prove
             // that the entry is after the target time.
             if stamp.is_some() || unix_ms <= self.unix_ms {
@@ -186,18 +221,26 @@ impl Window {
 
     fn decide(self, span: &RestorableRange, wrong_names: u64) -> Result<Moment, Error> {
         let index = self.best();
+
+        // An unreadable segment may hide later entries that are still before the target time: if it
+        // directly follows the result, or if its name ends by that time.
         let may_have_more = |id: &SegmentId| {
             id.end.index > index && (id.first <= index.next() || id.end.until_ms <= self.unix_ms)
         };
         if let Some((_, error)) = self.unreadable.iter().find(|(id, _)| may_have_more(id)) {
             return Err(error.clone());
         }
+
+        // If wrong clocks leave two candidates, report both instead of guessing.
         if let Some(rival) = self.search.rival().map(LogIndex) {
             return Err(Error::UnclearTime(index.min(rival), index.max(rival)));
         }
         if let Some((first, last)) = self.undecided {
             return Err(Error::UnclearTime(LogIndex(first.0 - 1), last));
         }
+
+        // The span must reach to both sides of the target time. Otherwise the search has only found
+        // one of its ends, which need not be the state at that time.
         let until_ms = span.end.until_ms.saturating_add_signed(self.behind_last_ms);
         let base_ms = span.base.unix_ms.saturating_add(self.behind_max_ms);
         let has_earlier = index > span.base.index || base_ms <= self.unix_ms;
@@ -205,6 +248,7 @@ impl Window {
         if !has_earlier || !has_later {
             return Err(Error::NotCovered);
         }
+
         let is_disputed = self.first_disputed.is_some_and(|first| first <= index);
         let wrong_times = wrong_names
             .max(self.search.contradictions() + self.ignored_stamps)

@@ -138,7 +138,12 @@ impl SegmentId {
         let [first, index, revision, until_ms, link] = numbers(name, [10, 10, 10, 10, 16])?;
         let end = Mark { index: LogIndex(index), until_ms, revision };
         let id = Self { first: LogIndex(first), end, link, group };
-        exact(name, id).filter(|_| (1..=index).contains(&first))
+
+        // A segment has at least one entry, and log indexes begin at 1.
+        if !(1..=index).contains(&first) {
+            return None;
+        }
+        exact(name, id)
     }
 }
 
@@ -165,6 +170,8 @@ pub(crate) fn counter(text: &str) -> Option<u64> {
     (format!("{number:06}") == text).then_some(number)
 }
 
+/// Parses the first `N` fields of a name, each in its radix. Hexadecimal fields are IDs and hashes,
+/// which are never added, so [`NUMBER_MAX`] does not apply to them.
 pub(crate) fn numbers<const N: usize>(name: &str, radixes: [u32; N]) -> Option<[u64; N]> {
     let number = |(field, radix)| {
         u64::from_str_radix(field, radix).ok().filter(|number| radix == 16 || *number <= NUMBER_MAX)
@@ -172,6 +179,8 @@ pub(crate) fn numbers<const N: usize>(name: &str, radixes: [u32; N]) -> Option<[
     name.split('-').zip(radixes).map(number).collect::<Option<Vec<_>>>()?.try_into().ok()
 }
 
+/// Returns `parsed` only if it is spelled as `name`. Objects are fetched and deleted by names that
+/// are formatted again, so any other spelling would refer to a different object.
 pub(crate) fn exact<T: fmt::Display>(name: &str, parsed: T) -> Option<T> {
     (parsed.to_string() == name).then_some(parsed)
 }

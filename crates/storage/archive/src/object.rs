@@ -81,6 +81,7 @@ impl Sealer {
         debug_assert_eq!(entries.last().map(|it| it.link(last)), Some(id.link), "wrong link");
         assert!(seen.is_sorted_by_key(|it| it.index), "the times in {id} are out of order");
         assert!(seen.last().is_some_and(|it| it.index >= last.0), "entry {last} has no time");
+
         self.seal(&history.segment(id), segment)
     }
 
@@ -114,15 +115,20 @@ impl Sealer {
         let mut plain = format!("{FORMAT_LINE}{stem}\n").into_bytes();
         plain.reserve(message.encoded_len());
         message.encode_raw(&mut plain);
+
+        // Compression comes first, because encrypted bytes do not compress.
         let compressed = zstd::bulk::compress(&plain, LEVEL);
         let mut content =
             compressed.map_err(|error| StoreError(format!("compress {stem}: {error}")))?;
         drop(plain);
+
         let is_encrypted = self.encrypts();
         if is_encrypted {
             let encrypted = age::encrypt(&self.0, &content);
             content = encrypted.map_err(|error| StoreError(format!("encrypt {stem}: {error}")))?;
         }
+
+        // The checksum covers the stored bytes, so that it can be verified without a key.
         let seal = Seal { checksum: crc32c::crc32c(&content), is_encrypted };
         let name = format!("{stem}{seal}");
         assert_eq!(Seal::split(&name), Some((stem, seal)), "a listing would skip {name}");
@@ -133,8 +139,8 @@ impl Sealer {
 impl Object {
     /// Checks the bytes against the name, which needs no key. Returns the parts of the name.
     pub(crate) fn check(&self) -> Result<(&str, Seal), Error> {
-        let split =
-            Seal::split(&self.name).filter(|it| it.1.checksum == crc32c::crc32c(&self.content));
+        let split = Seal::split(&self.name)
+            .filter(|(_, seal)| seal.checksum == crc32c::crc32c(&self.content));
         split
             .ok_or_else(|| Error::corrupt(&self.name, "it does not match the checksum in its name"))
     }
@@ -143,7 +149,8 @@ impl Object {
         &self,
         identities: &Identities,
     ) -> Result<M, Error> {
-        let ((stem, seal), name) = (self.check()?, &self.name);
+        let (stem, seal) = self.check()?;
+        let name = &self.name;
         let compressed = match seal.is_encrypted {
             false => self.content.clone(),
             true if identities.is_empty() => return Err(Error::NoIdentity),
@@ -154,11 +161,15 @@ impl Object {
                 })?
             }
         };
+
+        // The frame states its own size, which is allocated at once and so needs a limit.
         let size = zstd::zstd_safe::get_frame_content_size(&compressed).ok().flatten();
         let size = size.filter(|size| *size <= OBJECT_MAX_BYTES).and_then(|it| it.try_into().ok());
         let size = size.ok_or_else(|| Error::corrupt(name, "its size is missing or invalid"))?;
         let plain = zstd::bulk::decompress(&compressed, size);
         let plain = Bytes::from(plain.map_err(|error| Error::corrupt(name, error))?);
+
+        // The checksum does not cover the name, so only the name inside reveals a renamed object.
         let Some(rest) = plain.strip_prefix(FORMAT_LINE.as_bytes()) else {
             return Err(Error::corrupt(
                 name,
@@ -167,6 +178,7 @@ impl Object {
         };
         let body = rest.strip_prefix(stem.as_bytes()).and_then(|rest| rest.strip_prefix(b"\n"));
         let body = body.ok_or_else(|| Error::corrupt(name, "it was written under another name"))?;
+
         M::decode(plain.slice_ref(body)).map_err(|error| Error::corrupt(name, error))
     }
 }

@@ -43,31 +43,43 @@ impl Target {
         if !histories.iter().any(History::has_base) {
             return Err(Error::Empty);
         }
+
         if self == Self::End {
             let [tip] = *tips(histories) else { return Err(Error::Ambiguous) };
             return tip.spans().pop().map(|span| (tip, span)).ok_or(Error::Empty);
         }
+
         let spans =
             eligible(histories).flat_map(|it| it.spans().into_iter().map(move |span| (it, span)));
         let (mut found, mut others): (Vec<_>, Vec<_>) =
             spans.partition(|(_, span)| self.is_in(span));
+
+        // The times in the names come from the writer's clock, which may have been wrong. If no
+        // span seems to contain the time, try the spans that still might.
         if let (Self::Time(unix_ms), []) = (self, &*found) {
             found
                 .extend(others.extract_if(.., |(history, span)| may_reach(history, span, unix_ms)));
             if found.is_empty() {
-                // The names of a slow writer end too early. Only its segments tell.
+                // If the writer's clock was behind, the names end too early. Only the segments
+                // can tell, so take the last span that ends before the time.
                 others.retain(|(_, span)| span.end.until_ms < unix_ms);
                 found.extend(others.into_iter().max_by_key(|(_, span)| span.end.until_ms));
             }
         }
+
+        // Of several matches, take the span that reaches furthest.
         found.sort_by_key(|(_, span)| (span.end.index, span.history));
         let (history, span) = found.pop().ok_or(Error::NotCovered)?;
+
+        // Histories of one log have the same states, so overlap between them is harmless. But
+        // different logs reuse indexes and revisions, and may have run at the same time.
         let is_time = matches!(self, Self::Time(_));
-        if found.iter().any(|(other, _)| !has_same_log(history, other, histories))
-            || (is_time && began_beside_another(history, histories))
-        {
+        let matches_other_log =
+            found.iter().any(|(other, _)| !has_same_log(history, other, histories));
+        if matches_other_log || (is_time && began_beside_another(history, histories)) {
             return Err(Error::Ambiguous);
         }
+
         // Consecutive spans share a time only if a clock was wrong.
         let is_earlier = |end: Mark| {
             end.revision < span.base.revision
@@ -118,6 +130,7 @@ impl<'a> Plan<'a> {
             revision: None,
             wrong_times: 0,
         };
+
         match target {
             Target::End => {}
             Target::Time(unix_ms) => {
@@ -125,9 +138,11 @@ impl<'a> Plan<'a> {
                 plan.last = moment.index;
                 plan.wrong_times = moment.wrong_times;
             }
+            // The names do not tell which entry has a revision, so the replay has to find it.
             Target::Revision(revision) => plan.revision = Some(revision),
             Target::Index(index) => plan.last = index,
         }
+
         plan.choose_base(|_| true);
         Ok(plan)
     }
@@ -139,6 +154,7 @@ impl<'a> Plan<'a> {
         let Some(span) = spans.iter().find(|span| Target::Index(self.last).is_in(span)) else {
             return false;
         };
+
         let mut usable = self.history.bases.iter().filter(|base| {
             base.is_complete()
                 && (span.base.index..=self.last).contains(&base.id.index)
@@ -158,6 +174,8 @@ impl<'a> Plan<'a> {
             Error::Corrupt { object, .. } | Error::WrongIdentity(object) => object,
             _ => return false,
         };
+
+        // Without the object, an overlapping segment or another base may still lead to the state.
         self.history.to_mut().forget(object);
         let before = self.base.id;
         self.choose_base(|base| *base <= before)
@@ -224,15 +242,20 @@ impl<'a> Plan<'a> {
         &self,
         mut visit: impl FnMut(&mut dyn Iterator<Item = Entry>) -> Result<ControlFlow<()>, E>,
     ) -> Result<(), E> {
-        let (mut reached, mut before) = (self.base.id.index, None);
-        let names = self.segments().map(|it| (self.history.name_of(it), it.0));
+        let mut reached = self.base.id.index;
+        let mut before = None;
+        let names = self.segments().map(|sealed @ (id, _)| (self.history.name_of(sealed), *id));
         self.reader.fetch_all(names, |object, id: SegmentId| {
             let object = object?;
             let segment = self.reader.segment(&object, &id)?;
+
+            // Matching indexes do not prove that two segments belong to one log. The link does.
             if before.replace(id).is_some_and(|before| !segment.follows(id.first, &before)) {
                 return Err(Error::corrupt(&object.name, FORKED).into());
             }
             assert!(id.first <= reached.next(), "segment {id} leaves a gap after entry {reached}");
+
+            // The base and the segments may overlap, so skip the entries that were already passed.
             let wanted = std::mem::replace(&mut reached, id.end.index).next()..=self.last;
             let entries = (id.first.0..)
                 .map(LogIndex)

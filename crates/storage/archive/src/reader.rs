@@ -43,8 +43,8 @@ impl Reader {
         Ok(Object { content: self.store.get(&name, OBJECT_MAX_BYTES)?, name })
     }
 
-    /// Passes objects to `visit` in the order of their names, until it returns `ControlFlow::Break`.
-    /// Each name comes with a value for the caller.
+    /// Passes objects to `visit` in the order of their names, until it returns
+    /// `ControlFlow::Break`. Each name comes with a value for the caller.
     pub(crate) fn fetch_all<T, E>(
         &self,
         names: impl Iterator<Item = (String, T)>,
@@ -56,18 +56,24 @@ impl Reader {
             let mut ahead = AHEAD_MIN.min(most);
             let mut started = VecDeque::new();
             let mut idle = Vec::new();
+
             loop {
                 for (name, value) in names.by_ref().take(ahead.saturating_sub(started.len())) {
                     let fetcher = idle.pop().or_else(|| self.spawn_fetcher(scope));
                     let fetcher = fetcher.filter(|it| it.names.send(name.clone()).is_ok());
                     started.push_back((name, value, fetcher));
                 }
+
+                // Take the oldest request, to keep the order. If it has no thread, or its thread
+                // is gone, the calling thread fetches the object.
                 let Some((name, value, fetcher)) = started.pop_front() else { return Ok(()) };
                 let fetched = fetcher.as_ref().and_then(|it| it.objects.recv().ok());
                 let object = fetched.unwrap_or_else(|| self.fetch(name));
                 idle.extend(fetcher);
+
                 let is_small = object.as_ref().is_ok_and(|it| it.content.len() < SMALL_BYTES);
                 ahead = most.min(if is_small { ahead + 1 } else { AHEAD_MIN });
+
                 if visit(object, value)?.is_break() {
                     return Ok(());
                 }
@@ -77,21 +83,24 @@ impl Reader {
 
     /// Returns `None` if no thread may or can be started.
     fn spawn_fetcher<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>) -> Option<Fetcher> {
-        let thread = (self.ahead > 0).then(std::thread::Builder::new)?;
+        if self.ahead == 0 {
+            return None;
+        }
         let (names, requested) = mpsc::channel();
         let (fetched, objects) = mpsc::channel();
         let work =
             move || requested.iter().try_for_each(|name| fetched.send(self.fetch(name)).ok());
-        thread.spawn_scoped(scope, work).ok()?;
+        std::thread::Builder::new().spawn_scoped(scope, work).ok()?;
         Some(Fetcher { names, objects })
     }
 
     /// Opens a segment, and checks that its entries match its name.
     pub(crate) fn segment(&self, object: &Object, id: &SegmentId) -> Result<Segment, Error> {
         let segment: Segment = object.open(&self.identities)?;
+
         let link = segment.entries.last().map(|last| last.link(id.end.index));
-        if segment.entries.len() as u64 != id.end.index.0 + 1 - id.first.0 || link != Some(id.link)
-        {
+        let has_all_entries = segment.entries.len() as u64 == id.end.index.0 + 1 - id.first.0;
+        if !has_all_entries || link != Some(id.link) {
             return Err(Error::corrupt(&object.name, "its entries do not match its name"));
         }
         Ok(segment)
@@ -99,11 +108,15 @@ impl Reader {
 }
 
 impl Segment {
-    /// Whether this segment, which begins at the index `first`, continues the log that `before` ends.
+    /// Whether this segment, which begins at the index `first`, continues the log that `before`
+    /// ends.
     pub(crate) fn follows(&self, first: LogIndex, before: &SegmentId) -> bool {
+        // A segment that begins after `before` names the link of the preceding entry.
         let Some(position) = before.end.index.0.checked_sub(first.0) else {
             return self.previous == before.link;
         };
+
+        // Segments of two writers may overlap. Then the last entry of `before` is in both.
         let shared = usize::try_from(position).ok().and_then(|position| self.entries.get(position));
         shared.is_some_and(|entry| entry.link(before.end.index) == before.link)
     }

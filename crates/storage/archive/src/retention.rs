@@ -26,6 +26,9 @@ use crate::store::{Store, StoreError};
 const INTERVAL_MAX_MS: u64 = 3_600_000;
 /// Time between the first ticks of a writer, in milliseconds.
 const FIRST_INTERVAL_MS: u64 = 10_000;
+/// A writer ticks at least this many times per retention period, because an age is known only as
+/// precisely as the ticks are spaced.
+const TICKS_PER_RETENTION: u64 = 4;
 
 /// The retention of one history, as its writer applies it.
 #[derive(Debug)]
@@ -80,12 +83,14 @@ impl Retention {
 
     /// Returns the time until [`Self::expire`] should be called again, in milliseconds.
     ///
-    /// The time after a writer's last tick is lost when it stops. So the interval grows with the time
-    /// for which the writer has run.
+    /// The time after a writer's last tick is lost when it stops. So the interval grows with the
+    /// time for which the writer has run.
     #[must_use]
     pub fn interval_ms(&self, now_ms: u64) -> u64 {
-        let for_age_ms = (now_ms.saturating_sub(self.began_ms) / 2).max(FIRST_INTERVAL_MS);
-        for_age_ms.min(self.retention_ms / 4).min(INTERVAL_MAX_MS)
+        // With an interval of half its age, a writer loses at most a third of its running time.
+        let half_age_ms = now_ms.saturating_sub(self.began_ms) / 2;
+        let for_age_ms = half_age_ms.max(FIRST_INTERVAL_MS);
+        for_age_ms.min(self.retention_ms / TICKS_PER_RETENTION).min(INTERVAL_MAX_MS)
     }
 
     /// Writes a tick for the newest complete base, and deletes what has expired. `now_ms` returns a
@@ -126,14 +131,21 @@ impl Retention {
         let elapsed_ms = last.map(|last| self.elapsed_since(last, now_ms));
         let running_ms = last.map_or(0, |last| last.running_ms) + elapsed_ms.unwrap_or(0);
 
+        // A tick is due if there is none yet, or if the last is older than half an interval.
+        let is_tick_due =
+            elapsed_ms.is_none_or(|elapsed_ms| elapsed_ms > self.interval_ms(now_ms) / 2);
         let mut saved = Ok(());
-        if elapsed_ms.is_none_or(|elapsed_ms| elapsed_ms > self.interval_ms(now_ms) / 2) {
+        if is_tick_due {
             saved = self.save(store, &family[0].ticks, Tick { running_ms, base_index }, now_ms);
         }
+
+        // A rejected tick must not stop the deletion, because only that makes room on a full
+        // volume.
         self.delete_expired(store, &family, ticks, running_ms).and(saved)
     }
 
-    /// Returns the age of the last tick. That of another writer is unknown, so it counts as new.
+    /// Returns the age of the last tick. The age of another writer's tick is unknown, so it counts
+    /// from the moment at which this writer first sees it.
     fn elapsed_since(&mut self, last: Tick, now_ms: u64) -> u64 {
         match self.anchor {
             Some((known, seen_ms)) if known == last => now_ms.saturating_sub(seen_ms),
@@ -144,7 +156,8 @@ impl Retention {
         }
     }
 
-    /// Stores a tick after the `earlier` ones of this history, or else remembers it.
+    /// Stores a tick, or remembers it if the store rejects it. `earlier` are the stored ticks of
+    /// this history.
     fn save(
         &mut self,
         store: &dyn Store,
@@ -154,8 +167,8 @@ impl Retention {
     ) -> Result<(), StoreError> {
         let put = || store.put(&tick.name(&self.history), Bytes::new());
         let saved = put().or_else(|error| {
-            // The volume may be out of inodes, so free one and try again. A tick is safe to delete if
-            // the tick before it names the same base, because that earlier tick expires first.
+            // The volume may be out of inodes, so free one and try again. A tick is safe to delete
+            // if the tick before it names the same base, because that earlier tick expires first.
             let spare = earlier.windows(2).find(|pair| pair[0].base_index == pair[1].base_index);
             let Some([_, spare]) = spare else { return Err(error) };
             store.delete(&[spare.name(&self.history)]).map_err(|_| error)?;
@@ -178,24 +191,32 @@ impl Retention {
         ticks: Vec<Tick>,
         running_ms: u64,
     ) -> Result<(), StoreError> {
+        // The newest expired tick names a base that was complete a whole retention period ago. No
+        // state within the retention needs anything before that base.
         let (expired, current): (Vec<_>, Vec<_>) =
             ticks.into_iter().partition(|tick| running_ms - tick.running_ms >= self.retention_ms);
-        // A history that began while the store was swapped has restarted its ticks at zero.
+
+        // A history that began while the store was swapped has restarted its ticks at zero. Such a
+        // tick looks old but names a recent base, so it must not become the cutoff.
         let is_in_order =
             |tick: &Tick| current.iter().all(|later| tick.base_index <= later.base_index);
         let Some(cutoff) = expired.into_iter().filter(is_in_order).max() else { return Ok(()) };
+
         let mut covered_from = None;
         let mut obsolete = Vec::new();
         for relative in family {
+            // A later history keeps a base at or after this history's end, so all of it can go.
             if covered_from >= Some(relative.tail.index()) {
                 assert_ne!(relative.id, self.history, "the current history is never obsolete");
                 obsolete.push(relative);
                 continue;
             }
+
             covered_from = covered_from.max(trim(store, &relative.id, cutoff.base_index)?);
             let old = relative.ticks.iter().filter(|tick| **tick < cutoff);
             store.delete(&old.map(|tick| tick.name(&relative.id)).collect::<Vec<_>>())?;
         }
+
         // Oldest first, because older histories can be found only through the labels of later ones.
         obsolete.into_iter().rev().try_for_each(|relative| relative.delete(store))
     }
@@ -227,7 +248,8 @@ impl Relative {
     fn delete(&self, store: &dyn Store) -> Result<(), StoreError> {
         let id = &self.id;
 
-        // Digests are deleted first. If a history has a digest but no base, `verify` reports a loss.
+        // Digests are deleted first. If a history has a digest but no base, `verify` reports a
+        // loss.
         store.delete(&Vec::from_iter(digests(store, id)?.into_iter().map(|(_, name)| name)))?;
         bases(store, id)?.iter().try_for_each(|base| delete_base(store, id, base))?;
         store.delete(&self.tail.marks.iter().map(|mark| id.mark(mark)).collect::<Vec<_>>())?;
@@ -243,6 +265,7 @@ impl Relative {
 fn family(store: &dyn Store, current: HistoryId) -> Result<Vec<Relative>, StoreError> {
     let existing = histories(store)?;
     let mut family = vec![Relative::of(store, current)?];
+
     let mut next = 0;
     while let Some(labels) = family.get(next).map(|it| it.labels.clone()) {
         for (id, index) in labels.followed().filter(|(id, _)| existing.contains(id)) {
@@ -265,9 +288,11 @@ fn trim(
     let all = bases(store, history)?;
     let may_stay = |base: &&Base| base.is_complete() && base.id.index <= index_max;
     let Some(index) = all.iter().rfind(may_stay).map(|base| base.id.index) else { return Ok(None) };
+
     for base in all.iter().filter(|base| base.id.index < index) {
         delete_base(store, history, base)?;
     }
+
     // The segment that ends at the base stays, because its name records how long that state stayed
     // current.
     delete_segments(store, history, index).map(|()| Some(index))
@@ -290,6 +315,8 @@ pub fn delete_unfinished_base(
 }
 
 fn delete_base(store: &dyn Store, history: &HistoryId, base: &Base) -> Result<(), StoreError> {
+    // The head goes first. An interruption then leaves what looks like an unfinished base, and not
+    // a base that has lost parts.
     store.delete(base.head_name(history).as_slice())?;
     store.delete(&base.part_names(history))
 }
@@ -304,6 +331,8 @@ fn delete_segments(
         let all = segments(store, history, group)?;
         let old = all.iter().filter(|(id, _)| id.end.index < index);
         let old: Vec<_> = old.map(|(id, seal)| format!("{}{seal}", history.segment(id))).collect();
+
+        // Later groups have later entries, so the first group without an old segment ends the work.
         if old.is_empty() && !all.is_empty() {
             break;
         }

@@ -24,7 +24,8 @@ pub struct Findings {
     pub objects: u64,
     /// Their size in bytes.
     pub bytes: u64,
-    /// How many of them are encrypted and were only compared with their checksum, for lack of a key.
+    /// How many of them are encrypted and were only compared with their checksum, for lack of a
+    /// key.
     pub unopened: u64,
 }
 
@@ -47,9 +48,12 @@ pub fn verify(
     let mut findings = Findings::default();
     let total = histories.iter().map(|history| objects(history).count() as u64).sum();
     let tips = tips(histories);
+
     for history in histories {
         find_missing(history, &mut findings);
-        // Earlier objects may be encrypted to keys that were replaced.
+
+        // Earlier objects may be encrypted to keys that were replaced. So a wrong key is an error
+        // only for the objects that a restore of the newest state needs.
         let newest_base = history.bases.iter().rfind(|base| base.is_complete());
         let needed = newest_base.filter(|_| tips.iter().any(|tip| tip.id == history.id));
         let is_needed = |kind| {
@@ -58,6 +62,7 @@ pub fn verify(
                 Kind::Segment(id) => id.end.index > base.id.index,
             })
         };
+
         let mut before = None;
         reader.fetch_all(objects(history), |object, kind| {
             findings.objects += 1;
@@ -84,7 +89,11 @@ fn objects(history: &History) -> impl Iterator<Item = (String, Kind)> {
             base.part_names(&history.id).into_iter().map(|name| (name, Kind::Part(base.id)));
         parts.chain(base.head_name(&history.id).map(|name| (name, Kind::Head(base.id))))
     });
-    bases.chain(history.segments.iter().map(|it| (history.name_of(it), Kind::Segment(it.0))))
+    let segments = history
+        .segments
+        .iter()
+        .map(|sealed @ (id, _)| (history.name_of(sealed), Kind::Segment(*id)));
+    bases.chain(segments)
 }
 
 /// `before` is the intact segment that reaches furthest so far.
@@ -100,9 +109,13 @@ fn check(
         Kind::Segment(id) => id,
     };
     let segment = reader.segment(object, &id)?;
+
+    // A segment that ends within `before` does not contain the entry whose link is known.
     if before.is_some_and(|before| before.end.index > id.end.index) {
         return Ok(());
     }
+
+    // Across a gap there is no link to compare. `find_missing` reports the gap.
     match before.replace(id) {
         Some(before)
             if id.first <= before.end.index.next() && !segment.follows(id.first, &before) =>
@@ -124,6 +137,9 @@ fn find_missing(history: &History, findings: &mut Findings) {
             findings.unfinished.push(format!("{}/head-* is missing", id.base_prefix(&base.id)));
         }
     }
+
+    // Entries are needed from the oldest base on. The last mark acts as an empty segment, so that
+    // entries missing at the end show up as a gap too.
     let Some(oldest) = history.bases.iter().find(|base| base.head.is_some()) else { return };
     let segments = history.segments.iter().map(|(segment, _)| (segment.first, segment.end.index));
     let marked = history.marks.last().map(|mark| (mark.index.next(), mark.index));
