@@ -122,6 +122,7 @@ pub trait View: Send + Sync {
         (index, _count): (usize, usize),
         visit: VisitAll<'_>,
     ) -> Result<(), EngineError> {
+        // By default a bucket is not split: the first part has all rows.
         if index > 0 {
             return Ok(());
         }

@@ -49,11 +49,12 @@ impl Rows {
         let bounds = (Bound::Included(from), Bound::Unbounded);
         let rows = self.buckets.get(&bucket).map(|rows| rows.range::<[u8], _>(bounds));
         let rows = rows.unwrap_or_default().map(|(key, value)| (key.clone(), value.clone()));
-        merge(self.tombstones_of(bucket).map(|it| it.range(from)), rows)
+        merge(self.tombstones_of(bucket).map(|tombstones| tombstones.range(from)), rows)
     }
 
     fn tombstones_of(&self, bucket: Bucket) -> Option<&Tombstones> {
-        (bucket == Bucket::Key && self.tombstones.rows > 0).then_some(&self.tombstones)
+        let has_tombstones = bucket == Bucket::Key && self.tombstones.rows > 0;
+        has_tombstones.then_some(&self.tombstones)
     }
 
     /// Returns all changes as a batch for the storage engine.
@@ -72,9 +73,12 @@ impl Rows {
     /// Returns all changes as the batches of one commit, unpacking tombstones one batch at a time.
     /// With `is_first`, the commit also creates all buckets.
     pub fn to_parts(&self, is_first: bool) -> impl Iterator<Item = SortedBatch> {
+        // Unpacking all tombstones at once would take the memory that packing saves. So if there
+        // are any, the bucket `key` is split into parts, and the last batch has the other buckets.
         let is_split = self.tombstones.rows > 0;
-        let buckets = Bucket::ALL.iter().filter(|it| is_first || self.buckets.contains_key(it));
-        let last = self.batch(buckets.filter(|it| !is_split || **it != Bucket::Key));
+        let buckets =
+            Bucket::ALL.iter().filter(|bucket| is_first || self.buckets.contains_key(bucket));
+        let last = self.batch(buckets.filter(|bucket| !is_split || **bucket != Bucket::Key));
         let mut rows = is_split.then(|| self.range(Bucket::Key, b""));
         let parts = std::iter::from_fn(move || {
             let part: Vec<_> = rows.as_mut()?.take(PART_ROWS).collect();
@@ -139,6 +143,7 @@ impl Overlay {
     /// # Panics
     /// If a row has no value, or the keys differ in length.
     pub fn add_tombstones(&mut self, rows: &[Op]) {
+        // `to_batch` looks only at the buckets in this map, so `key` needs an entry there.
         self.active.buckets.entry(Bucket::Key).or_default();
         self.active.tombstones.add(rows);
     }
@@ -202,10 +207,13 @@ fn merge(
     older: Option<impl Iterator<Item = Change>>,
     newer: impl Iterator<Item = Change>,
 ) -> impl Iterator<Item = Change> {
-    let (mut older, mut newer) = (older.map(Iterator::peekable), newer.peekable());
+    let mut older = older.map(Iterator::peekable);
+    let mut newer = newer.peekable();
     std::iter::from_fn(move || {
         let Some(older) = &mut older else { return newer.next() };
         let Some((key, _)) = newer.peek() else { return older.next() };
+
+        // Discard an older change of the same row, then return the change with the lower key.
         older.next_if(|(old, _)| old == key);
         older.next_if(|(old, _)| old < key).or_else(|| newer.next())
     })

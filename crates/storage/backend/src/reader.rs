@@ -46,6 +46,7 @@ impl<'a> Reader<'a> {
         let mut changes = self.overlay.range(bucket, from).peekable();
         let mut stopped = false;
         self.view.scan(bucket, from, &mut |key, value| {
+            // Rows that exist only in the overlay and sort before this row come first.
             while let Some((changed, change)) =
                 changes.next_if(|(changed, _)| changed.as_ref() < key)
             {
@@ -56,6 +57,8 @@ impl<'a> Reader<'a> {
                     return ControlFlow::Break(());
                 }
             }
+
+            // A change of this very row deletes or replaces it.
             let flow = match changes.next_if(|(changed, _)| changed.as_ref() == key) {
                 Some((_, None)) => ControlFlow::Continue(()),
                 Some((_, Some(new))) => visit(key, &new),
@@ -67,6 +70,8 @@ impl<'a> Reader<'a> {
         if stopped {
             return Ok(());
         }
+
+        // The remaining changes sort after the last row of the database.
         for (key, change) in changes {
             if let Some(new) = change
                 && visit(&key, &new).is_break()

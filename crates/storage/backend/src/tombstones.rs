@@ -29,6 +29,7 @@ struct Run {
 impl Tombstones {
     pub(crate) fn add(&mut self, rows: &[Op]) {
         let Some(last) = rows.last() else { return };
+
         let size = |row: &Op| row.key.len() + row.value.as_ref().map_or(0, Bytes::len);
         let mut data = Vec::with_capacity(rows.iter().map(size).sum());
         let mut starts = Vec::with_capacity(rows.len());
@@ -38,6 +39,7 @@ impl Tombstones {
             data.extend_from_slice(&row.key);
             data.extend_from_slice(row.value.as_ref().expect("a tombstone is a row with a value"));
         }
+
         self.rows += rows.len();
         self.bytes += data.len();
         let run = Run { data: data.into(), key_len: last.key.len(), starts };
@@ -46,6 +48,7 @@ impl Tombstones {
 
     /// Returns the rows from the key `from` on, ascending.
     pub(crate) fn range(&self, from: &[u8]) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
+        // Runs are indexed by their last key, so this skips exactly those that end before `from`.
         let runs = self.runs.range::<[u8], _>((Bound::Included(from), Bound::Unbounded));
         runs.flat_map(move |(_, run)| {
             let first =
