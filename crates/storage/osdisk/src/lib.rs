@@ -102,6 +102,7 @@ impl OsFile {
                     .custom_flags(platform::direct_flag().ok_or(io::ErrorKind::Unsupported)?);
             }
         }
+
         let file = options.open(path)?;
         Ok(Self { file, path: path.to_path_buf(), flock: Mutex::new(None) })
     }
@@ -111,6 +112,7 @@ impl OsFile {
         if held.is_some() {
             return Ok(true);
         }
+
         match Flock::lock(self.file.try_clone()?, FlockArg::LockExclusiveNonblock) {
             Ok(lock) => {
                 *held = Some(lock);
@@ -124,6 +126,7 @@ impl OsFile {
 
 impl BlockFile for OsFile {
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
+        // One system call may return fewer bytes than requested. Only 0 means the end of the file.
         let mut done = 0;
         while done < buf.len() {
             match self.file.read_at(&mut buf[done..], offset + done as u64) {
@@ -149,7 +152,7 @@ impl BlockFile for OsFile {
     }
 
     fn has_name(&self) -> bool {
-        !self.file.metadata().is_ok_and(|it| it.nlink() == 0)
+        !self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
     fn drop_cache(&self, offset: u64, len: u64) {

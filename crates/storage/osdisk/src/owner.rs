@@ -29,8 +29,9 @@ impl OwnerDisk {
     #[must_use]
     pub fn like(paths: &[&Path]) -> Self {
         let mut existing = paths.iter().filter_map(|path| fs::metadata(path).ok());
-        let owner = existing.find(|it| it.uid() != 0).map(|it| (it.uid(), it.gid()));
-        Self { owner: owner.filter(|_| nix::unistd::geteuid().is_root()) }
+        let owner = existing.find(|file| file.uid() != 0).map(|file| (file.uid(), file.gid()));
+        let can_give_away = owner.is_some() && nix::unistd::geteuid().is_root();
+        Self { owner: if can_give_away { owner } else { None } }
     }
 
     fn give_away(self, created: &File) -> io::Result<()> {
@@ -55,6 +56,8 @@ fn open_unless_link(path: &Path) -> io::Result<File> {
 /// Gives the file at `path` the owner and mode of the file that it is to replace.
 fn succeed(path: &Path, old: &fs::Metadata) -> io::Result<()> {
     let file = open_unless_link(path)?;
+
+    // The server could not open a file that belongs to another user, so this failure is an error.
     if file.metadata()?.uid() != old.uid() {
         fchown(&file, Some(old.uid()), None).map_err(|error| {
             let user = old.uid();
@@ -64,10 +67,12 @@ fn succeed(path: &Path, old: &fs::Metadata) -> io::Result<()> {
             io::Error::new(error.kind(), text)
         })?;
     }
+
     // An owner need not be a member of the file's group, and some file systems have no modes.
     for kept in [fchown(&file, None, Some(old.gid())), file.set_permissions(old.permissions())] {
         kept.or_else(|error| if is_forbidden(&error) { Ok(()) } else { Err(error) })?;
     }
+
     file.sync_all()
 }
 
@@ -76,6 +81,8 @@ impl Disk for OwnerDisk {
         if matches!(mode, OpenMode::Read | OpenMode::ReadWrite | OpenMode::Direct) {
             return OsDisk.open(path, mode);
         }
+
+        // Only a new file may change its owner. Exclusive creation tells whether the file is new.
         match OsFile::open(path, OpenMode::CreateNew) {
             Ok(created) => {
                 self.give_away(&created.file)?;
@@ -87,6 +94,7 @@ impl Disk for OwnerDisk {
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        // Create the directories one by one, outermost first, to know which of them are new.
         let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
         let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
         for dir in missing.into_iter().rev() {
@@ -95,6 +103,7 @@ impl Disk for OwnerDisk {
                 created => created.and_then(|()| self.give_away(&open_unless_link(dir)?))?,
             }
         }
+
         // This fails if the path is not a directory.
         OsDisk.create_dir_all(path)
     }
