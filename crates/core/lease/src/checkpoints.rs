@@ -18,8 +18,8 @@ const BATCH_LEASES: usize = 1_024;
 const BATCH_INTERVAL_MS: u64 = 200;
 /// Entries that renewals wait for form a burst if they are less than this many milliseconds apart.
 const BURST_GAP_MS: u64 = 1_000;
-/// From this entry of a burst on, other checkpoints are cleared ahead. They are written again when
-/// they are next due.
+/// Once a burst has this many entries, each entry also clears checkpoints that no renewal waits
+/// for yet. Those checkpoints are written again when they are next due.
 const BURST_ENTRIES_MIN: u32 = 8;
 /// The first checkpoint is due after the TTL divided by this. Clients renew after a third.
 const FIRST_DIVISOR: i64 = 2;
@@ -57,6 +57,7 @@ impl Checkpoints {
         let mut checkpoints = Self { forgotten, ..Self::default() };
         for (id, lease) in table.iter() {
             if lease.has_checkpoint() {
+                // The lease has already gone without renewal for its first interval.
                 checkpoints.recorded(id);
                 checkpoints.schedule(0, id, lease.ttl_seconds, FURTHER_DIVISOR);
             } else {
@@ -88,6 +89,7 @@ impl Checkpoints {
     #[must_use]
     pub fn renewed(&mut self, id: LeaseId) -> bool {
         self.unschedule(id);
+
         let must_clear = self.recorded.contains(&id) || self.forgotten.contains(&id);
         if must_clear {
             self.awaited.insert(id);
@@ -103,24 +105,35 @@ impl Checkpoints {
         now_ms: u64,
         deadlines: Option<&Deadlines>,
     ) -> Vec<(LeaseId, i64)> {
+        // Clients are waiting for this entry, so the interval between batches does not apply.
         if !self.awaited.is_empty() {
-            // A client that renews one lease at a time must not wait for a sync for each.
+            // A client that renews its leases one at a time would wait for a log sync for each. So
+            // during a burst, the entry also clears the checkpoints of other leases.
             if now_ms >= self.burst_until_ms {
                 self.burst_entries = 0;
             }
             self.burst_entries = self.burst_entries.saturating_add(1);
             let is_burst = self.burst_entries >= BURST_ENTRIES_MIN;
-            let recorded = self.recorded.iter().take_while(|_| is_burst);
+
+            let recorded_max = if is_burst { usize::MAX } else { 0 };
+            let recorded = self.recorded.iter().take(recorded_max);
             let others =
                 self.forgotten.iter().chain(recorded).filter(|id| !self.awaited.contains(id));
             return clearing(self.awaited.iter().chain(others));
         }
+
         if now_ms < self.next_batch_ms {
             return Vec::new();
         }
         self.next_batch_ms = now_ms + BATCH_INTERVAL_MS;
+
+        // Other members may have checkpoints that this leader does not know. Until those are
+        // cleared, the first renewal of each such lease has to wait for the log.
+        if !self.forgotten.is_empty() {
+            return clearing(self.forgotten.iter());
+        }
+
         match deadlines {
-            _ if !self.forgotten.is_empty() => clearing(self.forgotten.iter()),
             Some(deadlines) => self.take_due(now_ms, deadlines),
             None => clearing(self.recorded.iter()),
         }
@@ -130,19 +143,26 @@ impl Checkpoints {
     pub fn committed(&mut self, now_ms: u64, batch: &[(LeaseId, i64)]) {
         for (id, _) in batch.iter().filter(|(_, remaining)| *remaining == 0) {
             if self.awaited.contains(id) {
+                // Only entries that a renewal has waited for extend a burst.
                 self.burst_until_ms = now_ms + BURST_GAP_MS;
             }
             self.cleared(*id);
         }
     }
 
+    /// Returns the checkpoints that are due, and schedules the next checkpoint of each such lease.
     fn take_due(&mut self, now_ms: u64, deadlines: &Deadlines) -> Vec<(LeaseId, i64)> {
         let due = self.agenda.iter().take_while(|((due_ms, _), _)| *due_ms <= now_ms);
         let due: Vec<_> = due.take(BATCH_LEASES).map(|((_, id), ttl)| (*id, *ttl)).collect();
+
         let mut batch = Vec::new();
         for (id, ttl_seconds) in due {
             self.schedule(now_ms, id, ttl_seconds, FURTHER_DIVISOR);
+
+            // A lease with less than a second left is about to expire, and gets no checkpoint.
             if let Some(remaining @ 1..) = deadlines.remaining_seconds(now_ms, id) {
+                // The checkpoint counts before it is committed, because a renewal that is confirmed
+                // in the meantime would be lost when the next leader applies the checkpoint.
                 self.recorded(id);
                 // Rounding up ensures that the next leader does not expire the lease early.
                 batch.push((id, remaining.saturating_add(1)));
@@ -153,6 +173,7 @@ impl Checkpoints {
 
     fn schedule(&mut self, now_ms: u64, id: LeaseId, ttl_seconds: i64, divisor: i64) {
         self.unschedule(id);
+
         let seconds = (ttl_seconds / divisor).clamp(INTERVAL_MIN_SECONDS, INTERVAL_MAX_SECONDS);
         let due_ms = now_ms + seconds.unsigned_abs() * 1_000;
         self.due_ms.insert(id, due_ms);
@@ -172,6 +193,7 @@ impl Checkpoints {
     }
 }
 
+/// Returns a batch that clears the checkpoints of the first [`BATCH_LEASES`] leases.
 fn clearing<'a>(leases: impl Iterator<Item = &'a LeaseId>) -> Vec<(LeaseId, i64)> {
     leases.take(BATCH_LEASES).map(|id| (*id, 0)).collect()
 }

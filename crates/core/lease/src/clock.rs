@@ -26,6 +26,9 @@ impl LeaseClock {
     pub fn advance(&mut self, real_ms: u64, was_stalled: bool) {
         let gap_ms = real_ms.saturating_sub(self.real_ms);
         self.real_ms += gap_ms;
+
+        // Clients may have been unable to renew during a stall, so that time must not count against
+        // their leases.
         if !was_stalled && gap_ms <= GAP_MAX_MS {
             self.now_ms += gap_ms;
         }

@@ -21,8 +21,8 @@ use crate::table::{Lease, Table};
 pub const RETRY_MS: u64 = 3_000;
 /// A new leader with at least this many leases spreads their deadlines over time.
 const SPREAD_FROM_LEASES: usize = 1_000;
-/// Number of leases that expire per second after a new leader has spread the deadlines. As in etcd, this
-/// gives their holders time to find the new leader.
+/// Number of leases that expire per second after a new leader has spread the deadlines. As in etcd,
+/// this gives their holders time to find the new leader.
 const SPREAD_PER_SECOND: u64 = 750;
 
 /// The result of an attempt to renew a lease.
@@ -51,6 +51,7 @@ pub struct Deadlines {
 struct Deadline {
     ttl_seconds: i64,
     expires_ms: u64,
+    /// The time under which the lease is in the agenda.
     look_ms: u64,
 }
 
@@ -63,8 +64,8 @@ impl Deadline {
 impl Deadlines {
     /// Starts a term at time 0, after its first entry has been applied.
     ///
-    /// The previous leader may go on confirming renewals for `grace_ms`, so a lease gets that on top
-    /// of its TTL. If there are many leases, their deadlines are also spread. A lease with a
+    /// The previous leader may go on confirming renewals for `grace_ms`, so a lease gets that on
+    /// top of its TTL. If there are many leases, their deadlines are also spread. A lease with a
     /// checkpoint cannot have been renewed since, and gets its recorded time, but at least
     /// `grace_ms` for its holder to find this leader.
     #[must_use]
@@ -78,6 +79,7 @@ impl Deadlines {
             };
             (id, Deadline::new(lease.ttl_seconds, expires_ms))
         };
+
         let leases: BTreeMap<_, _> = table.iter().map(deadline).collect();
         let agenda = leases.iter().map(|(id, deadline)| (deadline.look_ms, *id)).collect();
         Self { grace_ms, leases, agenda }
@@ -100,9 +102,13 @@ impl Deadlines {
         let Some(&Deadline { ttl_seconds, expires_ms, .. }) = self.leases.get(&id) else {
             return Renewal::NotFound;
         };
+
+        // The revoke of an expired lease may already be in the log, so the renewal cannot succeed.
+        // But the lease exists until that revoke is applied, so `NotFound` would be premature.
         if expires_ms <= now_ms {
             return Renewal::Undecided;
         }
+
         // The lease keeps its grace, because the previous leader may confirm a later renewal.
         let earliest_ms = expires_ms.min(after(self.grace_ms, ttl_seconds));
         self.put(id, Deadline::new(ttl_seconds, after(now_ms, ttl_seconds).max(earliest_ms)));
@@ -143,6 +149,7 @@ impl Deadlines {
         {
             self.agenda.pop_first();
             if let Some(deadline) = self.leases.get_mut(&id) {
+                // The revoke may get lost, so the lease stays in the agenda until it is revoked.
                 deadline.look_ms = now_ms.saturating_add(RETRY_MS);
                 self.agenda.insert((deadline.look_ms, id));
                 due.push(id);
@@ -186,6 +193,7 @@ impl Deadlines {
     }
 }
 
+/// The time `seconds` after `start_ms`, in milliseconds. Negative seconds count as zero.
 fn after(start_ms: u64, seconds: i64) -> u64 {
     start_ms.saturating_add(u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000))
 }
@@ -197,11 +205,14 @@ fn spread(table: &Table) -> BTreeMap<LeaseId, u64> {
     if table.iter().len() < SPREAD_FROM_LEASES {
         return delays;
     }
-    // A checkpoint includes the delay from an earlier term.
+
+    // Leases with a checkpoint are left out, because it includes the delay from an earlier term.
     let restarted = table.iter().filter(|(_, lease)| !lease.has_checkpoint());
     let mut leases: Vec<(u64, LeaseId)> =
         restarted.map(|(id, lease)| (after(0, lease.ttl_seconds), id)).collect();
     leases.sort_unstable();
+
+    // Leases that expire close together form a window, which starts out one second long.
     let mut window_from_ms = leases.first().map_or(0, |(left_ms, _)| *left_ms);
     let mut window_to_ms = window_from_ms.saturating_add(1_000);
     let mut in_window = 0_u64;
@@ -212,11 +223,13 @@ fn spread(table: &Table) -> BTreeMap<LeaseId, u64> {
             in_window = 1;
             continue;
         }
+
         in_window += 1;
         if in_window <= SPREAD_PER_SECOND {
             continue;
         }
-        // The later a lease expires within its group, the less additional delay it needs.
+
+        // The later a lease expires within its window, the less additional delay it needs.
         let full_ms = in_window.saturating_mul(1_000) / SPREAD_PER_SECOND;
         let delay_ms = full_ms.saturating_sub(left_ms - window_from_ms);
         window_to_ms = window_from_ms.saturating_add(delay_ms);

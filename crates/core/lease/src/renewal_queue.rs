@@ -1,7 +1,7 @@
 //! The renewals of one keep-alive stream, from their arrival to their response.
 //!
-//! Invariants: each attempt includes all undecided renewals. So none waits for another before it
-//!             counts, and the responses for one lease keep their order.
+//! Invariants: each attempt includes all undecided renewals. So no renewal waits for another before
+//!             it extends its lease, and the responses for one lease keep their order.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,11 +14,17 @@ pub const RENEWALS_MAX: usize = 1_024;
 /// How long an undecided renewal holds back later responses, in milliseconds. Clients give up on a
 /// lease that gets no response, so order matters less after that.
 const ORDER_TIMEOUT_MS: u64 = 1_000;
+/// The shortest backoff between attempts, which keeps a new renewal from retrying in a busy loop.
+const BACKOFF_MIN_MS: u64 = 1;
+/// The longest backoff between attempts, which bounds the delay that it adds to a response.
+const BACKOFF_MAX_MS: u64 = 50;
 
 /// Returns the milliseconds until the next attempt for a renewal that has waited this long.
 #[must_use]
 pub fn retry_backoff_ms(waited_ms: u64) -> u64 {
-    (waited_ms / 2).clamp(1, 50)
+    // The backoff grows with the wait, so short waits end promptly and long waits cost little.
+    let half_of_wait_ms = waited_ms / 2;
+    half_of_wait_ms.clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS)
 }
 
 /// The renewals that a stream has received and not responded to. Times are monotonic milliseconds.
@@ -60,30 +66,36 @@ impl RenewalQueue {
     /// Returns the leases for the next attempt.
     #[must_use]
     pub fn undecided(&self) -> Vec<LeaseId> {
-        self.0.iter().filter(|it| it.response.is_none()).map(|it| it.id).collect()
+        self.0.iter().filter(|queued| queued.response.is_none()).map(|queued| queued.id).collect()
     }
 
     /// Records the results for the first leases of [`RenewalQueue::undecided`], and the revision
     /// from before the attempt.
     pub fn record(&mut self, results: &[Renewal], revision: Revision) {
-        for (queued, result) in self.0.iter_mut().filter(|it| it.response.is_none()).zip(results) {
+        let undecided = self.0.iter_mut().filter(|queued| queued.response.is_none());
+        for (queued, result) in undecided.zip(results) {
             queued.response = match result {
                 Renewal::Renewed(ttl_seconds) => Some((*ttl_seconds, revision)),
                 Renewal::NotFound => Some((0, revision)),
                 Renewal::Undecided => None,
             };
         }
+
+        // Clients repeat an overdue renewal. If the repetitions filled the queue, the renewals of
+        // all other leases would stay unread in the connection.
         if !self.has_room() && results.contains(&Renewal::Undecided) {
             self.merge_repetitions();
         }
     }
 
-    /// Clients repeat an overdue renewal, which must not fill the queue.
+    /// Merges the undecided renewals of each lease into the first, which then stands for all their
+    /// responses.
     fn merge_repetitions(&mut self) {
         let mut counts = BTreeMap::new();
-        for queued in self.0.iter().filter(|it| it.response.is_none()) {
+        for queued in self.0.iter().filter(|queued| queued.response.is_none()) {
             *counts.entry(queued.id).or_insert(0) += queued.count;
         }
+
         self.0.retain_mut(|queued| {
             if queued.response.is_none() {
                 queued.count = counts.remove(&queued.id).unwrap_or(0);
@@ -95,9 +107,12 @@ impl RenewalQueue {
     /// Removes the next response: a lease, its TTL in seconds (0 if it does not exist), and the
     /// revision for the header.
     pub fn pop(&mut self, now_ms: u64) -> Option<(LeaseId, i64, Revision)> {
-        let position = self.0.iter().position(|it| !it.is_overdue(now_ms))?;
+        // Responses keep their order, so an undecided renewal holds back all later responses until
+        // it is overdue.
+        let position = self.0.iter().position(|queued| !queued.is_overdue(now_ms))?;
         let Queued { id, response, ref mut count, .. } = self.0[position];
         let (ttl_seconds, revision) = response?;
+
         *count -= 1;
         if *count == 0 {
             self.0.remove(position);
@@ -108,7 +123,8 @@ impl RenewalQueue {
     /// Returns the milliseconds until the next attempt, or `None` if nothing is undecided.
     #[must_use]
     pub fn backoff_ms(&self, now_ms: u64) -> Option<u64> {
-        let newest = self.0.iter().rfind(|it| it.response.is_none())?;
+        // All undecided renewals share an attempt, and the newest has the shortest backoff.
+        let newest = self.0.iter().rfind(|queued| queued.response.is_none())?;
         Some(retry_backoff_ms(now_ms.saturating_sub(newest.arrived_ms)))
     }
 }

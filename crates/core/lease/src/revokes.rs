@@ -46,6 +46,8 @@ impl Revokes {
         let room = QUEUED_MAX.saturating_sub(waiting.len());
         let due = deadlines.due(now_ms, room);
         self.has_more = due.len() == room;
+
+        // `due` repeats a lease after a while, even if its revoke is still queued or in progress.
         let is_new = |id: &LeaseId| !waiting.contains(id) && !self.in_flight.contains(id);
         self.queued.extend(due.into_iter().filter(is_new));
     }
@@ -54,9 +56,11 @@ impl Revokes {
     /// no longer expired are skipped: they may have been revoked and granted again.
     pub fn next(&mut self, now_ms: u64, deadlines: &mut Deadlines) -> Option<LeaseId> {
         while self.in_flight.len() < IN_FLIGHT_MAX {
+            // Waiting for the next regular check would cap the rate at one queue per interval.
             if self.queued.is_empty() && self.has_more {
                 self.check(now_ms, deadlines);
             }
+
             let id = self.queued.pop_front()?;
             if deadlines.has_expired(now_ms, id) && self.in_flight.insert(id) {
                 return Some(id);

@@ -69,6 +69,7 @@ impl Table {
         if self.exists(id) {
             return Err(EtcdError::LeaseExist);
         }
+
         let ttl_seconds = ttl_seconds.max(ttl_min_seconds);
         self.restore(id, ttl_seconds, 0);
         Ok(ttl_seconds)
@@ -91,15 +92,21 @@ impl Table {
 
     /// Attaches a key to a lease; returns `false` if there is no such lease.
     pub fn attach(&mut self, id: LeaseId, key: Bytes) -> bool {
+        // The key was put again after a large delete, so its hidden range must not hide it.
         if self.hidden.contains(&key) && self.exists(id) {
             self.recreated.insert(key.clone());
         }
-        self.leases.get_mut(&id).map(|lease| lease.keys.insert(key)).is_some()
+
+        let Some(lease) = self.leases.get_mut(&id) else { return false };
+        lease.keys.insert(key);
+        true
     }
 
     /// Detaches a key from a lease; returns `false` if there is no such lease.
     pub fn detach(&mut self, id: LeaseId, key: &[u8]) -> bool {
-        self.leases.get_mut(&id).map(|lease| lease.keys.remove(key)).is_some()
+        let Some(lease) = self.leases.get_mut(&id) else { return false };
+        lease.keys.remove(key);
+        true
     }
 
     /// Applies the lease changes of a write, given as key, old lease and new lease, where 0 means
@@ -140,6 +147,7 @@ impl Table {
     /// Leaves the keys that are now in these ranges out of [`Table::keys`].
     pub fn hide(&mut self, ranges: impl Iterator<Item = KeyRange>) {
         let ranges: RangeSet = ranges.collect();
+        // The new delete also covers the keys that were recreated after an earlier delete.
         self.recreated.retain(|key| !ranges.contains(key));
         self.hidden.add(ranges);
     }
