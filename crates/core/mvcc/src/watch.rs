@@ -62,13 +62,14 @@ enum State {
 #[derive(Clone, Debug)]
 struct Watcher {
     spec: WatchSpec,
-    /// The first revision that the watcher has not received yet. For a synced watcher, that
-    /// revision may also be later than `next`.
+    /// The first revision that the watcher has not received yet. `publish` does not update this
+    /// field, so a synced watcher may already have received later revisions.
     next: Revision,
     state: State,
     /// Whether the watcher has received no event since the last check for progress notifications.
     is_quiet: bool,
-    /// Whether it was synced, and its stream has had room since; see [`Backlog::has_kept_up`].
+    /// Whether the watcher was synced, and its stream has had room since; see
+    /// [`Backlog::has_kept_up`].
     has_kept_up: bool,
 }
 
@@ -104,9 +105,11 @@ pub struct Watchers {
     waiting: BTreeSet<(u64, WatcherKey)>,
     /// The number of blocked watchers.
     blocked: usize,
+    /// Counts the times that past events were served. It orders the watchers in `waiting`.
     round: u64,
     /// The number of backlogs that were planned.
     backlogs: u64,
+    /// The newest revisions, consecutive up to `published`.
     recent: VecDeque<Recent>,
     recent_bytes: usize,
     recent_bytes_max: usize,
@@ -181,18 +184,23 @@ impl Watchers {
     }
 
     /// Whether a watcher that has kept up may still need rows that a compaction at `at` deletes.
-    /// That ends soon: the watcher gets its events, or its stream fills up.
+    /// The delay is short, because the watcher either gets its events or its stream fills up.
     #[must_use]
     pub fn hold_back(&self, at: Revision) -> bool {
+        // Synced watchers fall back on the rows if the unpublished revisions are skipped.
+        if self.published < at && !self.is_empty() {
+            return true;
+        }
+
         let mut waiting = self.waiting.iter().filter_map(|(_, key)| self.watchers.get(key));
-        (self.published < at && !self.is_empty())
-            || waiting.any(|it| it.has_kept_up && it.next <= at)
+        waiting.any(|watcher| watcher.has_kept_up && watcher.next <= at)
     }
 
     /// Returns the keys that are watched now, and lets [`Watchers::publish`] get only their events
     /// for `revision`. A later watcher of other keys reads that revision from history.
     pub fn narrow(&mut self, revision: Revision) -> Arc<RangeSet> {
-        let keys = Arc::new(self.watchers.values().map(|it| it.spec.range.clone()).collect());
+        let ranges = self.watchers.values().map(|watcher| watcher.spec.range.clone());
+        let keys = Arc::new(ranges.collect());
         self.narrowed.insert(revision, Arc::clone(&keys));
         keys
     }
@@ -216,16 +224,22 @@ impl Watchers {
         {
             return Err(Refusal::EmptyRange);
         }
+
         let of_stream = self.streams.entry(stream).or_default();
         if wanted != 0 && of_stream.ids.contains(&wanted) {
             return Err(Refusal::DuplicateId);
         }
         let id = of_stream.take_id(wanted);
         let key = WatcherKey { stream, id };
+
+        // "From now on" refers to the store's revision. `published` may lag behind it, and would
+        // give the client events from before its request.
         let next = match start.revision {
             Revision::ZERO => start.current + 1,
             revision => revision,
         };
+
+        // A compacted start is not a refusal: the watcher gets its ID, and ends at once.
         let is_gone = next < start.compacted;
         let state = if is_gone { State::Ended } else { State::Behind { served: self.round } };
         let watcher = Watcher { spec, next, state, is_quiet: true, has_kept_up: false };
@@ -233,6 +247,7 @@ impl Watchers {
         if !is_gone {
             self.add_to_index(key);
         }
+
         Ok(Created { id, compacted: is_gone.then_some(start.compacted) })
     }
 
@@ -242,6 +257,7 @@ impl Watchers {
         if self.watchers.remove(&key).is_none() {
             return false;
         }
+
         if let Some(stream) = self.streams.get_mut(&key.stream) {
             stream.ids.remove(&key.id);
         }
@@ -259,6 +275,7 @@ impl Watchers {
         let Some(of_stream) = self.streams.get(&stream) else { return true };
         let ids: Vec<i64> = of_stream.ids.iter().take(watchers_max).copied().collect();
         let is_last = ids.len() == of_stream.ids.len();
+
         for id in ids {
             self.cancel(WatcherKey { stream, id });
         }
@@ -274,12 +291,17 @@ impl Watchers {
         if revision <= self.published {
             return;
         }
+
+        // A large delete keeps events only for the keys that were watched when it began. A watcher
+        // of other keys would miss events, so it must read this revision from history.
         let narrowed = self.narrowed.remove(&revision);
         if let Some(keys) = &narrowed {
             let covers = |range: &KeyRange| keys.covers(range.start(), range.end().as_deref());
             self.leave_behind(revision, |watcher| !covers(&watcher.spec.range));
         }
         self.published = revision;
+
+        // Sorting the events by key pays off only if there are several events to choose from.
         let matched = self.matches(&events);
         if let [event] = &*events {
             matched.into_iter().for_each(|key| self.deliver(key, revision, &[event], sink));
@@ -290,6 +312,8 @@ impl Watchers {
                 self.deliver(key, revision, &list.select(&watcher.spec, revision), sink);
             }
         }
+
+        // The events of a narrowed revision are incomplete, so no watcher may catch up from them.
         if narrowed.is_none() {
             self.remember(revision, events);
         }
@@ -302,6 +326,7 @@ impl Watchers {
         if revision <= self.published {
             return;
         }
+
         self.narrowed.retain(|narrowed, _| *narrowed > revision);
         self.leave_behind(revision, |_| true);
     }
@@ -311,13 +336,21 @@ impl Watchers {
     fn leave_behind(&mut self, revision: Revision, misses: impl Fn(&Watcher) -> bool) {
         let first = self.published + 1;
         self.published = revision;
+
+        // The recent revisions must be consecutive, or catching up from them would skip events.
         self.recent.clear();
         self.recent_bytes = 0;
-        let synced = self.watchers.iter().filter(|(_, it)| it.state == State::Synced && misses(it));
+
+        let synced = self
+            .watchers
+            .iter()
+            .filter(|(_, watcher)| watcher.state == State::Synced && misses(watcher));
         let keys: Vec<WatcherKey> = synced.map(|(key, _)| *key).collect();
         for key in keys {
             self.detach(key);
             if let Some(watcher) = self.watchers.get_mut(&key) {
+                // A synced watcher has received everything before `first`, even if `next` is older.
+                // A watcher with a later start keeps that start.
                 watcher.next = watcher.next.max(first);
             }
             self.add_to_index(key);
@@ -345,6 +378,7 @@ impl Watchers {
     /// Records that a stream has room for events again.
     pub fn unblock(&mut self, stream: u64) {
         let Some(of_stream) = self.streams.get_mut(&stream) else { return };
+
         self.blocked -= of_stream.blocked.len();
         for id in std::mem::take(&mut of_stream.blocked) {
             self.add_to_index(WatcherKey { stream, id });
@@ -370,11 +404,16 @@ impl Watchers {
             if !watcher.spec.progress_notify {
                 continue;
             }
+
+            // The notification promises that the watcher has everything up to `published`, which
+            // is false for a watcher that is behind. And a client that resumed after `published`
+            // would get events from before a start revision that is still in the future.
             let has_begun = watcher.next <= published + 1;
             let is_current = watcher.state == State::Synced && has_begun;
             if watcher.is_quiet && is_current {
                 sink.progress(*key, published);
             }
+
             watcher.is_quiet = true;
         }
     }
@@ -385,14 +424,18 @@ impl Watchers {
             keys.sort_unstable();
             keys.dedup();
         };
+
         let mut found = Vec::new();
         for event in events {
             self.index.visit(&event.key, |key| found.push(key));
-            // A large delete would otherwise list each watcher once for each key.
-            if found.len() > 2 * self.watchers.len() {
+            // A large delete would otherwise list each watcher once for each key. Waiting for twice
+            // the number of watchers ensures that each sort removes at least half of the list.
+            let found_max = 2 * self.watchers.len();
+            if found.len() > found_max {
                 remove_repeats(&mut found);
             }
         }
+
         remove_repeats(&mut found);
         found
     }
@@ -407,9 +450,15 @@ impl Watchers {
         sink: &mut dyn Sink,
     ) {
         let Some(watcher) = self.watchers.get_mut(&key) else { return };
-        if revision < watcher.next || events.first().is_none_or(|it| !watcher.spec.wants(it.kind)) {
+
+        // A watcher that starts in the future is synced, but must get no earlier events.
+        if revision < watcher.next {
             return;
         }
+        if events.first().is_none_or(|event| !watcher.spec.wants(event.kind)) {
+            return;
+        }
+
         if sink.events(key, watcher.spec.prev_kv, revision, events) {
             watcher.is_quiet = false;
         } else {
@@ -426,13 +475,17 @@ impl Watchers {
         if watcher.next > self.published {
             watcher.state = State::Synced;
             watcher.has_kept_up = true;
+
+            // With these records, `progress_of` need not visit every watcher of the stream.
             let of_stream = self.streams.entry(key.stream).or_default();
             of_stream.synced += 1;
             if watcher.next > self.published + 1 {
                 of_stream.ahead.insert((watcher.next, key.id));
             }
+
             self.index.insert(&watcher.spec.range, key);
         } else {
+            // The current round puts the watcher after those that have waited since earlier rounds.
             watcher.state = State::Behind { served: self.round };
             self.waiting.insert((self.round, key));
         }
@@ -446,6 +499,7 @@ impl Watchers {
             watcher.next = next;
             watcher.state = State::Blocked;
             watcher.has_kept_up = false;
+
             let of_stream = self.streams.entry(key.stream).or_default();
             self.blocked += usize::from(of_stream.blocked.insert(key.id));
         }
@@ -454,12 +508,14 @@ impl Watchers {
     /// Removes a watcher from the set of synced, waiting or blocked watchers that it is in.
     fn detach(&mut self, key: WatcherKey) {
         let Some(watcher) = self.watchers.get(&key) else { return };
+
         if watcher.state == State::Synced
             && let Some(stream) = self.streams.get_mut(&key.stream)
         {
             stream.synced -= 1;
             stream.ahead.remove(&(watcher.next, key.id));
         }
+
         match watcher.state {
             State::Synced => self.index.remove(&watcher.spec.range, key),
             State::Behind { served } => {
@@ -474,10 +530,13 @@ impl Watchers {
         }
     }
 
+    /// Adds a revision to the recent ones, and drops the oldest revisions beyond the limits.
     fn remember(&mut self, revision: Revision, events: Arc<[Event]>) {
         let bytes = events.iter().map(Event::bytes).sum();
         self.recent_bytes += bytes;
         self.recent.push_back(Recent { revision, bytes, events });
+
+        // The full budget is worth its memory only while it can spare a watcher a database read.
         let wanted_bytes = if self.behind() == 0 { RECENT_AT_REST_BYTES } else { usize::MAX };
         let bytes_max = self.recent_bytes_max.min(wanted_bytes);
         while self.recent.len() > limits::WATCH_RECENT_REVISIONS || self.recent_bytes > bytes_max {
@@ -488,8 +547,10 @@ impl Watchers {
 }
 
 impl Stream {
+    /// Registers the ID `wanted`, or the next free ID if `wanted` is 0.
     fn take_id(&mut self, wanted: i64) -> i64 {
         let id = if wanted == 0 {
+            // Clients can choose IDs themselves, so the counter may run into IDs that are in use.
             while self.ids.contains(&self.next_id) {
                 self.next_id = self.next_id.wrapping_add(1);
             }
@@ -499,6 +560,7 @@ impl Stream {
         } else {
             wanted
         };
+
         self.ids.insert(id);
         id
     }

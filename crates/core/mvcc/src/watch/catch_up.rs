@@ -25,8 +25,9 @@ impl Watchers {
     /// Chooses the watchers for the next chunk of history, or returns `None` if none needs any.
     /// Call [`Watchers::catch_up_recent`] first.
     pub fn plan_backlog(&mut self) -> Option<Backlog> {
-        // A read from the oldest revision passes all other watchers and takes them along. But it may
-        // be long, so every second read is for the watcher that has waited longest.
+        // A read from the oldest revision passes the positions of all other watchers, and serves
+        // them too. But it may be long, so every second read is for the watcher that has waited
+        // longest.
         self.backlogs += 1;
         let first = if self.backlogs.is_multiple_of(2) {
             self.next_waiting().min_by_key(|(_, watcher)| watcher.next)
@@ -64,13 +65,18 @@ impl Watchers {
                 break;
             }
             size.add(recent.events.len(), recent.bytes + bytes_on_disk(&recent.events));
+
+            // The previous pairs of a revision are older than that revision, so a compaction at it
+            // hides them. A watcher that has kept up gets them anyway, as it would have if the
+            // member had not delayed its events.
             let is_visible = backlog.has_kept_up || recent.revision > compacted;
             let events = &recent.events;
             let events = if is_visible { Arc::clone(events) } else { without_previous(events) };
             revisions.push((recent.revision, events));
         }
 
-        let events = revisions.iter().flat_map(|(at, events)| events.iter().map(|it| (*at, it)));
+        let events =
+            revisions.iter().flat_map(|(at, events)| events.iter().map(|event| (*at, event)));
         self.serve(&mut backlog, &EventList::new(events.collect()), sink);
         true
     }
@@ -82,6 +88,9 @@ impl Watchers {
         let FetchedChunk { backlog, horizon, events } = chunk;
         let oldest = horizon.oldest(backlog.has_kept_up);
         let has_kept_up = backlog.has_kept_up;
+
+        // The chunk lacks the revisions before `oldest`. A watcher that needs them would silently
+        // miss events, so it is ended instead.
         backlog.watchers.retain(|lagging| {
             if lagging.next < oldest && self.is_unchanged(lagging, has_kept_up) {
                 self.end(lagging.key);
@@ -100,9 +109,11 @@ impl Watchers {
         keys.filter_map(|(_, key)| Some((*key, &**self.watchers.get(key)?)))
     }
 
-    /// Returns the backlog of a watcher, and of those that can share its events.
+    /// Returns the backlog of a watcher, and of the watchers that can share its events.
     fn backlog_of(&self, first: &Watcher) -> Backlog {
         let Watcher { next: from, has_kept_up, .. } = *first;
+
+        // `has_kept_up` decides how far back a read may go, so it must be the same for the group.
         let watchers = self
             .next_waiting()
             .filter(|(_, watcher)| watcher.next >= from && watcher.has_kept_up == has_kept_up)
@@ -115,7 +126,8 @@ impl Watchers {
     fn is_unchanged(&self, lagging: &Lagging, has_kept_up: bool) -> bool {
         self.watchers.get(&lagging.key).is_some_and(|watcher| {
             matches!(watcher.state, State::Behind { .. })
-                && (watcher.next, watcher.has_kept_up) == (lagging.next, has_kept_up)
+                && watcher.next == lagging.next
+                && watcher.has_kept_up == has_kept_up
                 && watcher.spec == lagging.spec
         })
     }
@@ -136,9 +148,12 @@ impl Watchers {
         while work < limits::WATCH_CATCH_UP_EVENTS
             && let Some(lagging) = backlog.watchers.pop_front()
         {
+            // A size limit may have ended the chunk before the watcher's next revision. A skipped
+            // watcher keeps its state, and joins a later backlog if it is still waiting.
             if lagging.next > backlog.to || !self.is_unchanged(&lagging, backlog.has_kept_up) {
                 continue;
             }
+
             let Lagging { key, next, spec } = lagging;
             let wanted = events.select(&spec, next);
             work += WATCHER_COST + wanted.len();
@@ -148,6 +163,9 @@ impl Watchers {
                 self.block(key, next);
                 continue;
             }
+
+            // The watcher becomes synced if nothing was published after the end of the chunk.
+            // Otherwise it goes to the back of the queue.
             self.detach(key);
             if let Some(watcher) = self.watchers.get_mut(&key) {
                 watcher.is_quiet &= wanted.is_empty();

@@ -13,6 +13,7 @@ impl Watchers {
     /// If an invariant does not hold.
     pub fn check_invariants(&self) {
         self.index.intervals.check_invariants();
+
         let mut waiting = BTreeSet::new();
         for (key, watcher) in &self.watchers {
             let of_stream = self.streams.get(&key.stream);
@@ -28,12 +29,14 @@ impl Watchers {
                 }
                 State::Synced | State::Ended => {}
             }
+
             if let KeyRange::One(one) = &watcher.spec.range {
                 let indexed = self.index.keys.contains(one, *key);
                 assert_eq!(indexed, watcher.state == State::Synced, "index of {key:?}");
             }
         }
         assert_eq!(self.waiting, waiting, "waiting do not mirror the watchers");
+
         let blocked: usize = self.streams.values().map(|stream| stream.blocked.len()).sum();
         assert_eq!(self.blocked, blocked, "number of blocked watchers");
         let ids: usize = self.streams.values().map(|stream| stream.ids.len()).sum();
@@ -41,6 +44,7 @@ impl Watchers {
         for (stream, of_stream) in &self.streams {
             self.check_progress(*stream, of_stream);
         }
+
         let last = self.recent.back().map(|recent| recent.revision);
         assert!(last.is_none_or(|last| last == self.published), "recent revisions end at {last:?}");
     }
@@ -51,6 +55,8 @@ impl Watchers {
         let synced = of_stream.ids.iter().filter_map(watcher);
         let synced: Vec<_> = synced.filter(|watcher| watcher.state == State::Synced).collect();
         assert_eq!(of_stream.synced, synced.len(), "synced watchers of stream {stream}");
+
+        // An entry stays in `ahead` after its start is reached, so only future starts are compared.
         let last = synced.iter().map(|watcher| watcher.next).max();
         let last = last.filter(|next| *next > self.published + 1);
         let ahead = of_stream.ahead.last().map(|(next, _)| *next);

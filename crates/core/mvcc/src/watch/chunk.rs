@@ -79,8 +79,10 @@ impl Chunk {
         horizon: Horizon,
         bytes_max: usize,
     ) -> Result<Self, HistoryError> {
+        // Watchers whose history is compacted are left out here; `catch_up` ends them.
         let oldest = horizon.oldest(backlog.has_kept_up);
-        let (mut index, mut first) = (Index::new(), backlog.to + 1);
+        let mut index = Index::new();
+        let mut first = backlog.to + 1;
         for (position, watcher) in backlog.watchers.iter().enumerate() {
             if watcher.next >= oldest {
                 index.insert(&watcher.spec.range, position);
@@ -88,12 +90,16 @@ impl Chunk {
             }
         }
 
-        let (events, without_previous) = Default::default();
-        let mut chunk = Self { backlog, horizon, bytes_max, events, without_previous };
+        let mut chunk =
+            Self { backlog, horizon, bytes_max, events: Vec::new(), without_previous: Vec::new() };
         let mut size = ChunkSize::new(bytes_max);
-        let (mut scanned_rows, mut scanned_bytes, mut last) = (0, 0, first);
+        let mut scanned_rows = 0;
+        let mut scanned_bytes = 0;
+        let mut last = first;
         let mut outcome = Ok(());
         history.scan(RevKey::new(first, 0), &mut |RevKey { main, .. }, tombstone, row| {
+            // Clients expect the events of a revision together, so even a full chunk ends only
+            // where a new revision begins.
             let is_full = size.is_full()
                 || scanned_rows >= SCANNED_ROWS_MAX
                 || scanned_bytes >= SCANNED_BYTES_MAX;
@@ -101,8 +107,10 @@ impl Chunk {
                 chunk.backlog.to = chunk.backlog.to.min(main - 1);
                 return ControlFlow::Break(());
             }
-            (scanned_rows, scanned_bytes, last) =
-                (scanned_rows + 1, scanned_bytes + row.len(), main);
+
+            scanned_rows += 1;
+            scanned_bytes += row.len();
+            last = main;
 
             let kind = if tombstone { EventKind::Delete } else { EventKind::Put };
             match chunk.add_if_watched(&index, main, kind, row) {
@@ -133,7 +141,8 @@ impl Chunk {
         }
 
         let key = KvView::parse(row).map_err(|error| HistoryError(error.to_string()))?.key;
-        let (mut is_watched, mut needs_previous) = (false, false);
+        let mut is_watched = false;
+        let mut needs_previous = false;
         index.visit(key, |position| {
             let watcher = &self.backlog.watchers[position];
             if watcher.next <= revision && watcher.spec.wants(kind) {
@@ -148,9 +157,11 @@ impl Chunk {
         let kv = match kind {
             EventKind::Put => Pair::from(row),
             EventKind::Delete => {
+                // The row of a tombstone has only the key, but its event also has the mod revision.
                 KvView { key, mod_revision: revision, ..KvView::default() }.encode_pair()
             }
         };
+
         if needs_previous {
             self.without_previous.push(self.events.len());
         }
@@ -170,17 +181,25 @@ impl Chunk {
     pub fn look_up(&mut self, store: &Store, events_max: usize) {
         let oldest = store.horizon().oldest(self.backlog.has_kept_up);
         let first = self.without_previous.len().saturating_sub(events_max);
+
         for position in self.without_previous.drain(first..) {
             let (revision, event) = &mut self.events[position];
             let before = *revision - 1;
-            let entry = store.index.get(&event.key).filter(|_| before >= oldest);
-            let row = entry.and_then(|it| Some(it.change(it.visible_at(before)?).revision()));
+            // Below `oldest`, the result would depend on how far the compaction has come.
+            if before < oldest {
+                continue;
+            }
+
+            let entry = store.index.get(&event.key);
+            let row =
+                entry.and_then(|entry| Some(entry.change(entry.visible_at(before)?).revision()));
             event.prev = row.map(|revision| PairRef::OnDisk { revision, bytes: None });
         }
     }
 
-    /// Reads the previous pairs, which count towards the size of the chunk and may shorten it. Of
-    /// those that do not fit, only the size is kept, because one revision can have any number.
+    /// Reads the previous pairs, which count towards the size of the chunk and may shorten it. One
+    /// revision can have any number of previous pairs, so those that do not fit stay on disk, and
+    /// only their size is kept.
     ///
     /// # Errors
     /// If the rows cannot be read.
@@ -188,8 +207,10 @@ impl Chunk {
         assert!(!self.needs_look_up(), "previous pairs would be missing");
         let Self { mut backlog, horizon, bytes_max, mut events, .. } = self;
 
-        let (mut bytes, mut last) = (0, None);
+        let mut bytes = 0;
+        let mut last = None;
         for (revision, event) in &mut events {
+            // As in `read`, the chunk may end only between two revisions.
             if bytes >= bytes_max && last.is_some_and(|last| last < *revision) {
                 backlog.to = *revision - 1;
                 break;

@@ -64,7 +64,7 @@ pub struct Backlog {
     /// The last revision.
     pub to: Revision,
     /// Whether the watchers are behind only because the member had not kept their events in memory.
-    /// etcd would have sent those events already, so a later compaction must not delete them.
+    /// etcd would have sent those events already, so a later compaction must not delete their rows.
     pub has_kept_up: bool,
     /// The watchers that have not been served yet, starting with the next.
     pub(super) watchers: VecDeque<Lagging>,
@@ -83,7 +83,8 @@ pub(super) struct Lagging {
 pub struct Horizon {
     /// The oldest revision that clients may ask for.
     pub compacted: Revision,
-    /// The oldest revision whose rows all exist. It is lower until a compaction begins to delete.
+    /// The oldest revision whose rows all exist. It is below `compacted` until the compaction
+    /// begins to delete rows.
     pub complete: Revision,
 }
 

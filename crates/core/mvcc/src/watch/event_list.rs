@@ -25,12 +25,19 @@ impl<E: Borrow<Event>> EventList<E> {
     /// Returns the events from the revision `from` on that a watcher asks for, in order.
     pub(super) fn select(&self, spec: &WatchSpec, from: Revision) -> Vec<&Event> {
         let event = |position: usize| self.events[position].1.borrow();
+
+        // In key order, the events of a range are adjacent.
         let start = self.by_key.partition_point(|at| event(*at).key < spec.range.start());
         let rest = &self.by_key[start..];
         let in_range = &rest[..rest.partition_point(|at| spec.range.contains(&event(*at).key))];
 
-        let is_wanted = |at: &usize| self.events[*at].0 >= from && spec.wants(event(*at).kind);
+        let is_wanted = |at: &usize| {
+            let (revision, _) = &self.events[*at];
+            *revision >= from && spec.wants(event(*at).kind)
+        };
         let mut positions: Vec<usize> = in_range.iter().copied().filter(is_wanted).collect();
+
+        // The watcher needs the events in the order in which they happened, not in key order.
         positions.sort_unstable();
         positions.into_iter().map(event).collect()
     }

@@ -20,6 +20,7 @@ pub(super) enum End {
 }
 
 impl End {
+    /// Whether this end comes after `key`.
     fn is_behind(&self, key: &[u8]) -> bool {
         match self {
             Self::Before(end) => key < end.as_ref(),
@@ -92,8 +93,10 @@ impl<W: Copy + Ord> Node<W> {
         start.cmp(&self.start).then_with(|| end.cmp(&self.end))
     }
 
+    /// Recomputes `height` and `reach` from the children, which must be up to date.
     fn refresh(&mut self) {
         self.height = 1 + height(&self.left).max(height(&self.right));
+
         let below = [&self.left, &self.right].into_iter().flatten().map(|node| &node.reach);
         let reach = below.chain([&self.end]).max().cloned();
         self.reach = reach.unwrap_or(End::Never);
@@ -110,6 +113,7 @@ fn insert<W: Copy + Ord>(link: Link<W>, start: &Bytes, end: &End, watcher: W) ->
         Ordering::Less => node.left = Some(insert(node.left.take(), start, end, watcher)),
         Ordering::Greater => node.right = Some(insert(node.right.take(), start, end, watcher)),
         Ordering::Equal => {
+            // Watchers of the same interval share a node, so the shape of the tree stays the same.
             node.watchers.insert(watcher);
             return node;
         }
@@ -135,12 +139,15 @@ fn remove<W: Copy + Ord>(link: Link<W>, start: &Bytes, end: &End, watcher: W) ->
 /// Joins the two children of a removed node.
 fn join<W: Copy + Ord>(left: Link<W>, right: Link<W>) -> Link<W> {
     let Some(right) = right else { return left };
+
+    // The first node of the right subtree sorts between both sides, so it can be their parent.
     let (rest, mut first) = take_first(right);
     first.left = left;
     first.right = rest;
     Some(balance(first))
 }
 
+/// Splits a subtree into the remaining nodes and its first node.
 fn take_first<W: Copy + Ord>(mut node: Box<Node<W>>) -> (Link<W>, Box<Node<W>>) {
     match node.left.take() {
         None => {
@@ -155,9 +162,14 @@ fn take_first<W: Copy + Ord>(mut node: Box<Node<W>>) -> (Link<W>, Box<Node<W>>) 
     }
 }
 
+/// Restores the AVL invariant of a node whose children differ in height by at most two.
 fn balance<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
     node.refresh();
-    let (left, right) = (height(&node.left), height(&node.right));
+    let left = height(&node.left);
+    let right = height(&node.right);
+
+    // A rotation moves the inner grandchild to the other side at the same depth. If that grandchild
+    // is the higher one, the imbalance would only change sides, so the child is rotated first.
     if left > right + 1 {
         let child = node.left.take().expect("the higher side has a node");
         let child =
@@ -165,6 +177,7 @@ fn balance<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
         node.left = Some(child);
         return lift_left(node);
     }
+
     if right > left + 1 {
         let child = node.right.take().expect("the higher side has a node");
         let child =
@@ -172,6 +185,7 @@ fn balance<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
         node.right = Some(child);
         return lift_right(node);
     }
+
     node
 }
 
@@ -179,6 +193,8 @@ fn balance<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
 fn lift_left<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
     let Some(mut child) = node.left.take() else { return node };
     node.left = child.right.take();
+
+    // The old parent is refreshed first, because the new parent's values depend on it.
     node.refresh();
     child.right = Some(node);
     child.refresh();
@@ -189,6 +205,7 @@ fn lift_left<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
 fn lift_right<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
     let Some(mut child) = node.right.take() else { return node };
     node.right = child.left.take();
+
     node.refresh();
     child.left = Some(node);
     child.refresh();
@@ -197,10 +214,14 @@ fn lift_right<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
 
 fn stab<W: Copy + Ord>(link: &Link<W>, key: &[u8], visit: &mut dyn FnMut(W)) {
     let Some(node) = link else { return };
+    // Every interval in this subtree ends at or before the key.
     if !node.reach.is_behind(key) {
         return;
     }
+
     stab(&node.left, key, visit);
+
+    // If this node starts after the key, so does its whole right subtree.
     if node.start.as_ref() <= key {
         if node.end.is_behind(key) {
             node.watchers.iter().copied().for_each(&mut *visit);
@@ -211,10 +232,13 @@ fn stab<W: Copy + Ord>(link: &Link<W>, key: &[u8], visit: &mut dyn FnMut(W)) {
 
 fn check<W: Copy + Ord>(link: &Link<W>) -> u32 {
     let Some(node) = link else { return 0 };
-    let (left, right) = (check(&node.left), check(&node.right));
+
+    let left = check(&node.left);
+    let right = check(&node.right);
     assert!(left.abs_diff(right) <= 1, "heights {left} and {right}");
     assert_eq!(node.height, 1 + left.max(right), "height");
     assert!(!node.watchers.is_empty(), "interval without watchers");
+
     for (child, expected) in [(&node.left, Ordering::Less), (&node.right, Ordering::Greater)] {
         if let Some(child) = child {
             assert_eq!(node.order(&child.start, &child.end), expected, "order");
@@ -222,6 +246,7 @@ fn check<W: Copy + Ord>(link: &Link<W>) -> u32 {
         }
     }
     assert!(node.end <= node.reach, "reach");
+
     node.height
 }
 
