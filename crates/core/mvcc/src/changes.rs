@@ -74,8 +74,8 @@ pub(crate) struct Changes {
     older: Option<Box<Older>>,
 }
 
-/// The oldest changes of a key, in full blocks. The first `gone` changes of the first block have been
-/// removed.
+/// The oldest changes of a key, in full blocks. The first `gone` changes of the first block have
+/// been removed.
 #[derive(Clone, Debug, Default)]
 struct Older {
     gone: usize,
@@ -109,10 +109,14 @@ impl Changes {
 
     /// The number of changes whose main revision is at most `main`.
     pub(crate) fn at_or_before(&self, main: Revision) -> usize {
-        let (mut low, mut high) = (0, self.len());
+        let mut low = 0;
+        let mut high = self.len();
+
+        // Reads of the current revision need no search.
         if self.last.main <= main {
             return high;
         }
+
         while low < high {
             let middle = low.midpoint(high);
             if self.at(middle).main <= main {
@@ -125,10 +129,12 @@ impl Changes {
     }
 
     pub(crate) fn push(&mut self, change: Change) {
+        // Growing `newer` further would copy ever more changes, so it becomes a block of `older`.
         if self.newer.len() == BLOCK {
             let full = std::mem::take(&mut self.newer);
             self.older.get_or_insert_default().blocks.push_back(full);
         }
+
         // Most deleted keys do not return, so a tombstone reserves no room for further changes.
         if change.is_tombstone() && self.newer.is_empty() {
             self.newer.reserve_exact(1);
@@ -138,15 +144,18 @@ impl Changes {
 
     /// Removes the last change. Returns `false` and does nothing if it is the only one.
     pub(crate) fn pop_last(&mut self) -> bool {
+        // If `newer` is empty, the preceding change is in the last block of `older`.
         if self.newer.is_empty()
             && let Some(older) = &mut self.older
         {
             self.newer = older.blocks.pop_back().unwrap_or_default();
             if older.blocks.is_empty() {
+                // This is also the first block, which still contains the removed changes.
                 self.newer.drain(..older.gone);
                 self.older = None;
             }
         }
+
         let Some(before) = self.newer.pop_back() else { return false };
         self.last = before;
         true
@@ -157,10 +166,13 @@ impl Changes {
         let Some(older) = &mut self.older else {
             let first = self.newer.pop_front();
             if self.newer.is_empty() {
+                // An empty deque would keep its buffer.
                 self.newer = VecDeque::new();
             }
             return first;
         };
+
+        // `at` relies on full blocks, so a block is freed only when all its changes are gone.
         let first = *older.blocks.front()?.get(older.gone)?;
         older.gone += 1;
         if older.gone == BLOCK {

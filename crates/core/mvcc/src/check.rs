@@ -61,6 +61,8 @@ pub fn check_delete(request: &DeleteRangeRequest) -> Result<(), EtcdError> {
 /// If there are too many operations, if one of them is invalid, or if a key would be changed twice.
 pub fn check_txn(request: &TxnRequest, ops_max: usize) -> Result<(), EtcdError> {
     check_ops(request, ops_max, TXN_DEPTH_MAX)?;
+
+    // Only one branch runs, so each is checked for duplicate keys on its own.
     Touched::of(&request.success)?;
     Touched::of(&request.failure)?;
     Ok(())
@@ -74,8 +76,11 @@ fn check_key(key: &[u8]) -> Result<(), EtcdError> {
 /// operations still allowed, and `levels` the number of nesting levels still allowed.
 fn check_ops(request: &TxnRequest, ops_max: usize, levels: usize) -> Result<(), EtcdError> {
     let levels = levels.checked_sub(1).ok_or(EtcdError::TooManyOps)?;
+
+    // The longest of the three lists counts, and nested transactions get what is left.
     let ops = request.compare.len().max(request.success.len()).max(request.failure.len());
     let left = ops_max.checked_sub(ops).ok_or(EtcdError::TooManyOps)?;
+
     request.compare.iter().try_for_each(|compare| check_key(&compare.key))?;
     for op in request.success.iter().chain(&request.failure) {
         match &op.request {
@@ -107,16 +112,19 @@ impl Touched {
                 touched.deletes.insert(&delete.key, &delete.range_end);
             }
         }
+
         for op in ops {
             if let Some(Request::RequestTxn(txn)) = &op.request {
                 touched.add_nested(Self::of(&txn.success)?, Self::of(&txn.failure)?)?;
             }
         }
+
         for op in ops {
             if let Some(Request::RequestPut(put)) = &op.request {
                 touched.add_put(put.key.clone(), false)?;
             }
         }
+
         Ok(touched)
     }
 
@@ -130,13 +138,20 @@ impl Touched {
             let put_by_success = success.puts.contains(&key);
             self.add_put(key, put_by_success)?;
         }
+
+        // The deletes come last, because one branch may delete a key that the other branch puts.
         self.deletes.merge(success.deletes);
         self.deletes.merge(failure.deletes);
         Ok(())
     }
 
     fn add_put(&mut self, key: Bytes, again_is_fine: bool) -> Result<(), EtcdError> {
-        if self.deletes.contains(&key) || (!self.puts.insert(key) && !again_is_fine) {
+        if self.deletes.contains(&key) {
+            return Err(EtcdError::DuplicateKey);
+        }
+
+        let is_repeated = !self.puts.insert(key);
+        if is_repeated && !again_is_fine {
             return Err(EtcdError::DuplicateKey);
         }
         Ok(())
@@ -160,6 +175,9 @@ impl Ranges {
         if end <= start {
             return;
         }
+
+        // `contains` checks a single range, so the ranges must stay disjoint. The new range absorbs
+        // an earlier range that reaches its start, and then all ranges that start within it.
         let before = self.0.range(..=start.clone()).next_back();
         if let Some((other, other_end)) = before.filter(|(_, other_end)| **other_end >= start) {
             end = end.max(other_end.clone());
@@ -171,6 +189,7 @@ impl Ranges {
             let other = other.clone();
             end = end.max(self.0.remove(&other).unwrap_or_default());
         }
+
         self.0.insert(start, end);
     }
 

@@ -36,6 +36,7 @@ impl Store {
         if revision > self.current_revision {
             return Err(EtcdError::FutureRev);
         }
+
         self.compacted_revision = revision;
         Ok(vec![mark(SCHEDULED, revision)])
     }
@@ -55,19 +56,24 @@ impl Store {
     /// `at` are ignored, and `at` is limited to the compacted revision.
     pub fn compact_step(&mut self, rows: &[(RevKey, bool, Bytes)], at: Revision) -> Vec<Op> {
         let at = at.min(self.compacted_revision);
+        // From here on, a read in progress at an older revision could miss rows, and must fail.
         self.trimmed_revision = self.trimmed_revision.max(at);
+
         let due = rows.iter().filter(|(revision, ..)| revision.main <= at);
         due.filter_map(|(revision, tombstone, key)| {
             let mut is_kept = false;
             if key.is_empty() && !tombstone {
+                // A revision bump has no key, so it is in `raises` instead of the index.
                 is_kept = self.raise_at(at) == Some(*revision);
                 self.raises.retain(|raise| is_kept || raise != revision);
             } else {
                 self.index.retain(key, |entry| {
                     is_kept = entry.kept_by_compaction(at) == Some(*revision);
+                    // The key leaves the index together with its last row.
                     is_kept || entry.forget(*revision)
                 });
             }
+
             (!is_kept).then(|| Op::delete(Bucket::Key, row_key(*revision, *tombstone)))
         })
         .collect()
@@ -89,15 +95,24 @@ impl Store {
         let entry = self.index.get(key)?;
         let position = entry.newest_at(revision.main)?;
         let change = entry.change(position);
+
         let at = if change.revision() != revision {
             // The same transaction changed the key again.
             revision.main
         } else if change.is_tombstone() {
+            // A compaction at the tombstone's own revision keeps it.
             (revision.main + 1).min(self.current_revision)
+        } else if position + 1 < entry.len() {
+            // A put is visible until the next change of its key.
+            entry.change(position + 1).main
         } else {
-            (position + 1 < entry.len()).then(|| entry.change(position + 1).main)?
+            // No compaction deletes the latest pair of a key.
+            return None;
         };
-        Some(at.max(self.compacted_revision + 1)).filter(|at| *at <= self.current_revision)
+
+        // `compact` accepts only revisions after the last compaction, and none in the future.
+        let at = at.max(self.compacted_revision + 1);
+        (at <= self.current_revision).then_some(at)
     }
 
     /// The newest revision bump (a row without a key) up to `at`. A compaction at `at` keeps this

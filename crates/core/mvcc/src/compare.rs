@@ -39,6 +39,8 @@ impl Store {
         history: &dyn History,
     ) -> Result<bool, HistoryError> {
         let range = KeyRange::from_request(compare.key.clone(), compare.range_end.clone());
+
+        // Only a compare of values may have to read the database; the index has all other fields.
         let verdict = |latest: &Latest| {
             if compare.target == CompareTarget::Value as i32 {
                 holds_for(compare, &latest.load_locked(history)?)
@@ -46,6 +48,7 @@ impl Store {
                 Ok(holds(compare, &latest.without_value()))
             }
         };
+
         let pairs = self.entries(&range, None, Wanted::LIVE).filter_map(|entry| self.live(entry));
         holds_for_all(compare, pairs.map(verdict))
     }
@@ -69,6 +72,7 @@ pub(crate) fn holds_for_all(
             return Ok(false);
         }
     }
+
     // For a key that does not exist, the revisions, the version and the lease count as zero. Any
     // compare of its value is false, even one with an empty value.
     let compares_value = compare.target == CompareTarget::Value as i32;

@@ -33,14 +33,18 @@ impl Store {
     /// The latest pair of an entry, unless the key is deleted.
     #[inline]
     pub(crate) fn live<'a>(&self, entry: &'a KeyEntry) -> Option<&'a Latest> {
-        entry.latest().filter(|_| self.pending_tombstone(entry).is_none())
+        let latest = entry.latest()?;
+        if self.pending_tombstone(entry).is_some() { None } else { Some(latest) }
     }
 
     /// If a delete covers this key but has not written its tombstone yet, returns the revision of
     /// that delete's next tombstone.
     #[inline]
     pub(crate) fn pending_tombstone(&self, entry: &KeyEntry) -> Option<RevKey> {
-        self.unfinished_delete().and(entry.latest())?;
+        // A span also contains the keys that already have tombstones, and these get no second one.
+        if self.unfinished_delete().is_none() || entry.latest().is_none() {
+            return None;
+        }
         self.deletions.covering(entry.key())
     }
 
@@ -69,9 +73,12 @@ impl Store {
         if all == 0 || self.unfinished_delete().is_none() {
             return all;
         }
+
+        // The index still counts the keys that wait for their tombstones, so they are subtracted.
         let spans =
-            self.deletions.overlapping(from, until).filter(|(it, _)| it.next.main <= through);
+            self.deletions.overlapping(from, until).filter(|(part, _)| part.next.main <= through);
         let in_spans = spans.map(|(part, span)| match span.clip(from, until) {
+            // The whole span is in the range, and its part knows the count without a search.
             clipped if clipped == (&span.start[..], span.end.as_deref()) => part.count,
             (from, until) => self.count_unlisted(from, until),
         });
@@ -87,10 +94,14 @@ impl Store {
     /// Returns the first `keys_max` live keys of a range.
     pub(crate) fn live_keys(&self, range: &KeyRange, keys_max: usize) -> Vec<Bytes> {
         let is_live = |entry: &&KeyEntry| self.live(entry).is_some();
+
         if self.unfinished_delete().is_none() {
             let entries = self.entries(range, None, Wanted::LIVE);
             return entries.filter(is_live).take(keys_max).map(copy_key).collect();
         }
+
+        // The spans of unfinished deletes may have millions of keys, none of which is live. Only
+        // the gaps between the spans are searched.
         let gaps = self.deletions.gaps(range);
         let entries = gaps.iter().flat_map(|gap| self.entries_in(gap));
         entries.filter(is_live).take(keys_max).map(copy_key).collect()
@@ -101,8 +112,11 @@ impl Store {
         self.index.range(Bound::Included(&span.start), end, Wanted::LIVE)
     }
 
-    /// Leaves the live keys of a range to later steps, and returns their number.
+    /// Leaves the live keys of a range to later steps, and returns their number. `first` is the
+    /// revision of the first tombstone.
     pub(crate) fn defer_range(&mut self, range: &KeyRange, first: RevKey) -> usize {
+        // A key that an earlier delete covers belongs to that delete. So each gap between the
+        // existing spans becomes a part, and the keys in lists are not counted.
         let mut total = 0;
         for gap in self.deletions.gaps(range) {
             let count = self.count_unlisted(&gap.start, gap.end.as_deref());
@@ -115,7 +129,8 @@ impl Store {
 
     /// Leaves these keys, which must be live, to later steps.
     pub(crate) fn defer_keys(&mut self, keys: BTreeSet<Bytes>, next: RevKey) {
-        let (count, keys) = (keys.len(), Keys::List(List::new(keys)));
+        let count = keys.len();
+        let keys = Keys::List(List::new(keys));
         self.deletions.insert(Part { keys, next, count });
     }
 }
@@ -155,6 +170,7 @@ impl Store {
         from: &[u8],
         until: Option<&[u8]>,
     ) -> bool {
+        // The two counts differ only by the keys that this delete covers.
         let count = |through| self.count_without_deletes(from, until, through);
         count(revision) < count(revision - 1)
     }
@@ -173,7 +189,10 @@ impl Store {
     /// a delete that covers it. Returns `None` if there is no such delete. The `reply` of the
     /// outcome is the revision of the step's first row and event.
     pub fn delete_step(&mut self, key: Option<&Bytes>) -> Option<Outcome<RevKey>> {
-        let id = key.map_or(self.deletions.first(), |key| self.deletions.covering(key));
+        let id = match key {
+            Some(key) => self.deletions.covering(key),
+            None => self.deletions.first(),
+        };
         let part = self.deletions.remove(id?)?;
         let (first, keys) = match key {
             Some(key) => self.take_key(part, key),
@@ -187,24 +206,30 @@ impl Store {
         Some(writer.commit(first))
     }
 
-    /// Returns the first keys of the oldest part, with the revision of the first one's tombstone.
+    /// Returns the first keys of the oldest part, with the revision of the first key's tombstone.
     /// The rest of the part stays pending.
     fn take_first(&mut self, mut part: Part) -> (RevKey, Vec<Bytes>) {
         let keys_max = self.limits.keys_at_once.max(1);
         let (skipped, keys) = match &mut part.keys {
             Keys::List(list) => list.take_first(keys_max),
             Keys::Span(span) => {
+                // Entries that already have tombstones count towards the limit too, because
+                // visiting them also takes time.
                 let entries: Vec<_> = self.entries_in(span).take(keys_max).collect();
                 let last = entries.last().expect("a part has a live key");
                 let rest = KeyRange::successor(last.key());
+
                 let live = entries.into_iter().filter(|entry| entry.latest().is_some());
                 let keys = live.map(copy_key).collect();
                 span.start = rest;
                 (0, keys)
             }
         };
+
+        // The skipped keys were taken early, and their tombstones have used their sub revisions.
         let first = skip(part.next, skipped);
-        let (next, count) = (skip(first, keys.len()), part.count - keys.len());
+        let next = skip(first, keys.len());
+        let count = part.count - keys.len();
         self.deletions.insert(Part { next, count, ..part });
         (first, keys)
     }
@@ -214,6 +239,9 @@ impl Store {
         // A slice would keep the whole request in memory.
         let key = Bytes::copy_from_slice(key);
         let Part { keys, next, count } = part;
+
+        // The tombstone must get the same sub revision as in a single-step delete, which follows
+        // from the number of keys before it.
         let before = match keys {
             Keys::List(mut list) => {
                 let before = list.take_key(key.clone());
@@ -224,14 +252,20 @@ impl Store {
                 let before = self.count_unlisted(&start, Some(&key));
                 let exists = self.index.get(&key).and_then(KeyEntry::latest).is_some();
                 let passed = before + usize::from(exists);
+
+                // The span is split around the key, so that later steps do not delete a new pair
+                // of that key.
                 let keys = Keys::Span(Span { start, end: Some(key.clone()) });
                 self.deletions.insert(Part { keys, next, count: before });
+
                 let keys = Keys::Span(Span { start: KeyRange::successor(&key), end });
-                let (next, count) = (skip(next, passed), count - passed);
+                let next = skip(next, passed);
+                let count = count - passed;
                 self.deletions.insert(Part { keys, next, count });
                 before
             }
         };
+
         (skip(next, before), vec![key])
     }
 }

@@ -79,9 +79,14 @@ impl Store {
         if revision > self.current_revision {
             return Err(EtcdError::FutureRev);
         }
+
         let revision = if revision == Revision::ZERO { self.current_revision } else { revision };
         let compacted = self.compacted_revision;
         let raise = self.raise_at(revision);
+
+        // The index only has to tell which compacted rows count. If nothing is compacted, every row
+        // counts, and the plan needs no steps. Otherwise the hash is ambiguous until a row is found
+        // that a compaction would keep (decision 0007).
         let is_compacted = compacted > Revision::ZERO;
         Ok(HashPlan {
             revision,
@@ -167,16 +172,23 @@ impl HashPlan {
         if self.revision < store.trimmed_revision {
             return Err(EtcdError::Compacted);
         }
+
         let wanted = Wanted::LiveAt(self.revision);
         let mut entries = store.index.range(Bound::Included(from), Bound::Unbounded, wanted);
         for entry in entries.by_ref().take(keys_max) {
             let Some(position) = entry.visible_at(self.revision) else { continue };
+
             // Newer Go releases overlook a key that this very revision deletes and puts again.
             let is_recreated = position > 0 && entry.change(position - 1).main == self.revision;
             self.may_be_ambiguous &= is_recreated;
+
+            // Rows after the compacted revision always count, so `keep` need not list them.
             let kept = entry.change(position).revision();
-            self.keep.extend((kept.main <= self.compacted).then_some(kept));
+            if kept.main <= self.compacted {
+                self.keep.push(kept);
+            }
         }
+
         self.next = entries.next().map(|entry| entry.key().to_vec());
         Ok(if self.next.is_some() { CursorStep::More } else { CursorStep::Done })
     }
@@ -192,7 +204,11 @@ impl HashPlan {
     /// If the plan needs more steps.
     pub fn run(mut self, history: &dyn History) -> Result<HashReply, HistoryError> {
         assert!(self.next.is_none(), "the hash plan is incomplete");
+
+        // The steps have collected `keep` in key order, but the rows come in revision order.
+        // `covers` consumes the list from its end.
         self.keep.sort_unstable_by(|one, other| other.cmp(one));
+
         let mut hash = first_hash();
         let mut feed = |revision: RevKey, tombstone: bool, value: &Bytes| {
             if revision.main > self.revision {
@@ -204,6 +220,7 @@ impl HashPlan {
             ControlFlow::Continue(())
         };
         history.scan(RevKey::default(), &mut feed)?;
+
         Ok(HashReply {
             hash,
             compact_revision: self.compacted,

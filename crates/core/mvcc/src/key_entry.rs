@@ -86,11 +86,16 @@ impl KeyEntry {
     /// Creates an entry whose only change is a put; `latest` is the stored key-value pair, and
     /// `view` has its fields.
     pub(crate) fn with_put(view: &KvView<'_>, revision: RevKey, latest: Latest) -> Self {
-        let (key, change) = (view.key, Change::new(revision, Kind::of_put(view.lease)));
+        let key = view.key;
+        let change = Change::new(revision, Kind::of_put(view.lease));
+
+        // `Single` takes the key and the main revision from the pair, so the pair must have both.
         if latest.leading_key() == Some(key) && view.mod_revision == revision.main {
             return Self::Single(Single { pair: latest, sub: revision.sub });
         }
-        let (first, changes) = (Origin::of(view), Changes::one(change));
+
+        let first = Origin::of(view);
+        let changes = Changes::one(change);
         let mut chain = Chain { key: None, first, changes, latest: None };
         chain.set_latest(key, Some(latest));
         Self::Chain(Box::new(chain))
@@ -158,13 +163,18 @@ impl KeyEntry {
         (!self.change(position).is_tombstone()).then_some(position)
     }
 
-    /// The pair of the put at `position` without its value, unless only its row can tell the lease.
+    /// The pair of the put at `position` without its value. `None` for an older put with a lease,
+    /// because only its row has the lease ID.
     pub(crate) fn fields_at(&self, position: usize) -> Option<KvView<'_>> {
         if let Some(latest) = self.latest_at(position) {
             return Some(latest.without_value());
         }
 
-        let change = Some(self.change(position)).filter(|change| !change.has_lease())?;
+        let change = self.change(position);
+        if change.has_lease() {
+            return None;
+        }
+
         let Origin { create_revision, version } = self.origin(position);
         let mod_revision = change.main;
         Some(KvView {
@@ -179,12 +189,15 @@ impl KeyEntry {
     /// The stored key-value pair at `position`, if that is the last change. The index has no older
     /// pairs.
     pub(crate) fn latest_at(&self, position: usize) -> Option<&Latest> {
-        self.latest().filter(|_| position + 1 == self.len())
+        let latest = self.latest()?;
+        let is_last = position + 1 == self.len();
+        is_last.then_some(latest)
     }
 
     /// The create revision and the version of the put at `position`.
     pub(crate) fn origin(&self, position: usize) -> Origin {
-        // A key that has existed ever since has counted its puts, which saves a walk through them.
+        // If the key was not deleted after `position`, the version of its latest pair has counted
+        // the later puts. Subtracting them saves a walk through the changes.
         let later_puts = self.len() - 1 - position;
         if let Some(view) = self.latest().map(Latest::without_value)
             && (later_puts == 0 || view.create_revision < self.change(position).main)
@@ -192,6 +205,7 @@ impl KeyEntry {
             let version = view.version.saturating_sub_unsigned(later_puts as u64);
             return Origin { version, ..Origin::of(&view) };
         }
+
         match self {
             Self::Single(_) => Origin::default(),
             Self::Chain(chain) => chain.counted_origin(position),
@@ -234,7 +248,9 @@ impl KeyEntry {
                 None => return,
             },
         };
-        if let Some(stub) = latest.whole().and_then(|it| Latest::stub(it, revision, memory_bytes)) {
+
+        let stub = latest.whole().and_then(|pair| Latest::stub(pair, revision, memory_bytes));
+        if let Some(stub) = stub {
             *held_bytes = *held_bytes + stub.bytes() - latest.bytes();
             *latest = stub;
         }
@@ -252,6 +268,8 @@ impl KeyEntry {
         if !chain.changes.pop_last() {
             return false;
         }
+
+        // The key may be stored only in the pair that is about to be replaced.
         let key = Box::from(chain.key());
         chain.set_latest(&key, latest);
         self.normalise();
@@ -271,6 +289,7 @@ impl KeyEntry {
         if self.last().revision() <= through {
             return false;
         }
+
         if let Self::Chain(chain) = self {
             while chain.changes.at(0).revision() <= through && chain.drop_first() {}
         }
@@ -294,16 +313,20 @@ impl KeyEntry {
             }
             Self::Chain(chain) => chain,
         };
+
         let Chain { changes, latest, .. } = *chain;
         let mut into = match older {
             Self::Single(single) => Box::new(Chain::of(&single)),
             Self::Chain(chain) => chain,
         };
+
         for change in (0..changes.len()).map(|position| changes.at(position)) {
-            if !(change.is_tombstone() && into.changes.last().is_tombstone()) {
+            let is_deleted_twice = change.is_tombstone() && into.changes.last().is_tombstone();
+            if !is_deleted_twice {
                 into.changes.push(change);
             }
         }
+
         let key = Box::from(into.key());
         into.set_latest(&key, latest);
         Self::Chain(into)
@@ -329,7 +352,8 @@ impl Chain {
     fn of(Single { pair, sub }: &Single) -> Self {
         let view = pair.without_value();
         let change = Change::new(RevKey::new(view.mod_revision, *sub), Kind::of_put(view.lease));
-        let (first, changes) = (Origin::of(&view), Changes::one(change));
+        let first = Origin::of(&view);
+        let changes = Changes::one(change);
         Self { key: None, first, changes, latest: Some(pair.clone()) }
     }
 
@@ -344,25 +368,35 @@ impl Chain {
     /// The short form of the entry, if that loses no information.
     fn single(&self) -> Option<Single> {
         let pair = self.latest.as_ref()?;
-        let only = (self.key.is_none() && self.changes.len() == 1).then(|| self.changes.last())?;
+        if self.key.is_some() || self.changes.len() != 1 {
+            return None;
+        }
+
+        // `Single` takes everything except the sub revision from the pair.
+        let only = self.changes.last();
         let view = pair.without_value();
         let key = pair.leading_key()?;
-        (self.first == Origin::of(&view) && view.key == key && view.mod_revision == only.main)
-            .then(|| Single { pair: pair.clone(), sub: only.revision().sub })
+        let pair_tells_all =
+            self.first == Origin::of(&view) && view.key == key && view.mod_revision == only.main;
+        pair_tells_all.then(|| Single { pair: pair.clone(), sub: only.revision().sub })
     }
 
     fn push(&mut self, change: Change, latest: Option<Latest>) {
         self.changes.push(change);
+
+        // Usually the old and the new pair both begin with the key, so the key needs no copy.
         if let (None, Some(pair)) = (&self.key, &latest)
             && pair.leading_key() == Some(self.key())
         {
             self.latest = latest;
             return;
         }
+
         let key = Box::from(self.key());
         self.set_latest(&key, latest);
     }
 
+    /// Replaces the latest pair, and keeps a copy of `key` unless the new pair begins with it.
     fn set_latest(&mut self, key: &[u8], latest: Option<Latest>) {
         let begins_with_key = latest.as_ref().is_some_and(|pair| pair.leading_key() == Some(key));
         self.key = (!begins_with_key).then(|| Box::from(key));
@@ -372,10 +406,13 @@ impl Chain {
     /// Removes the first change. Returns `false` and does nothing if it is the only one.
     fn drop_first(&mut self) -> bool {
         let Some(dropped) = self.changes.pop_first() else { return false };
+
+        // `first` must describe the change that becomes the first.
         let next = self.changes.at(0);
         self.first = if next.is_tombstone() {
             Origin::default()
         } else if dropped.is_tombstone() {
+            // The put after a tombstone begins a new generation.
             Origin { create_revision: next.main, version: 1 }
         } else {
             Origin { version: self.first.version + 1, ..self.first }
@@ -390,8 +427,10 @@ impl Chain {
         while begin > 0 && !self.changes.at(begin - 1).is_tombstone() {
             begin -= 1;
         }
+
         let puts_since = i64::try_from(position - begin).unwrap_or(i64::MAX);
         let base = match begin {
+            // A compaction may have removed the start of the first generation.
             0 => self.first,
             _ => Origin { create_revision: self.changes.at(begin).main, version: 1 },
         };
@@ -404,7 +443,8 @@ impl PartialEq for KeyEntry {
         match (self, other) {
             (Self::Single(single), Self::Single(other)) => single == other,
             (Self::Chain(chain), Self::Chain(other)) => {
-                let (changes, others) = (&chain.changes, &other.changes);
+                let changes = &chain.changes;
+                let others = &other.changes;
                 chain.key() == other.key()
                     && chain.first == other.first
                     && chain.latest == other.latest
@@ -420,26 +460,32 @@ impl PartialEq for KeyEntry {
 impl KeyEntry {
     /// Asserts the invariants of the module header, and that `latest` agrees with the changes.
     pub(crate) fn check_invariants(&self, current_revision: Revision) {
-        let (key, last) = (self.key(), self.last());
+        let key = self.key();
+        let last = self.last();
         assert!(self.len() > 0, "key {key:?} has no change");
         assert!(last.main <= current_revision, "key {key:?} changed at {last:?} in the future");
+
         let Self::Chain(chain) = self else {
             let pair = self.latest().expect("a single entry has a pair");
             let view = pair.without_value();
             assert_eq!(view.key, key, "key of the only pair");
             return;
         };
+
         for position in 1..self.len() {
-            let (before, after) = (self.change(position - 1), self.change(position));
+            let before = self.change(position - 1);
+            let after = self.change(position);
             assert!(before.revision() < after.revision(), "key {key:?}: {before:?} {after:?}");
             let twice = before.is_tombstone() && after.is_tombstone();
             assert!(!twice, "key {key:?} deleted twice: {before:?} {after:?}");
         }
+
         assert!(chain.single().is_none(), "key {key:?} could be stored as a single pair");
         assert_eq!(chain.latest.is_none(), last.is_tombstone(), "latest pair of key {key:?}");
         if self.change(0).is_tombstone() {
             assert_eq!(chain.first, Origin::default(), "origin of tombstone of key {key:?}");
         }
+
         // A restore that raises the revision (`--bump-revision`) adds a row with an empty value
         // (internals/disk-formats.md).
         let Some(latest) = chain.latest.as_ref().filter(|latest| latest.bytes() > 0) else {

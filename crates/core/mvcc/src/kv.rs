@@ -22,9 +22,11 @@ pub type Pair = Arc<[u8]>;
 const VARINT: u64 = 0;
 const FIXED64: u64 = 1;
 const LENGTH_DELIMITED: u64 = 2;
+const FIXED32: u64 = 5;
 /// Tag of the first field, the key.
 const KEY_TAG: u8 = 0x0a;
-const FIXED32: u64 = 5;
+/// Varints below this value take a single byte.
+const ONE_BYTE_VARINT_END: u8 = 0x80;
 
 /// A parsed `KeyValue` whose key and value borrow from the stored bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,6 +61,7 @@ impl<'a> KvView<'a> {
         let mut reader = Reader { bytes, at: 0 };
         let mut view = Self::default();
         while reader.at < bytes.len() {
+            // A tag is the field number, followed by three bits for the wire type.
             let tag = reader.varint()?;
             match (tag >> 3, tag & 7) {
                 (1, LENGTH_DELIMITED) => view.key = reader.length_delimited()?,
@@ -67,6 +70,7 @@ impl<'a> KvView<'a> {
                 (4, VARINT) => view.version = reader.varint()?.cast_signed(),
                 (5, LENGTH_DELIMITED) => view.value = reader.length_delimited()?,
                 (6, VARINT) => view.lease = reader.varint()?.cast_signed(),
+                // A known field has the wrong wire type, or the field has the invalid number 0.
                 (0..=6, _) => return Err(DecodeError(reader.at)),
                 (_, wire_type) => reader.skip(wire_type)?,
             }
@@ -110,6 +114,7 @@ impl<'a> KvView<'a> {
             0 => 0,
             other => 1 + encoded_len_varint(other.cast_unsigned()),
         };
+
         bytes(self.key)
             + number(self.create_revision.0)
             + number(self.mod_revision.0)
@@ -133,7 +138,8 @@ pub fn key_of(stored: &Bytes) -> Result<Bytes, DecodeError> {
 #[inline]
 pub(crate) fn leading_key(stored: &[u8]) -> Option<&[u8]> {
     match stored {
-        [KEY_TAG, len, rest @ ..] if *len < 0x80 => rest.get(..usize::from(*len)),
+        // Searches of the index call this often, so short keys bypass the varint reader.
+        [KEY_TAG, len, rest @ ..] if *len < ONE_BYTE_VARINT_END => rest.get(..usize::from(*len)),
         [KEY_TAG, ..] => Reader { bytes: stored, at: 1 }.length_delimited().ok(),
         _ => None,
     }

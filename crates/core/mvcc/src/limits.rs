@@ -3,6 +3,8 @@
 
 /// A pair above this size in bytes counts as large.
 const LARGE_BYTES: usize = 4096;
+/// The memory limit divided by this is reserved for new small values.
+const SMALL_RESERVE_DIVISOR: usize = 4;
 
 /// The limits of one store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,12 +25,13 @@ impl Limits {
     /// quarter is reserved for new small values, which benefit most from being in memory.
     #[must_use]
     pub fn bulk_bytes(self) -> usize {
-        self.memory_bytes - self.memory_bytes / 4
+        self.memory_bytes - self.memory_bytes / SMALL_RESERVE_DIVISOR
     }
 
     /// Whether the value of a new pair of `len` bytes may stay in memory. `held_bytes` is the size
     /// of all current pairs, including the new one.
     pub(crate) fn keeps(self, len: usize, held_bytes: usize) -> bool {
-        held_bytes <= if len > LARGE_BYTES { self.bulk_bytes() } else { self.memory_bytes }
+        let bytes_max = if len > LARGE_BYTES { self.bulk_bytes() } else { self.memory_bytes };
+        held_bytes <= bytes_max
     }
 }

@@ -35,7 +35,7 @@ pub fn first_of(name: &[u8]) -> RangeRequest {
     }
 }
 
-/// Returns the request for the contender that was created at a revision, and the one before it.
+/// Returns the request for the contender that was created at a revision, and for its predecessor.
 /// `queue` is from [`first_of`].
 #[must_use]
 pub fn last_two(queue: &RangeRequest, max_create_revision: Revision) -> RangeRequest {
@@ -58,6 +58,9 @@ pub fn place(own: &[u8], found: &[Pair]) -> Place {
     if keys().all(|key| key == own) {
         return Place::First;
     }
+
+    // The contender moves up when its predecessor is deleted. It also watches its own key, so that
+    // it notices when it loses its position.
     let deletion = |key| WatchSpec {
         range: KeyRange::One(Bytes::copy_from_slice(key)),
         no_put: true,

@@ -69,6 +69,7 @@ pub struct RangeCursor {
     is_cut_first: bool,
     filters: Filters,
     shape: Shape,
+    /// The key after which the next step continues.
     visited: Option<Box<[u8]>>,
     items: Vec<Item>,
     /// Takes the place of `items` if the limit is applied after a sort.
@@ -131,6 +132,7 @@ impl Store {
             while cursor.step(self, usize::MAX)? == CursorStep::More {}
             Ok(cursor)
         });
+
         match stepped.map(|cursor| cursor.assemble(history, &Unlimited)) {
             Err(error) => Ok(Err(error)),
             Ok(Ok(reply)) => Ok(Ok(reply)),
@@ -167,27 +169,36 @@ impl Store {
         if read_revision < self.compacted_revision {
             return Err(EtcdError::Compacted);
         }
+
         let order = Order::of(request);
         let filters = Filters::of(request);
+
         // For a request without a sort order, etcd applies the limit first: it selects the first
         // pairs in key order, and then sorts these by the sort target (`txn/range.go`).
         let is_cut_first = request.sort_order == i32::from(SortOrder::None) && !filters.any();
+
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
         let shape = Shape::of(request, order);
+
         let skipped = match (order, limit) {
             (Order::Sorted { target: SortTarget::Key, .. }, Some(limit)) if !filters.any() => {
-                // A sort by key is descending. One key beyond the limit sets `more`.
+                // A sort by key is always descending, so only the last keys of the range can be
+                // returned. One key beyond the limit is needed to set `more`.
                 self.skip_to_last(&range, read_revision, limit.saturating_add(1))
             }
             _ => None,
         };
+
+        // If the limit applies after the sort, every key must be visited. A selection keeps only
+        // the best candidates, instead of the whole range.
         let selection = match (order, limit) {
             (Order::Sorted { target, descending }, Some(limit)) if !is_cut_first => {
                 Some(Box::new(Selection::new(target, descending, limit)))
             }
             _ => None,
         };
+
         Ok(RangeCursor {
             range,
             read_revision,
@@ -220,6 +231,7 @@ impl RangeCursor {
     /// Hides the change `next` and all later ones from a range of the transaction that makes them.
     /// The cursor can then continue after that transaction.
     pub(crate) fn stop_before(&mut self, next: RevKey) {
+        // A range at an older revision sees none of the transaction's changes anyway.
         if self.read_revision == next.main {
             self.unseen_sub = Some(next.sub);
         }
@@ -266,13 +278,19 @@ impl RangeCursor {
         store: &Store,
         keys_max: usize,
     ) -> Result<(CursorStep, usize), EtcdError> {
+        // A compaction only delays its deletions for this read. Once they have begun, the index may
+        // lack keys of this revision, and the result would be incomplete.
         if self.whole_revision() < store.trimmed_revision {
             return Err(EtcdError::Compacted);
         }
+
         let mut visited = 0;
         if !self.is_done && !self.counts_in_bulk() {
             visited = self.collect(store, keys_max);
         }
+
+        // The reply includes the number of all keys in the range, even beyond the limit. Once the
+        // pairs are complete, the index counts the remaining keys without visiting most of them.
         if !self.is_done && self.counts_in_bulk() && visited < keys_max {
             let after = self.visited.as_deref();
             let step = store.count_step(&self.range, after, self.read_revision, keys_max - visited);
@@ -281,10 +299,12 @@ impl RangeCursor {
             self.is_done = step.last.is_none();
             self.visited = step.last.map(Box::from);
         }
+
         Ok((if self.is_done { CursorStep::Done } else { CursorStep::More }, visited))
     }
 
-    /// Visits keys until the reply has all its pairs. Returns their number, at most `keys_max`.
+    /// Visits at most `keys_max` keys, and stops early when the rest can be counted in bulk.
+    /// Returns the number of visited keys.
     fn collect(&mut self, store: &Store, keys_max: usize) -> usize {
         let range = self.range.clone();
         let after = self.visited.take();
@@ -292,6 +312,7 @@ impl RangeCursor {
         let end = RevKey::new(self.read_revision, self.unseen_sub.unwrap_or(i64::MAX));
         let wanted = Wanted::LiveAt(whole);
         let mut entries = store.entries(&range, after.as_deref(), wanted);
+
         // While a transaction makes its changes, the index is already one revision ahead of
         // `current_revision` of the store.
         let is_newest = whole >= store.current_revision.max(self.header_revision);
@@ -299,13 +320,15 @@ impl RangeCursor {
         let takes_pairs = self.shape == Shape::Full
             && matches!(self.order, Order::Natural)
             && !self.filters.any();
+
         let mut last = None;
         let mut visited = 0;
         while visited < keys_max
             && let Some(mut entry) = entries.next()
         {
             if sees_delete && store.pending_tombstone(entry).is_some_and(|at| at < end) {
-                // The key is deleted; its tombstone is just not written yet.
+                // The key is deleted; its tombstone is just not written yet. The same is true for
+                // the rest of its span, so the iteration jumps to the end of that span.
                 if let Some(last) = store.end_of_pending(entry.key(), end) {
                     entry = last;
                     entries = store.entries(&range, Some(last.key()), wanted);
@@ -315,12 +338,15 @@ impl RangeCursor {
             } else if let Some(position) = entry.visible_before(end) {
                 self.visit(entry, position);
             }
+
             visited += 1;
             last = Some(entry);
             if self.counts_in_bulk() {
                 break;
             }
         }
+
+        // The store may change before the next step, so the position is kept as a key.
         self.is_done = entries.next().is_none();
         if !self.is_done {
             self.visited = last.map(|entry| Box::from(entry.key())).or(after);
@@ -370,21 +396,25 @@ impl RangeCursor {
         bytes_max: usize,
         history: &dyn History,
     ) -> Result<Result<Vec<Pair>, EtcdError>, HistoryError> {
-        let (mut kvs, mut bytes) = (Vec::new(), 0);
+        let mut kvs = Vec::new();
+        let mut bytes = 0;
         for item in self.items.iter().take(self.pending()) {
             if bytes >= bytes_max && !kvs.is_empty() {
                 break;
             }
+
             let pair = match &item.pair {
                 PairRef::InMemory(pair) => pair.clone(),
                 PairRef::OnDisk { revision, .. } => match history.value(*revision)? {
                     Some(row) => self.shape.pair_of(&row)?,
+                    // A compaction has deleted the row since the step that found it.
                     None => return Ok(Err(EtcdError::Compacted)),
                 },
             };
             bytes += pair.len();
             kvs.push(pair);
         }
+
         self.items.drain(..kvs.len());
         self.drained += kvs.len();
         Ok(Ok(kvs))
@@ -426,6 +456,8 @@ impl RangeCursor {
     #[inline]
     fn visit_newest(&mut self, entry: &KeyEntry, takes_pairs: bool) {
         let Some(latest) = entry.latest() else { return };
+
+        // A plain list has no filter or sort, so a pair in memory goes straight into the reply.
         if takes_pairs && let Some(pair) = latest.whole() {
             self.count += 1;
             self.items.push(Item { pair: PairRef::InMemory(pair.clone()), rank: 0 });
@@ -435,6 +467,7 @@ impl RangeCursor {
     }
 
     fn visit(&mut self, entry: &KeyEntry, position: usize) {
+        // The count of the reply ignores the limit and the filters.
         self.count += 1;
         if self.only_counts() {
             return;
@@ -450,9 +483,12 @@ impl RangeCursor {
         let pair = self.shape.locate(entry, position);
         let pair = pair.unwrap_or(PairRef::OnDisk { revision, bytes: None });
         let item = Item { pair, rank: self.order.rank(revision, origin) };
+
         if let Some(selection) = &mut self.selection {
             return selection.offer(item);
         }
+
+        // A pair without its value is a new allocation, whereas a whole pair is shared.
         if self.shape == Shape::Keys {
             self.built_bytes += load::allocated(item.pair.size());
         }
@@ -482,7 +518,10 @@ impl RangeCursor {
         history: &dyn History,
         memory: &dyn ReplyMemory,
     ) -> Result<RangeReply, Interrupted> {
-        let (loader, count) = (Loader { history, memory, shape: self.shape }, self.total());
+        let loader = Loader { history, memory, shape: self.shape };
+        let count = self.total();
+
+        // Only a sort by value needs values before the limit is applied.
         let mut items = std::mem::take(&mut self.items);
         if let Some(selection) = self.selection {
             items = selection.finish(&loader)?;
@@ -493,6 +532,7 @@ impl RangeCursor {
             sort(&mut items, target, descending);
         }
 
+        // The limit comes before the load, so that no value is read just to be dropped.
         let more = self.limit.is_some_and(|limit| items.len() > limit);
         items.truncate(self.limit.unwrap_or(usize::MAX));
         loader.load(&mut items)?;

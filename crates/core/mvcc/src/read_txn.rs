@@ -70,6 +70,8 @@ impl Store {
     #[must_use]
     pub fn read_txn(&self, request: &TxnRequest) -> ReadTxn {
         let revision = self.current_revision;
+
+        // Each compare is read like a range, so that a compare of many keys can run in steps.
         let compares = request.compare.iter().filter_map(|compare| {
             let range = RangeRequest {
                 key: compare.key.clone(),
@@ -80,9 +82,14 @@ impl Store {
             let needs_values = compare.target == CompareTarget::Value as i32;
             Some(if needs_values { cursor } else { cursor.ignoring_values() })
         });
-        let (success, failure) = (self.plan(&request.success), self.plan(&request.failure));
+
+        // The store may change before the branch is known. So the ranges of both branches are
+        // checked against this state and bound to their revisions right away.
+        let success = self.plan(&request.success);
+        let failure = self.plan(&request.failure);
         let planned = success.iter().chain(&failure).flatten();
         let oldest = planned.map(RangeCursor::read_revision).min();
+
         ReadTxn {
             revision,
             oldest_revision: oldest.map_or(revision, |oldest| oldest.min(revision)),
@@ -154,6 +161,8 @@ impl ReadTxn {
                 pair
             });
             succeeded = holds_for_all(compare, pairs.map(|pair| holds_for(compare, &pair?)))?;
+
+            // A missing row has ended the pairs early, so the verdict cannot be trusted.
             if is_compacted {
                 return Ok(Err(EtcdError::Compacted));
             }
@@ -161,6 +170,8 @@ impl ReadTxn {
                 break;
             }
         }
+
+        // An unreadable revision is an error only in the selected branch.
         let planned = if succeeded { self.success } else { self.failure };
         let cursors: Result<Vec<RangeCursor>, EtcdError> = planned.into_iter().collect();
         Ok(cursors.map(|cursors| ReadBranch {

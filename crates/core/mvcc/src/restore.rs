@@ -52,16 +52,19 @@ pub struct Restorer {
 /// Consecutive rows of the `key` bucket, which are being sorted by key.
 #[derive(Debug)]
 pub struct Run {
+    /// The revisions of the first and the last row.
     bounds: Option<(RevKey, RevKey)>,
     /// The revisions of the rows without a key.
     raises: Vec<RevKey>,
     /// Chunks that are already sorted by key, followed by unsorted entries.
     items: Vec<Item>,
+    /// The number of items at the front that are in sorted chunks.
     sorted: usize,
     /// The common prefix of all keys in this run.
     prefix: Option<Vec<u8>>,
     /// Whether all items together are sorted.
     is_sorted: bool,
+    /// Whether any row has a lease.
     names_leases: bool,
     /// The memory that the pairs of `items` take, and its limit.
     held_bytes: usize,
@@ -94,6 +97,7 @@ impl Store {
         for (revision, tombstone, row) in rows {
             run.push(revision, tombstone, &row)?;
         }
+
         let mut restorer = Restorer::new(finished_compact, scheduled_compact);
         restorer.add(run)?;
         restorer.finish()
@@ -104,12 +108,17 @@ impl Restorer {
     /// Begins a restore with the two compaction markers from the bucket `meta`.
     #[must_use]
     pub fn new(finished_compact: Option<Revision>, scheduled_compact: Option<Revision>) -> Self {
+        // A scheduled compaction may have deleted some rows before it was interrupted, so it counts
+        // even if it has not finished.
         let finished = finished_compact.unwrap_or(NEVER_COMPACTED);
         let compacted = finished.max(scheduled_compact.unwrap_or(NEVER_COMPACTED));
+
         let mut store = Store::new();
         store.finished_compaction = finished;
         store.compacted_revision = compacted;
         store.trimmed_revision = compacted;
+
+        // The compaction may have deleted the newest rows, but the revision must not go back.
         store.current_revision = store.current_revision.max(compacted);
         Self { store, runs: Vec::new() }
     }
@@ -125,6 +134,7 @@ impl Restorer {
         if before.is_some_and(|before| before >= first) {
             return Err(out_of_order(first, before));
         }
+
         self.store.current_revision = self.store.current_revision.max(last.main);
         self.store.raises.extend(&run.raises);
         self.runs.push(run);
@@ -141,9 +151,13 @@ impl Restorer {
         if !(NEVER_COMPACTED..=Revision(MAIN_MAX)).contains(&store.compacted_revision) {
             return Err(HistoryError(format!("compacted at {}", store.compacted_revision)));
         }
+
         let names_leases = self.runs.iter().any(|run| run.names_leases);
         let entries = merge_runs(self.runs);
-        store.index = Tree::from_sorted(entries.inspect(|it| store.held_bytes += it.held_bytes()));
+        let entries = entries.inspect(|entry| store.held_bytes += entry.held_bytes());
+        store.index = Tree::from_sorted(entries);
+
+        // Finding the attachments parses every pair, which a store without leases can skip.
         let attached = |entry: &KeyEntry| {
             let lease = entry.latest()?.without_value().lease;
             (lease != 0).then(|| (LeaseId(lease), Bytes::copy_from_slice(entry.key())))
@@ -192,17 +206,22 @@ impl Run {
         if !in_bounds || last.is_some_and(|last| last >= revision) {
             return Err(out_of_order(revision, last));
         }
+
         let view = KvView::parse(row)
             .map_err(|error| HistoryError(format!("row {revision:?}: {error}")))?;
         let first = self.bounds.map_or(revision, |(first, _)| first);
         self.bounds = Some((first, revision));
+
+        // A restore that raises the revision adds a row without a key, which no read may find.
         if view.key.is_empty() && !tombstone {
             self.raises.push(revision);
             return Ok(());
         }
+
         self.names_leases |= view.lease != 0;
         let prefix_len = common_len(self.prefix.get_or_insert_with(|| view.key.to_vec()), view.key);
         self.shorten_prefix(prefix_len);
+
         let entry = match tombstone {
             true => KeyEntry::with_tombstone(view.key, revision),
             false => KeyEntry::with_put(&view, revision, Latest::new(Pair::from(row))),
@@ -210,12 +229,15 @@ impl Run {
         self.held_bytes += entry.held_bytes();
         self.items.push(Item { head: head_of(&view.key[prefix_len..]), entry });
         self.is_sorted = false;
+
+        // Over the limit, values are dropped from the front, so that the newest stay in memory.
         while self.held_bytes > self.held_bytes_max
             && let Some(oldest) = self.items.get_mut(self.without_values)
         {
             oldest.entry.drop_value(&mut self.held_bytes, self.held_bytes_max);
             self.without_values += 1;
         }
+
         if self.items.len() - self.sorted >= CHUNK_ROWS {
             self.sort_chunk();
         }
@@ -231,17 +253,23 @@ impl Run {
         }
     }
 
+    /// Sorts the items after the first `sorted`, and joins the entries of the same key.
     fn sort_chunk(&mut self) {
         let mut chunk = match self.sorted {
             0 => std::mem::take(&mut self.items),
             sorted => self.items.split_off(sorted),
         };
+
+        // Joining entries frees the pairs that later rows have replaced.
         let held_bytes =
-            |items: &[Item]| items.iter().map(|it| it.entry.held_bytes()).sum::<usize>();
+            |items: &[Item]| items.iter().map(|item| item.entry.held_bytes()).sum::<usize>();
         self.held_bytes -= held_bytes(&chunk);
         merge(&mut chunk);
         self.held_bytes += held_bytes(&chunk);
+
+        // The sort has mixed the chunk's items with and without values.
         self.without_values = self.without_values.min(self.sorted);
+
         if self.items.is_empty() {
             self.items = chunk;
         } else {
@@ -254,7 +282,9 @@ impl Run {
     /// so the bytes that are cut off are put in front of it. No key needs to be read for that.
     fn shorten_prefix(&mut self, len: usize) {
         let Some(prefix) = self.prefix.as_mut().filter(|prefix| prefix.len() > len) else { return };
-        let (front, shift) = (head_of(&prefix[len..]), 8 * (prefix.len() - len));
+
+        let front = head_of(&prefix[len..]);
+        let shift = 8 * (prefix.len() - len);
         for item in &mut self.items {
             item.head = front | item.head.unbounded_shr(shift.try_into().unwrap_or(u32::MAX));
         }
@@ -264,6 +294,7 @@ impl Run {
 
 /// Returns the entries of all runs in key order, with those of the same key joined.
 fn merge_runs(mut runs: Vec<Run>) -> impl Iterator<Item = KeyEntry> {
+    // Heads of different runs are comparable only if they start after the same prefix.
     let mut prefixes = runs.iter().filter_map(|run| run.prefix.as_deref());
     let first = prefixes.next().unwrap_or_default();
     let prefix_len = prefixes.fold(first.len(), |len, other| len.min(common_len(first, other)));
@@ -271,6 +302,7 @@ fn merge_runs(mut runs: Vec<Run>) -> impl Iterator<Item = KeyEntry> {
         run.sort();
         run.shorten_prefix(prefix_len);
     }
+
     let mut runs: Vec<_> = runs.into_iter().map(|run| run.items.into_iter()).collect();
     std::iter::from_fn(move || {
         let fronts = runs.iter().map(|run| run.as_slice().first()).enumerate();
@@ -278,6 +310,8 @@ fn merge_runs(mut runs: Vec<Run>) -> impl Iterator<Item = KeyEntry> {
         // If several runs have the smallest key, this picks the run with the oldest revisions.
         let (at, _) = fronts.min_by(|(_, one), (_, other)| one.compare(other))?;
         let mut item = runs[at].next()?;
+
+        // The later runs have the newer changes of the key, so they are appended in order.
         for later in &mut runs[at + 1..] {
             if later.as_slice().first().is_some_and(|front| front.compare(&item).is_eq()) {
                 item.entry = later.next()?.entry.append_to(item.entry);

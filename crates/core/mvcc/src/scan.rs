@@ -53,6 +53,7 @@ impl Store {
         let entries = self.entries(range, after, Wanted::ChangedAfter(since));
         for (count, entry) in (1..=keys_max).zip(entries) {
             last = (count == keys_max).then(|| entry.key().to_vec());
+
             let Some(newest) = entry.newest_at(before.main) else { continue };
             let oldest = self.oldest_kept(entry);
             let changes = (oldest..=newest).rev().map(|position| entry.change(position));
@@ -73,9 +74,12 @@ impl Store {
         let Some(newest) = entry.newest_at(Revision(before.0.saturating_sub(1))) else {
             return Vec::new();
         };
+
         let oldest = self.oldest_kept(entry);
         let changes = (oldest..=newest).rev().map(|position| entry.change(position));
         let changes = changes.map(|change| (change.main, change.is_tombstone()));
+
+        // A large delete counts as done, even if it has not written this key's tombstone yet.
         let unfinished = self.pending_tombstone(entry).map(|at| at.main).filter(|at| *at < before);
         (unfinished.map(|at| (at, true)).into_iter().chain(changes))
             .map(|(revision, is_delete)| KeyChange { revision, is_delete })

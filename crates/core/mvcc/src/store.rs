@@ -27,9 +27,9 @@ pub const NEVER_COMPACTED: Revision = Revision(-1);
 #[derive(Clone, Debug)]
 pub struct Store {
     pub(crate) index: Tree<KeyEntry>,
-    /// The revisions of the rows without a key, ascending. A restore that raises the revision writes
-    /// one. etcd compacts and hashes them as changes of the empty key, and so does this store; but
-    /// they are not in the index, so no read can find them.
+    /// The revisions of the rows without a key, ascending. A restore that raises the revision
+    /// writes such a row. etcd compacts and hashes these rows as changes of the empty key, and so
+    /// does this store; but they are not in the index, so no read can find them.
     pub(crate) raises: Vec<RevKey>,
     pub(crate) current_revision: Revision,
     pub(crate) compacted_revision: Revision,
@@ -162,6 +162,7 @@ impl Store {
             self.trimmed_revision,
             self.compacted_revision
         );
+
         self.index.check_invariants();
         assert_eq!(self.held_bytes, self.index.iter().map(KeyEntry::held_bytes).sum());
         for entry in self.index.iter() {
@@ -176,6 +177,7 @@ impl Store {
         after: Option<&[u8]>,
         wanted: Wanted,
     ) -> impl Iterator<Item = &'a KeyEntry> + use<'a> {
+        // A single key needs only a lookup, which saves the allocation of a range iterator's path.
         let one = match range {
             KeyRange::One(key) if after.is_none() => self.index.get(key),
             KeyRange::One(_) | KeyRange::Interval(..) | KeyRange::From(_) => None,
@@ -190,14 +192,18 @@ impl Store {
     #[must_use]
     pub fn estimate_bytes(&self, request: &RangeRequest) -> usize {
         const SAMPLE_KEYS: usize = 256;
+
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
-        let (mut keys, mut bytes) = (0, 0);
+        let mut keys = 0;
+        let mut bytes = 0;
         for entry in self.entries(&range, None, Wanted::LIVE).take(SAMPLE_KEYS) {
             let Some(latest) = entry.latest() else { continue };
             keys += 1;
             bytes += entry.key().len() + if request.keys_only { 0 } else { latest.value().size() };
         }
-        self.estimate_pairs(request) * (bytes / keys.max(1))
+
+        let average_bytes = bytes / keys.max(1);
+        self.estimate_pairs(request) * average_bytes
     }
 
     /// Estimates the pairs that a range returns, ignoring its revision and filters.

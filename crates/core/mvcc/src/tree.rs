@@ -34,6 +34,8 @@ pub(crate) use range::Wanted;
 /// The maximum number of entries in a leaf and of children in an inner node. A full leaf takes
 /// 1.5 KiB, and a million keys need three levels of inner nodes.
 const FANOUT: usize = 64;
+/// The buffer of a node reaches its full size in this many steps.
+const GROWTH_STEPS: usize = 8;
 
 /// An entry of the tree.
 pub(crate) trait Entry {
@@ -93,6 +95,7 @@ impl Shift {
     fn of(was_live: bool, entry: &impl Entry) -> Self {
         let changed_at = entry.changed_at();
         match isize::from(entry.is_live()) - isize::from(was_live) {
+            // An update changes no count, so it leaves `stable_since` alone.
             0 => Self { changed_at, ..Self::default() },
             live => Self { all: 0, live, stable_since: changed_at, changed_at },
         }
@@ -137,6 +140,8 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     ) -> R {
         let (shift, right, result) = upsert::<E, R, MAX>(&mut self.root, key, change);
         self.counts.shift(shift);
+
+        // The root has split, so the tree grows by one level.
         if let Some(right) = right {
             let mut counts = self.counts;
             counts.take(right.counts);
@@ -144,6 +149,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
             let left = Child { low: Box::default(), counts, node: root };
             self.root = Node::Inner(Inner::new(vec![left, right]));
         }
+
         result
     }
 
@@ -152,6 +158,8 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     pub(crate) fn retain(&mut self, key: &[u8], keep: impl FnOnce(&mut E) -> bool) {
         let shift = retain::<E, MAX>(&mut self.root, key, keep);
         self.counts.shift(shift);
+
+        // A root with a single child is not needed, so the tree shrinks by one level.
         while let Node::Inner(children) = &mut self.root
             && children.len() <= 1
         {
@@ -161,6 +169,8 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     }
 }
 
+/// Like [`Tree::upsert`], for a subtree. Also returns the change of its counts, and its new right
+/// sibling if `node` was split.
 fn upsert<E: Entry, R, const MAX: usize>(
     node: &mut Node<E>,
     key: &[u8],
@@ -178,7 +188,9 @@ fn upsert<E: Entry, R, const MAX: usize>(
                 let (entry, result) = change(None);
                 let Some(entry) = entry else { return (Shift::default(), None, result) };
                 debug_assert_eq!(entry.key(), key);
-                let (live, changed_at) = (isize::from(entry.is_live()), entry.changed_at());
+
+                let live = isize::from(entry.is_live());
+                let changed_at = entry.changed_at();
                 let shift = Shift { all: 1, live, stable_since: changed_at, changed_at };
                 (shift, insert_entry::<E, MAX>(entries, at, entry), result)
             }
@@ -188,6 +200,8 @@ fn upsert<E: Entry, R, const MAX: usize>(
             let child = children.child_mut(at);
             let (shift, right, result) = upsert::<E, R, MAX>(&mut child.node, key, change);
             child.counts.shift(shift);
+
+            // After a split, part of the child's entries are counted by its new sibling.
             let Some(right) = right else { return (shift, None, result) };
             child.counts.take(right.counts);
             (shift, insert_child::<E, MAX>(children.children_mut(), at + 1, right), result)
@@ -205,6 +219,7 @@ fn insert_entry<E: Entry, const MAX: usize>(
         leaf.insert::<MAX>(at, entry);
         return None;
     }
+
     let entries = leaf.entries_mut();
     // If the new key is the greatest in a full leaf, only the new entry goes to the new leaf. Keys
     // inserted in ascending order therefore fill all leaves.
@@ -215,10 +230,13 @@ fn insert_entry<E: Entry, const MAX: usize>(
     } else {
         insert_exact::<E, MAX>(entries, at, entry);
     }
+
     let low = separator(entries.last()?.key(), right.first()?.key());
     Some(Child { low, counts: count(&right), node: Node::Leaf(Leaf::new(right)) })
 }
 
+/// Inserts a child into an inner node. If the node was full, it is split, and the new node is
+/// returned.
 fn insert_child<E: Entry, const MAX: usize>(
     children: &mut Vec<Child<E>>,
     at: usize,
@@ -228,6 +246,8 @@ fn insert_child<E: Entry, const MAX: usize>(
         insert_exact::<_, MAX>(children, at, child);
         return None;
     }
+
+    // As with leaves, an insert at the end leaves the old node nearly full.
     let cut = if at == MAX { MAX - 1 } else { MAX / 2 };
     let mut right = split(children, cut);
     if at > cut {
@@ -235,6 +255,8 @@ fn insert_child<E: Entry, const MAX: usize>(
     } else {
         insert_exact::<_, MAX>(children, at, child);
     }
+
+    // The lower bound of a first child is ignored, so it moves up to bound the new node.
     let low = std::mem::take(&mut right.first_mut()?.low);
     Some(Child { low, counts: sum(&right), node: Node::Inner(Inner::new(right)) })
 }
@@ -251,11 +273,12 @@ fn split<T>(items: &mut Vec<T>, cut: usize) -> Vec<T> {
 /// index unused.
 fn insert_exact<T, const MAX: usize>(items: &mut Vec<T>, at: usize, item: T) {
     if items.len() == items.capacity() {
-        items.reserve_exact((MAX / 8).max(1));
+        items.reserve_exact((MAX / GROWTH_STEPS).max(1));
     }
     items.insert(at, item);
 }
 
+/// Like [`Tree::retain`], for a subtree. Returns the change of its counts.
 fn retain<E: Entry, const MAX: usize>(
     node: &mut Node<E>,
     key: &[u8],
@@ -268,6 +291,7 @@ fn retain<E: Entry, const MAX: usize>(
             if keep(entries.entry_mut(at)) {
                 return Shift::of(was_live, &entries[at]);
             }
+
             entries.remove(at);
             Shift { all: -1, live: -isize::from(was_live), ..Shift::default() }
         }
@@ -276,6 +300,7 @@ fn retain<E: Entry, const MAX: usize>(
             let child = children.child_mut(at);
             let shift = retain::<E, MAX>(&mut child.node, key, keep);
             child.counts.shift(shift);
+
             if shift.all < 0 {
                 tidy::<E, MAX>(children, at);
             }
@@ -291,6 +316,7 @@ fn tidy<E, const MAX: usize>(children: &mut Inner<E>, at: usize) {
         children.children_mut().remove(at);
         return;
     }
+
     if is_small_pair::<E, MAX>(children, at) {
         join(children.children_mut(), at);
     }
@@ -309,6 +335,7 @@ fn join<E>(children: &mut Vec<Child<E>>, left: usize) {
     let right = children.remove(left + 1);
     let left = &mut children[left];
     left.counts = left.counts.plus(right.counts);
+
     match (&mut left.node, right.node) {
         (Node::Leaf(leaf), Node::Leaf(mut more)) => {
             let entries = leaf.entries_mut();
@@ -317,6 +344,8 @@ fn join<E>(children: &mut Vec<Child<E>>, left: usize) {
         }
         (Node::Inner(inner), Node::Inner(mut more)) => {
             let more = more.children_mut();
+            // The lower bound of this child was ignored while it was the first, but counts from
+            // here on.
             if let Some(first) = more.first_mut() {
                 first.low = right.low;
             }
@@ -335,12 +364,14 @@ fn separator(left: &[u8], right: &[u8]) -> Box<[u8]> {
 
 /// The length of the prefix that two keys share.
 pub(crate) fn common_len(left: &[u8], right: &[u8]) -> usize {
+    // Comparing eight bytes at a time is faster for long prefixes.
     let words = left.chunks_exact(8).zip(right.chunks_exact(8));
     let whole = 8 * words.take_while(|(a, b)| a == b).count();
     whole + left[whole..].iter().zip(&right[whole..]).take_while(|(a, b)| a == b).count()
 }
 
 fn count<E: Entry>(entries: &[E]) -> Counts {
+    // An entry does not tell when it was created or deleted, but its last change is an upper bound.
     let changed_at = entries.iter().map(Entry::changed_at).max().unwrap_or_default();
     Counts { all: entries.len(), live: count_live(entries), stable_since: changed_at, changed_at }
 }

@@ -72,9 +72,13 @@ impl Event {
     /// The pair before the event as watchers see it: `None` if the event created the key.
     #[must_use]
     pub fn previous(&self) -> Option<&PairRef> {
-        let creates =
-            || KvView::parse(&self.kv).is_ok_and(|pair| pair.create_revision == pair.mod_revision);
-        self.prev.as_ref().filter(|_| self.kind == EventKind::Delete || !creates())
+        let prev = self.prev.as_ref()?;
+
+        // A request can delete a key and put it again. The key then had a pair before the request,
+        // but the put creates the key anew.
+        let creates_key = self.kind == EventKind::Put
+            && KvView::parse(&self.kv).is_ok_and(|pair| pair.create_revision == pair.mod_revision);
+        if creates_key { None } else { Some(prev) }
     }
 }
 
@@ -136,6 +140,7 @@ impl Store {
         if let Err(error) = self.check_lease(request, leases) {
             return Ok(Err(error));
         }
+
         let mut writer = Writer::new(self);
         let reply = writer.put(request, history);
         writer.finish(reply)
@@ -182,10 +187,13 @@ impl Store {
         leases: &dyn LeaseView,
         history: &dyn History,
     ) -> Result<Result<Outcome<TxnReply>, EtcdError>, HistoryError> {
+        // All compares, even nested ones, must see the store as it was before the transaction. So
+        // every branch is chosen before the first operation runs.
         let path = self.choose(request, history)?;
         if let Err(error) = self.check_all(&path, leases) {
             return Ok(Err(error));
         }
+
         let mut writer = Writer::new(self);
         let reply = execute(&mut writer, &path, &path, history).map(|responses| TxnReply {
             succeeded: path.succeeded,
@@ -217,6 +225,7 @@ impl Store {
     ) -> Result<Path<'a>, HistoryError> {
         let succeeded = self.compares_hold(&request.compare, history)?;
         let ops = if succeeded { &request.success } else { &request.failure };
+
         let mut nested = Vec::new();
         for op in ops {
             if let Some(Request::RequestTxn(txn)) = &op.request {
@@ -226,6 +235,8 @@ impl Store {
         Ok(Path { succeeded, ops, nested })
     }
 
+    /// Checks all operations of the selected branches.
+    ///
     /// The error of any put comes before that of a range, as in etcd 3.5. etcd 3.7 takes the first
     /// error in the order of the operations; either way, nothing is written.
     #[inline]
@@ -243,7 +254,10 @@ impl Store {
         for op in path.ops {
             match &op.request {
                 Some(Request::RequestTxn(_)) => {
-                    nested.next().map_or(Ok(()), |path| self.check_path(path, check))?;
+                    // `check_operations` chooses no nested branches, so there may be none to check.
+                    if let Some(path) = nested.next() {
+                        self.check_path(path, check)?;
+                    }
                 }
                 Some(request) => check(self, request)?,
                 None => {}
@@ -256,6 +270,7 @@ impl Store {
     /// the opposite order.
     fn check_put_op(&self, op: &Request, leases: &dyn LeaseView) -> Result<(), EtcdError> {
         let Request::RequestPut(put) = op else { return Ok(()) };
+
         if (put.ignore_value || put.ignore_lease) && self.latest(&put.key).is_none() {
             return Err(EtcdError::KeyNotFound);
         }
@@ -288,6 +303,7 @@ struct Path<'a> {
 }
 
 impl Path<'_> {
+    /// Whether this branch, or a branch nested in it, puts a key in `range`.
     fn puts_into(&self, range: &KeyRange) -> bool {
         let is_inside = |op: &RequestOp| match &op.request {
             Some(Request::RequestPut(put)) => range.contains(&put.key),
@@ -306,6 +322,7 @@ fn execute(
 ) -> Result<Vec<OpReply>, Abort> {
     let mut nested = path.nested.iter();
     let mut replies = Vec::with_capacity(path.ops.len());
+
     for op in path.ops {
         let reply = match &op.request {
             Some(Request::RequestRange(range)) => OpReply::Range(writer.range(range)?),

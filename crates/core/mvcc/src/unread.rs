@@ -106,6 +106,8 @@ impl UnreadReply {
         memory: &dyn ReplyMemory,
     ) -> Result<Result<OpReply, EtcdError>, HistoryError> {
         let Self { mut outline, unread: Unread { positions, cursors } } = self;
+
+        // The cursors are in the order of their operations, so one pass matches them up.
         Ok(cursors.into_replies(history, memory)?.map(|ranges| {
             let mut parts = positions.into_iter().zip(ranges).peekable();
             let mut position = 0;
@@ -123,12 +125,13 @@ impl UnreadReply {
 /// Visits the replies to ranges, puts and deletes in the order of their execution.
 fn visit_operations(reply: &mut OpReply, visit: &mut dyn FnMut(&mut OpReply)) {
     match reply {
-        OpReply::Txn(txn) => txn.responses.iter_mut().for_each(|it| visit_operations(it, visit)),
+        OpReply::Txn(txn) => txn.responses.iter_mut().for_each(|op| visit_operations(op, visit)),
         OpReply::Range(_) | OpReply::Put(_) | OpReply::DeleteRange(_) => visit(reply),
     }
 }
 
-/// The previous pairs of a put or a delete are what a range of its keys has found just before it.
+/// Puts the result of a cursor into the reply of its operation. For a put or a delete, the cursor
+/// has read the affected keys as they were just before the operation: the previous pairs.
 fn fill(operation: &mut OpReply, mut found: RangeReply) {
     match operation {
         OpReply::Range(range) => *range = found,

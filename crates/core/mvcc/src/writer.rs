@@ -99,10 +99,14 @@ impl<'a> Writer<'a> {
             Ok(reply) => return Ok(Ok(self.commit(reply))),
             Err(abort) => abort,
         };
+
+        // Each undo removes the last change of its key, and the request may have changed a key
+        // several times, so the changes are undone in reverse. A key that was new leaves the index.
         self.store.deletions.abort(self.main);
         for (key, latest) in self.replaced.into_iter().rev() {
             self.store.index.retain(&key, |entry| entry.undo(latest));
         }
+
         match abort {
             Abort::Result(error) => Ok(Err(error)),
             Abort::History(fault) => Err(fault),
@@ -110,8 +114,10 @@ impl<'a> Writer<'a> {
     }
 
     pub(crate) fn commit<R>(mut self, reply: R) -> Outcome<R> {
+        // A step of a large delete adds to an older revision, which must not set the store back.
         self.store.current_revision = self.store.current_revision.max(self.revision());
         self.keep_within_budget();
+
         let Self { ops, events, attach, unread, .. } = self;
         Outcome { reply, unread, ops, events, attach }
     }
@@ -120,10 +126,12 @@ impl<'a> Writer<'a> {
     /// database.
     fn keep_within_budget(&mut self) {
         let Store { index, held_bytes, limits, .. } = &mut *self.store;
+
         let puts = || self.events.iter().filter(|event| event.kind == EventKind::Put);
         let replaced = self.replaced.iter().filter_map(|(_, latest)| latest.as_ref());
         *held_bytes += puts().map(|event| event.kv.len()).sum::<usize>();
         *held_bytes -= replaced.map(Latest::bytes).sum::<usize>();
+
         for event in puts() {
             if !limits.keeps(event.kv.len(), *held_bytes) {
                 let drop_value =
@@ -133,8 +141,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Runs a range. If it has many keys or needs the database, it is left unread, and its reply is
-    /// empty for now.
+    /// Runs a range. If it has many keys or needs the database, it is left unread, and an empty
+    /// reply stands in for it.
     pub(crate) fn range(&mut self, request: &RangeRequest) -> Result<RangeReply, Abort> {
         let mut cursor = self.store.cursor_at(request, self.revision())?;
 
@@ -147,17 +155,22 @@ impl<'a> Writer<'a> {
             self.end_operation(None);
             return Ok(cursor.into_reply(&NoHistory, &Unlimited)??);
         }
+
+        // The cursor continues after the commit, but must not see this request's later changes.
         cursor.stop_before(self.next_revision());
         self.end_operation(Some(cursor));
         Ok(RangeReply::default())
     }
 
-    /// Returns a cursor that finds the pairs which a range of keys has now, whatever follows.
+    /// Returns a cursor that finds the pairs which a range of keys has at this point of the
+    /// request. Later changes do not affect its result.
     #[cold]
     fn cursor_for_previous(&self, key: &[u8], range_end: &[u8]) -> RangeCursor {
         // A slice would keep the whole request in memory.
-        let (key, range_end) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(range_end));
+        let key = Bytes::copy_from_slice(key);
+        let range_end = Bytes::copy_from_slice(range_end);
         let request = RangeRequest { key, range_end, ..RangeRequest::default() };
+
         let cursor = self.store.cursor_at(&request, self.revision());
         let mut cursor = cursor.expect("the current revision can be read");
         cursor.stop_before(self.next_revision());
@@ -173,18 +186,23 @@ impl<'a> Writer<'a> {
         self.operations += 1;
     }
 
+    /// Puts a key. The database is read only if the put keeps a value that is not in memory.
     pub(crate) fn put(
         &mut self,
         request: &PutRequest,
         history: &dyn History,
     ) -> Result<PutReply, Abort> {
         let revision = self.next_revision();
+
         let needs_old = request.ignore_value || request.prev_kv;
-        let (old, unread) = match needs_old.then(|| self.store.latest(&request.key)).flatten() {
+        let latest = if needs_old { self.store.latest(&request.key) } else { None };
+        let (old, unread) = match latest {
             None => (None, None),
+            // With `ignore_value`, the new pair contains the old value, so the read cannot wait.
             Some(latest) if request.ignore_value || latest.whole().is_some() => {
                 (Some(latest.load_locked(history)?), None)
             }
+            // Only the reply needs the value, so only the member that has the client reads it.
             Some(_) => (None, Some(self.cursor_for_previous(&request.key, &[]))),
         };
         self.end_operation(unread);
@@ -198,13 +216,16 @@ impl<'a> Writer<'a> {
             Err(error) => (None, Err(error)),
         };
         let Written { previous, pair, leases } = self.store.index.upsert(&request.key, write)?;
+
         let row = Bytes::from_owner(pair.clone());
         // The encoded pair contains a copy of the key, so share those bytes instead of copying the
         // key again.
         let key = leading_key(&row).map(|key| row.slice_ref(key)).unwrap_or_default();
         self.ops.push(Op::put(Bucket::Key, revision.to_live().to_vec(), row));
         self.record(EventKind::Put, key, pair, previous, leases);
-        Ok(PutReply { prev_kv: old.filter(|_| request.prev_kv), revision: self.main })
+
+        let prev_kv = if request.prev_kv { old } else { None };
+        Ok(PutReply { prev_kv, revision: self.main })
     }
 
     /// Deletes a range, or defers a large one to later steps. `has_put` tells whether the request
@@ -218,10 +239,12 @@ impl<'a> Writer<'a> {
         let before =
             request.prev_kv.then(|| self.cursor_for_previous(&request.key, &request.range_end));
 
+        // The ranges of a transaction share the limit, but a single key is deleted at once.
         let limit = self.store.limits.keys_at_once;
-        // The ranges of a transaction share the limit.
         let room = limit.saturating_sub(self.replaced.len());
         let room = if request.range_end.is_empty() { limit } else { room };
+
+        // One key beyond the limit shows that the range is too large.
         let mut keys = self.store.live_keys(&range, room.saturating_add(1));
         if keys.len() > room {
             if !has_put(&range) {
@@ -229,27 +252,37 @@ impl<'a> Writer<'a> {
                 let count = self.store.defer_range(&range, self.next_revision());
                 return self.reserve(count);
             }
+
+            // The request also puts a key in this range. A deferred delete covers every live key of
+            // its range, whichever operation came first, so the range is deleted at once instead.
             keys = self.store.live_keys(&range, usize::MAX);
         }
 
         let pairs: Vec<Latest> = keys.iter().filter_map(|key| self.delete(key)).collect();
         let deleted = i64::try_from(pairs.len()).unwrap_or(i64::MAX);
-        let wanted = pairs.iter().filter(|_| request.prev_kv);
-        let in_memory: Option<Vec<Pair>> = wanted.map(|it| it.whole().cloned()).collect();
-        self.end_operation(before.filter(|_| in_memory.is_none()));
+
+        // If a requested previous value is only on disk, the cursor reads all the pairs later.
+        let wanted = if request.prev_kv { &pairs[..] } else { &[] };
+        let in_memory: Option<Vec<Pair>> =
+            wanted.iter().map(|pair| pair.whole().cloned()).collect();
+        self.end_operation(if in_memory.is_none() { before } else { None });
         DeleteReply { deleted, prev_kvs: in_memory.unwrap_or_default(), revision: self.revision() }
     }
 
     /// Deletes keys, or leaves many to later steps.
     pub(crate) fn delete_keys(&mut self, mut keys: BTreeSet<Bytes>) -> DeleteReply {
+        // A key stays attached to its lease until its tombstone is written. If an earlier delete
+        // covers the key, that delete has already reserved a sub revision for it.
         if self.store.unfinished_delete().is_some() {
             keys.retain(|key| !self.store.is_being_deleted(key));
         }
+
         let count = keys.len();
         if count > self.store.limits.keys_at_once {
             self.store.defer_keys(keys, self.next_revision());
             return self.reserve(count);
         }
+
         let deleted = keys.iter().map(|key| i64::from(self.delete(key).is_some())).sum();
         DeleteReply { deleted, prev_kvs: Vec::new(), revision: self.revision() }
     }
@@ -273,6 +306,8 @@ impl<'a> Writer<'a> {
             });
             (None, previous)
         })?;
+
+        // The row of a tombstone has only the key, but its event also has the mod revision.
         let old_lease = previous.without_value().lease;
         let row = KvView { key, ..KvView::default() }.encode();
         let kv = KvView { key, mod_revision: self.main, ..KvView::default() }.encode_pair();
@@ -281,11 +316,14 @@ impl<'a> Writer<'a> {
         Some(previous)
     }
 
+    /// The revision that the next change gets.
     pub(crate) fn next_revision(&self) -> RevKey {
         let done = i64::try_from(self.replaced.len()).unwrap_or(i64::MAX);
         RevKey::new(self.main, self.other_changes.saturating_add(done))
     }
 
+    /// Records a change that was made in the index: its event, its change from the `old` to the
+    /// `new` lease, and the replaced pair `latest`, which an undo restores.
     fn record(
         &mut self,
         kind: EventKind,
@@ -297,6 +335,7 @@ impl<'a> Writer<'a> {
         if old != new {
             self.attach.push((key.clone(), LeaseId(old), LeaseId(new)));
         }
+
         let prev = self.before_request(&key, latest.as_ref()).map(Latest::to_ref);
         self.replaced.push((key.clone(), latest));
         self.events.push(Event { kind, key, kv, prev });
@@ -309,6 +348,8 @@ impl<'a> Writer<'a> {
         if self.replaced.is_empty() {
             return latest;
         }
+
+        // The search through `replaced` is linear, so it runs only for a key that changes twice.
         let changed_before = match latest {
             Some(pair) => pair.without_value().mod_revision == self.main,
             None => self.is_deleted_by_this(key),
@@ -316,6 +357,7 @@ impl<'a> Writer<'a> {
         if !changed_before {
             return latest;
         }
+
         let first = self.replaced.iter().find(|(changed, _)| changed == key);
         first.and_then(|(_, replaced)| replaced.as_ref())
     }
@@ -323,6 +365,7 @@ impl<'a> Writer<'a> {
     /// Whether an earlier operation of this request deleted the key.
     fn is_deleted_by_this(&self, key: &Bytes) -> bool {
         let changes_of = |entry: &KeyEntry| {
+            // The last change is the one being recorded, so the change before it decides.
             let before = entry.len().checked_sub(2)?;
             Some(entry.change(before).revision().main == self.main)
         };
@@ -349,6 +392,8 @@ fn replace(
     if (request.ignore_value || request.ignore_lease) && previous.is_none() {
         return Err(EtcdError::KeyNotFound);
     }
+
+    // A put after a delete begins a new generation, so its version restarts at 1.
     let old = previous.as_ref().map(Latest::without_value).unwrap_or_default();
     let origin = match &previous {
         Some(_) => Origin { version: old.version.saturating_add(1), ..Origin::of(&old) },
@@ -364,7 +409,9 @@ fn replace(
         lease,
     };
     let pair = view.encode_pair();
-    let (leases, latest) = ((old.lease, lease), Latest::new(pair.clone()));
+
+    let leases = (old.lease, lease);
+    let latest = Latest::new(pair.clone());
     let new = match entry {
         Some(entry) => {
             entry.put(Change::new(revision, Kind::of_put(lease)), latest);

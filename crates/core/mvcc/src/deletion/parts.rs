@@ -47,7 +47,8 @@ pub(super) struct Span {
 pub(super) struct List {
     /// Ascending.
     keys: VecDeque<Bytes>,
-    /// Those of `keys` that were taken early. They stay there, so that no position changes.
+    /// The keys that were taken early. They also stay in `keys`, because a key's position there
+    /// determines its sub revision.
     taken: BTreeSet<Bytes>,
 }
 
@@ -92,6 +93,7 @@ impl Deletions {
 
     /// The oldest part that covers a key.
     pub(super) fn covering(&self, key: &[u8]) -> Option<RevKey> {
+        // If a key is both in a list and in a span, the list is older.
         let listed = self.lists().find(|(_, list)| list.contains(key)).map(|(id, _)| id);
         listed.or_else(|| self.span_around(key).map(|(part, _)| part.next))
     }
@@ -102,20 +104,27 @@ impl Deletions {
         from: &[u8],
         until: Option<&[u8]>,
     ) -> impl Iterator<Item = (&Part, &Span)> {
+        // Spans do not overlap, so at most one relevant span starts at or before `from`.
         let later = self.spans.range::<[u8], _>((Bound::Excluded(from), Bound::Unbounded));
-        let all = self.span_around(from).into_iter().chain(later.filter_map(|it| self.span(it.1)));
+        let later = later.filter_map(|(_, id)| self.span(id));
+        let all = self.span_around(from).into_iter().chain(later);
         all.take_while(move |(_, span)| is_before(&span.start, until))
     }
 
     /// The pieces of a range that no span covers, ascending.
     pub(super) fn gaps(&self, range: &KeyRange) -> Vec<Span> {
         let end = range.end();
-        let (mut next, mut gaps) = (Some(range.start().clone()), Vec::new());
+
+        // `next` is the start of the next gap, or `None` after a span without an end.
+        let mut next = Some(range.start().clone());
+        let mut gaps = Vec::new();
         for (_, span) in self.overlapping(range.start(), end.as_deref()) {
             gaps.extend(next.map(|start| Span { start, end: Some(span.start.clone()) }));
             next = span.end.clone();
         }
         gaps.extend(next.map(|start| Span { start, end }));
+
+        // Adjacent spans, and spans that reach beyond the range, leave empty gaps.
         gaps.retain(|gap| is_before(&gap.start, gap.end.as_deref()));
         gaps
     }
@@ -126,9 +135,11 @@ impl Deletions {
         lists.map(|(_, list)| list.count(from, until)).sum()
     }
 
+    /// The span that contains a key, with its part.
     pub(super) fn span_around(&self, key: &[u8]) -> Option<(&Part, &Span)> {
         let mut earlier = self.spans.range::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
-        self.span(earlier.next_back()?.1).filter(|(_, span)| is_before(key, span.end.as_deref()))
+        let (_, id) = earlier.next_back()?;
+        self.span(id).filter(|(_, span)| is_before(key, span.end.as_deref()))
     }
 
     fn span(&self, id: &RevKey) -> Option<(&Part, &Span)> {
@@ -169,11 +180,14 @@ impl List {
         Self { keys: keys.into_iter().collect(), taken: BTreeSet::new() }
     }
 
-    /// Removes the first keys, up to the next one that was taken early. Also returns how many such
-    /// keys came before them.
+    /// Removes the first keys that still need tombstones. Also returns the number of keys before
+    /// them that were taken early.
     pub(super) fn take_first(&mut self, keys_max: usize) -> (usize, Vec<Bytes>) {
         let skipped = self.keys.iter().take_while(|key| self.taken.remove(*key)).count();
         self.keys.drain(..skipped);
+
+        // The tombstones of one step get consecutive sub revisions, so the step must end before the
+        // next key that was taken early.
         let count = self.position(self.taken.first().map(AsRef::as_ref)).min(keys_max);
         (skipped, self.keys.drain(..count).collect())
     }
@@ -186,7 +200,8 @@ impl List {
     }
 
     fn contains(&self, key: &[u8]) -> bool {
-        self.keys.binary_search_by(|it| it[..].cmp(key)).is_ok() && !self.taken.contains(key)
+        self.keys.binary_search_by(|listed| listed[..].cmp(key)).is_ok()
+            && !self.taken.contains(key)
     }
 
     fn count(&self, from: &[u8], until: Option<&[u8]>) -> usize {
@@ -195,6 +210,7 @@ impl List {
         self.position(until).saturating_sub(self.position(Some(from)) + taken)
     }
 
+    /// The number of keys before `end`, including those that were taken early.
     fn position(&self, end: Option<&[u8]>) -> usize {
         self.keys.partition_point(|key| is_before(key, end))
     }

@@ -26,9 +26,14 @@ impl Store {
         revision: Revision,
         keys_max: usize,
     ) -> Counted<'a> {
-        let (mut existed, mut exist, mut visited, mut last) = (0, 0, 0, None);
+        // Among the visited keys: how many existed at `revision`, and how many exist now.
+        let mut existed = 0;
+        let mut exist = 0;
+        let mut visited = 0;
+        let mut last = None;
         let mut entries = self.entries(range, after, Wanted::UnstableAfter(revision));
-        // During a transaction, the index is ahead of `current_revision`, so ask the index.
+        // If no key was created or deleted since, the current count needs no correction. During a
+        // transaction, the index is ahead of `current_revision`, so only the index can tell.
         if self.index.stable_since() > revision {
             for entry in entries.by_ref().take(keys_max) {
                 existed += usize::from(entry.visible_at(revision).is_some());
@@ -37,7 +42,11 @@ impl Store {
                 last = Some(entry.key());
             }
         }
-        let last = last.filter(|_| entries.next().is_some());
+
+        // The step covers the keys up to the last visited key, or else the rest of the range.
+        if last.is_some() && entries.next().is_none() {
+            last = None;
+        }
         let from = after.map_or_else(|| range.start().clone(), KeyRange::successor);
         let until = last.map(KeyRange::successor).or_else(|| range.end());
         let live = self.count_without_deletes(&from, until.as_deref(), revision);
@@ -52,9 +61,11 @@ impl Store {
         revision: Revision,
         keep: usize,
     ) -> Option<(&[u8], usize)> {
+        // Ranks count the keys that have no tombstone now. These must be the keys at `revision`.
         if self.index.stable_since() > revision || self.unfinished_delete().is_some() {
             return None;
         }
+
         let rank = self.index.rank(range.end().as_deref()).checked_sub(keep)?.checked_sub(1)?;
         let skipped = rank.checked_sub(self.index.rank(Some(range.start())))? + 1;
         Some((self.index.nth_live(rank)?.key(), skipped))

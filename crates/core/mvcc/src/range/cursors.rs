@@ -28,6 +28,7 @@ impl Cursors {
             if left == 0 {
                 return Ok(CursorStep::More);
             }
+
             let (step, visited) = cursor.advance(store, left)?;
             // Visiting a range without keys counts as visiting one key, so that many such ranges
             // cannot make a step long.

@@ -13,6 +13,10 @@ use crate::pair_ref::PairRef;
 
 /// The size of the reference counts in front of a pair.
 const PAIR_HEAD_BYTES: usize = 16;
+/// The smallest distance between two block sizes of the allocator.
+const SIZE_STEP_MIN_BYTES: usize = 16;
+/// The size of a page. Untouched pages cost nothing, so no block wastes more than this.
+const PAGE_BYTES: usize = 4096;
 
 /// The memory for the pairs that one request reads from the database.
 pub trait ReplyMemory {
@@ -101,6 +105,7 @@ impl Loader<'_> {
             let is_counted = items[position].pair.size() > 0;
             match room {
                 Room::Never => break,
+                // The read only measures the reply, and this pair's size is already included.
                 Room::Later if is_counted => continue,
                 Room::Now | Room::Later => {}
             }
@@ -113,13 +118,17 @@ impl Loader<'_> {
                 items[position].pair = PairRef::InMemory(pair);
             }
         }
+
         if room == Room::Now { Ok(()) } else { Err(Interrupted::NoRoom) }
     }
 }
 
-/// The memory that a pair of `len` bytes takes. The allocator has four sizes for each power of two,
-/// and the untouched pages of a large block cost nothing.
+/// The memory that a pair of `len` bytes takes, after the allocator has rounded it up.
 pub(super) fn allocated(len: usize) -> usize {
     let bytes = PAIR_HEAD_BYTES + len;
-    bytes.next_multiple_of((bytes.next_power_of_two() / 8).clamp(16, 4096))
+
+    // The allocator has four sizes between two powers of two, so these sizes are an eighth of the
+    // upper power apart.
+    let size_step = bytes.next_power_of_two() / 8;
+    bytes.next_multiple_of(size_step.clamp(SIZE_STEP_MIN_BYTES, PAGE_BYTES))
 }

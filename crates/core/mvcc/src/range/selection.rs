@@ -52,34 +52,41 @@ impl Selection {
     }
 
     pub(super) fn needs_history(&self) -> bool {
-        !self.unread.is_empty() || self.kept.iter().any(|it| it.item.is_stored())
+        !self.unread.is_empty() || self.kept.iter().any(|candidate| candidate.item.is_stored())
     }
 
     /// Compares the unread values one at a time, and returns the selected items in sort order.
     pub(super) fn finish(mut self, loader: &Loader<'_>) -> Result<Vec<Item>, Interrupted> {
+        // In the order of the file, rows that share a page also share a read.
         let mut unread = std::mem::take(&mut self.unread);
         unread.sort_unstable();
 
-        // At worst, the selection holds the largest values at the same time.
-        let (mut largest, mut room) = (BinaryHeap::new(), Room::Now);
+        // At worst, the selection holds the `limit + 1` largest values at the same time. So the
+        // reservation follows the sum of their sizes, which `largest` tracks.
+        let mut largest = BinaryHeap::new();
+        let mut room = Room::Now;
         for (revision, position) in unread {
             let pair = loader.read(revision)?;
+
             let bytes = allocated(pair.len());
             largest.push(Reverse(bytes));
             let is_over = largest.len() > self.limit.saturating_add(1);
-            let dropped = is_over.then(|| largest.pop()).flatten().map_or(0, |it| it.0);
+            let smallest = if is_over { largest.pop() } else { None };
+            let dropped = smallest.map_or(0, |Reverse(bytes)| bytes);
 
             room = loader.memory.reserve(bytes - dropped);
             match room {
                 Room::Now => self.insert(position, Item { pair: PairRef::InMemory(pair), rank: 0 }),
+                // The read continues only to tell `memory` how much the reply needs.
                 Room::Later => {}
                 Room::Never => break,
             }
         }
+
         if room != Room::Now {
             return Err(Interrupted::NoRoom);
         }
-        Ok(self.kept.into_sorted_vec().into_iter().map(|it| it.item).collect())
+        Ok(self.kept.into_sorted_vec().into_iter().map(|candidate| candidate.item).collect())
     }
 
     fn insert(&mut self, position: usize, item: Item) {
@@ -104,6 +111,8 @@ impl Ord for Candidate {
                 self.item.rank.cmp(&other.item.rank)
             }
         };
+
+        // Ties stay in ascending key order even in a descending sort, as without a selection.
         if self.descending { order.reverse() } else { order }.then(by_key)
     }
 }

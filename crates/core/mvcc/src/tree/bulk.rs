@@ -10,15 +10,18 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
             let mut leaf = Vec::with_capacity(MAX);
             leaf.extend(entries.by_ref().take(MAX));
             let Some(first) = leaf.first() else { break };
+
             let low = match leaves.last().map(|child| &child.node) {
                 Some(Node::Leaf(before)) => {
                     before.last().map(|last| separator(last.key(), first.key())).unwrap_or_default()
                 }
                 Some(Node::Inner(_)) | None => Box::default(),
             };
+
             leaf.shrink_to_fit();
             leaves.push(Child { low, counts: count(&leaf), node: Node::Leaf(Leaf::new(leaf)) });
         }
+
         Self::from_level(leaves)
     }
 
@@ -28,10 +31,12 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
             let mut children = level.into_iter();
             level = Vec::with_capacity(children.len().div_ceil(MAX));
             while let Some(mut first) = children.next() {
+                // The lower bound of a first child is ignored, so it moves up to the parent.
                 let low = std::mem::take(&mut first.low);
                 let mut inner = Vec::with_capacity(MAX.min(children.len() + 1));
                 inner.push(first);
                 inner.extend(children.by_ref().take(MAX - 1));
+
                 level.push(Child {
                     low,
                     counts: sum(&inner),
@@ -39,6 +44,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
                 });
             }
         }
+
         level.pop().map_or_else(Self::default, |root| Self { root: root.node, counts: root.counts })
     }
 }

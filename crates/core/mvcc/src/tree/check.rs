@@ -20,6 +20,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
             (self.counts.all, self.counts.live),
             "counts of the tree"
         );
+
         if let Node::Inner(children) = &self.root {
             assert!(children.len() > 1, "a root with {} children", children.len());
         }
@@ -34,27 +35,33 @@ fn check_node<E: Entry, const MAX: usize>(
 ) -> (Counts, usize) {
     assert!(node.len() <= MAX, "{} items in a node", node.len());
     assert!(is_root || node.len() > 0, "an empty node");
+
     match node {
         Node::Leaf(entries) => {
             for pair in entries.windows(2) {
-                let (left, right) = (pair[0].key(), pair[1].key());
+                let left = pair[0].key();
+                let right = pair[1].key();
                 assert!(left < right, "{left:?} before {right:?}");
             }
+
             for key in entries.iter().map(Entry::key) {
                 let inside = low <= key && high.is_none_or(|high| key < high);
                 assert!(inside, "key {key:?} outside of {low:?} to {high:?}");
             }
+
             entries.check_heads();
             (super::count(entries), 0)
         }
         Node::Inner(children) => {
             children.check_heads();
+
             let mut counts = Counts::default();
             let mut heights = Vec::new();
             for (at, child) in children.iter().enumerate() {
                 let low = if at == 0 { low } else { &child.low };
                 let high = children.get(at + 1).map(|next| &*next.low).or(high);
                 let (found, height) = check_node::<E, MAX>(&child.node, (low, high), false);
+
                 let Counts { stable_since, changed_at, .. } = child.counts;
                 assert!(
                     found.changed_at <= changed_at,
@@ -63,9 +70,11 @@ fn check_node<E: Entry, const MAX: usize>(
                 // The revisions are bounds, and need not be equal.
                 let found = Counts { stable_since, changed_at, ..found };
                 assert_eq!(found, child.counts, "counts of child {at} from {low:?} on");
+
                 counts = counts.plus(found);
                 heights.push(height);
             }
+
             assert!(heights.windows(2).all(|pair| pair[0] == pair[1]), "heights {heights:?}");
             (counts, heights.first().map_or(0, |height| height + 1))
         }

@@ -20,12 +20,15 @@ impl<T, F: Fn(&T) -> &[u8]> KeyOf<T> for F {}
 impl Heads {
     /// Reads the heads of items in ascending order.
     pub(super) fn of<T>(items: &[T], key_of: impl KeyOf<T>) -> Self {
+        // The keys are sorted, so all of them share the common prefix of the first and the last.
         let ends = items.first().zip(items.last());
         let prefix_len = ends.map_or(0, |(first, last)| common_len(key_of(first), key_of(last)));
-        Self { prefix_len, heads: items.iter().map(|it| head_of(key_of(it), prefix_len)).collect() }
+        let heads = items.iter().map(|item| head_of(key_of(item), prefix_len)).collect();
+        Self { prefix_len, heads }
     }
 
-    /// The position of a key among the items. If none has it, the error is where to insert it.
+    /// The position of a key among the items. If no item has the key, the error is where to insert
+    /// it.
     #[inline]
     pub(super) fn position<T>(
         &self,
@@ -34,20 +37,28 @@ impl Heads {
         key: &[u8],
     ) -> Result<usize, usize> {
         let Some(last) = items.len().checked_sub(1) else { return Err(0) };
+
+        // If the key is here and the heads differ, this is the only key that the search reads.
         let head = head_of(key, self.prefix_len);
         let first = self.heads.partition_point(|other| *other < head);
         let near = key_of(&items[first.min(last)]);
         if first <= last && near == key {
             return Ok(first);
         }
+
+        // A key without the common prefix has a meaningless head, and sorts before or after all
+        // items.
         if !key.starts_with(&near[..self.prefix_len]) {
             return Err(if key < near { 0 } else { last + 1 });
         }
+
         if self.heads.get(first) != Some(&head) {
             return Err(first);
         }
+
+        // Only whole keys can order the items that have the same head.
         let equal = self.heads[first..].partition_point(|other| *other == head);
-        let found = items[first..first + equal].binary_search_by(|it| key_of(it).cmp(key));
+        let found = items[first..first + equal].binary_search_by(|item| key_of(item).cmp(key));
         found.map(|at| first + at).map_err(|at| first + at)
     }
 
@@ -72,13 +83,14 @@ impl Heads {
 
     /// Asserts that these are the heads of the items.
     pub(super) fn check<T>(&self, items: &[T], key_of: impl KeyOf<T>) {
-        let heads = items.iter().map(|it| head_of(key_of(it), self.prefix_len));
+        let heads = items.iter().map(|item| head_of(key_of(item), self.prefix_len));
         assert!(heads.eq(self.heads.iter().copied()));
         assert!(items.is_empty() || self.prefix_len <= Self::of(items, key_of).prefix_len);
     }
 }
 
-/// A short key is padded with zeros. So a lower head means a lower key, but equal heads mean nothing.
+/// The four bytes of a key after the prefix, padded with zeros. A lower head means a lower key, but
+/// keys with equal heads can be in any order.
 #[inline]
 fn head_of(key: &[u8], prefix_len: usize) -> u32 {
     u32::from_be_bytes(match *key.get(prefix_len..).unwrap_or_default() {

@@ -24,6 +24,9 @@ impl<E> Inner<E> {
     #[inline]
     pub(super) fn child_of(&self, key: &[u8]) -> usize {
         let heads = self.heads.get_or_init(|| Heads::of(self.bounded(), low));
+
+        // The positions leave out the first child. A key that equals a lower bound belongs to that
+        // bound's child, and any other key to the child before the next greater bound.
         heads.position(self.bounded(), low, key).map_or_else(|at| at, |at| at + 1)
     }
 
@@ -34,6 +37,7 @@ impl<E> Inner<E> {
 
     /// The children, for adding or removing some.
     pub(super) fn children_mut(&mut self) -> &mut Vec<Child<E>> {
+        // The heads would no longer match; the next search rebuilds them.
         self.heads.take();
         &mut self.children
     }
@@ -43,6 +47,7 @@ impl<E> Inner<E> {
         self.heads.get().inspect(|heads| heads.check(self.bounded(), low));
     }
 
+    /// The children that have a lower bound: all except the first.
     fn bounded(&self) -> &[Child<E>] {
         self.children.get(1..).unwrap_or_default()
     }

@@ -26,6 +26,7 @@ impl<E> Leaf<E> {
 
     /// The entries, for bulk changes.
     pub(super) fn entries_mut(&mut self) -> &mut Vec<E> {
+        // The heads would no longer match; the next search rebuilds them.
         self.heads.take();
         &mut self.entries
     }
@@ -48,11 +49,15 @@ impl<E: Entry> Leaf<E> {
 
     /// Inserts an entry at its position. The leaf has room for `MAX` entries.
     pub(super) fn insert<const MAX: usize>(&mut self, at: usize, entry: E) {
+        // A key without the common prefix changes all heads, so the next search rebuilds them.
         let neighbour = self.entries.get(at).or(self.entries.last()).map(Entry::key);
         let known = self.heads.get_mut().zip(neighbour);
-        if !known.is_some_and(|(heads, other)| heads.insert::<MAX>(at, entry.key(), other)) {
+        let heads_are_updated =
+            known.is_some_and(|(heads, other)| heads.insert::<MAX>(at, entry.key(), other));
+        if !heads_are_updated {
             self.heads.take();
         }
+
         super::insert_exact::<_, MAX>(&mut self.entries, at, entry);
     }
 

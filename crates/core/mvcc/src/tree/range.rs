@@ -6,7 +6,8 @@ use types::Revision;
 
 use super::{Child, Counts, Entry, Leaf, Node, Tree, count_live};
 
-/// Which entries an iteration must return. It skips subtrees without any, but may return others.
+/// Which entries an iteration must return. The iteration skips subtrees that have no such entry,
+/// but it may return other entries too, so the caller must still filter.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Wanted {
     All,
@@ -25,6 +26,7 @@ impl Wanted {
     fn may_be_in(self, counts: Counts) -> bool {
         match self {
             Self::All => true,
+            // A subtree without live entries may have had some, if a deletion came later.
             Self::LiveAt(revision) => counts.live > 0 || counts.stable_since > revision,
             Self::UnstableAfter(revision) => counts.stable_since > revision,
             Self::ChangedAfter(revision) => counts.changed_at > revision,
@@ -83,7 +85,9 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     /// Counts the live entries before a key, or all of them.
     pub(crate) fn rank(&self, key: Option<&[u8]>) -> usize {
         let Some(key) = key else { return self.counts.live };
-        let (mut node, mut rank) = (&self.root, 0);
+
+        let mut node = &self.root;
+        let mut rank = 0;
         loop {
             match node {
                 Node::Inner(children) => {
@@ -114,7 +118,9 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
                         rank = rest;
                     };
                 }
-                Node::Leaf(entries) => return entries.iter().filter(|it| it.is_live()).nth(rank),
+                Node::Leaf(entries) => {
+                    return entries.iter().filter(|entry| entry.is_live()).nth(rank);
+                }
             }
         }
     }
@@ -138,17 +144,22 @@ impl<'a, E: Entry> Iter<'a, E> {
             Bound::Included(key) => entry.key() <= key,
             Bound::Excluded(key) => entry.key() < key,
         };
+
         if entries.last().is_none_or(inside) {
             self.leaf = entries.iter();
             return;
         }
+
+        // The range ends in this leaf, so no further leaf must be visited.
         self.leaf = entries[..entries.partition_point(inside)].iter();
         self.path.clear();
     }
 
+    /// Enters the next leaf that may have wanted entries, or returns `None` if there is none.
     fn next_leaf(&mut self) -> Option<()> {
         while let Some(children) = self.path.last_mut() {
-            match children.find(|it| self.wanted.may_be_in(it.counts)).map(|it| &it.node) {
+            let next = children.find(|child| self.wanted.may_be_in(child.counts));
+            match next.map(|child| &child.node) {
                 None => drop(self.path.pop()),
                 Some(Node::Inner(children)) => self.path.push(children.iter()),
                 Some(Node::Leaf(entries)) => {
