@@ -20,6 +20,7 @@ use crate::Replay;
 
 /// Go's etcd warns about unknown files in this directory, unless their names end in `.tmp`.
 const NAME: &str = "clean-stop.tmp";
+/// Three numbers of 8 bytes and a checksum of 4.
 const RECORD_BYTES: usize = 28;
 
 /// Tracks the end of a running member's log, to write the record when the member stops.
@@ -50,12 +51,16 @@ impl CleanStop {
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, log: &Replay) -> Self {
         let last = Position::of_last(&log.entries).unwrap_or_default();
         let recorded = read(&*disk, dir, last);
+
         let path = dir.join(NAME);
         if recorded.is_none() && disk.exists(&path).unwrap_or(false) {
             // If this fails, the record is still ignored.
             let _ = disk.remove_file(&path);
         }
-        Self { disk, dir: dir.to_owned(), last, inherited: recorded.unwrap_or(last.index) }
+
+        // Without a valid record, the previous process may have acknowledged every entry.
+        let inherited = recorded.unwrap_or(last.index);
+        Self { disk, dir: dir.to_owned(), last, inherited }
     }
 
     /// Splits off and returns the trailing `entries` that come after `commit` and that the member
@@ -74,6 +79,8 @@ impl CleanStop {
     /// Records entries that were appended to the log. They may replace earlier ones.
     pub fn appended(&mut self, entries: &[Entry]) {
         if let (Some(first), Some(last)) = (entries.first(), Position::of_last(entries)) {
+            // An earlier process cannot have acknowledged entries that this process appends, even
+            // if they reuse an index.
             self.inherited = self.inherited.min(LogIndex(first.index.saturating_sub(1)));
             self.last = last;
         }
@@ -87,8 +94,10 @@ impl CleanStop {
     pub fn save(&self, commit: LogIndex) -> io::Result<()> {
         let acknowledged = self.inherited.max(commit);
         if acknowledged >= self.last.index {
+            // Having no record means the same: every entry may have been acknowledged.
             return Ok(());
         }
+
         let file = self.disk.open(&self.dir.join(NAME), OpenMode::CreateOrOpen)?;
         file.write_at(0, &encode(acknowledged, self.last))?;
         file.sync_data()?;
@@ -106,6 +115,9 @@ fn encode(acknowledged: LogIndex, last: Position) -> Vec<u8> {
 fn read(disk: &dyn Disk, dir: &Path, last: Position) -> Option<LogIndex> {
     let mut record = [0; RECORD_BYTES];
     disk.open(&dir.join(NAME), OpenMode::Read).ok()?.read_exact_at(0, &mut record).ok()?;
+
+    // One comparison verifies the checksum, and also that the log still ends with the entry that
+    // the record names.
     let acknowledged = LogIndex(u64::from_le_bytes(*record.first_chunk()?));
     (encode(acknowledged, last) == record).then_some(acknowledged)
 }

@@ -36,7 +36,7 @@ struct Position {
     crc: u32,
 }
 
-/// Reads ranges of entries. It is fastest if each range follows the one before.
+/// Reads ranges of entries. It is fastest if each range follows the previous range.
 #[derive(Debug, Default)]
 pub struct Lookup {
     /// Entry indexes in ascending order, each with the position from which its record can be read.
@@ -76,6 +76,7 @@ impl Lookup {
     ) -> Result<Option<Vec<Entry>>, WalError> {
         let files = Files { disk, dir, listed: list_segments(disk, dir)? };
         let result = self.try_read(&files, indexes.into_inner(), bytes_max, settled);
+
         result.inspect_err(|_| *self = Self::default())
     }
 
@@ -88,10 +89,17 @@ impl Lookup {
     ) -> Result<Option<Vec<Entry>>, WalError> {
         let segment = files.listed.iter().rfind(|(_, _, index)| *index <= first);
         let &(_, sequence, index) = segment.ok_or_else(|| files.lacks(first))?;
-        if self.covers_from.is_none_or(|from| first < from) || self.scanned.sequence < sequence {
+
+        // The scan only moves forward. It starts again at the segment of `first` if it does not
+        // reach back to `first`, or if it would have to read earlier segments to get there.
+        let is_uncovered = self.covers_from.is_none_or(|from| first < from);
+        if is_uncovered || self.scanned.sequence < sequence {
             let scanned = Position { sequence, ..Position::default() };
             *self = Self { scanned, covers_from: Some(index), ..Self::default() };
         }
+
+        // A later record may replace a wanted entry, even with an entry of the same term after
+        // `--force-new-cluster`. So the scan continues to an entry of the settled term.
         let is_settled = |(index, term): (LogIndex, Term)| index >= last && term == settled;
         if !is_settled(self.last) {
             self.scan(files, is_settled)?;
@@ -99,8 +107,10 @@ impl Lookup {
                 return Ok(None);
             }
         }
+
         let mut entries = Vec::new();
-        let (mut next, mut bytes) = (first, 0);
+        let mut next = first;
+        let mut bytes = 0;
         while next <= last && bytes < bytes_max {
             let before = entries.len();
             self.read_run(files, next..=last, &mut entries)?;
@@ -117,22 +127,28 @@ impl Lookup {
         is_done: impl Fn((LogIndex, Term)) -> bool,
     ) -> Result<(), WalError> {
         let began = self.scanned;
-        let segment = files.open(began.sequence, self.last.0)?;
+        let (last_index, _) = self.last;
+        let segment = files.open(began.sequence, last_index)?;
         let mut reader = RecordReader::resume(&segment, began.offset, began.crc, u64::MAX)?;
+
         while !is_done(self.last) && self.scanned.offset - began.offset < SCAN_STEP_BYTES {
-            let Some(entry) = next_entry(&mut reader, |it| self.pass(it))? else {
+            let Some(entry) = next_entry(&mut reader, |snapshot| self.pass(snapshot))? else {
                 self.scanned = Position { sequence: began.sequence + 1, ..Position::default() };
                 break;
             };
             let index = LogIndex(entry.index);
             let term = Term(entry.term);
             let at = self.scanned;
+
+            // Reading from a mark expects consecutive entries in one segment. So an entry gets a
+            // mark if it does not follow its predecessor, and the marks of the entries that it
+            // replaces are dropped. Further marks limit how much a read has to skip.
             let is_near = |(_, mark): &(LogIndex, Position)| {
                 mark.sequence == at.sequence && at.offset - mark.offset < MARK_SPACING_BYTES
             };
-            if entry.index.checked_sub(1).map(LogIndex) != Some(self.last.0)
-                || !self.marks.back().is_some_and(is_near)
-            {
+            let (previous, _) = self.last;
+            let is_consecutive = entry.index.checked_sub(1).map(LogIndex) == Some(previous);
+            if !is_consecutive || !self.marks.back().is_some_and(is_near) {
                 self.marks.truncate(self.marks.partition_point(|(marked, _)| *marked < index));
                 self.marks.push_back((index, at));
             }
@@ -140,10 +156,13 @@ impl Lookup {
                 self.marks.pop_front();
                 self.covers_from = self.marks.front().map(|(index, _)| *index);
             }
+
+            // `pass` needs the terms to tell whether a snapshot matches the scanned entries.
             self.terms.truncate(self.terms.partition_point(|(first, _)| *first < index));
             if self.terms.last().is_none_or(|(_, last)| *last != term) {
                 self.terms.push((index, term));
             }
+
             self.last = (index, term);
             self.scanned = Position { offset: reader.offset(), crc: reader.crc(), ..at };
         }
@@ -154,8 +173,11 @@ impl Lookup {
     /// from the committed entries, and nothing overwrites them.
     fn pass(&mut self, snapshot: &WalSnapshot) {
         let index = LogIndex(snapshot.index);
-        let term = self.terms.iter().rfind(|(first, _)| *first <= index);
-        if term.is_some_and(|(_, term)| *term != Term(snapshot.term) || self.last.0 < index) {
+        let Some((_, term)) = self.terms.iter().rfind(|(first, _)| *first <= index) else { return };
+
+        // A snapshot that this member took itself matches one of its entries in index and term.
+        let (last_index, _) = self.last;
+        if *term != Term(snapshot.term) || last_index < index {
             self.marks.clear();
             self.terms.clear();
         }
@@ -172,13 +194,21 @@ impl Lookup {
         let after = self.marks.partition_point(|(index, _)| *index <= first);
         let mark = after.checked_sub(1).map(|position| self.marks[position]);
         let (marked, at) = mark.ok_or_else(|| files.lacks(first))?;
-        let last = self.marks.get(after).map_or(last, |(next, _)| last.min(LogIndex(next.0 - 1)));
+
+        // From the next mark's index on, the entries that follow this mark may have been replaced.
+        let last = match self.marks.get(after) {
+            Some((next, _)) => last.min(LogIndex(next.0 - 1)),
+            None => last,
+        };
+
         let segment = files.open(at.sequence, first)?;
         let mut reader = RecordReader::resume(&segment, at.offset, at.crc, u64::MAX)?;
         for index in (marked.0..=last.0).map(LogIndex) {
             let entry = next_entry(&mut reader, |_| {})?.filter(|entry| entry.index == index.0);
             let entry = entry.ok_or_else(|| files.lacks(index))?;
-            entries.extend((index >= first).then_some(entry));
+            if index >= first {
+                entries.push(entry);
+            }
         }
         Ok(())
     }
@@ -213,6 +243,7 @@ fn next_entry(
             }
             Next::Record(..) => {}
             Next::End => return Ok(None),
+            // Callers read only up to a durable entry, so a write in progress cannot explain this.
             Next::Torn | Next::EndWithRest => {
                 return Err(WalError::corrupt(reader.path(), reader.offset(), "a record", "a gap"));
             }

@@ -49,6 +49,7 @@ fn parse_pair(stem: &str) -> Option<(u64, LogIndex)> {
 }
 
 fn parse_hex(text: &str) -> Option<u64> {
+    // `from_str_radix` alone would also accept fewer digits, or a leading `+`.
     let is_hex = text.len() == 16 && text.bytes().all(|c| c.is_ascii_hexdigit());
     if is_hex { u64::from_str_radix(text, 16).ok() } else { None }
 }

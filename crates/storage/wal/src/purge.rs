@@ -32,18 +32,24 @@ pub fn purge(
 ) -> Result<Vec<String>, WalError> {
     let listed = list_segments(disk, dir)?;
     let surplus = listed.len().saturating_sub(max_wals);
+
     let mut removed = Vec::new();
     for (name, _, _) in listed.into_iter().take(surplus) {
         let path = dir.join(&name);
         let failed = |source| WalError::io("purge wal segment", &path, source);
         let file = disk.open(&path, OpenMode::ReadWrite).map_err(failed)?;
+
+        // The open log locks the segments that a restart needs. Skipping a locked segment would
+        // leave a gap in the sequence numbers.
         if !file.try_lock(LockKind::Ofd).map_err(failed)? {
             break;
         }
+
         disk.remove_file(&path).map_err(failed)?;
         removed.push(name);
         keep(file);
     }
+
     sync_removals(disk, dir, &removed)?;
     Ok(removed)
 }
@@ -65,7 +71,11 @@ fn replaced(
     listed: &[(String, u64, LogIndex)],
     indexes: Range<LogIndex>,
 ) -> impl Iterator<Item = &str> {
-    listed.windows(2).filter(move |pair| indexes.contains(&pair[1].2)).map(|pair| &*pair[0].0)
+    listed.windows(2).filter_map(move |pair| {
+        let (name, _, _) = &pair[0];
+        let (_, _, successor_index) = &pair[1];
+        indexes.contains(successor_index).then_some(name.as_str())
+    })
 }
 
 /// Deletes all segments of a log, even if they are locked. Other files in the directory are kept.
@@ -94,8 +104,11 @@ pub fn purge_snaps(
 ) -> Result<Vec<String>, WalError> {
     let names = disk.list(dir).map_err(|source| WalError::io("list snapshots in", dir, source))?;
     let mut names: Vec<_> = names.into_iter().filter(|name| name.ends_with(suffix)).collect();
+
+    // The numbers in the names have a fixed width, so the oldest files sort first.
     names.sort();
     names.truncate(names.len().saturating_sub(max));
+
     for name in &names {
         let path = dir.join(name);
         disk.remove_file(&path).map_err(|source| WalError::io("purge snapshot", &path, source))?;

@@ -105,15 +105,22 @@ impl<'a> RecordReader<'a> {
             let Some(segment) = self.segments.get(self.current) else { return Ok(Next::End) };
             let left = self.chunk.len - self.offset;
             let field = self.length_field(segment, left.min(HEADER_LEN))?;
+
+            // The file ends inside the length field.
             if field != 0 && left < HEADER_LEN {
                 return self.torn_or("a length field of 8 bytes", format!("{left} bytes"));
             }
             if field != 0 {
                 return self.read_record(segment, field);
             }
+
+            // A length field of zero, or the end of the file, ends the segment.
             if self.is_last() {
                 return self.end(segment);
             }
+
+            // The running checksum carries over. If the zero was corruption and hid records, the
+            // checksum record at the start of the next segment does not match.
             self.current += 1;
             self.chunk = Chunk::open(&self.segments[self.current])?;
             self.offset = 0;
@@ -131,6 +138,7 @@ impl<'a> RecordReader<'a> {
                 self.corrupt("checksum and metadata records", "zeros or the end of the file")
             );
         }
+
         Ok(if rest.iter().all(|byte| *byte == 0) { Next::End } else { Next::EndWithRest })
     }
 
@@ -148,22 +156,29 @@ impl<'a> RecordReader<'a> {
     }
 
     fn read_record(&mut self, segment: &Segment, field: u64) -> Result<Next, WalError> {
+        // A length field is aligned to 8 bytes and so lies within one sector. It cannot be torn,
+        // so a field that contradicts itself is corrupt.
         let (len, padding) = record::split_length_field(field);
         if !record::is_exact_length_field(field) {
             return Err(
                 self.corrupt("a length field with matching padding", format!("{field:016x}"))
             );
         }
+
         let left = self.chunk.len - self.offset - HEADER_LEN;
         let short = len + padding > left;
         let body_len = if short { left } else { len + padding };
         let body_at = self.offset + HEADER_LEN;
         let body = self.chunk.share(segment, body_at, body_len)?;
         if short {
+            // The file ends inside the record: the write was torn, or the length is corrupt.
             let expected = format!("a record of {len} bytes and {padding} of padding");
             let found = format!("{left} bytes to the end of the file");
             return self.classify(field, &body, true, expected, found);
         }
+
+        // A torn write leaves sectors of zeros inside the record. Depending on their position, the
+        // record fails to decode or has a wrong checksum.
         let unpadded = usize::try_from(len).expect("the bytes of the body are in memory");
         let record = match Record::decode(&body.slice(..unpadded)) {
             Ok(record) => record,
@@ -173,10 +188,12 @@ impl<'a> RecordReader<'a> {
             }
         };
         if let Some((expected, found)) = self.check_crc(&record) {
+            // A checksum record belongs to the header of a segment, which is never torn.
             let is_seed = Kind::from_number(record.kind) == Some(Kind::Crc);
             let torn = !is_seed && self.has_unwritten_sector(segment, body_at, len)?;
             return self.classify(field, &body, torn, expected, found);
         }
+
         self.head_read |= Kind::from_number(record.kind) == Some(Kind::Metadata);
         let at = self.offset;
         self.offset = body_at + body_len;
@@ -184,22 +201,24 @@ impl<'a> RecordReader<'a> {
     }
 
     /// Updates the running checksum with the record. If the checksum in the record differs, returns
-    /// the expected and the found one.
+    /// the expected and the found checksum.
     fn check_crc(&mut self, record: &Record) -> Option<(String, String)> {
         let is_seed = Kind::from_number(record.kind) == Some(Kind::Crc);
         let crc = if is_seed { self.crc } else { crc32c::crc32c_append(self.crc, &record.data) };
+
         // When reading starts in the middle of the log, the checksum at the start of the first
         // segment is accepted as given.
-        let free = is_seed && crc == 0;
-        if !free && crc != record.crc {
+        let starts_reading = is_seed && crc == 0;
+        if !starts_reading && crc != record.crc {
             return Some((format!("checksum {crc:08x}"), format!("{:08x}", record.crc)));
         }
+
         self.crc = record.crc;
         None
     }
 
-    /// Whether a sector of the record body (`len` bytes at `body_at`) looks as if it was never written.
-    /// Segments are preallocated, so such a sector reads as zeros.
+    /// Whether a sector of the record body (`len` bytes at `body_at`) looks as if it was never
+    /// written. Segments are preallocated, so such a sector reads as zeros.
     ///
     /// A record may also legitimately end in zeros. So, unlike etcd, this checks the whole last
     /// sector: a later record there proves that the sector was written.
@@ -226,7 +245,8 @@ impl<'a> RecordReader<'a> {
         found: String,
     ) -> Result<Next, WalError> {
         let (len, _) = record::split_length_field(field);
-        let agrees = announced_len(arrived(body, self.offset)).is_none_or(|it| it == len);
+        let announced = announced_len(arrived(body, self.offset));
+        let agrees = announced.is_none_or(|announced| announced == len);
         if torn && agrees {
             self.torn_or(expected, found)
         } else {
@@ -234,13 +254,14 @@ impl<'a> RecordReader<'a> {
         }
     }
 
+    /// Reports the current record as torn if a crash can explain that, and as corrupt otherwise.
     fn torn_or(
         &self,
         expected: impl Into<String>,
         found: impl Into<String>,
     ) -> Result<Next, WalError> {
-        // The header of a segment is durable before the segment gets its name, so it cannot be
-        // torn.
+        // A segment is synced before the next segment is created, and its header is durable before
+        // the segment gets its name. So only the last segment can be torn, after its header.
         let possible = self.is_last() && self.head_read;
         if possible { Ok(Next::Torn) } else { Err(self.corrupt(expected, found)) }
     }
@@ -250,18 +271,18 @@ impl<'a> RecordReader<'a> {
     }
 }
 
-/// Splits `bytes`, which were read at the file offset `at`, at the sector boundaries. Returns whether
-/// any piece is all zeros.
+/// Splits `bytes`, which were read at the file offset `at`, at the sector boundaries. Returns
+/// whether any piece is all zeros.
 fn has_zero_sector(bytes: &[u8], at: u64) -> bool {
     let mut rest = bytes;
     let mut room = SECTOR_BYTES - at % SECTOR_BYTES;
     while !rest.is_empty() {
         let len = usize::try_from(room).map_or(rest.len(), |room| room.min(rest.len()));
-        let (sector, behind) = rest.split_at(len);
+        let (sector, after) = rest.split_at(len);
         if sector.iter().all(|byte| *byte == 0) {
             return true;
         }
-        rest = behind;
+        rest = after;
         room = SECTOR_BYTES;
     }
     false
@@ -274,6 +295,7 @@ fn arrived(body: &[u8], frame_at: u64) -> &[u8] {
     let first = usize::try_from(room).map_or(body.len(), |room| room.min(body.len()));
     let sector = usize::try_from(SECTOR_BYTES).unwrap_or(usize::MAX);
     let second = first.saturating_add(sector).min(body.len());
+
     let end = if body[first..second].iter().all(|byte| *byte == 0) { first } else { second };
     &body[..end]
 }
@@ -281,11 +303,17 @@ fn arrived(body: &[u8], frame_at: u64) -> &[u8] {
 /// Returns the length of a record according to its data field; `None` if `start` ends before that
 /// field.
 fn announced_len(start: &[u8]) -> Option<u64> {
+    // The protobuf tags of a record's three fields.
+    const KIND_TAG: u64 = 0x08;
+    const CRC_TAG: u64 = 0x10;
+    const DATA_TAG: u64 = 0x1a;
+
     let mut rest = start;
     loop {
         match decode_varint(&mut rest).ok()? {
-            0x08 | 0x10 => decode_varint(&mut rest).ok().map(drop)?,
-            0x1a => {
+            KIND_TAG | CRC_TAG => decode_varint(&mut rest).ok().map(drop)?,
+            // The data is the last field, so the record ends where the data ends.
+            DATA_TAG => {
                 let len = decode_varint(&mut rest).ok()?;
                 return Some(len.saturating_add((start.len() - rest.len()) as u64));
             }
@@ -336,14 +364,19 @@ impl Chunk {
                     wanted.to_string(),
                 )
             })?;
+
+            // Records that were returned earlier may still share the old buffer. It is reused only
+            // if none does.
             let mut bytes = std::mem::take(&mut self.bytes).try_into_mut().unwrap_or_default();
             bytes.resize(wanted, 0);
             segment
                 .file
                 .read_exact_at(at, &mut bytes)
                 .map_err(|source| WalError::io("read wal segment", &segment.path, source))?;
-            (self.start, self.bytes) = (at, bytes.freeze());
+            self.start = at;
+            self.bytes = bytes.freeze();
         }
+
         let from = usize::try_from(at - self.start).expect("inside the part in memory");
         let to = from + usize::try_from(len).expect("inside the part in memory");
         Ok(from..to)

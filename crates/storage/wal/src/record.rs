@@ -94,15 +94,20 @@ impl Record {
 }
 
 /// Appends a record with its length field and padding to `out`, and returns the new running
-/// checksum. The record's data is given in parts, which are added to the checksum. A checksum record
-/// has no parts, and so stores `crc` unchanged.
+/// checksum. The record's data is given in parts, which are added to the checksum. A checksum
+/// record has no parts, and so stores `crc` unchanged.
 pub(crate) fn put_record(out: &mut Vec<u8>, crc: u32, kind: Kind, parts: &[&[u8]]) -> u32 {
+    /// Room for the length field and the longest padding.
+    const FRAMING_BYTES_MAX: usize = 16;
+
+    // Without parts, the data field is omitted. That differs from a data field of length 0.
     let crc = parts.iter().fold(crc, |crc, part| crc32c::crc32c_append(crc, part));
     let data_len = parts.iter().map(|part| part.len()).reduce(|sum, len| sum + len);
     let len = wire::uint_len(1, kind.number())
         + wire::uint_len(2, u64::from(crc))
         + data_len.map_or(0, |data_len| wire::delimited_len(3, data_len));
-    out.reserve(len + 16);
+
+    out.reserve(len + FRAMING_BYTES_MAX);
     out.extend_from_slice(&length_field(len as u64).to_le_bytes());
     wire::put_uint(out, 1, kind.number());
     wire::put_uint(out, 2, u64::from(crc));
@@ -110,6 +115,8 @@ pub(crate) fn put_record(out: &mut Vec<u8>, crc: u32, kind: Kind, parts: &[&[u8]
         wire::put_delimiter(out, 3, data_len);
         parts.iter().for_each(|part| out.extend_from_slice(part));
     }
+
+    // The padding keeps the next length field within one sector, so that it cannot be torn.
     out.resize(out.len().next_multiple_of(8), 0);
     crc
 }
@@ -154,7 +161,10 @@ impl Metadata {
     /// Encodes the metadata like etcd's `walpb`: both fields, even if they are zero.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(22);
+        /// Two fields, each with a tag of one byte and a varint of up to ten.
+        const ENCODED_BYTES_MAX: usize = 22;
+
+        let mut out = Vec::with_capacity(ENCODED_BYTES_MAX);
         wire::put_uint(&mut out, 1, self.node_id.0);
         wire::put_uint(&mut out, 2, self.cluster_id.0);
         out.into()

@@ -98,11 +98,13 @@ pub(crate) fn open_listed(
     mode: OpenMode,
 ) -> Result<Vec<Segment>, WalError> {
     for pair in listed.windows(2) {
-        let (after, found) = (pair[0].1, pair[1].1);
+        let (_, after, _) = pair[0];
+        let (_, found, _) = pair[1];
         if after.checked_add(1) != Some(found) {
             return Err(WalError::SequenceGap { dir: dir.into(), after, found });
         }
     }
+
     let open = |(name, sequence, index): &(String, u64, LogIndex)| {
         let path = dir.join(name);
         let file = disk
@@ -126,6 +128,7 @@ pub(crate) fn open_and_replay(
         claim(&segments)?;
         replay(dir, &segments, start).map(|(replay, end)| (segments, replay, end))
     };
+
     match read(open_segments(disk, dir, LogIndex(start.index), mode)?) {
         // The record can be in an earlier segment: a crash interrupted the installation of a
         // received snapshot, and the member then got the entries up to its index instead.
@@ -151,6 +154,7 @@ fn replay(
         last_index: LogIndex(0),
         replay: Replay::default(),
     };
+
     let tail = loop {
         match reader.next()? {
             Next::Record(record, at) => state.record(&reader, record, at)?,
@@ -159,22 +163,27 @@ fn replay(
             Next::End => break Tail::Clean,
         }
     };
+
     let State { found, metadata, last_index, mut replay, .. } = state;
     let Some(metadata) = metadata else {
         return Err(corrupt(&reader, 0, "a metadata record", "none"));
     };
+    // Without the record of the snapshot, nothing shows that this log continues that snapshot.
     let not_found = || WalError::SnapshotNotFound { dir: dir.into(), index: LogIndex(start.index) };
     replay.snapshot = found.ok_or_else(not_found)?;
-    // The first entry after the snapshot has a lower term than the snapshot. So this member
-    // received the snapshot from a later leader, and its own entries after that index were never
-    // committed.
+
+    // Terms never decrease along a log. If the first entry after the snapshot has a lower term than
+    // the snapshot, this member received the snapshot from a later leader, and its own entries
+    // after that index were never committed.
     if replay.entries.first().is_some_and(|entry| entry.term < start.term) {
         replay.entries.clear();
     }
     if let Some(last) = replay.entries.last() {
         assert_eq!(last.index, start.index + replay.entries.len() as u64, "gap between entries");
     }
-    let (offset, crc) = (reader.offset(), reader.crc());
+
+    let offset = reader.offset();
+    let crc = reader.crc();
     Ok((replay, End { offset, crc, tail, metadata, last_index }))
 }
 
@@ -190,6 +199,9 @@ pub(crate) fn snapshots(segments: &[Segment]) -> Result<Vec<WalSnapshot>, WalErr
             Kind::Metadata | Kind::Entry | Kind::Crc => {}
         }
     }
+
+    // A crash can interrupt the installation of a received snapshot after its record was written,
+    // but before the hard state that commits it. A member must not start from that snapshot.
     found.retain(|snapshot| snapshot.index <= hard_state.commit);
     Ok(found)
 }
@@ -242,6 +254,7 @@ impl State<'_> {
         if self.metadata.is_some() && metadata != self.replay.metadata {
             return Err(WalError::MetadataConflict { file: reader.path().into(), offset: at });
         }
+
         self.replay.metadata = metadata;
         // `data` is a part of the reader's large buffer, which must not live as long as the log.
         self.metadata = Some(Bytes::copy_from_slice(&data));
@@ -252,6 +265,7 @@ impl State<'_> {
     /// it: the new entry replaces it and all entries after it.
     fn entry(&mut self, reader: &RecordReader<'_>, entry: Entry, at: u64) -> Result<(), WalError> {
         self.last_index = LogIndex(entry.index);
+
         let Some(position) =
             entry.index.checked_sub(self.start.index).and_then(|n| n.checked_sub(1))
         else {
@@ -259,9 +273,11 @@ impl State<'_> {
             self.replay.entries.clear();
             return Ok(());
         };
+
         let entries = &mut self.replay.entries;
         match usize::try_from(position) {
             Ok(position) if position <= entries.len() => entries.truncate(position),
+            // The entry leaves a gap, which the writer never does.
             _ => {
                 let next = self.start.index + entries.len() as u64 + 1;
                 let expected = format!("an entry with index {next} or lower");
@@ -275,9 +291,12 @@ impl State<'_> {
     fn snapshot(&mut self, snapshot: WalSnapshot) -> Result<(), WalError> {
         self.last_index = self.last_index.max(LogIndex(snapshot.index));
         self.replay.newest_record = self.replay.newest_record.max(LogIndex(snapshot.index));
+
         if snapshot.index != self.start.index {
             return Ok(());
         }
+        // A snapshot covers only committed entries, so two snapshots at one index have the same
+        // term. Otherwise the snapshot file and the log do not belong together.
         if snapshot.term != self.start.term {
             return Err(WalError::SnapshotMismatch {
                 dir: self.dir.into(),
@@ -313,17 +332,25 @@ pub(crate) fn kind_of(
 /// checks that it fits the record's position and content.
 pub(crate) fn checked_kind(record: &Record, at: u64) -> Option<Kind> {
     let kind = Kind::from_number(record.kind)?;
-    // Entries and hard states both begin with three numbers. The first is an entry's type, or a
-    // hard state's term.
-    let has_data = || Entry::decode(record.data.clone()).is_ok_and(|it| !it.data.is_empty());
+
+    // Entries and hard states both begin with three numbers, so each decodes as the other. The
+    // first number (tag 0x08) is an entry's type, or a hard state's term. The second (tag 0x10) is
+    // an entry's term, or a hard state's vote.
+    let has_data = || Entry::decode(record.data.clone()).is_ok_and(|entry| !entry.data.is_empty());
     let is_plausible = match (kind, &record.data[..]) {
+        // An entry of a type other than 0 is a configuration change, which has data. A hard state
+        // has none.
         (Kind::Entry, [0x08, 1..=0xff, ..]) => has_data(),
         // A member cannot have voted in term 0.
         (Kind::State, [0x08, 0, 0x10, 1..=0xff, ..]) => false,
+        // Term 1 looks like the type of a configuration change. Only the data tells them apart.
         (Kind::State, [0x08, 1, ..]) => !has_data(),
         _ => true,
     };
-    (is_plausible && (kind == Kind::Metadata) == (at == METADATA_AT)).then_some(kind)
+
+    // Every segment has exactly one metadata record, at a fixed offset.
+    let fits_position = (kind == Kind::Metadata) == (at == METADATA_AT);
+    (is_plausible && fits_position).then_some(kind)
 }
 
 pub(crate) fn decoded<T>(

@@ -50,27 +50,40 @@ impl Salvage {
     }
 
     fn segment(&mut self, bytes: &Bytes) {
+        // The preallocated zeros after the last record are not corruption.
         let end = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
-        let (mut at, mut crc) = (0, 0);
+        let mut at = 0;
+        let mut crc = 0;
+
         while at <= end {
+            // Where no record can be decoded, the search continues at the next multiple of 8.
             let (record, len) = frame(bytes, at).unwrap_or((Record::default(), 8));
+
+            // Each record is checked against the checksum stored in the record before it, so
+            // corruption does not invalidate the rest of the segment.
             let is_intact = at == 0 || crc32c::crc32c_append(crc, &record.data) == record.crc;
             crc = record.crc;
+
             if !is_intact || self.take(record, at as u64).is_none() {
-                (self.has_last_state, self.has_last_entry) = (false, false);
+                // The unreadable bytes may have held a newer hard state or entry.
+                self.has_last_state = false;
+                self.has_last_entry = false;
             }
             at += len;
         }
     }
 
+    /// Adds an intact record to the recovered state. Returns `None` if its content is invalid.
     fn take(&mut self, record: Record, at: u64) -> Option<()> {
         match checked_kind(&record, at)? {
             Kind::Crc => {}
+            // The first record's checksum cannot be verified, and only a checksum record belongs
+            // there.
             _ if at == 0 => return None,
             Kind::Metadata => self.metadata = Some(Metadata::decode(&record.data).ok()?),
             Kind::State => {
-                (self.hard_state, self.has_last_state) =
-                    (HardState::decode(record.data).ok()?, true);
+                self.hard_state = HardState::decode(record.data).ok()?;
+                self.has_last_state = true;
             }
             Kind::Entry => {
                 let Entry { term, index, .. } = Entry::decode(record.data).ok()?;
@@ -78,6 +91,7 @@ impl Salvage {
                 self.has_last_entry = true;
             }
             Kind::Snapshot => {
+                // A snapshot from the leader can be ahead of the last entry.
                 let WalSnapshot { term, index, .. } = WalSnapshot::decode(&record.data).ok()?;
                 self.last_entry = self.last_entry.max((Term(term), LogIndex(index)));
             }
@@ -89,7 +103,13 @@ impl Salvage {
 /// Returns the record that begins at `at`, and its size with length field and padding.
 fn frame(bytes: &Bytes, at: usize) -> Option<(Record, usize)> {
     let (field, rest) = bytes.get(at..)?.split_first_chunk()?;
-    let field = Some(u64::from_le_bytes(*field)).filter(|it| record::is_exact_length_field(*it))?;
-    let body = rest.get(..usize::try_from(record::split_length_field(field).0).ok()?)?;
-    Some((Record::decode(&bytes.slice_ref(body)).ok()?, 8 + body.len().next_multiple_of(8)))
+    let field = u64::from_le_bytes(*field);
+    if !record::is_exact_length_field(field) {
+        return None;
+    }
+
+    let (len, _) = record::split_length_field(field);
+    let body = rest.get(..usize::try_from(len).ok()?)?;
+    let record = Record::decode(&bytes.slice_ref(body)).ok()?;
+    Some((record, 8 + body.len().next_multiple_of(8)))
 }

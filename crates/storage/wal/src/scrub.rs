@@ -47,18 +47,27 @@ impl Scrubber {
         path: PathBuf,
         budget_bytes: u64,
     ) -> Result<u64, WalError> {
-        let (from, crc) = (std::mem::take(&mut self.offset), std::mem::take(&mut self.crc));
+        // The position is reset first, so that after an error the next segment is read from its
+        // start.
+        let from = std::mem::take(&mut self.offset);
+        let crc = std::mem::take(&mut self.crc);
+
+        // A cached copy would hide corruption on the device.
         let file = disk
             .open(&path, OpenMode::Read)
             .map_err(|error| WalError::io("open wal segment", &path, error))?;
         file.drop_cache(from, budget_bytes);
+
+        // Only the last segment is still being written, so only it needs an explicit end.
         let end = self.segments.is_empty().then_some(self.end);
         let segment = Segment { file, path, sequence: 0, index: LogIndex(0) };
         let mut reader = RecordReader::resume(&segment, from, crc, end.unwrap_or(u64::MAX))?;
+
         loop {
             match reader.next()? {
                 Next::Record(record, at) => drop(kind_of(&reader, &record, at)?),
-                Next::End | Next::EndWithRest if end.is_none_or(|it| it == reader.offset()) => {
+                // The records of the last segment must reach as far as the writer had written.
+                Next::End | Next::EndWithRest if end.is_none_or(|end| end == reader.offset()) => {
                     break;
                 }
                 _ => {
@@ -70,12 +79,16 @@ impl Scrubber {
                     ));
                 }
             }
+
+            // A step never ends before the metadata record, because a resumed reader assumes that
+            // the header of the segment was read.
             if reader.offset() - from > budget_bytes.max(METADATA_AT) {
                 self.segments.push_front(segment.path.clone());
                 self.offset = reader.offset();
                 break;
             }
         }
+
         self.crc = reader.crc();
         Ok(reader.offset() - from)
     }

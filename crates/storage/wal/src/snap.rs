@@ -58,10 +58,14 @@ impl SnapStore {
         let path = self.dir.join(&name);
         let temp = self.dir.join(format!("tmp-{}", name.trim_end_matches(names::SNAP_SUFFIX)));
         let failed = |source| WalError::io("write snapshot", &path, source);
+
+        // An interrupted attempt may have left a temporary file with the same name.
         let file = self.disk.open(&temp, OpenMode::CreateOrOpen).map_err(failed)?;
         file.set_len(0).map_err(failed)?;
         file.write_at(0, encoded).map_err(failed)?;
         file.sync_data().map_err(failed)?;
+
+        // The caller records the snapshot in the log next, so the name must be durable too.
         self.disk.rename(&temp, &path).map_err(failed)?;
         self.sync_dir()?;
         Ok(path)
@@ -92,13 +96,19 @@ impl SnapStore {
     ) -> Result<Option<Snapshot>, WalError> {
         let is_valid = |snapshot: &Snapshot| {
             let metadata = &snapshot.metadata;
-            valid.iter().any(|it| (it.index, it.term) == (metadata.index, metadata.term))
+            valid
+                .iter()
+                .any(|record| (record.index, record.term) == (metadata.index, metadata.term))
         };
+
         for name in self.names()?.into_iter().rev() {
             match self.load(&name) {
                 Ok(snapshot) if is_valid(&snapshot) => return Ok(Some(snapshot)),
+                // The file is written before its record, so a crash can leave a file that the log
+                // does not confirm.
                 Ok(_) => {}
                 Err(WalError::Corrupt { .. }) => broken(&name)?,
+                // An I/O error does not show that the file is bad, so it must not be set aside.
                 Err(error) => return Err(error),
             }
         }
@@ -165,7 +175,9 @@ impl SnapStore {
     /// # Errors
     /// File system errors.
     pub fn release_snap_dbs(&self, index: LogIndex) -> Result<Vec<String>, WalError> {
-        self.remove_where(|name| names::parse_snap_db(name).is_some_and(|it| it < index))
+        self.remove_where(|name| {
+            names::parse_snap_db(name).is_some_and(|received| received < index)
+        })
     }
 
     /// Returns whether the directory contains a received database.
@@ -218,8 +230,11 @@ pub(crate) fn read_whole(file: &dyn BlockFile) -> std::io::Result<Bytes> {
 /// Encodes the content of a snapshot file: a checksum, then the snapshot.
 #[must_use]
 pub fn encode_file(snapshot: &Snapshot) -> Vec<u8> {
+    /// Room for the two tags, the checksum and the length of the data.
+    const FRAMING_BYTES_MAX: usize = 16;
+
     let data = snapshot.encode();
-    let mut out = Vec::with_capacity(data.len() + 16);
+    let mut out = Vec::with_capacity(data.len() + FRAMING_BYTES_MAX);
     wire::put_uint(&mut out, 1, u64::from(crc32c::crc32c(&data)));
     wire::put_text(&mut out, 2, &data);
     out
@@ -234,15 +249,18 @@ fn decode_file(bytes: &Bytes) -> Result<Snapshot, (u64, String, String)> {
     if data.is_empty() || crc == 0 {
         return Err(wrong("checksum and snapshot", format!("{} bytes", bytes.len())));
     }
+
     let actual = crc32c::crc32c(&data);
     if u64::from(actual) != crc {
         return Err(wrong(&format!("data of checksum {crc:08x}"), format!("{actual:08x}")));
     }
+
     Snapshot::decode(data).map_err(|error| wrong("a raft snapshot", error.to_string()))
 }
 
 fn decode_parts(bytes: &Bytes) -> Result<(u64, Bytes), DecodeError> {
-    let (mut crc, mut data) = (0, Bytes::new());
+    let mut crc = 0;
+    let mut data = Bytes::new();
     let mut reader = Reader::new(bytes);
     while let Some(tag) = reader.next_tag()? {
         match tag.number {

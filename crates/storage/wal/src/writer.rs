@@ -107,9 +107,12 @@ impl Wal {
         if Self::exists(&*disk, dir).map_err(failed)? {
             return Err(WalError::AlreadyExists { dir: dir.into() });
         }
+
+        // An earlier attempt, by this server or by Go's etcd, may have crashed and left files.
         disk.create_dir_all(dir).map_err(failed)?;
         remove_unfinished(&*disk, dir);
         remove_stale_next_segments(&*disk, dir)?;
+
         let prepared = dir.join(NEXT_SEGMENT);
         let created = Self::create_in(Arc::clone(&disk), dir, &prepared, metadata, options);
         if created.is_err() {
@@ -133,11 +136,17 @@ impl Wal {
         let appender = appender_of(&*disk, &segment, prepared, 0, options)?;
         let metadata = metadata.encode();
         let end = End { offset: 0, crc: 0, tail: Tail::Clean, metadata, last_index: LogIndex(0) };
+
+        // Replay must find the record of the snapshot at which it starts. Until the member has a
+        // real snapshot, that is the empty snapshot at index 0.
         let mut wal = Self::resume(disk, dir, options, vec![segment], appender, end);
         wal.put_head();
         wal.put(Kind::Snapshot, &WalSnapshot::default().encode());
         wal.write_pending()?;
         wal.sync_tail()?;
+
+        // The directory itself may be new. Unless its parent is synced too, a crash could lose the
+        // directory with the synced segment in it.
         wal.name_tail(prepared)?;
         if !options.no_sync {
             disk::sync_names_above(&*wal.disk, dir, 1)
@@ -161,18 +170,23 @@ impl Wal {
         start: WalSnapshot,
         options: Options,
     ) -> Result<(Self, Replay), WalError> {
+        // The locks come first: if another process uses the log, it may be preparing a segment.
         let claim = |segments: &[Segment]| {
             segments.iter().try_for_each(|segment| lock(&segment.file, &segment.path))?;
             remove_stale_next_segments(&*disk, dir)
         };
         let (segments, mut replay, end) =
             replay::open_and_replay(&*disk, dir, &start, OpenMode::ReadWrite, claim)?;
+
+        // The end may look torn although it is corrupt and has valid records after it. The copy
+        // preserves those records for an operator.
         let tail = segments.last().expect("at least one segment was opened");
         if end.tail != Tail::Clean {
             keep_broken_copy(&*disk, tail)?;
             replay.repaired = true;
         }
         zero_after(tail, &end, options)?;
+
         let appender = appender_of(&*disk, tail, &tail.path, end.offset, options)?;
         let wal = Self::resume(disk, dir, options, segments, appender, end);
         let wal =
@@ -233,15 +247,24 @@ impl Wal {
         hard_state: Option<&HardState>,
     ) -> Result<(), WalError> {
         self.check_usable()?;
+
         for entry in entries {
+            // An index at or below `last` is allowed: replay lets the later record replace the
+            // earlier entries from that index on.
             let last = self.last_index.max(self.snapshot_index);
             assert!(entry.index <= last.0 + 1, "entry {} leaves a gap after {last}", entry.index);
+
+            // The data is passed as a separate part, so that it is copied only once, into the
+            // queue.
             self.fields.clear();
             entry.encode_head_into(&mut self.fields);
             let parts = [&self.fields[..], &entry.data];
             self.crc = record::put_record(self.appender.queue(), self.crc, Kind::Entry, &parts);
             self.last_index = LogIndex(entry.index);
         }
+
+        // The hard state comes last, because its commit index may refer to these entries. A torn
+        // write then cannot leave a commit index beyond the end of the log.
         if let Some(state) = hard_state.filter(|state| !state.is_empty()) {
             self.fields.clear();
             state.encode_into(&mut self.fields);
@@ -259,6 +282,9 @@ impl Wal {
     /// This or an earlier operation failed; the log can then no longer be used.
     pub fn flush(&mut self, sync: bool) -> Result<(), WalError> {
         self.check_usable()?;
+
+        // After a failed write or sync, it is unknown which records are on disk. Only opening the
+        // log again shows that, so the failure is permanent.
         let result = self.try_flush(sync);
         self.failed |= result.is_err();
         if sync && !self.failed {
@@ -276,7 +302,10 @@ impl Wal {
         if snapshot.index > 0 && snapshot.conf_state.is_none() {
             return Err(WalError::SnapshotWithoutConfState { index: LogIndex(snapshot.index) });
         }
+
         self.put(Kind::Snapshot, &snapshot.encode());
+        // A snapshot from the leader can be ahead of the last entry, and the log continues after
+        // that snapshot. A local snapshot is usually behind, and must not lower the index.
         self.last_index = self.last_index.max(LogIndex(snapshot.index));
         self.snapshot_index = self.snapshot_index.max(LogIndex(snapshot.index));
         self.flush(true)
@@ -289,9 +318,14 @@ impl Wal {
     /// When an earlier operation failed.
     pub fn release_to(&mut self, index: LogIndex) -> Result<(), WalError> {
         self.check_usable()?;
+
+        // Replay from the snapshot may begin in the last segment that starts below `index`. That is
+        // the segment before `first_above` or, without such a position, the current segment.
         let first_above = self.segments.iter().position(|segment| segment.index >= index);
         let last = self.segments.len() - 1;
         let released = first_above.map_or(last, |at| at.saturating_sub(1));
+
+        // Closing a segment releases its lock.
         self.segments.drain(..released);
         Ok(())
     }
@@ -312,7 +346,8 @@ impl Wal {
     /// Returns a reader that checks the records which a restart would replay.
     #[must_use]
     pub fn scrubber(&self) -> Scrubber {
-        Scrubber::new(self.segments.iter().map(|it| it.path.clone()).collect(), self.tail_bytes())
+        let paths = self.segments.iter().map(|segment| segment.path.clone()).collect();
+        Scrubber::new(paths, self.tail_bytes())
     }
 
     /// Checks the in-memory state, without I/O. A log that has failed is not checked.
@@ -323,6 +358,7 @@ impl Wal {
         if self.failed {
             return;
         }
+
         assert!(!self.segments.is_empty(), "no open segment");
         for pair in self.segments.windows(2) {
             assert_eq!(pair[0].sequence + 1, pair[1].sequence, "gap between segments");
@@ -383,6 +419,7 @@ impl Wal {
 
     fn try_flush(&mut self, sync: bool) -> Result<(), WalError> {
         self.write_pending()?;
+
         if self.tail_bytes() >= self.options.segment_bytes {
             // Starting a new segment syncs the old one.
             return self.cut();
@@ -409,13 +446,19 @@ impl Wal {
 
     /// Truncates the current segment to the end of its last record, and starts the next segment.
     fn cut(&mut self) -> Result<(), WalError> {
+        // Readers repair a torn record only in the last segment. So this segment must be complete
+        // and durable before the next one exists. The truncation counts as a write to be synced.
         let tail = self.tail();
         tail.file
             .set_len(self.tail_bytes())
             .map_err(|source| WalError::io("truncate wal segment", &tail.path, source))?;
-        let (sequence, index) = (tail.sequence + 1, self.last_index.next());
+        let sequence = tail.sequence + 1;
+        let index = self.last_index.next();
         self.dirty = true;
         self.sync_tail()?;
+
+        // The next segment has a temporary name until its header is durable. A crash thus never
+        // leaves a segment without a header.
         remove_stale_next_segments(&*self.disk, &self.dir)?;
         let prepared = self.dir.join(NEXT_SEGMENT);
         let path = self.dir.join(names::segment(sequence, index));
@@ -423,6 +466,9 @@ impl Wal {
         let segment = Segment { file, path, sequence, index };
         self.appender = appender_of(&*self.disk, &segment, &prepared, 0, self.options)?;
         self.segments.push(segment);
+
+        // Replay may begin at this segment, and earlier segments are purged. So the header repeats
+        // the hard state, or the member could forget its term and vote.
         self.put_head();
         if !self.hard_state.is_empty() {
             let state = self.hard_state.encode();
@@ -437,10 +483,14 @@ impl Wal {
     fn name_tail(&self, prepared: &Path) -> Result<(), WalError> {
         self.check_invariants();
         self.assert_synced();
+
         let path = &self.tail().path;
         self.disk
             .rename(prepared, path)
             .map_err(|source| WalError::io("rename wal segment to", path, source))?;
+
+        // Until the directory is synced, a crash can undo the rename and so lose every record that
+        // is written to this segment.
         if self.options.no_sync {
             return Ok(());
         }
@@ -456,6 +506,7 @@ fn remove_unfinished(disk: &dyn Disk, dir: &Path) {
     let mut name = dir.file_name().unwrap_or_default().to_os_string();
     name.push(".tmp");
     let unfinished = dir.with_file_name(name);
+
     let first = names::segment(0, LogIndex(0));
     if disk.list(&unfinished).is_ok_and(|names| names.iter().all(|name| *name == first)) {
         let _ = disk.remove_dir_all(&unfinished);
@@ -477,7 +528,8 @@ fn create_segment(
     Ok(file)
 }
 
-/// Prepares to write at `offset` of a segment that has the name `path` now.
+/// Prepares to write at `offset` of a segment. `path` is the segment's current name, which may be
+/// the temporary name.
 fn appender_of(
     disk: &dyn Disk,
     segment: &Segment,
@@ -515,13 +567,17 @@ fn remove_stale_next_segments(disk: &dyn Disk, dir: &Path) -> Result<(), WalErro
 
 /// Copies a segment to `<name>.broken` before its end is cut off.
 fn keep_broken_copy(disk: &dyn Disk, segment: &Segment) -> Result<(), WalError> {
+    const CHUNK_BYTES: usize = 1 << 20;
     let mut path = segment.path.clone().into_os_string();
     path.push(".broken");
     let path = PathBuf::from(path);
     let failed = |source| WalError::io("copy broken wal segment to", &path, source);
+
+    // An earlier repair of this segment may have left a copy.
     let copy = disk.open(&path, OpenMode::CreateOrOpen).map_err(failed)?;
     copy.set_len(0).map_err(failed)?;
-    let mut chunk = vec![0; 1 << 20];
+
+    let mut chunk = vec![0; CHUNK_BYTES];
     let mut offset = 0;
     loop {
         let got = segment.file.read_at(offset, &mut chunk).map_err(failed)?;
@@ -539,11 +595,16 @@ fn keep_broken_copy(disk: &dyn Disk, segment: &Segment) -> Result<(), WalError> 
 /// after its last record instead, as in etcd.
 fn zero_after(tail: &Segment, end: &End, options: Options) -> Result<(), WalError> {
     let failed = |source| WalError::io("zero end of wal segment", &tail.path, source);
+
+    // Truncating the file and extending it again yields zeros without writing them.
     let len = tail.file.len().map_err(failed)?;
     tail.file.set_len(end.offset).map_err(failed)?;
     if end.tail != Tail::Torn {
         tail.file.allocate(len).map_err(failed)?;
     }
+
+    // The sync is needed even for a clean end. The previous process may have died before it synced
+    // the records that were just replayed.
     if options.no_sync { Ok(()) } else { sync_file(tail) }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! Owns:       the records not written yet, and a copy of the segment's last, partly filled page.
 //! Never:      syncs; changes a byte of an earlier record; lengthens a file to fill a block.
-//! Invariants: `buffer[start..]` is what the file contains from `page_at` on, followed by the queued
-//!             records. `start` is a multiple of 8, so records are padded as they are in the file.
+//! Invariants: `buffer[start..]` is what the file contains from `page_at` on, followed by the
+//!             queued records. `start` is a multiple of 8, so records are padded as in the file.
 //!             Every write starts at a sector boundary. So if a record survives a power loss, the
 //!             earlier bytes of its sector survive too. `reader` relies on that.
 //! Source:     docs/decisions/0067-write-less.md.
@@ -36,6 +36,8 @@ pub(super) struct Appender {
     /// Offset up to which zeros were written.
     zeroed: u64,
     buffer: Vec<u8>,
+    /// Position in `buffer` at which the content begins. The bytes before it only align the content
+    /// in memory for direct writes.
     start: usize,
     /// Offset in the file of the page in which the written records end.
     page_at: u64,
@@ -52,18 +54,28 @@ impl Appender {
         offset: u64,
         options: Options,
     ) -> io::Result<Self> {
+        // A write starts at a block boundary, so it repeats the end of the earlier records.
         let in_page = usize::try_from(offset % PAGE_BYTES as u64).expect("less than a page");
-        let (page_at, mut buffer) = (offset - in_page as u64, vec![0; in_page]);
+        let page_at = offset - in_page as u64;
+        let mut buffer = vec![0; in_page];
         file.read_exact_at(page_at, &mut buffer)?;
+
         // Without syncs, the page cache saves the wait for the device.
         let profile = if options.no_sync { WriteProfile::default() } else { file.write_profile() };
         let is_supported = |bytes: &usize| {
             PAGE_BYTES.is_multiple_of(*bytes) && (*bytes as u64).is_multiple_of(SECTOR_BYTES)
         };
         let block_bytes = profile.direct_block_bytes.filter(is_supported);
+
+        // Direct writes are only an optimization, so a failure to open the handle is ignored.
+        let direct = block_bytes.and_then(|block_bytes| {
+            let handle = disk.open(path, OpenMode::Direct).ok()?;
+            Some((handle, block_bytes))
+        });
+
         Ok(Self {
             file: Arc::clone(file),
-            direct: block_bytes.and_then(|it| Some((disk.open(path, OpenMode::Direct).ok()?, it))),
+            direct,
             file_bytes: file.len()?,
             is_journaled: profile.is_journaled,
             zeroed: offset,
@@ -110,18 +122,25 @@ impl Appender {
             return Ok(0);
         }
         self.check_invariants();
+
+        // On a journaled file system, the first write to preallocated space makes the sync commit
+        // the journal too. Zeros ahead of the records pay that cost once for many syncs. After a
+        // large write they are left out, because they would serve at most one further sync.
         let end = self.page_at + filled as u64;
         let mut len = filled;
-        // After a larger write, the zeros would serve at most one further sync.
-        if self.is_journaled && end > self.zeroed && records <= JOURNAL_ZEROS_BYTES / 2 {
+        let fits_twice = records <= JOURNAL_ZEROS_BYTES / 2;
+        if self.is_journaled && end > self.zeroed && fits_twice {
             let ahead = (end + JOURNAL_ZEROS_BYTES as u64).next_multiple_of(PAGE_BYTES as u64);
             self.zeroed = ahead.min(self.file_bytes).max(end);
             len += usize::try_from(self.zeroed - end).unwrap_or(0);
         }
+
         if !self.write_directly(len)? {
+            // `write_directly` may have padded the buffer to whole blocks.
             self.buffer.resize(self.start + len, 0);
             self.write_from(&*self.file, self.offset() - self.offset() % SECTOR_BYTES)?;
         }
+
         self.keep_last_page(filled);
         Ok(records)
     }
@@ -130,10 +149,14 @@ impl Appender {
     /// if the page cache must be used.
     fn write_directly(&mut self, len: usize) -> io::Result<bool> {
         let Some((_, block_bytes)) = self.direct else { return Ok(false) };
+
+        // A direct write covers whole blocks, from aligned memory. At the end of the preallocated
+        // space, its padding would make the file longer than its records.
         let to = len.next_multiple_of(block_bytes);
         if self.page_at + to as u64 > self.file_bytes || !self.align(to) {
             return Ok(false);
         }
+
         let Some((file, _)) = &self.direct else { return Ok(false) };
         match self.write_from(&**file, self.offset() - self.offset() % block_bytes as u64) {
             // The file system needs a larger alignment than its device.
@@ -159,6 +182,10 @@ impl Appender {
         if self.buffer.as_ptr().align_offset(PAGE_BYTES) == self.start {
             return true;
         }
+
+        // A `Vec` cannot be allocated with page alignment, so the content moves to the first
+        // aligned address inside it. The buffer grows first, because growing may change its
+        // address.
         self.buffer.resize(PAGE_BYTES + len, 0);
         let aligned = self.buffer.as_ptr().align_offset(PAGE_BYTES);
         let is_possible = aligned < PAGE_BYTES && aligned.is_multiple_of(8);
@@ -178,6 +205,7 @@ impl Appender {
             self.buffer.copy_within(self.start + whole..self.start + filled, self.start);
             self.page_at += whole as u64;
         }
+
         self.buffer.truncate(self.start + self.in_page);
         self.buffer.shrink_to(BUFFER_KEPT_MAX_BYTES);
     }
