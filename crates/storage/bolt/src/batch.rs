@@ -27,6 +27,7 @@ impl SortedBatch {
     /// Checks that the changes are in order, unique and not too large.
     pub(crate) fn validate(&self) -> Result<(), BoltError> {
         require_ascending("bucket names ascend", self.buckets.iter().map(|(name, _)| name))?;
+
         for (name, ops) in &self.buckets {
             require_key(name)?;
             require_ascending("keys of a bucket ascend", ops.iter().map(|(key, _)| key))?;

@@ -21,7 +21,9 @@ use crate::error::BoltError;
 use crate::merge::inline_bucket;
 use crate::meta::{Meta, NO_FREELIST};
 use crate::node::{Child, DenseLeaf, Item, Node, Weigh};
-use crate::page::{ELEMENTS_MAX, HEADER_BYTES, ITEM_BUCKET, PageId, bucket_header, is_page_size};
+use crate::page::{
+    ELEMENTS_MAX, HEADER_BYTES, ITEM_BUCKET, PAGE_BYTES_MAX, PageId, bucket_header, is_page_size,
+};
 use crate::store::FIRST_PAGE;
 
 /// How full branches are made, in percent.
@@ -47,6 +49,7 @@ where
             writer.put(key, value)?;
         }
     }
+
     let bytes = writer.finish()?;
     sync_parent(disk, path)?;
     Ok(bytes)
@@ -55,6 +58,7 @@ where
 /// Writes a new database file row by row.
 pub struct BulkWriter {
     out: Output,
+    /// The finished buckets, as items for the tree of buckets.
     roots: Vec<Item>,
     /// The name of the bucket being written, and the tree of its rows.
     current: Option<(Bytes, Tree)>,
@@ -71,10 +75,11 @@ impl BulkWriter {
             let found = page_size as u64;
             return Err(BoltError::Limit {
                 what: "page size, a power of two",
-                limit: 1 << 25,
+                limit: PAGE_BYTES_MAX,
                 found,
             });
         }
+
         let file = at_path(path, disk.open(path, OpenMode::CreateNew))?;
         let out = Output {
             file,
@@ -111,6 +116,7 @@ impl BulkWriter {
             return Err(BoltError::Limit { what: "buckets begun, at least", limit: 1, found: 0 });
         };
         require_greater("keys of a bucket ascend", tree.last_key.as_ref(), &key)?;
+
         tree.put(Item { flags: 0, key, value }, &mut self.out)
     }
 
@@ -121,6 +127,8 @@ impl BulkWriter {
     /// [`BoltError::Io`].
     pub fn finish(mut self) -> Result<u64, BoltError> {
         self.end_bucket()?;
+
+        // The tree of buckets comes last, because its values contain the root pages of the buckets.
         let mut tree = Tree::default();
         for item in std::mem::take(&mut self.roots) {
             tree.put(item, &mut self.out)?;
@@ -177,11 +185,14 @@ impl OpenBranch {
         let target = (page_size - HEADER_BYTES) * FILL_PERCENT / 100;
         let count = self.children.len();
         let full = self.bytes + child.bytes() > target || count == ELEMENTS_MAX;
-        let done = (full && count > Child::MIN_PER_PAGE).then(|| {
-            let done = self.children.drain(..count - 1).collect();
+
+        // The finished branch gives up one child, and must still have its minimum afterwards.
+        let mut done = None;
+        if full && count > Child::MIN_PER_PAGE {
+            done = Some(self.children.drain(..count - 1).collect());
             self.bytes = self.children.iter().map(Weigh::bytes).sum();
-            done
-        });
+        }
+
         self.bytes += child.bytes();
         self.children.push(child);
         done
@@ -191,7 +202,9 @@ impl OpenBranch {
 impl Tree {
     fn put(&mut self, item: Item, out: &mut Output) -> Result<(), BoltError> {
         self.last_key = Some(item.key.clone());
-        if self.fill.add(item.bytes(), out.page_size) && !self.leaf.is_empty() {
+
+        let begins_leaf = self.fill.add(item.bytes(), out.page_size);
+        if begins_leaf && !self.leaf.is_empty() {
             let full = Node::leaf(std::mem::take(&mut self.leaf));
             self.add_page(0, &full, out)?;
         }
@@ -202,6 +215,7 @@ impl Tree {
     /// Writes a page to the file, and adds a reference to it at branch level `level`.
     fn add_page(&mut self, level: usize, node: &Node, out: &mut Output) -> Result<(), BoltError> {
         let child = Child { key: node.first_key(), page: out.write(node)? };
+
         if level == self.branches.len() {
             self.branches.push(OpenBranch::default());
         }
@@ -227,12 +241,16 @@ impl Tree {
             return out.write(&leaf);
         }
         self.add_page(0, &leaf, out)?;
+
+        // Each incomplete branch becomes a child of the level above, so the levels are closed from
+        // the bottom up. That may add another level.
         let mut level = 0;
         loop {
             let children = std::mem::take(&mut self.branches[level].children);
             self.branches[level].bytes = 0;
             let top = level + 1 == self.branches.len();
             match children.as_slice() {
+                // A branch must not have a single child, so that child becomes the root.
                 [only] if top => return Ok(only.page),
                 _ if top => return out.write(&Node::branch(children)),
                 _ => self.add_page(level + 1, &Node::branch(children), out)?,
@@ -257,6 +275,7 @@ impl Output {
         assert!(!node.is_lone(), "branch {page} has a single child");
         let offset = self.buffer_offset + self.buffer.len() as u64;
         assert_eq!(offset, page * self.page_size as u64, "page {page} is at the wrong offset");
+
         self.next_page += node.run_len(self.page_size);
         self.buffer.extend_from_slice(&node.encode(page, self.page_size));
         if self.buffer.len() >= BUFFER_BYTES {
@@ -275,11 +294,14 @@ impl Output {
     }
 
     fn finish(mut self, root: PageId) -> Result<u64, BoltError> {
+        // A valid meta page makes the file a database. So all other pages must be durable first.
         self.flush()?;
         self.io(self.file.sync_data())?;
+
         let high_water = self.next_page;
         assert!((FIRST_PAGE..high_water).contains(&root), "root {root} was not written");
         assert_eq!(self.buffer_offset, high_water * self.page_size as u64, "pages are missing");
+
         let mut head = Vec::with_capacity(2 * self.page_size);
         for txid in 0..FIRST_PAGE {
             let page_size = self.page_size;
@@ -289,6 +311,7 @@ impl Output {
             head.extend_from_slice(&meta.encode(txid));
             head.resize(head.len().next_multiple_of(page_size), 0);
         }
+
         self.io(self.file.write_at(0, &head))?;
         self.io(self.file.sync_data())?;
         Ok(self.buffer_offset)

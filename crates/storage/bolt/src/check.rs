@@ -52,12 +52,15 @@ pub fn check(disk: &dyn Disk, path: &Path) -> Result<CheckReport, BoltError> {
     let meta = read_metas(&*file)?.newest;
     let store = Store::new(file, meta.page_size);
     require_length(&store, &meta, store.io(store.file.len())?)?;
+
+    // No tree refers to the two meta pages, but they are in use.
     let mut walk = Walk::new(&store, meta.high_water);
     walk.enter(0, FIRST_PAGE)?;
     walk.commit(&meta)?;
     if meta.freelist != NO_FREELIST {
         check_freelist(&store, &meta, &mut walk)?;
     }
+
     let used_pages = walk.seen.len();
     Ok(CheckReport {
         page_size: meta.page_size,
@@ -74,6 +77,7 @@ pub fn check(disk: &dyn Disk, path: &Path) -> Result<CheckReport, BoltError> {
 fn check_freelist(store: &Store, meta: &Meta, walk: &mut Walk<'_>) -> Result<(), BoltError> {
     let (count, ids) = store.freelist(meta.freelist, meta.high_water)?;
     walk.enter(meta.freelist, count)?;
+
     let corrupt = |found: String| {
         store.corrupt(store.offset(meta.freelist), "the free pages, ascending", found)
     };
@@ -87,6 +91,9 @@ fn check_freelist(store: &Store, meta: &Meta, walk: &mut Walk<'_>) -> Result<(),
         }
         last = Some(*id);
     }
+
+    // The listed pages are distinct and unreachable. So if their number is right, no page is
+    // missing from the list.
     let unreached = meta.high_water - walk.seen.len();
     if unreached != ids.len() as u64 {
         return Err(corrupt(format!("{} of {unreached} pages", ids.len())));

@@ -3,7 +3,9 @@
 //! Invariants: bbolt leaves no gap there, so a page with a gap must have a correct checksum.
 //! Source:     docs/format/bolt.md 11.
 
-use crate::page::{ELEMENT_BYTES, FLAG_LEAF, HEADER_BYTES, PageError, u16_at, u32_at};
+use crate::page::{
+    COUNT_AT, ELEMENT_BYTES, FLAG_LEAF, FLAGS_AT, HEADER_BYTES, PageError, u16_at, u32_at,
+};
 
 const MARK: &[u8] = b"cs";
 /// Length of the mark and the checksum. The number 6 has two bits set, so that a single flipped bit
@@ -27,26 +29,34 @@ pub(crate) fn stored(page: &[u8]) -> u32 {
 /// Compares a leaf or branch page, including its overflow pages, with its checksum.
 pub(crate) fn verify(page: &[u8]) -> Result<(), PageError> {
     let at = elements_end(page);
-    if !has_gap(page) || page.get(at..at + GAP_BYTES).is_some_and(|it| it == gap(page, at)) {
+
+    // Pages that bbolt wrote have no checksum, and are accepted.
+    if !has_gap(page) || page.get(at..at + GAP_BYTES).is_some_and(|found| found == gap(page, at)) {
         return Ok(());
     }
     Err(PageError::new(0, "a page that matches its checksum", "changed bytes"))
 }
 
 fn has_gap(page: &[u8]) -> bool {
-    let field = HEADER_BYTES + if u16_at(page, 8) == Some(FLAG_LEAF) { 4 } else { 0 };
+    // The first element tells where the first key is. In a leaf, 4 bytes of flags come before that
+    // position.
+    let is_leaf = u16_at(page, FLAGS_AT) == Some(FLAG_LEAF);
+    let field = HEADER_BYTES + if is_leaf { 4 } else { 0 };
     let first_key = HEADER_BYTES + u32_at(page, field).unwrap_or(0) as usize;
+
     match elements_end(page) {
-        // The page is empty, or its number of elements is corrupt.
-        HEADER_BYTES => page.get(first_key - GAP_BYTES..).is_some_and(|it| it.starts_with(MARK)),
+        // The page is empty, or its number of elements is corrupt. In the second case the mark is
+        // still before the first key, and the checksum must expose the corruption.
+        HEADER_BYTES => page.get(first_key - GAP_BYTES..).is_some_and(|gap| gap.starts_with(MARK)),
         end => first_key != end,
     }
 }
 
 fn elements_end(page: &[u8]) -> usize {
-    HEADER_BYTES + usize::from(u16_at(page, 10).unwrap_or(0)) * ELEMENT_BYTES
+    HEADER_BYTES + usize::from(u16_at(page, COUNT_AT).unwrap_or(0)) * ELEMENT_BYTES
 }
 
+/// Returns what the gap at `at` must contain: the mark, and the checksum of all other bytes.
 fn gap(page: &[u8], at: usize) -> [u8; GAP_BYTES] {
     let sum = crc32c::crc32c_append(crc32c::crc32c(&page[..at]), &page[at + GAP_BYTES..]);
     let [a, b, c, d] = sum.to_le_bytes();

@@ -38,11 +38,13 @@ pub(crate) fn open_locked(
         if !at_path(path, file.is_empty())? {
             return Ok(file);
         }
+
         // The database file is empty because another process crashed after creating it. That file
         // stays locked until the new database has replaced it and is locked itself.
         create(disk, path, page_size, WhenTaken::Replace)?;
         return lock_existing(disk, path);
     }
+
     create(disk, path, page_size, WhenTaken::Leave)?;
     lock_existing(disk, path)
 }
@@ -74,6 +76,9 @@ fn create(
     let mut name = path.as_os_str().to_owned();
     name.push(TEMPORARY_SUFFIX);
     let temporary = PathBuf::from(name);
+
+    // Two processes may both find the database missing. The lock on the temporary file lets only
+    // one of them write it.
     let file = at_path(&temporary, disk.open(&temporary, OpenMode::CreateOrOpen))?;
     take_lock(path, &file)?;
     if when_taken == WhenTaken::Leave && at_path(path, disk.exists(path))? {
@@ -81,18 +86,22 @@ fn create(
         // needed.
         return at_path(&temporary, disk.remove_file(&temporary));
     }
+
+    // The temporary file may be left from an attempt that crashed, so it is emptied first.
     let write = || {
         file.set_len(0)?;
         file.write_at(0, &empty_image(page_size))?;
         file.sync_data()
     };
     at_path(&temporary, write())?;
+
     at_path(path, disk.rename(&temporary, path))?;
     sync_parent(disk, path)
 }
 
 /// Syncs the directory that contains a file, so that the name of the file is durable.
 pub(crate) fn sync_parent(disk: &dyn Disk, path: &Path) -> Result<(), BoltError> {
+    // The parent of a bare file name is the empty path, which means the working directory.
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     at_path(path, disk.sync_dir(parent.unwrap_or(Path::new("."))))
 }
@@ -102,6 +111,7 @@ pub(crate) fn sync_parent(disk: &dyn Disk, path: &Path) -> Result<(), BoltError>
 fn empty_image(page_size: usize) -> Vec<u8> {
     let root = FIRST_PAGE + 1;
     let high_water = root + 1;
+
     let mut image = Vec::new();
     for txid in 0..2 {
         let meta = Meta {
@@ -116,9 +126,11 @@ fn empty_image(page_size: usize) -> Vec<u8> {
         image.extend_from_slice(&meta.encode(txid));
         image.resize(image.len().next_multiple_of(page_size), 0);
     }
+
     let freelist = Header { id: FIRST_PAGE, flags: FLAG_FREELIST, count: 0, overflow: 0 };
     image.extend_from_slice(&freelist.encode());
     image.resize(image.len().next_multiple_of(page_size), 0);
+
     image.extend_from_slice(&Node::leaf(Vec::new()).encode(root, page_size));
     image
 }
@@ -142,9 +154,12 @@ pub(crate) fn read_metas(file: &dyn BlockFile) -> Result<Metas, BoltError> {
         let got = at_path(&path, file.read_at(offset, &mut page))?;
         Ok(Meta::decode(&page[..got]))
     };
+
     let first = read(0)?;
     let second = match first {
-        Some(first) => read(first.page_size as u64)?.filter(|it| it.page_size == first.page_size),
+        Some(first) => {
+            read(first.page_size as u64)?.filter(|second| second.page_size == first.page_size)
+        }
         None => {
             let mut found = None;
             for shift in PAGE_SIZES {
@@ -154,6 +169,9 @@ pub(crate) fn read_metas(file: &dyn BlockFile) -> Result<Metas, BoltError> {
             found
         }
     };
+
+    // A crash can tear the meta page that was being written. The other meta page then describes the
+    // last complete commit.
     match (first, second) {
         (Some(first), Some(second)) if second.txid > first.txid => {
             Ok(Metas { newest: second, slot: 1, older: Some(first) })

@@ -84,9 +84,12 @@ struct Packing {
 
 #[derive(Debug)]
 struct Shrinking {
+    /// The number of pages that the next step tries to move.
     pages: usize,
     lowest_high_water: PageId,
+    /// Steps since `lowest_high_water` last decreased.
     vain_steps: u32,
+    /// Whether the sliding stage is over. It runs at most once, so that the defragmentation ends.
     has_slid: bool,
 }
 
@@ -118,19 +121,25 @@ impl Defragmenter {
 
     fn step(&mut self, bolt: &mut Bolt) -> Result<Progress, BoltError> {
         let pages = (self.step_bytes / bolt.store.page_size as u64).max(1);
+
         if matches!(self.stage, Stage::Pack(_) | Stage::Slide(_)) {
-            // These stages write to the pages that their earlier steps have freed. Without those,
-            // the file would grow by a copy of the database. Packing alone accepts that, because
-            // writes may be waiting for it.
+            // These stages write to the pages that their earlier steps have freed. While a view
+            // pins those pages, the file would grow by a copy of the database. A run that only
+            // packs accepts this growth, because writes may be waiting for the run to finish.
             bolt.begin()?;
             if !self.only_packs && bolt.space.pinned_pages(&bolt.store.pins()) > pages {
                 return Ok(Progress::Blocked);
             }
+
+            // Freed pages also wait until the older meta page is replaced, which an empty commit
+            // does. Other commits keep freeing pages, so two empty commits never run in a row, or
+            // the stage might not advance.
             self.has_released = !self.has_released && bolt.space.waits_for_commit(bolt.older_txid);
             if self.has_released {
                 return bolt.commit_nothing().map(|()| Progress::Made);
             }
         }
+
         let next = match &mut self.stage {
             Stage::Pack(packing) => packing.step(bolt, pages)?,
             Stage::Slide(rest) => slide(bolt, rest, pages)?,
@@ -144,6 +153,7 @@ impl Defragmenter {
             },
             Stage::Done => None,
         };
+
         if let Some(next) = next {
             self.stage = if self.only_packs { Stage::Done } else { next };
         }
@@ -157,10 +167,14 @@ impl Packing {
         let Some((root, from)) = self.position(bolt)? else {
             return Ok(Some(Shrinking::stage(pages, false)));
         };
+
+        // The packed leaves need free pages before the old leaves are released. So the step is
+        // limited to the free pages, to keep the file from growing much.
         let pages_max = pages.min(bolt.space.free().pages().max(PACK_PAGES_MIN));
         let survey = Survey::take(&bolt.store, (root, bolt.meta.high_water), &from, pages_max)?;
         self.pages_left = self.pages_left.saturating_sub(survey.pages);
-        self.next = survey.next.filter(|_| self.pages_left > 0);
+        self.next = if self.pages_left > 0 { survey.next } else { None };
+
         if survey.sparse.len() > 0 {
             let moves = Moves { pages: &survey.sparse, packs: true };
             commit_moves(bolt, &[(self.bucket.clone(), Ops::new())], moves)?;
@@ -172,11 +186,15 @@ impl Packing {
     fn position(&mut self, bolt: &Bolt) -> Result<Option<(PageId, Bytes)>, BoltError> {
         let view = bolt.view();
         for bucket in view.buckets()? {
+            // Buckets come in ascending order. Smaller names are finished, and a greater name is
+            // reached only after the current bucket has nothing left.
             if bucket > self.bucket {
                 *self = Self { bucket, next: Some(Bytes::new()), pages_left: bolt.meta.high_water };
             } else if bucket < self.bucket {
                 continue;
             }
+
+            // An inline bucket has no pages to pack.
             if let Some(from) = self.next.take()
                 && let Some(BucketRoot::Tree { root, .. }) = view.bucket(&self.bucket)?
             {
@@ -197,27 +215,34 @@ impl Shrinking {
         // A view may be dropped during the step, so this is read first.
         let had_old_views = bolt.has_old_views();
         let has_gained = bolt.shrink_step(self.pages)? > 0;
+
         if bolt.meta.high_water < self.lowest_high_water {
-            (self.lowest_high_water, self.vain_steps) = (bolt.meta.high_water, 0);
+            self.lowest_high_water = bolt.meta.high_water;
+            self.vain_steps = 0;
         }
+
         match (has_gained, had_old_views) {
             (false, true) => {
                 // The file may grow until the view is dropped.
                 self.lowest_high_water = PageId::MAX;
                 return Ok(Progress::Blocked);
             }
+            // An old view can keep the size from falling, so the step is not counted as vain.
             (true, true) => {}
             (true, false) => self.vain_steps += 1,
             // The remaining free pages may suffice for a smaller move.
             (false, false) => self.pages /= 2,
         }
+
         let is_done = self.pages == 0 || self.vain_steps >= VAIN_STEPS_MAX;
         Ok(if is_done { Progress::Done } else { Progress::Made })
     }
 
-    /// Many gaps remain if the values at the end of the file are larger than each of them.
+    /// Chooses between sliding and erasing. Shrinking leaves many gaps if the values at the end of
+    /// the file are larger than each gap. Sliding joins these gaps.
     fn next_stage(&self, bolt: &Bolt) -> Stage {
-        let (free, end) = (bolt.space.free(), bolt.space.high_water);
+        let free = bolt.space.free();
+        let end = bolt.space.high_water;
         let has_gaps = free.pages() > GAP_PAGES_MIN.max(end / GAPS_ONE_IN);
         match free.first() {
             Some(first) if has_gaps && !self.has_slid => Stage::Slide(first..end),
@@ -237,10 +262,13 @@ fn slide(
     if start >= rest.end.min(bolt.space.high_water) {
         return Ok(Some(Shrinking::stage(pages, true)));
     }
+
     rest.start = start + pages.min(rest.end.div_ceil(GAPS_ONE_IN));
     let region =
         Region::mark(&bolt.store, bolt.meta.root, bolt.meta.high_water, start..rest.start)?;
     if region.moves().pages.len() > 0 {
+        // Moved pages go to the lowest free positions. Without this, they could land in the gaps of
+        // the very region that is being emptied.
         bolt.space.withhold(start..rest.start, bolt.next_txid());
         commit_moves(bolt, &region.buckets, region.moves())?;
     }
@@ -255,8 +283,10 @@ fn commit_moves(
 ) -> Result<(), BoltError> {
     let before = bolt.space.clone();
     let (root, writes) = bolt.merge_moves(buckets, moves)?;
+
     match bolt.grow() {
         Err(error) if error.is_disk_full() => {
+            // No page was written yet, so restoring the free space cancels the transaction.
             bolt.space = before;
             // A failed reservation may have taken the rest of the disk.
             bolt.store.io(bolt.store.file.set_len(bolt.file_bytes))

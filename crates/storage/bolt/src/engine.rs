@@ -21,7 +21,7 @@ use crate::error::BoltError;
 use crate::merge::{Moves, Op, PageWrites, Tx};
 use crate::meta::{Meta, NO_FREELIST};
 use crate::node::Node;
-use crate::page::{ITEM_BUCKET, PageId, is_page_size};
+use crate::page::{ITEM_BUCKET, PAGE_BYTES_MAX, PageId, is_page_size};
 use crate::pageset::PageSet;
 use crate::space::{DoubleFreeError, Space};
 use crate::store::{FIRST_PAGE, Store};
@@ -36,6 +36,9 @@ const FILE_GROWTH_BYTES: u64 = 16 << 20;
 /// Adjacent pages are written together until they have this many bytes. Their buffer then stays in
 /// the processor's cache.
 const WRITE_BYTES: usize = 128 << 10;
+/// The write buffer is kept at up to this size in bytes. It exceeds [`WRITE_BYTES`] by the last
+/// node added, but the memory for a large value is given back.
+const BUFFER_KEPT_MAX_BYTES: usize = 2 * WRITE_BYTES;
 /// A large commit is synced in parts of this size, because a WAL sync has to wait for the part in
 /// progress.
 const SYNC_BYTES: usize = 2 << 20;
@@ -97,10 +100,11 @@ impl Unchecked {
             let found = options.page_size as u64;
             return Err(BoltError::Limit {
                 what: "page size, a power of two",
-                limit: 1 << 25,
+                limit: PAGE_BYTES_MAX,
                 found,
             });
         }
+
         let file = open_locked(disk, path, options.page_size)?;
         let metas = read_metas(&*file)?;
         let store = Store::new(file, metas.newest.page_size);
@@ -110,8 +114,10 @@ impl Unchecked {
             // not lose it.
             store.io(store.file.sync_data())?;
         }
+
         let file_bytes = store.io(store.file.len())?;
         require_length(&store, &metas.newest, file_bytes)?;
+
         let store = Arc::new(store);
         let view = View::new(Arc::clone(&store), metas.newest);
         Ok(Unchecked { store, metas, view, file_bytes, no_sync: options.no_sync })
@@ -150,9 +156,11 @@ impl Unchecked {
 pub struct Bolt {
     pub(crate) store: Arc<Store>,
     pub(crate) meta: Meta,
+    /// The page that holds `meta`: 0 or 1.
     slot: u64,
     /// Transaction number of the older of the two meta pages in the file.
     pub(crate) older_txid: u64,
+    /// High-water mark of the older meta page. The file is not truncated below it.
     pub(crate) older_high_water: PageId,
     pub(crate) space: Space,
     /// First page and number of pages of the freelist in the file, if bbolt has stored one. The
@@ -183,18 +191,29 @@ impl Bolt {
     fn load(mut unchecked: Unchecked) -> Result<Bolt, BoltError> {
         let Unchecked { store, metas, view, file_bytes, .. } = &unchecked;
         let meta = metas.newest;
+
+        // The file need not have a freelist, so the free pages are those that the walk does not
+        // reach.
         let mut walk = Walk::new(store, meta.high_water);
         view.checked_parts().drain(..).for_each(|part| walk.adopt(part));
         walk.commit(&meta)?;
+
+        // No tree refers to the pages of a freelist that bbolt has stored, but the meta page does.
+        // They stay in use until the first commit.
         let mut stored_freelist = None;
         if meta.freelist != NO_FREELIST {
             let (count, _) = store.freelist(meta.freelist, meta.high_water)?;
             walk.enter(meta.freelist, count)?;
             stored_freelist = Some((meta.freelist, count));
         }
-        let (used, tree_sum) = (walk.seen, walk.tree_sum);
+
+        let used = walk.seen;
+        let tree_sum = walk.tree_sum;
         let held = metas.older.map(|older| older_pages(store, &older, &used, *file_bytes));
         let space = free_space(store, &meta, &used, held.as_ref())?;
+
+        // The meta page may have no checksum of the tree, for example after a commit by bbolt.
+        // Commits only update that checksum, so they need the walk's result to start from.
         unchecked.metas.newest.tree_sum = Some(tree_sum);
         Ok(Bolt::assemble(unchecked, space, stored_freelist))
     }
@@ -205,8 +224,10 @@ impl Bolt {
         stored_freelist: Option<(PageId, u64)>,
     ) -> Bolt {
         let Unchecked { store, metas, file_bytes, no_sync, .. } = unchecked;
+
         // The kernel's read-ahead doubles the disk reads for a large value. Scans do their own.
         store.file.disable_read_ahead();
+
         let meta = metas.newest;
         // Only the newest meta page was checked against the length of the file.
         let file_pages = file_bytes.div_ceil(store.page_size as u64);
@@ -234,6 +255,7 @@ impl Bolt {
     /// whether the batch was committed, and all later calls return [`BoltError::Failed`].
     pub fn commit(&mut self, batch: &SortedBatch) -> Result<(), BoltError> {
         self.require_usable()?;
+        // The batch is validated outside `attempt`, so that a bad batch leaves the engine usable.
         batch.validate()?;
         self.commit_valid(std::iter::once(Ok(batch)))
     }
@@ -257,12 +279,18 @@ impl Bolt {
     ) -> Result<(), BoltError> {
         self.attempt(|bolt| {
             bolt.begin()?;
-            let (mut root, mut sum_change) = (bolt.meta.root, 0);
+
+            // Each part builds on the pages of the previous part. No meta page refers to them yet,
+            // so a crash loses all parts together.
+            let mut root = bolt.meta.root;
+            let mut sum_change = 0;
             for part in parts {
                 let (new_root, writes) = bolt.merge(root, &part?.borrow().buckets, None)?;
                 sum_change ^= bolt.write_synced(writes)?;
                 root = new_root;
             }
+
+            // Every change gives the root a new page, so the same root means that nothing changed.
             if root == bolt.meta.root { Ok(()) } else { bolt.write_meta(root, sum_change) }
         })
     }
@@ -288,6 +316,7 @@ impl Bolt {
         let trimmed = self.meta.high_water.saturating_sub(self.space.high_water);
         let freelist = self.stored_freelist.map_or(0, |(_, count)| count);
         let free_pages = self.space.unused_pages() + trimmed + freelist;
+
         let total_bytes = self.store.offset(self.meta.high_water);
         let free_bytes = self.store.offset(free_pages).min(total_bytes);
         Sizes { total_bytes, in_use_bytes: total_bytes - free_bytes, free_bytes }
@@ -316,6 +345,7 @@ impl Bolt {
         if next % 2 == self.slot { next + 1 } else { next }
     }
 
+    /// Begins a transaction: makes the freed pages available that no meta page or view needs.
     pub(crate) fn begin(&mut self) -> Result<(), BoltError> {
         let result = self.space.begin(self.older_txid, &self.store.pins());
         result.map_err(|DoubleFreeError(page)| double_free(&self.store, page))
@@ -336,6 +366,9 @@ impl Bolt {
         let space = &mut self.space;
         let mut tx =
             Tx { store: &store, limit, space, txid, pinned, moves, writes: PageWrites::default() };
+
+        // The value of a bucket contains its root page. So the buckets are merged first, and their
+        // new values then become the changes to the tree of buckets.
         let mut root_ops: Vec<Op> = Vec::with_capacity(buckets.len());
         for (name, ops) in buckets {
             let old = store.find(root, limit, name)?;
@@ -343,10 +376,12 @@ impl Bolt {
                 return Err(store.corrupt(store.offset(root), "a bucket", "a row"));
             }
             let old = old.map(|(_, value)| value);
+
             if let Some(value) = tx.update_bucket(old.as_ref(), root, ops)? {
                 root_ops.push((name.clone(), Some(value)));
             }
         }
+
         let root = tx.update_root(root, &root_ops)?;
         Ok((root, tx.writes))
     }
@@ -362,6 +397,9 @@ impl Bolt {
     fn write_synced(&mut self, writes: PageWrites) -> Result<u32, BoltError> {
         assert!(!self.failed, "a commit follows a failed one");
         self.grow()?;
+
+        // The disk may reorder writes. Without this sync, a crash could keep the next meta page and
+        // lose the pages that it refers to.
         let mut sum_change = writes.freed_sum;
         if !writes.pages.is_empty() {
             sum_change ^= self.write_pages(writes.pages)?;
@@ -376,6 +414,8 @@ impl Bolt {
         if txid > TXID_MAX {
             return Err(self.store.corrupt(0, format!("a transaction up to {TXID_MAX}"), txid));
         }
+
+        // The new meta page names no freelist, so the pages of a stored freelist become free.
         if let Some((page, count)) = self.stored_freelist.take() {
             self.space.release_after(page, count, txid);
         }
@@ -387,13 +427,19 @@ impl Bolt {
             tree_sum: self.meta.tree_sum.map(|sum| sum ^ sum_change),
             ..self.meta
         };
+
+        // The older meta page is overwritten. If a crash tears this write, the other meta page
+        // still describes the previous commit.
         let slot = 1 - self.slot;
         assert_eq!(txid % 2, slot, "bbolt finds the meta of {txid} by its number");
         let mut page = meta.encode(slot).to_vec();
         page.resize(self.store.page_size, 0);
         assert_eq!(Meta::decode(&page), Some(meta), "the meta page cannot be read back");
+
         self.store.io(self.store.file.write_at(self.store.offset(slot), &page))?;
         self.sync()?;
+
+        // The commit is durable, so new views may show it.
         self.older_txid = self.meta.txid;
         self.older_high_water = self.meta.high_water;
         self.meta = meta;
@@ -420,15 +466,22 @@ impl Bolt {
     /// Encodes and writes pages. Returns their checksums, combined by XOR.
     fn write_pages(&mut self, mut writes: Vec<(PageId, Node)>) -> Result<u32, BoltError> {
         assert!(self.chunk.is_empty(), "pages of an earlier commit are still buffered");
+
+        // In file order, adjacent pages can share one write.
         writes.sort_unstable_by_key(|(page, _)| *page);
-        let (mut offset, mut unsynced, mut sum) = (0, 0, 0);
+
+        let mut offset = 0;
+        let mut unsynced = 0;
+        let mut sum = 0;
         for (page, node) in writes {
             assert!(page >= FIRST_PAGE, "page {page} is a meta");
             let start = self.store.offset(page);
             assert_eq!(self.space.free().skip_free(page), page, "a written page is still free");
             let end = offset + self.chunk.len() as u64;
             assert!(end <= start, "page {page} overlaps the page before it");
-            if end != start || self.chunk.len() >= WRITE_BYTES {
+
+            let is_adjacent = end == start;
+            if !is_adjacent || self.chunk.len() >= WRITE_BYTES {
                 unsynced += self.chunk.len();
                 self.write_chunk(offset)?;
                 if unsynced >= SYNC_BYTES {
@@ -437,10 +490,12 @@ impl Bolt {
                 }
                 offset = start;
             }
+
             sum ^= node.encode_into(page, self.store.page_size, &mut self.chunk);
         }
+
         self.write_chunk(offset)?;
-        self.chunk.shrink_to(2 * WRITE_BYTES);
+        self.chunk.shrink_to(BUFFER_KEPT_MAX_BYTES);
         Ok(sum)
     }
 
@@ -450,6 +505,8 @@ impl Bolt {
             let limit = self.store.offset(self.space.high_water);
             assert!(end <= limit, "a write ends at {end}, after the database's end at {limit}");
             assert!(end <= self.file_bytes, "a write ends at {end}, after the file's end");
+
+            // The branch cache may still have what these pages contained before they were freed.
             let page_bytes = self.store.page_size as u64;
             self.store.branches.forget(offset / page_bytes..end / page_bytes);
             self.store.io(self.store.file.write_at(offset, &self.chunk))?;
@@ -474,10 +531,12 @@ pub(crate) fn require_length(store: &Store, meta: &Meta, file_bytes: u64) -> Res
     if meta.txid > TXID_MAX {
         return Err(store.corrupt(0, format!("a transaction up to {TXID_MAX}"), meta.txid));
     }
+
     let needed = meta.high_water.checked_mul(store.page_size as u64);
     if needed.is_some_and(|needed| needed <= file_bytes) && meta.high_water > FIRST_PAGE {
         return Ok(());
     }
+
     let expected = format!("{} pages of {} bytes", meta.high_water, store.page_size);
     Err(store.corrupt(file_bytes, expected, format!("{file_bytes} bytes")))
 }
@@ -486,15 +545,19 @@ pub(crate) fn require_length(store: &Store, meta: &Meta, file_bytes: u64) -> Res
 /// commit, so that the state before the newest commit stays complete while its meta page is in the
 /// file.
 fn older_pages(store: &Store, older: &Meta, used: &PageSet, file_bytes: u64) -> PageSet {
+    // A page that the newest state uses too is shared with its whole subtree, which is skipped.
     let limit = older.high_water.min(file_bytes / store.page_size as u64);
     let mut walk = Walk::new(store, limit);
     walk.skip = Some(used);
+
     // An error here does not matter. If bbolt wrote the file, a crash during its commit may have
     // corrupted the state of the older meta page, because bbolt reuses pages one commit earlier.
     let _whole = walk.tree(older.root);
     walk.seen
 }
 
+/// Builds the free space of a file that was just opened. `used` has the pages of the newest state,
+/// and `held` has the pages that only the older meta page refers to.
 fn free_space(
     store: &Store,
     meta: &Meta,
@@ -503,14 +566,18 @@ fn free_space(
 ) -> Result<Space, BoltError> {
     let mut space = Space::new(meta.high_water);
     let is_held = |page| held.is_some_and(|held| held.contains(page));
+
     let free = |page| page >= FIRST_PAGE && !used.contains(page) && !is_held(page);
     for (start, count) in PageSet::runs(meta.high_water, free) {
         space.add_free(start, count).map_err(|DoubleFreeError(page)| double_free(store, page))?;
     }
+
+    // The held pages count as freed by the newest commit, so they wait for one more commit.
     let waiting = |page| page >= FIRST_PAGE && !used.contains(page) && is_held(page);
     for (start, count) in PageSet::runs(meta.high_water, waiting) {
         space.release_after(start, count, meta.txid);
     }
+
     Ok(space)
 }
 

@@ -21,7 +21,7 @@ const CHUNK_BYTES: u64 = 128 << 10;
 /// One pass over the file. Other commits may run between its steps.
 #[derive(Debug)]
 pub(crate) struct Eraser {
-    /// The newest transaction at the start. The pages that it and earlier ones freed must be erased.
+    /// The newest transaction at the start. The pages freed up to this transaction must be erased.
     txid: u64,
     next: PageId,
 }
@@ -38,6 +38,8 @@ impl Eraser {
             // The older meta page still refers to pages that have been replaced.
             return bolt.commit_nothing().map(|()| Progress::Made);
         }
+
+        // Both meta pages are new enough, so only a view can still hold pages with old rows.
         if bolt.space.has_pending_up_to(self.txid) {
             return Ok(Progress::Blocked);
         }
@@ -47,6 +49,7 @@ impl Eraser {
             let Some(unused) = bolt.next_unused(self.next) else {
                 return bolt.sync().map(|()| Progress::Done);
             };
+
             let chunk_pages = (CHUNK_BYTES / bolt.store.page_size as u64).max(1);
             let count = (unused.end - unused.start).min(chunk_pages);
             match bolt.erase(unused.start, count) {
@@ -54,16 +57,18 @@ impl Eraser {
                 Err(error) if error.is_disk_full() => return Ok(Progress::NoRoomToErase),
                 erased => erased?,
             }
+
             self.next = unused.start + count;
             pages_left = pages_left.saturating_sub(count);
         }
+
         bolt.sync().map(|()| Progress::Made)
     }
 }
 
 impl Bolt {
-    /// Overwrites all unused pages with zeros. Pages that a view of an earlier commit needs stay as
-    /// they are, and so may all others while such a view exists.
+    /// Overwrites all unused pages with zeros. If a view of an earlier commit still needs a freed
+    /// page, this method returns without erasing anything.
     ///
     /// # Errors
     /// Like [`Bolt::commit`].
@@ -84,7 +89,7 @@ impl Bolt {
     }
 
     /// Returns the first pages from `from` on that may be written. The file can be longer than the
-    /// database, and its rest still has the pages that the database has given up.
+    /// database, and the pages after the high-water mark may still contain old rows.
     fn next_unused(&self, from: PageId) -> Option<Range<PageId>> {
         let file_pages = self.file_bytes / self.store.page_size as u64;
         let rest = from.max(self.space.high_water)..file_pages;

@@ -51,7 +51,10 @@ impl FreeSet {
         if overlaps || count == 0 {
             return count == 0;
         }
-        let (mut first, mut total) = (start, count);
+
+        // Runs that touch are joined, so that a large value can find adjacent pages.
+        let mut first = start;
+        let mut total = count;
         if let Some((page, len)) = before
             && page + len == start
         {
@@ -65,6 +68,7 @@ impl FreeSet {
             self.remove_run(page, len);
             total += len;
         }
+
         self.add_run(first, total);
         true
     }
@@ -74,12 +78,13 @@ impl FreeSet {
     pub(crate) fn take(&mut self, count: u64, choice: Choice) -> Option<PageId> {
         let lowest = count == 1 || choice == Choice::Lowest;
         let (start, len) = if lowest {
-            let run = self.by_start.iter().find(|(_, len)| **len >= count)?;
-            (*run.0, *run.1)
+            let (start, len) = self.by_start.iter().find(|(_, len)| **len >= count)?;
+            (*start, *len)
         } else {
             let (len, start) = self.by_len.range((count, 0)..).next()?;
             (*start, *len)
         };
+
         self.remove_run(start, len);
         if len > count {
             self.add_run(start + count, len - count);
@@ -90,13 +95,13 @@ impl FreeSet {
     /// Removes the run of free pages that ends just before page `end`, and returns its first page.
     /// Returns `None` if there is no such run.
     pub(crate) fn take_tail(&mut self, end: PageId) -> Option<PageId> {
-        let (start, len) = self.by_start.range(..end).next_back()?;
-        let (start, len) = (*start, *len);
-        let is_tail = start + len == end;
-        if is_tail {
-            self.remove_run(start, len);
+        let (&start, &len) = self.by_start.range(..end).next_back()?;
+        if start + len != end {
+            return None;
         }
-        is_tail.then_some(start)
+
+        self.remove_run(start, len);
+        Some(start)
     }
 
     /// Returns the first page from `page` on that is not free.
@@ -107,9 +112,13 @@ impl FreeSet {
 
     /// Returns the first adjacent free pages from `page` on.
     pub(crate) fn run_from(&self, page: PageId) -> Option<Range<PageId>> {
-        let around = Some(page..self.skip_free(page)).filter(|run| !run.is_empty());
-        around
-            .or_else(|| self.by_start.range(page..).next().map(|(start, len)| *start..start + len))
+        // `page` itself may lie inside a run.
+        let around = page..self.skip_free(page);
+        if !around.is_empty() {
+            return Some(around);
+        }
+
+        self.by_start.range(page..).next().map(|(start, len)| *start..start + len)
     }
 
     /// Returns all runs in ascending order.

@@ -8,10 +8,10 @@
 //!             does not change, whatever is committed later.
 //! Source:     docs/format/bolt.md; internals/disk-formats.md; decision 0004.
 //!
-//! Reading order: `page`, `checksum` and `meta` (byte layout), `node` (items in memory), `store` (file access),
-//! `walk` (validation), `freeset` and `space` (free pages), `merge` (applies a sorted batch to a
-//! tree), `engine` (commit), `shrink`, `pack`, `erase` and `defragment` (giving space back), `view`,
-//! `lookup`, `unlocked`, `bulk`.
+//! Reading order: `page`, `checksum` and `meta` (byte layout), `node` (items in memory), `store`
+//! (file access), `walk` (validation), `freeset` and `space` (free pages), `merge` (applies a
+//! sorted batch to a tree), `engine` (commit), `shrink`, `pack`, `erase` and `defragment` (giving
+//! space back), `view`, `lookup`, `unlocked`, `bulk`.
 
 mod batch;
 pub mod bulk;

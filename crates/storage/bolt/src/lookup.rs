@@ -2,7 +2,8 @@
 //!
 //! Owns:       the cache of branch pages; the position of one series of lookups.
 //! Uses:       `store`, `page`.
-//! Never:      caches leaves, because the system's page cache does that and can give its memory back.
+//! Never:      caches leaves, because the system's page cache does that and can give its memory
+//!             back.
 //! Invariants: a cached page equals the page in the file. The engine removes a page from the cache
 //!             before it writes it, and no view can reach the page at that time.
 //! Source:     docs/decisions/0050-values-beyond-the-memory-budget.md.
@@ -63,6 +64,8 @@ impl Branches {
         if cache.bytes >= CACHE_BYTES_MAX {
             *cache = Cache::default();
         }
+
+        // Two lookups may have read the same branch at the same time.
         cache.bytes += page.bytes().len();
         if let Some(same) = cache.pages.insert(page.header.id, page) {
             cache.bytes -= same.bytes().len();
@@ -90,12 +93,14 @@ impl Cursor {
             Some(leaf) => leaf,
             None => self.descend(store, root, limit, key)?,
         };
-        let found = find_in_leaf(&leaf, key).map_err(|it| store.corrupt_page(leaf.header.id, it));
+
+        let found =
+            find_in_leaf(&leaf, key).map_err(|error| store.corrupt_page(leaf.header.id, error));
         self.last_leaf = Some(leaf);
         found
     }
 
-    /// Returns the leaf that has `key` if any does.
+    /// Returns the only leaf that can contain `key`.
     fn descend(
         &self,
         store: &Store,
@@ -106,7 +111,8 @@ impl Cursor {
         let mut id = root;
         for _level in 0..DEPTH_MAX {
             let corrupt = |error| store.corrupt_page(id, error);
-            let cached = store.branches.cache.read().pages.get(&id).map(|it| child_for(it, key));
+            let cached =
+                store.branches.cache.read().pages.get(&id).map(|branch| child_for(branch, key));
             if let Some(child) = cached {
                 id = child.map_err(corrupt)?;
                 continue;
@@ -117,6 +123,7 @@ impl Cursor {
                 store.branches.leaf_pages.store(page.run_len(), Ordering::Relaxed);
                 return Ok(page);
             }
+
             // The page may be a part of a longer buffer, which the cache must not keep alive.
             let copy = Page::parse(Bytes::copy_from_slice(page.bytes())).map_err(corrupt)?;
             store.branches.insert(copy);
@@ -129,7 +136,7 @@ impl Cursor {
     /// saves the second system call.
     fn read(&self, store: &Store, id: PageId, limit: PageId) -> Result<Page, BoltError> {
         if !(FIRST_PAGE..limit).contains(&id) {
-            // This reports the corruption.
+            // The page number is invalid, and `Store::page` reports that as corruption.
             return store.page(id, limit);
         }
 
@@ -137,6 +144,8 @@ impl Cursor {
         let guess = store.branches.leaf_pages.load(Ordering::Relaxed).clamp(1, GUESSED_PAGES_MAX);
         let mut bytes = self.read_pages(store, id, guess.min(available))?;
 
+        // A header that claims more pages than are available is corrupt. `page_buffered` reports
+        // that.
         let needed = Header::decode(&bytes).map_or(1, |header| u64::from(header.overflow) + 1);
         if needed > guess && needed <= available {
             bytes = self.read_pages(store, id, needed)?;

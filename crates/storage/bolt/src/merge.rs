@@ -24,6 +24,9 @@ use crate::pageset::PageSet;
 use crate::space::Space;
 use crate::store::Store;
 
+/// Spare capacity for the children of a changed branch, so that a few splits need no reallocation.
+const SPARE_SLOTS: usize = 8;
+
 /// A change of one row: its key and its new value, or `None` to delete the row.
 pub(crate) type Op = (Bytes, Option<Bytes>);
 
@@ -73,6 +76,7 @@ struct Position {
 struct MergedLeaf {
     items: Vec<Item>,
     changed: bool,
+    /// Whether a row was deleted or got a shorter value.
     shrunk: bool,
     /// Whether all changed keys are higher than the keys that the leaf had before.
     appended: bool,
@@ -102,7 +106,8 @@ enum Root {
 
 impl Tx<'_> {
     /// Merges changes into the rows of a bucket. Returns the new value that describes the bucket in
-    /// the tree of buckets, or `None` if nothing changed.
+    /// the tree of buckets, or `None` if nothing changed. Corruption in `old` is reported at the
+    /// page `home`.
     pub(crate) fn update_bucket(
         &mut self,
         old: Option<&Bytes>,
@@ -112,16 +117,20 @@ impl Tx<'_> {
         let old = old.map(BucketRoot::parse).transpose();
         let old = old.map_err(|error| self.store.corrupt_page(home, error))?;
         let sequence = old.as_ref().map_or(0, BucketRoot::sequence);
+
         let nodes = match old {
+            // A missing bucket is created, even if there are no changes to its rows.
             None => Some(self.cut_leaf(merge_items(None, ops, 0), home, true)?),
             Some(BucketRoot::Inline { page, .. }) => {
                 let merged = merge_items(Some(&page), ops, 0);
+                // An error counts as a change, so that `cut_leaf` reports it.
                 let changed = merged.as_ref().map_or(true, |merged| merged.changed);
                 if changed { Some(self.cut_leaf(merged, home, true)?) } else { None }
             }
             Some(BucketRoot::Tree { root, .. }) => self.merge_tree(root, ops, 0)?,
         };
         let Some(nodes) = nodes else { return Ok(None) };
+
         Ok(Some(match self.finish(nodes)? {
             Root::Page(root) => Bytes::copy_from_slice(&bucket_header(root, sequence)),
             Root::Leaf(items) => self.bucket_of_leaf(items, sequence),
@@ -134,6 +143,7 @@ impl Tx<'_> {
         let Some(nodes) = self.merge_tree(root, ops, ITEM_BUCKET)? else { return Ok(root) };
         Ok(match self.finish(nodes)? {
             Root::Page(page) => page,
+            // The meta page names the root by its page number, so this leaf cannot be inline.
             Root::Leaf(items) => self.write(Node::leaf(items)),
         })
     }
@@ -145,6 +155,7 @@ impl Tx<'_> {
         if let Some(value) = inline_bucket(&items, sequence, self.store.page_size) {
             return value;
         }
+
         let root = self.write(Node::leaf(items));
         Bytes::copy_from_slice(&bucket_header(root, sequence))
     }
@@ -176,6 +187,7 @@ impl Tx<'_> {
         if position.depth >= DEPTH_MAX {
             return Err(self.store.too_deep(position.page));
         }
+
         let page = self.store.page(position.page, self.limit)?;
         match page.kind {
             Kind::Leaf => self.merge_leaf(&page, position, ops, flags),
@@ -195,8 +207,10 @@ impl Tx<'_> {
         if unchanged && !self.must_move(position.page) {
             return Ok(None);
         }
+
         let nodes = match merged {
-            // A move must not undo a packing.
+            // The leaf is only moved. `cut_leaf` would split rows that share a run of pages, and so
+            // undo their packing.
             Ok(merged) if unchanged => moved_leaf(merged.items, self.store.page_size),
             merged => self.cut_leaf(merged, position.page, position.rightmost)?,
         };
@@ -204,6 +218,7 @@ impl Tx<'_> {
         Ok(Some(nodes))
     }
 
+    /// Divides the merged rows of a leaf into nodes. A leaf without rows yields no node.
     fn cut_leaf(
         &self,
         merged: Result<MergedLeaf, PageError>,
@@ -211,13 +226,19 @@ impl Tx<'_> {
         rightmost: bool,
     ) -> Result<Vec<Node>, BoltError> {
         let merged = merged.map_err(|error| self.store.corrupt_page(page, error))?;
+
+        // Rows that are appended at the right edge, like new revisions, are probably followed by
+        // more of their kind. Room in the earlier leaves would never be used.
         let fill = if rightmost && merged.appended { Fill::Append } else { Fill::Even };
         let mut parts = cut(merged.items, self.store.page_size, fill);
+
         // Rows that change in place stay in separate leaves, because each change rewrites its whole
         // leaf.
         if fill == Fill::Append || merged.shrunk {
             parts = join_wasteful(parts, self.store.page_size);
         }
+
+        // A leaf that had to be split is not a candidate for a merge with its neighbour.
         let shrunk = merged.shrunk && parts.len() == 1;
         Ok(parts.into_iter().map(|items| Node { shrunk, ..Node::leaf(items) }).collect())
     }
@@ -229,19 +250,25 @@ impl Tx<'_> {
         ops: &[Op],
         flags: u32,
     ) -> Result<Option<Vec<Node>>, BoltError> {
+        // Pass each child its share of the changes. A changed child is replaced by any number of
+        // nodes: none if it became empty, several if it was split.
         let count = page.count();
-        let mut slots = Vec::with_capacity(count + 8);
+        let mut slots = Vec::with_capacity(count + SPARE_SLOTS);
         let mut rest = ops;
-        let (mut first_change, mut lost) = (None, false);
+        let mut first_change = None;
+        let mut lost = false;
         for index in 0..count {
             let child = child_at(page, index)
                 .map_err(|error| self.store.corrupt_page(position.page, error))?;
-            let mine;
-            (mine, rest) = self.share(page, position.page, index, rest)?;
+            let (mine, later) = self.share(page, position.page, index, rest)?;
+            rest = later;
+
+            // A subtree with nothing to change or move is not even read.
             let idle = mine.is_empty() && !self.must_move(child.page);
             let rightmost = position.rightmost && index + 1 == count;
             let below = Position { page: child.page, rightmost, depth: position.depth + 1 };
-            match if idle { None } else { self.merge(below, mine, flags)? } {
+            let merged = if idle { None } else { self.merge(below, mine, flags)? };
+            match merged {
                 None => slots.push(Slot::Kept(child)),
                 Some(nodes) => {
                     first_change.get_or_insert(index);
@@ -250,9 +277,13 @@ impl Tx<'_> {
                 }
             }
         }
+
         if first_change.is_none() && !self.must_move(position.page) {
             return Ok(None);
         }
+
+        // Packing and joining change the sizes of the new children. So the children get their page
+        // numbers only afterwards.
         if self.moves.is_some_and(|moves| moves.packs) {
             slots = pack(slots, self.store.page_size);
             lost |= slots.len() < count;
@@ -260,6 +291,9 @@ impl Tx<'_> {
         lost |= self.join_sparse(&mut slots)?;
         let children: Vec<Child> = slots.into_iter().map(|slot| self.settle(slot)).collect();
         self.free(page);
+
+        // The branch itself may need a split. If only its last child changed at the right edge of
+        // the tree, further children will probably be added there too.
         let at_edge = position.rightmost && first_change == Some(count - 1);
         let fill = if at_edge { Fill::Append } else { Fill::Even };
         let parts = cut(children, self.store.page_size, fill);
@@ -276,9 +310,11 @@ impl Tx<'_> {
         index: usize,
         ops: &'o [Op],
     ) -> Result<(&'o [Op], &'o [Op]), BoltError> {
+        // The last child has no upper bound in this branch, so it takes all remaining changes.
         if ops.is_empty() || index + 1 == page.count() {
             return Ok((ops, &[]));
         }
+
         let next = page.key(index + 1).map_err(|error| self.store.corrupt_page(id, error))?;
         Ok(ops.split_at(ops.partition_point(|(key, _)| key.as_ref() < next)))
     }
@@ -291,10 +327,11 @@ impl Tx<'_> {
         while index < slots.len() {
             let sparse = matches!(&slots[index], Slot::New(node)
                 if node.is_sparse(self.store.page_size));
-            if !sparse || !self.join_at(slots, index)? {
-                index += 1;
-            } else {
+            if sparse && self.join_at(slots, index)? {
+                // The result may begin one slot earlier, and may still be too small.
                 index = index.saturating_sub(1);
+            } else {
+                index += 1;
             }
         }
         Ok(slots.len() < before)
@@ -305,13 +342,17 @@ impl Tx<'_> {
     /// only if the node is a branch with a single child, which must not remain.
     fn join_at(&mut self, slots: &mut Vec<Slot>, index: usize) -> Result<bool, BoltError> {
         let Slot::New(node) = &slots[index] else { return Ok(false) };
-        let (kind, must) = (kind_of(node), node.is_lone());
+        let kind = kind_of(node);
+        let must = node.is_lone();
+
+        // A pair is named by its left slot. The pair with the previous node is tried first.
         let left_first = [index.checked_sub(1), Some(index)];
         for left in left_first.into_iter().flatten() {
             let other = if left == index { index + 1 } else { left };
             if other >= slots.len() || !self.load(&mut slots[other], kind, must)? {
                 continue;
             }
+
             let pair: Vec<Node> = slots.splice(left..left + 2, []).filter_map(Slot::node).collect();
             let joined = join(pair, kind, self.store.page_size);
             slots.splice(left..left, joined.into_iter().map(Slot::New));
@@ -321,7 +362,7 @@ impl Tx<'_> {
     }
 
     /// Loads a node's neighbour into memory so that the two can be merged. Returns `false` if they
-    /// must not be merged.
+    /// must not be merged. With `must`, a neighbour with overflow pages is accepted too.
     fn load(&mut self, slot: &mut Slot, wanted: Kind, must: bool) -> Result<bool, BoltError> {
         let child = match slot {
             Slot::New(node) => {
@@ -330,16 +371,21 @@ impl Tx<'_> {
             }
             Slot::Kept(child) => child.page,
         };
+
         let page = self.store.page(child, self.limit)?;
         if (page.run_len() > 1 && !must) || page.kind != wanted {
             return Ok(false);
         }
+
+        // The neighbour's elements will be written as part of the merged node, so its page is
+        // freed.
         let node = Node::of_page(&page).map_err(|error| self.store.corrupt_page(child, error))?;
         self.free(&page);
         *slot = Slot::New(node);
         Ok(true)
     }
 
+    /// Gives a new node its page, and returns the parent's reference to the slot.
     fn settle(&mut self, slot: Slot) -> Child {
         match slot {
             Slot::Kept(child) => child,
@@ -355,10 +401,13 @@ impl Tx<'_> {
             let parts = cut(children, self.store.page_size, Fill::Append);
             nodes = parts.into_iter().map(Node::branch).collect();
         }
+
+        // A single leaf gets no page yet, because the caller may store it inline.
         Ok(match nodes.pop().map(|node| node.body) {
             None => Root::Leaf(Vec::new()),
             Some(Body::Leaf(items)) => Root::Leaf(items),
             Some(Body::Branch(children)) => match children.as_slice() {
+                // Only one child is left, so the tree loses a level.
                 [only] => Root::Page(self.skip_lone_branches(only.page)?),
                 _ => Root::Page(self.write(Node::branch(children))),
             },
@@ -370,24 +419,30 @@ impl Tx<'_> {
     /// below one.
     fn skip_lone_branches(&mut self, mut id: PageId) -> Result<PageId, BoltError> {
         loop {
+            // A page of this transaction may exist only in memory. If it is skipped, its write is
+            // cancelled, so there is no checksum to remove from the tree's sum.
             if let Some(at) = self.writes.pages.iter().position(|(page, _)| *page == id) {
-                let node = &self.writes.pages[at].1;
+                let (_, node) = &self.writes.pages[at];
                 let Body::Branch(children) = &node.body else { return Ok(id) };
                 let [only] = children.as_slice() else { return Ok(id) };
+
                 self.space.release_after(id, node.run_len(self.store.page_size), self.txid);
                 id = only.page;
                 self.writes.pages.remove(at);
                 continue;
             }
+
             let page = self.store.page(id, self.limit)?;
             if page.kind != Kind::Branch || page.count() != 1 {
                 return Ok(id);
             }
+
             self.free(&page);
             id = page.child(0).map_err(|error| self.store.corrupt_page(id, error))?;
         }
     }
 
+    /// Allocates pages for a node, and queues the node to be written there.
     fn write(&mut self, node: Node) -> PageId {
         let page_size = self.store.page_size;
         let id = self.space.allocate(node.run_len(page_size), self.txid, self.pinned);
@@ -395,6 +450,7 @@ impl Tx<'_> {
         id
     }
 
+    /// Frees a page in the file. It is reused only once no meta page or view needs it.
     fn free(&mut self, page: &Page) {
         self.writes.freed_sum ^= checksum::stored(page.bytes());
         self.space.release_after(page.header.id, page.run_len(), self.txid);
@@ -429,10 +485,13 @@ fn pack(slots: Vec<Slot>, page_size: usize) -> Vec<Slot> {
     let mut packed = Vec::with_capacity(slots.len());
     let mut slots = slots.into_iter().peekable();
     while slots.peek().is_some() {
+        // A sequence has only leaves or only branches, so `items` or `children` is empty.
         let new = std::iter::from_fn(|| slots.next_if(|slot| matches!(slot, Slot::New(_)))?.node());
         let (items, children) = elements(new);
         let branches = cut(children, page_size, Fill::Append).into_iter().map(Node::branch);
         packed.extend(dense_leaves(items, page_size).into_iter().chain(branches).map(Slot::New));
+
+        // The unchanged page that ended the sequence stays as it is.
         packed.extend(slots.next());
     }
     packed
@@ -448,6 +507,9 @@ fn join(nodes: Vec<Node>, kind: Kind, page_size: usize) -> Vec<Node> {
             cut(children, page_size, Fill::Even).into_iter().map(Node::branch).collect()
         }
     };
+
+    // A single node may still be too small. Nodes that were split again must not be marked, or
+    // `join_sparse` could merge and split them forever.
     let shrunk = joined.len() == 1;
     joined.into_iter().map(|node| Node { shrunk, ..node }).collect()
 }
@@ -455,11 +517,16 @@ fn join(nodes: Vec<Node>, kind: Kind, page_size: usize) -> Vec<Node> {
 /// Returns the value of a bucket that is small enough to be stored inline by bbolt's rule, without
 /// a page of its own. Returns `None` for a larger bucket.
 pub(crate) fn inline_bucket(items: &[Item], sequence: u64, page_size: usize) -> Option<Bytes> {
+    /// bbolt stores a bucket inline only if it fills at most a quarter of a page.
+    const INLINE_ONE_IN: usize = 4;
+
     let nested = items.iter().any(|item| item.flags & ITEM_BUCKET != 0);
     let bytes = HEADER_BYTES + items.iter().map(Weigh::bytes).sum::<usize>();
-    if nested || bytes > page_size / 4 {
+    if nested || bytes > page_size / INLINE_ONE_IN {
         return None;
     }
+
+    // Root page 0 tells readers that the leaf follows in the value.
     let mut value = Vec::with_capacity(BUCKET_HEADER_BYTES + bytes);
     value.extend_from_slice(&bucket_header(0, sequence));
     Node::encode_inline(items, &mut value);
@@ -469,7 +536,10 @@ pub(crate) fn inline_bucket(items: &[Item], sequence: u64, page_size: usize) -> 
 /// Merges changes into the items of a leaf. `flags` tells whether the changed items are rows or
 /// buckets.
 fn merge_items(page: Option<&Page>, ops: &[Op], flags: u32) -> Result<MergedLeaf, PageError> {
-    let old = page.map_or_else(|| Ok(Vec::new()), leaf_items)?;
+    let old = match page {
+        Some(page) => leaf_items(page)?,
+        None => Vec::new(),
+    };
     let appended = match (old.last(), ops.first()) {
         (Some(last), Some((key, _))) => last.key < *key,
         _ => true,
@@ -481,17 +551,23 @@ fn merge_items(page: Option<&Page>, ops: &[Op], flags: u32) -> Result<MergedLeaf
         shrunk: false,
         appended,
     };
+
+    // Both lists are sorted, so one pass merges them.
     let mut old = old.into_iter().peekable();
     for (key, value) in ops {
         while let Some(item) = old.next_if(|item| item.key < *key) {
             merged.items.push(item);
         }
+
+        // Replacing a bucket with a row would leave the bucket's pages unreachable without freeing
+        // them. So a change must be of the same kind as the item that it replaces.
         let replaced = old.next_if(|item| item.key == *key);
         if let Some(item) = &replaced
             && item.flags != flags
         {
             return Err(PageError::new(0, format!("an item with flags {flags}"), item.flags));
         }
+
         let old_bytes = replaced.as_ref().map_or(0, |item| item.value.len());
         match value {
             Some(value) => {
@@ -505,6 +581,7 @@ fn merge_items(page: Option<&Page>, ops: &[Op], flags: u32) -> Result<MergedLeaf
             }
         }
     }
+
     merged.items.extend(old);
     Ok(merged)
 }

@@ -52,6 +52,12 @@ impl Meta {
         if !valid || !is_page_size(page_size) {
             return None;
         }
+
+        // bbolt does not write the tree's checksum. The CRC after the checksum also covers the
+        // metadata, so it shows whether the checksum belongs to this commit.
+        let has_tree_sum = u32_at(page, TREE_SUM_AT + 4) == Some(tree_sum_crc(page));
+        let tree_sum = if has_tree_sum { u32_at(page, TREE_SUM_AT) } else { None };
+
         Some(Meta {
             page_size,
             root: u64_at(meta, 16)?,
@@ -59,8 +65,7 @@ impl Meta {
             freelist: u64_at(meta, 32)?,
             high_water: u64_at(meta, 40)?,
             txid: u64_at(meta, 48)?,
-            tree_sum: u32_at(page, TREE_SUM_AT)
-                .filter(|_| u32_at(page, TREE_SUM_AT + 4) == Some(tree_sum_crc(page))),
+            tree_sum,
         })
     }
 
@@ -70,6 +75,7 @@ impl Meta {
         let page_size = u32::try_from(self.page_size).expect("page sizes are at most 32 MiB");
         let mut page = [0; META_PAGE_BYTES];
         page[..HEADER_BYTES].copy_from_slice(&header.encode());
+
         let meta = &mut page[HEADER_BYTES..TREE_SUM_AT];
         meta[..4].copy_from_slice(&MAGIC.to_le_bytes());
         meta[4..8].copy_from_slice(&VERSION.to_le_bytes());
@@ -79,8 +85,10 @@ impl Meta {
             let at = 16 + index * 8;
             meta[at..at + 8].copy_from_slice(&word.to_le_bytes());
         }
+
         let sum = fnv1a_64(&meta[..SUMMED_BYTES]);
         meta[SUMMED_BYTES..].copy_from_slice(&sum.to_le_bytes());
+
         if let Some(sum) = self.tree_sum {
             page[TREE_SUM_AT..TREE_SUM_AT + 4].copy_from_slice(&sum.to_le_bytes());
             let crc = tree_sum_crc(&page);
@@ -90,7 +98,8 @@ impl Meta {
     }
 }
 
-/// The result is never 0, which is what bbolt stores at this position.
+/// Returns the CRC of the metadata and the tree's checksum. The result is never 0, which is what
+/// bbolt stores at this position.
 fn tree_sum_crc(page: &[u8]) -> u32 {
     crc32c::crc32c(&page[HEADER_BYTES..TREE_SUM_AT + 4]).max(1)
 }

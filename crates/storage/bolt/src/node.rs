@@ -84,10 +84,16 @@ pub(crate) fn cut<T: Weigh>(items: Vec<T>, page_size: usize, fill: Fill) -> Vec<
     if total <= room && items.len() <= ELEMENTS_MAX {
         return if items.is_empty() { Vec::new() } else { vec![items] };
     }
+
     let target = match fill {
         Fill::Append => room * APPEND_FILL_PERCENT / 100,
-        Fill::Even => total.div_ceil(total.div_ceil(room).max(2)),
+        // There are at least two parts, even if only the number of elements is too large.
+        Fill::Even => {
+            let part_count = total.div_ceil(room).max(2);
+            total.div_ceil(part_count)
+        }
     };
+
     let mut parts = Vec::new();
     let mut part = Vec::new();
     let mut part_bytes = 0;
@@ -106,7 +112,9 @@ pub(crate) fn cut<T: Weigh>(items: Vec<T>, page_size: usize, fill: Fill) -> Vec<
         part_bytes += bytes;
         part.push(item);
     }
-    // The remaining elements may be too few for a page of their own.
+
+    // The remaining elements may be too few for a page of their own. They then take one element
+    // from the previous part, or all elements if that part has none to spare.
     if part.len() < T::MIN_PER_PAGE
         && let Some(before) = parts.last_mut()
     {
@@ -116,6 +124,7 @@ pub(crate) fn cut<T: Weigh>(items: Vec<T>, page_size: usize, fill: Fill) -> Vec<
         part = moved;
         parts.retain(|part| !part.is_empty());
     }
+
     parts.push(part);
     parts
 }
@@ -126,35 +135,46 @@ pub(crate) fn join_wasteful(leaves: Vec<Vec<Item>>, page_size: usize) -> Vec<Vec
     if leaves.len() < 2 {
         return leaves;
     }
+
     let pages = |bytes: usize| (HEADER_BYTES + GAP_BYTES + bytes).div_ceil(page_size);
     let size = |leaf: &Vec<Item>| (leaf.len(), leaf.iter().map(Weigh::bytes).sum::<usize>());
     let sizes: Vec<_> = leaves.iter().map(size).collect();
+
     let mut joined = Vec::with_capacity(leaves.len());
     let mut leaves = leaves.into_iter();
     while let Some(mut leaf) = leaves.next() {
-        let (mut rows, mut bytes, mut apart, mut followers) = (0, 0, 0, 0);
-        for (index, (more_rows, more_bytes)) in
-            sizes[sizes.len() - leaves.len() - 1..].iter().enumerate()
-        {
-            (rows, bytes) = (rows + more_rows, bytes + more_bytes);
+        // Look for the longest sequence from this leaf on that saves enough pages. A longer
+        // sequence can pay off although a shorter one does not.
+        let position = sizes.len() - leaves.len() - 1;
+        let mut rows = 0;
+        let mut bytes = 0;
+        let mut apart = 0;
+        let mut followers = 0;
+        for (index, (more_rows, more_bytes)) in sizes[position..].iter().enumerate() {
+            rows += more_rows;
+            bytes += more_bytes;
             apart += pages(*more_bytes);
             if pages(bytes) > SHARED_RUN_PAGES_MAX || rows > ELEMENTS_MAX {
                 break;
             }
-            if (apart - pages(bytes)) * JOIN_GAIN_ONE_IN >= apart {
+
+            let saved = apart - pages(bytes);
+            if saved * JOIN_GAIN_ONE_IN >= apart {
                 followers = index;
             }
         }
+
         leaves.by_ref().take(followers).for_each(|more| leaf.extend(more));
         joined.push(leaf);
     }
     joined
 }
 
-/// Keeps the rows of a leaf together, unless they need fewer pages in separate leaves.
+/// Keeps the rows of a leaf together if that needs fewer pages than [`dense_leaves`] does.
 pub(crate) fn moved_leaf(items: Vec<Item>, page_size: usize) -> Vec<Node> {
     let leaves = dense_leaves(items.clone(), page_size);
-    let (whole, apart) = (Node::leaf(items), leaves.iter().map(|it| it.run_len(page_size)).sum());
+    let whole = Node::leaf(items);
+    let apart = leaves.iter().map(|leaf| leaf.run_len(page_size)).sum();
     if whole.run_len(page_size) < apart { vec![whole] } else { leaves }
 }
 
@@ -169,12 +189,16 @@ impl DenseLeaf {
     /// Adds the next row, of the size that [`Weigh`] gives. Returns whether it begins a new leaf.
     pub(crate) fn add(&mut self, bytes: usize, page_size: usize) -> bool {
         let pages = |bytes: usize| (HEADER_BYTES + GAP_BYTES + bytes).div_ceil(page_size);
-        let (before, joined) = (pages(self.bytes), pages(self.bytes + bytes));
-        // Two rows of a little more than a page need three pages in one leaf, but four in two.
+        let before = pages(self.bytes);
+        let joined = pages(self.bytes + bytes);
+
+        // The row joins the leaf if it fits into the leaf's pages. A small leaf may also grow for
+        // it: two rows of a little more than a page need three pages in one leaf, but four in two.
         let may_grow = before == 1 || self.rows == 1;
         let saves = joined == before || may_grow && joined < before + pages(bytes);
         let joins =
             saves && joined <= SHARED_RUN_PAGES_MAX && (1..ELEMENTS_MAX).contains(&self.rows);
+
         if !joins {
             *self = Self::default();
         }
@@ -194,10 +218,12 @@ impl DenseLeaf {
 
 /// Divides rows into leaves that need as few pages as possible.
 pub(crate) fn dense_leaves(items: Vec<Item>, page_size: usize) -> Vec<Node> {
-    let (mut leaf, mut parts) = (DenseLeaf::default(), Vec::<Vec<Item>>::new());
+    let mut leaf = DenseLeaf::default();
+    let mut parts = Vec::<Vec<Item>>::new();
     for item in items {
-        match (leaf.add(item.bytes(), page_size), parts.last_mut()) {
-            (false, Some(part)) => part.push(item),
+        let begins_leaf = leaf.add(item.bytes(), page_size);
+        match parts.last_mut() {
+            Some(part) if !begins_leaf => part.push(item),
             _ => parts.push(vec![item]),
         }
     }
@@ -297,6 +323,7 @@ impl Node {
         let count = u16::try_from(count).expect("`cut` bounds the elements of a page");
         let overflow =
             u32::try_from(len / page_size - 1).expect("keys and values are below 4 GiB together");
+
         out.reserve(len);
         out.extend_from_slice(&Header { id, flags, count, overflow }.encode());
         match &self.body {
@@ -304,6 +331,8 @@ impl Node {
             Body::Branch(children) => encode_children(children, out),
         }
         assert_eq!(out.len() - start, bytes, "page {id} was allocated for another size");
+
+        // The checksum covers the padding too, so it is computed last.
         out.resize(start + len, 0);
         checksum::seal(&mut out[start..]);
         checksum::stored(&out[start..])
@@ -349,6 +378,8 @@ fn encode_items(items: &[Item], gap_bytes: usize, out: &mut Vec<u8>) {
         out.extend_from_slice(&length(&item.value).to_le_bytes());
         data_bytes += item.key.len() + item.value.len();
     }
+
+    // The gap is for the checksum. bbolt skips it, because it finds keys by their positions.
     out.resize(out.len() + gap_bytes, 0);
     for item in items {
         out.extend_from_slice(&item.key);
@@ -365,6 +396,7 @@ fn encode_children(children: &[Child], out: &mut Vec<u8>) {
         out.extend_from_slice(&child.page.to_le_bytes());
         data_bytes += child.key.len();
     }
+
     out.resize(out.len() + GAP_BYTES, 0);
     for child in children {
         out.extend_from_slice(&child.key);

@@ -55,6 +55,8 @@ impl Survey {
     ) -> Result<Survey, BoltError> {
         let survey = Survey { sparse: PageSet::new(limit), pages: 0, next: None };
         let mut surveyor = Surveyor { store, limit, from, pages_max, survey };
+
+        // Packing joins neighbouring leaves, so a tree with a single leaf is left alone.
         let root = store.page(root, limit)?;
         if root.kind == Kind::Branch {
             surveyor.branch(&root, 0)?;
@@ -71,13 +73,19 @@ impl Surveyor<'_> {
             return Err(store.too_deep(id));
         }
         let corrupt = |error| store.corrupt_page(id, error);
-        let (mut leaves, mut ahead, mut marked) = (Leaves::default(), ReadAhead::default(), false);
+
+        let mut leaves = Leaves::default();
+        let mut ahead = ReadAhead::default();
+        let mut marked = false;
         for index in branch.child_index(self.from).map_err(corrupt)?..branch.count() {
             if self.survey.pages >= self.pages_max {
+                // Each ancestor stops here too, at a later key. The deepest branch comes first, so
+                // its key is kept.
                 let key = branch.key_bytes(index).map_err(corrupt)?;
                 self.survey.next.get_or_insert(key);
                 break;
             }
+
             store.read_ahead(branch, index, self.limit, &mut ahead)?;
             let child =
                 store.page_buffered(branch.child(index).map_err(corrupt)?, self.limit, &ahead)?;
@@ -88,12 +96,15 @@ impl Surveyor<'_> {
                 leaves.add(store, &child)?;
             }
         }
+
         if leaves.are_sparse(store.page_size) {
             marked = true;
             for leaf in leaves.ids {
                 self.survey.sparse.insert(leaf);
             }
         }
+
+        // `merge` descends only into marked pages, so the ancestors of the leaves are marked too.
         Ok(marked && self.survey.sparse.insert(id))
     }
 }
@@ -102,6 +113,8 @@ impl Leaves {
     fn add(&mut self, store: &Store, leaf: &Page) -> Result<(), BoltError> {
         self.ids.push(leaf.header.id);
         self.pages += leaf.run_len();
+
+        // A dry run of the packing shows how many pages it would need.
         for item in leaf_items(leaf).map_err(|error| store.corrupt_page(leaf.header.id, error))? {
             let before = self.last;
             if self.last.add(item.bytes(), store.page_size) {

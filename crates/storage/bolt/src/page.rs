@@ -15,6 +15,12 @@ pub(crate) type PageId = u64;
 
 /// Length of the page header in bytes.
 pub(crate) const HEADER_BYTES: usize = 16;
+/// Position of the field `flags` in the page header.
+pub(crate) const FLAGS_AT: usize = 8;
+/// Position of the field `count` in the page header.
+pub(crate) const COUNT_AT: usize = 10;
+/// Position of the field `overflow` in the page header.
+pub(crate) const OVERFLOW_AT: usize = 12;
 /// Length in bytes of an element of a page, without its key and value.
 pub(crate) const ELEMENT_BYTES: usize = 16;
 /// Length in bytes of the header in the value of a bucket. The header contains the root page and
@@ -29,6 +35,8 @@ pub(crate) const ELEMENTS_MAX: usize = 0xffff;
 /// The page sizes that bbolt tries when it searches for a meta page, as powers of two: 1 KiB to 32
 /// MiB.
 pub(crate) const PAGE_SIZES: Range<u32> = 10..26;
+/// The largest of the [`PAGE_SIZES`], in bytes.
+pub(crate) const PAGE_BYTES_MAX: u64 = 1 << (PAGE_SIZES.end - 1);
 /// Maximum depth of a tree, including nested buckets. Real trees have 3 to 6 levels; the limit
 /// stops endless loops in corrupt files.
 pub(crate) const DEPTH_MAX: usize = 64;
@@ -81,18 +89,18 @@ impl Header {
     pub(crate) fn decode(bytes: &[u8]) -> Option<Header> {
         Some(Header {
             id: u64_at(bytes, 0)?,
-            flags: u16_at(bytes, 8)?,
-            count: u16_at(bytes, 10)?,
-            overflow: u32_at(bytes, 12)?,
+            flags: u16_at(bytes, FLAGS_AT)?,
+            count: u16_at(bytes, COUNT_AT)?,
+            overflow: u32_at(bytes, OVERFLOW_AT)?,
         })
     }
 
     pub(crate) fn encode(self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
-        bytes[..8].copy_from_slice(&self.id.to_le_bytes());
-        bytes[8..10].copy_from_slice(&self.flags.to_le_bytes());
-        bytes[10..12].copy_from_slice(&self.count.to_le_bytes());
-        bytes[12..].copy_from_slice(&self.overflow.to_le_bytes());
+        bytes[..FLAGS_AT].copy_from_slice(&self.id.to_le_bytes());
+        bytes[FLAGS_AT..COUNT_AT].copy_from_slice(&self.flags.to_le_bytes());
+        bytes[COUNT_AT..OVERFLOW_AT].copy_from_slice(&self.count.to_le_bytes());
+        bytes[OVERFLOW_AT..].copy_from_slice(&self.overflow.to_le_bytes());
         bytes
     }
 }
@@ -136,16 +144,26 @@ impl Page {
         let kind = match header.flags {
             FLAG_BRANCH => Kind::Branch,
             FLAG_LEAF => Kind::Leaf,
-            other => return Err(PageError::new(8, "a leaf or branch page", format!("{other:#x}"))),
+            other => {
+                return Err(PageError::new(
+                    FLAGS_AT,
+                    "a leaf or branch page",
+                    format!("{other:#x}"),
+                ));
+            }
         };
+
         let array_end = HEADER_BYTES + usize::from(header.count) * ELEMENT_BYTES;
         if array_end > bytes.len() {
             let expected = format!("at most {} bytes of elements", bytes.len());
-            return Err(PageError::new(10, expected, array_end));
+            return Err(PageError::new(COUNT_AT, expected, array_end));
         }
+
+        // A leaf may be empty, but a search must be able to continue below every branch.
         if kind == Kind::Branch && header.count == 0 {
-            return Err(PageError::new(10, "a branch with children", 0));
+            return Err(PageError::new(COUNT_AT, "a branch with children", 0));
         }
+
         Ok(Page { header, kind, bytes })
     }
 
@@ -164,6 +182,7 @@ impl Page {
         u64::from(self.header.overflow) + 1
     }
 
+    /// Returns the flags of an element, and the positions of its key and value in the page.
     fn span(&self, index: usize) -> Result<(u32, EntryOffsets), PageError> {
         let at = HEADER_BYTES + index * ELEMENT_BYTES;
         let element = self.bytes.get(at..).and_then(<[u8]>::first_chunk::<ELEMENT_BYTES>);
@@ -173,6 +192,9 @@ impl Page {
             Kind::Leaf => (word(0), word(1), word(2), word(3)),
             Kind::Branch => (0, word(0), word(1), 0),
         };
+
+        // The position counts from the element itself. The sums use 64 bits, so that corrupt
+        // lengths cannot overflow them.
         let start = at as u64 + u64::from(position);
         let middle = start + u64::from(key_bytes);
         let end = middle + u64::from(value_bytes);
@@ -180,9 +202,11 @@ impl Page {
             let expected = format!("an element within {} bytes", self.bytes.len());
             return Err(PageError::new(at, expected, format!("one that ends at {end}")));
         }
+
         let narrow = |position: u64| usize::try_from(position).unwrap_or(usize::MAX);
-        let (start, middle, end) = (narrow(start), narrow(middle), narrow(end));
-        Ok((flags, EntryOffsets { key: start..middle, value: middle..end }))
+        let key = narrow(start)..narrow(middle);
+        let value = narrow(middle)..narrow(end);
+        Ok((flags, EntryOffsets { key, value }))
     }
 
     /// Returns the key of an element in a leaf or branch.
@@ -219,7 +243,8 @@ impl Page {
     /// Returns the number of elements whose key is less than `key`. The keys in the page must
     /// ascend.
     pub(crate) fn lower_bound(&self, key: &[u8]) -> Result<usize, PageError> {
-        let (mut low, mut high) = (0, self.count());
+        let mut low = 0;
+        let mut high = self.count();
         while low < high {
             let middle = low.midpoint(high);
             if self.key(middle)? < key {
@@ -269,9 +294,11 @@ impl BucketRoot {
         if root != 0 {
             return Ok(BucketRoot::Tree { root, sequence });
         }
+
+        // Page 0 is a meta page and never a root, so it marks an inline bucket.
         let page = Page::parse(value.slice(BUCKET_HEADER_BYTES..))?;
         if page.kind != Kind::Leaf {
-            return Err(PageError::new(8, "an inline leaf page", "a branch"));
+            return Err(PageError::new(FLAGS_AT, "an inline leaf page", "a branch"));
         }
         Ok(BucketRoot::Inline { page, sequence })
     }

@@ -22,6 +22,7 @@ impl PageSet {
         PageSet { words: vec![0; words], bound, count: 0 }
     }
 
+    /// Returns the index of the word that has the page's bit, and the mask of that bit.
     fn position(page: PageId) -> (usize, u64) {
         (usize::try_from(page / 64).unwrap_or(usize::MAX), 1 << (page % 64))
     }
@@ -36,6 +37,8 @@ impl PageSet {
     pub(crate) fn insert(&mut self, page: PageId) -> bool {
         let (word, bit) = PageSet::position(page);
         let Some(bits) = self.words.get_mut(word) else { return false };
+
+        // The last word may have bits beyond the bound.
         let new = page < self.bound && *bits & bit == 0;
         if new {
             *bits |= bit;

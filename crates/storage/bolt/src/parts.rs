@@ -1,5 +1,5 @@
-//! Reads a bucket in parts, which threads can share, and checks their pages on the way. The check of
-//! the whole file then need not read these pages again.
+//! Reads a bucket in parts, which threads can share, and checks their pages on the way. The check
+//! of the whole file then need not read these pages again.
 //!
 //! Invariants: a part is checked by the same rules and within the same bounds as in a whole walk.
 //! Source:     docs/format/bolt.md 7.
@@ -47,17 +47,21 @@ impl View {
         visit: &mut VisitRow<'_>,
     ) -> Result<(), BoltError> {
         let all = self.subtrees(bucket, count * SUBTREES_PER_PART)?;
+
+        // A bucket without branches cannot be divided, so the first part gets all its rows.
         if all.is_empty() && index == 0 {
             return self.scan(bucket, &[], &mut |key, value| {
                 visit(key, value);
                 ControlFlow::Continue(())
             });
         }
+
         let start = |index: usize| (index * all.len()).div_ceil(count.max(1));
         let part = all.get(start(index)..start(index + 1)).unwrap_or_default();
         if part.is_empty() {
             return Ok(());
         }
+
         let (store, meta) = self.parts();
         let mut visit = |key: &[u8], value: &[u8]| visit(key, value);
         let mut walk = Walk::new(store, meta.high_water);
@@ -65,6 +69,8 @@ impl View {
         for Subtree { root, from, to } in part {
             walk.subtree(*root, Bounds { from: from.as_deref(), to: to.as_deref() }, 0)?;
         }
+
+        // The part is kept for `Unchecked::check`. A repeated scan replaces its earlier result.
         let roots = part.iter().map(|subtree| subtree.root).collect();
         let mut checked = self.checked_parts();
         checked.retain(|earlier| earlier.roots != roots);
@@ -80,12 +86,15 @@ impl View {
         if upper.len() >= wanted {
             return Ok(upper);
         }
+
         let mut lower = Vec::new();
         for subtree in &upper {
-            match self.children(subtree)? {
-                none if none.is_empty() => return Ok(upper),
-                children => lower.extend(children),
+            let children = self.children(subtree)?;
+            // The upper level consists of leaves, so there is no lower level.
+            if children.is_empty() {
+                return Ok(upper);
             }
+            lower.extend(children);
         }
         Ok(lower)
     }
@@ -95,6 +104,7 @@ impl View {
         let (store, meta) = self.parts();
         let page = store.page(parent.root, meta.high_water)?;
         let count = if page.kind == Kind::Branch { page.count() } else { 0 };
+
         let key = |index| page.key(index).map(|key| Some(Bytes::copy_from_slice(key)));
         let child = |index| {
             let to = if index + 1 < count { key(index + 1)? } else { parent.to.clone() };

@@ -1,13 +1,14 @@
 //! Has the kernel read ahead of a long scan.
 //!
-//! Its own read-ahead is off, because that doubles the disk reads of single lookups.
+//! The kernel's own read-ahead is off, because it doubles the disk reads of single lookups.
 
 use std::ops::Range;
 
 use crate::page::{Kind, Page, PageId};
 use crate::store::Store;
 
-/// The size of one request. Linux cuts longer ones to the device's limit, which can be this low.
+/// The size of one request. Linux cuts a longer request to the device's limit, which can be this
+/// low.
 const REQUEST_BYTES: u64 = 128 << 10;
 /// How far ahead of the reader the file is prefetched, at most. WAL syncs queue behind these reads.
 const AHEAD_BYTES: u64 = 2 << 20;
@@ -34,14 +35,19 @@ impl Prefetcher {
         }
     }
 
+    /// Notes a read of `len` bytes at `offset`. Returns the range of the file to prefetch.
     fn advance(&mut self, offset: u64, len: u64) -> Range<u64> {
+        // A jump starts a new sequence, which has not earned any prefetching yet.
         if offset.abs_diff(self.position) >= GAP_BYTES {
             *self = Self::default();
         }
         self.position = offset + len;
+
         let start = self.requested.max(self.position);
         let wanted = (self.position + self.read_bytes.min(AHEAD_BYTES)).saturating_sub(start);
         self.read_bytes += len;
+
+        // Only whole requests are made, so most leaves cause no system call.
         self.requested = start + wanted / REQUEST_BYTES * REQUEST_BYTES;
         start..self.requested
     }
@@ -50,7 +56,11 @@ impl Prefetcher {
 /// Prefetches for a reader of the whole file, which has just read these bytes.
 pub(crate) fn ahead_of(store: &Store, read: Range<u64>) {
     let ahead = |offset: u64| offset.next_multiple_of(REQUEST_BYTES) + AHEAD_BYTES;
-    request(store, if read.start == 0 { 0 } else { ahead(read.start) }..ahead(read.end));
+
+    // Each read continues where the previous read's prefetching ended. The first read has no
+    // predecessor, so it prefetches from the beginning.
+    let start = if read.start == 0 { 0 } else { ahead(read.start) };
+    request(store, start..ahead(read.end));
 }
 
 fn request(store: &Store, mut bytes: Range<u64>) {

@@ -26,8 +26,12 @@ impl Scrubber {
     /// # Errors
     /// [`BoltError::Io`] or [`BoltError::Corrupt`].
     pub fn advance(&mut self, view: &View, budget_bytes: u64) -> Result<Option<u64>, BoltError> {
+        // A cached page would hide corruption on the device. The new view pins nothing, but `view`
+        // keeps the same pages from being overwritten.
         let (store, meta) = view.parts();
-        let (uncached, mut bytes) = (View::new(Arc::new(store.uncached()), *meta), 0);
+        let uncached = View::new(Arc::new(store.uncached()), *meta);
+
+        let mut bytes = 0;
         for bucket in uncached.buckets()? {
             if bucket < self.bucket || bytes >= budget_bytes {
                 continue;
@@ -35,8 +39,10 @@ impl Scrubber {
             if bucket > self.bucket {
                 *self = Self { bucket, key: Vec::new() };
             }
+
             uncached.scan(&self.bucket, &self.key.clone(), &mut |key, value| {
                 bytes += (ELEMENT_BYTES + key.len() + value.len()) as u64;
+                // The next part continues at the smallest key after this row.
                 self.key = [key, &[0]].concat();
                 if bytes < budget_bytes {
                     ControlFlow::Continue(())
@@ -45,6 +51,7 @@ impl Scrubber {
                 }
             })?;
         }
+
         Ok((bytes > 0).then_some(bytes))
     }
 }

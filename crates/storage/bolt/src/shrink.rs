@@ -22,6 +22,11 @@ use crate::pageset::PageSet;
 use crate::space::TailState;
 use crate::store::{FIRST_PAGE, Store};
 
+/// Pages are moved only if there are this many free pages for each of them.
+const FREE_PAGES_PER_MOVED_PAGE: u64 = 2;
+/// The factor by which the search for the start of a large value widens in each round.
+const REACH_GROWTH: u64 = 4;
+
 impl Bolt {
     /// Runs one step towards a shorter file. The step either moves about `pages` pages from the end
     /// of the file to free positions before them, or truncates free pages at the end. Returns the
@@ -46,18 +51,21 @@ impl Bolt {
 
     fn shrink(&mut self, pages: usize) -> Result<u64, BoltError> {
         self.begin()?;
+
         let tail = self.space.tail(&self.store.pins());
-        let lower = self.space.high_water < self.meta.high_water;
-        if tail == TailState::WaitsForCommit || lower || self.cut_is_waiting() {
+        let has_trimmed = self.space.high_water < self.meta.high_water;
+        if tail == TailState::WaitsForCommit || has_trimmed || self.cut_is_waiting() {
             // A commit without changes releases pages that were freed earlier, and removes free
             // pages from the end of the database.
             return self.commit_nothing().map(|()| 1);
         }
+
         // Moving pages does not shorten the file while a view of the database still reads pages at
         // its end.
         if pages == 0 || tail == TailState::WaitsForView {
             return Ok(0);
         }
+
         match self.move_tail(pages)? {
             // The move may fit once the pages that the last commit freed become available.
             0 if self.space.waits_for_commit(self.older_txid) => self.commit_nothing().map(|()| 1),
@@ -93,15 +101,20 @@ impl Bolt {
     /// Truncates the file above all pages in use. Returns the number of pages removed from the
     /// file.
     fn cut_file(&mut self) -> Result<u64, BoltError> {
+        // The older meta page and the views may describe a longer database than the newest commit.
         let pinned = self.store.pins().values().map(|pin| pin.high_water).max().unwrap_or(0);
         let high_water = self.meta.high_water.max(self.older_high_water).max(pinned);
         let bytes = file_bytes_for(self.store.offset(high_water));
         if bytes >= self.file_bytes {
             return Ok(0);
         }
+
         let needed = self.store.offset(self.meta.high_water);
         assert!(bytes >= needed, "truncating to {bytes} bytes cuts a database of {needed}");
         let cut = (self.file_bytes - bytes) / self.store.page_size as u64;
+
+        // Releasing much space at once can stall the syncs of the WAL, so the file shrinks in
+        // steps.
         while self.file_bytes > bytes {
             self.file_bytes = self.file_bytes.saturating_sub(disk::TRUNCATE_STEP_BYTES).max(bytes);
             self.store.io(self.store.file.set_len(self.file_bytes))?;
@@ -109,44 +122,56 @@ impl Bolt {
         Ok(cut)
     }
 
+    /// Moves about `pages` pages from the end of the database to free positions before them.
+    /// Returns the number of pages that were rewritten.
     fn move_tail(&mut self, pages: usize) -> Result<u64, BoltError> {
-        let (root, limit) = (self.meta.root, self.meta.high_water);
+        let root = self.meta.root;
+        let limit = self.meta.high_water;
         let mut reach = pages as u64;
         loop {
             let bound = limit.saturating_sub(reach).max(FIRST_PAGE);
             let mut tail = Region::mark(&self.store, root, limit, bound..limit)?;
+
+            // A widened search can find more nodes than one step may move. Only the last nodes in
+            // the file are taken.
             if tail.starts.len() > pages {
                 tail.starts.sort_unstable_by(|left, right| right.cmp(left));
                 let bound = tail.starts[pages - 1];
                 tail = Region::mark(&self.store, root, limit, bound..limit)?;
             }
+
             if !tail.starts.is_empty() {
                 return self.rewrite(&tail);
             }
             if bound == FIRST_PAGE {
                 return Ok(0);
             }
+
             // No page starts at or above `bound`: the last pages of the file belong to a large
             // value that starts before it. So the search continues further from the end.
-            reach = reach.saturating_mul(4);
+            reach = reach.saturating_mul(REACH_GROWTH);
         }
     }
 
     fn rewrite(&mut self, tail: &Region) -> Result<u64, BoltError> {
         // Moving a page also rewrites its ancestors. If there are only a few free pages, this would
         // just swap the positions of pages and free nothing.
-        if self.space.free_below(tail.range.start) < 2 * tail.pages {
+        if self.space.free_below(tail.range.start) < FREE_PAGES_PER_MOVED_PAGE * tail.pages {
             return Ok(0);
         }
+
         let before = self.space.clone();
         let (root, writes) = self.merge_moves(&tail.buckets, tail.moves())?;
-        // A large value needs adjacent pages, and there may be no such gap before `bound`. The
-        // value would then be moved to a new end of the file again and again.
+
+        // A large value needs adjacent pages, and there may be no such gap before the region. The
+        // value would then be moved to a new end of the file again and again. Nothing is written
+        // yet, so restoring the free space cancels the move.
         let end = |(page, node): &(PageId, Node)| page + node.run_len(self.store.page_size);
         if writes.pages.iter().any(|write| end(write) > tail.range.start) {
             self.space = before;
             return Ok(0);
         }
+
         self.publish(root, writes)?;
         Ok(tail.pages)
     }
@@ -173,6 +198,7 @@ struct Marker<'a> {
 }
 
 impl Region {
+    /// Finds the pages that must be rewritten to empty `range`.
     pub(crate) fn mark(
         store: &Store,
         root: PageId,
@@ -197,6 +223,7 @@ impl Marker<'_> {
         if depth >= DEPTH_MAX {
             return Err(self.store.too_deep(id));
         }
+
         let page = self.store.page(id, self.limit)?;
         let corrupt = |error| self.store.corrupt_page(id, error);
         let mut marked = self.region.range.contains(&id);
@@ -206,10 +233,13 @@ impl Marker<'_> {
                 marked |= self.root_tree(child, depth + 1)?;
                 continue;
             }
+
             let (flags, name, value) = page.leaf_bytes(index).map_err(corrupt)?;
             if flags != ITEM_BUCKET {
                 continue;
             }
+
+            // A bucket whose root moves gets a new value, so this leaf is rewritten too.
             if let BucketRoot::Tree { root, .. } = BucketRoot::parse(&value).map_err(corrupt)?
                 && self.bucket_tree(root)?
             {
@@ -217,6 +247,7 @@ impl Marker<'_> {
                 marked = true;
             }
         }
+
         Ok(self.note(id, page.run_len(), marked))
     }
 
@@ -244,9 +275,11 @@ impl Marker<'_> {
     fn subtree(&mut self, id: PageId, levels: usize) -> Result<bool, BoltError> {
         let mut marked = self.region.range.contains(&id);
         if levels <= 1 {
+            // Only a leaf that must move is read, to learn the number of its overflow pages.
             let run = if marked { self.store.page(id, self.limit)?.run_len() } else { 1 };
             return Ok(self.note(id, run, marked));
         }
+
         let page = self.store.page(id, self.limit)?;
         if page.kind == Kind::Branch {
             for index in 0..page.count() {
@@ -258,6 +291,7 @@ impl Marker<'_> {
         Ok(self.note(id, page.run_len(), marked))
     }
 
+    /// Adds a page of length `run` to the region if it is `marked`. Returns `marked`.
     fn note(&mut self, id: PageId, run: u64, marked: bool) -> bool {
         if marked && self.region.moved.insert(id) {
             self.region.pages += run;

@@ -123,9 +123,14 @@ impl Space {
     /// available, and free pages at the end are removed from the database. `older_txid` is the
     /// transaction number of the older meta page in the file.
     pub(crate) fn begin(&mut self, older_txid: u64, pins: &Pins) -> Result<(), DoubleFreeError> {
+        // A later view is at least as new as every page written so far. So without a view, it no
+        // longer matters which transaction wrote a page.
         if pins.is_empty() {
             self.written_by.clear();
         }
+
+        // If the newest meta page is lost, the database falls back to the older meta page. So its
+        // pages must stay intact, like those of a view.
         let mut waiting = Vec::with_capacity(self.pending.len());
         for freed in std::mem::take(&mut self.pending) {
             let reachable = freed.until > older_txid || is_pinned(&freed, pins);
@@ -136,9 +141,11 @@ impl Space {
                 self.add_free(freed.start, freed.count)?;
             }
         }
+
         let pages: u64 = waiting.iter().map(|freed| freed.count).sum();
         assert_eq!(pages, self.pending_pages, "pending pages are miscounted");
         self.pending = waiting;
+
         while let Some(start) = self.free.take_tail(self.high_water) {
             self.high_water = start;
         }
@@ -148,12 +155,14 @@ impl Space {
     /// Allocates `count` adjacent pages for transaction `txid`, and returns the first one. `pinned`
     /// tells whether any view of the database exists.
     pub(crate) fn allocate(&mut self, count: u64, txid: u64, pinned: bool) -> PageId {
+        // The database grows only if no free run is long enough.
         let start = self.free.take(count, self.choice).unwrap_or_else(|| {
             let start = self.high_water;
             self.high_water += count;
             start
         });
         assert!(start + count <= self.high_water, "page {start} is outside the database");
+
         if pinned {
             self.written_by.insert(start, txid);
         }
@@ -163,6 +172,7 @@ impl Space {
     /// Returns whether the last pages of the database are in use, or what prevents their removal.
     /// Call this method after [`Space::begin`].
     pub(crate) fn tail(&self, pins: &Pins) -> TailState {
+        // `begin` has removed the free pages at the end, so the last page is pending or in use.
         let last = self.pending.iter().find(|freed| freed.start + freed.count == self.high_water);
         match last {
             None => TailState::InUse,
@@ -183,6 +193,7 @@ pub(crate) enum TailState {
     WaitsForView,
 }
 
+/// Whether a view shows one of the transactions that used the freed pages.
 fn is_pinned(freed: &Freed, pins: &Pins) -> bool {
     freed.from < freed.until && pins.range(freed.from..freed.until).next().is_some()
 }

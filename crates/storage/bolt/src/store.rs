@@ -20,7 +20,10 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::checksum;
 use crate::error::BoltError;
 use crate::lookup::Branches;
-use crate::page::{DEPTH_MAX, FLAG_FREELIST, HEADER_BYTES, Header, Kind, Page, PageError, PageId};
+use crate::page::{
+    COUNT_AT, DEPTH_MAX, FLAG_FREELIST, FLAGS_AT, HEADER_BYTES, Header, Kind, OVERFLOW_AT, Page,
+    PageError, PageId,
+};
 
 /// The first page after the two meta pages.
 pub(crate) const FIRST_PAGE: PageId = 2;
@@ -30,6 +33,10 @@ const READ_AHEAD_PAGES_MAX: u64 = 32;
 /// Maximum number of other pages between two children of a branch that are read together. Reading
 /// the pages between them is faster than a second system call.
 const READ_AHEAD_GAP_PAGES: u64 = 4;
+
+/// A freelist with this count in its header has its real count in the first word, because the
+/// header has only 16 bits for it.
+const FREELIST_COUNT_ESCAPE: u16 = 0xffff;
 
 /// The number of views that read the state after one transaction.
 #[derive(Clone, Copy, Debug)]
@@ -55,8 +62,14 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn new(file: Arc<dyn BlockFile>, page_size: usize) -> Store {
         let path = file.path();
-        let (pins, branches) = Default::default();
-        Store { file, path, page_size, bypasses_cache: false, pins, branches }
+        Store {
+            file,
+            path,
+            page_size,
+            bypasses_cache: false,
+            pins: Mutex::default(),
+            branches: Branches::default(),
+        }
     }
 
     /// Returns a reader of the same file that bypasses the page cache. Its views pin nothing.
@@ -79,7 +92,8 @@ impl Store {
         expected: impl Into<String>,
         found: impl ToString,
     ) -> BoltError {
-        let (expected, found) = (expected.into(), found.to_string());
+        let expected = expected.into();
+        let found = found.to_string();
         BoltError::Corrupt { file: self.path.clone(), offset, expected, found }
     }
 
@@ -106,6 +120,7 @@ impl Store {
         if self.bypasses_cache {
             self.file.drop_cache(offset, len as u64);
         }
+
         let got = self.io(self.file.read_at(offset, &mut bytes))?;
         if got < len {
             return Err(self.corrupt(offset, format!("{len} bytes"), format!("{got} bytes")));
@@ -125,6 +140,8 @@ impl Store {
             let expected = format!("a page between {FIRST_PAGE} and {limit}");
             return Err(self.corrupt(self.offset(page), expected, page));
         }
+
+        // Only the header tells how many overflow pages follow, so the first page is read alone.
         let first = self.pages(page, 1, ahead)?;
         let corrupt = |at, expected: &str, found| {
             self.corrupt_page(page, PageError::new(at, expected, found))
@@ -134,9 +151,10 @@ impl Store {
         if header.id != page {
             return Err(corrupt(0, &format!("page id {page}"), header.id));
         }
+
         let count = u64::from(header.overflow) + 1;
         if count > limit - page {
-            return Err(corrupt(12, "overflow below the high-water mark", count - 1));
+            return Err(corrupt(OVERFLOW_AT, "overflow below the high-water mark", count - 1));
         }
         if count == 1 {
             return Ok((header, first));
@@ -166,7 +184,10 @@ impl Store {
         ahead: &ReadAhead,
     ) -> Result<Page, BoltError> {
         let (_, bytes) = self.run(page, limit, ahead)?;
-        let parsed = Page::parse(bytes).and_then(|it| checksum::verify(it.bytes()).map(|()| it));
+        let parsed = Page::parse(bytes).and_then(|parsed| {
+            checksum::verify(parsed.bytes())?;
+            Ok(parsed)
+        });
         parsed.map_err(|error| self.corrupt_page(page, error))
     }
 
@@ -186,6 +207,8 @@ impl Store {
         if ahead.slice(self.offset(first), self.page_size).is_some() {
             return Ok(());
         }
+
+        // The limit doubles with each read, so that a scan which stops early wastes little.
         ahead.pages = (ahead.pages * 2).clamp(1, READ_AHEAD_PAGES_MAX);
         let mut end = first + 1;
         for next in (index + 1..branch.count()).map_while(child) {
@@ -195,6 +218,7 @@ impl Store {
             }
             end = next + 1;
         }
+
         ahead.offset = self.offset(first);
         ahead.bytes = self.read(first, self.bytes_of(end - first)?)?.into();
         Ok(())
@@ -212,19 +236,21 @@ impl Store {
             self.corrupt_page(page, PageError::new(at, expected, found))
         };
         if header.flags != FLAG_FREELIST {
-            return Err(corrupt(8, "a freelist page", u64::from(header.flags)));
+            return Err(corrupt(FLAGS_AT, "a freelist page", u64::from(header.flags)));
         }
+
         let mut words = bytes[HEADER_BYTES..]
             .chunks_exact(8)
             .map(|word| u64::from_le_bytes(word.try_into().unwrap_or([0; 8])));
         let count = match header.count {
-            0xffff => words.next().unwrap_or(0),
+            FREELIST_COUNT_ESCAPE => words.next().unwrap_or(0),
             count => u64::from(count),
         };
         let ids: Vec<PageId> = words.take(usize::try_from(count).unwrap_or(usize::MAX)).collect();
         if ids.len() as u64 != count {
-            return Err(corrupt(10, "as many ids as the freelist says", count));
+            return Err(corrupt(COUNT_AT, "as many ids as the freelist says", count));
         }
+
         Ok((u64::from(header.overflow) + 1, ids))
     }
 
@@ -262,8 +288,8 @@ impl Store {
 pub(crate) struct ReadAhead {
     offset: u64,
     bytes: Bytes,
-    /// Number of pages in the last read. It grows during a scan, so that a short scan reads only a
-    /// few pages.
+    /// Limit for the number of pages in the last read. It grows during a scan, so that a short scan
+    /// reads only a few pages.
     pages: u64,
 }
 

@@ -3,9 +3,9 @@
 //! Owns:       nothing.
 //! Uses:       `create` for the meta pages, `store`, `view`.
 //! Never:      locks, writes, syncs.
-//! Invariants: data that was read before [`UnlockedReader::is_current`] returned true is the state of one
-//!             commit, because writers of this format do not overwrite the pages of the last commit
-//!             before the next one is complete.
+//! Invariants: data that was read before [`UnlockedReader::is_current`] returned true is the state
+//!             of one commit, because writers of this format do not overwrite the pages of the last
+//!             commit before the next commit is complete.
 //! Source:     docs/format/bolt.md 6 and 8; bbolt `freelist.go` (the pages of a commit are freed
 //!             when the next one begins).
 
@@ -37,6 +37,7 @@ impl UnlockedReader {
         let file = at_path(path, disk.open(path, OpenMode::Read))?;
         let meta = read_metas(&*file)?.newest;
         let store = Store::new(file, meta.page_size);
+
         let file_bytes = store.io(store.file.len())?;
         require_length(&store, &meta, file_bytes)?;
         Ok(Self { store: Arc::new(store), meta })
@@ -49,7 +50,7 @@ impl UnlockedReader {
         View::new(Arc::clone(&self.store), self.meta)
     }
 
-    /// Returns whether the writing process has made no commit since this `UnlockedReader` was opened.
+    /// Returns whether the writing process has made no commit since this reader was opened.
     ///
     /// # Errors
     /// [`BoltError::Io`]; [`BoltError::Corrupt`] if the meta pages are no longer valid.

@@ -63,8 +63,9 @@ impl View {
     pub(crate) fn new(store: Arc<Store>, meta: Meta) -> View {
         let empty = Pin { views: 0, high_water: meta.high_water };
         store.pins().entry(meta.txid).or_insert(empty).views += 1;
-        let (buckets, checked) = Default::default();
-        View { pinned: Arc::new(Pinned { store, meta, buckets, checked }), omitted: None }
+
+        let pinned = Pinned { store, meta, buckets: OnceLock::new(), checked: Mutex::default() };
+        View { pinned: Arc::new(pinned), omitted: None }
     }
 
     /// Leaves these ascending runs of unused pages out of the image.
@@ -106,6 +107,8 @@ impl View {
                 find_in_leaf(&page, key).map_err(|error| store.corrupt_page(meta.root, error))?
             }
         };
+
+        // A nested bucket is not a row.
         Ok(item.filter(|(flags, _)| flags & ITEM_BUCKET == 0).map(|(_, value)| value))
     }
 
@@ -115,14 +118,14 @@ impl View {
     /// # Errors
     /// [`BoltError::Io`] or [`BoltError::Corrupt`] from reading pages.
     pub fn scan(&self, bucket: &[u8], from: &[u8], visit: &mut Visit<'_>) -> Result<(), BoltError> {
-        let root = self.parts().1.root;
+        let (_, meta) = self.parts();
         let _stopped = match self.bucket(bucket)? {
             None => ControlFlow::Continue(()),
             Some(BucketRoot::Tree { root, .. }) => {
                 self.visit_tree(root, &mut self.visiting(from, &mut rows_only(visit)))?
             }
             Some(BucketRoot::Inline { page, .. }) => {
-                self.visit_leaf(&page, root, &mut self.visiting(from, &mut rows_only(visit)))?
+                self.visit_leaf(&page, meta.root, &mut self.visiting(from, &mut rows_only(visit)))?
             }
         };
         Ok(())
@@ -148,8 +151,8 @@ impl View {
     /// two meta pages that both describe this state, and then all other pages. Returns the number
     /// of bytes read, which is less than the size of `buf` only at the end of the file.
     ///
-    /// Unused pages are zero if the view is from [`Bolt::view_for_copy`](crate::Bolt::view_for_copy).
-    /// Otherwise they have the contents that they have at the time of reading.
+    /// Unused pages are zero if the view is from [`crate::Bolt::view_for_copy`]. Otherwise they
+    /// have the contents that they have at the time of reading.
     ///
     /// # Errors
     /// [`BoltError::Io`] from reading pages.
@@ -157,6 +160,8 @@ impl View {
         let (store, _) = self.parts();
         let wanted = self.len().saturating_sub(offset).min(buf.len() as u64);
         let wanted = usize::try_from(wanted).unwrap_or(buf.len());
+
+        // Later commits overwrite the meta pages in the file, so the image gets its own.
         let head_bytes = store.offset(FIRST_PAGE);
         let mut done = 0;
         if offset < head_bytes {
@@ -166,6 +171,7 @@ impl View {
             done = from_head.len().min(wanted);
             buf[..done].copy_from_slice(&from_head[..done]);
         }
+
         prefetch::ahead_of(store, offset..offset + wanted as u64);
         let body = &mut buf[done..wanted];
         store.io(store.file.read_exact_at(offset + done as u64, body))?;
@@ -175,10 +181,14 @@ impl View {
 
     /// Clears the omitted pages in `bytes`, which were read from `offset`.
     fn zero_omitted(&self, offset: u64, bytes: &mut [u8]) {
-        let (store, runs) = (self.parts().0, self.omitted.as_deref().unwrap_or_default());
+        let (store, _) = self.parts();
+        let runs = self.omitted.as_deref().unwrap_or_default();
+
+        // The position of a page in `bytes`: 0 for an earlier page, and `len` for a later page.
         let len = bytes.len();
         let position = |page| {
-            usize::try_from(store.offset(page).saturating_sub(offset)).map_or(len, |it| it.min(len))
+            let distance = store.offset(page).saturating_sub(offset);
+            usize::try_from(distance).map_or(len, |distance| distance.min(len))
         };
 
         let first = runs.partition_point(|run| position(run.end) == 0);
@@ -205,8 +215,11 @@ impl View {
         self.pinned.checked.lock()
     }
 
+    /// Encodes the two meta pages of the image.
     fn image_head(&self) -> Vec<u8> {
         let (store, meta) = self.parts();
+
+        // Page 1 gets the transaction number before that of page 0, which must not be negative.
         let txid = meta.txid.max(1);
         let mut head = Vec::with_capacity(2 * store.page_size);
         for slot in 0..FIRST_PAGE {
@@ -225,6 +238,8 @@ impl View {
         if let Some(buckets) = self.pinned.buckets.get() {
             return Ok(buckets);
         }
+
+        // The callback cannot return an error, so it stores the error and stops the scan.
         let (store, meta) = self.parts();
         let mut buckets = Buckets::new();
         let mut error = None;
@@ -244,21 +259,24 @@ impl View {
                 }
             }
         };
+
         let _stopped = self.visit_tree(meta.root, &mut self.visiting(&[], &mut collect))?;
         if let Some(error) = error {
             return Err(store.corrupt_page(meta.root, error));
         }
+
         // If two threads read the buckets at the same time, both have the same result, and one of
         // them is kept.
         Ok(self.pinned.buckets.get_or_init(|| buckets))
     }
 
     fn visiting<'a, 'v>(&self, from: &'a [u8], visit: &'a mut VisitItem<'v>) -> Visiting<'a, 'v> {
+        let (_, meta) = self.parts();
         Visiting {
             from,
             visit,
             depth: 0,
-            pages_left: self.parts().1.high_water,
+            pages_left: meta.high_water,
             prefetcher: Prefetcher::default(),
         }
     }
@@ -279,6 +297,7 @@ impl View {
         visiting: &mut Visiting<'_, '_>,
     ) -> Result<ControlFlow<()>, BoltError> {
         let (store, meta) = self.parts();
+
         if visiting.depth >= DEPTH_MAX {
             return Err(store.too_deep(id));
         }
@@ -287,10 +306,12 @@ impl View {
             return Err(store.corrupt(store.offset(id), expected, "more"));
         };
         visiting.pages_left = pages_left;
+
         visiting.prefetcher.after(store, id, page);
         if page.kind == Kind::Leaf {
             return self.visit_leaf(page, id, visiting);
         }
+
         visiting.depth += 1;
         let flow = self.visit_children(page, id, visiting);
         visiting.depth -= 1;
@@ -305,6 +326,9 @@ impl View {
     ) -> Result<ControlFlow<()>, BoltError> {
         let (store, meta) = self.parts();
         let corrupt = |error| store.corrupt_page(id, error);
+
+        // Reading ahead begins after the first leaf, so a scan that ends in that leaf reads no
+        // other leaf.
         let mut ahead = ReadAhead::default();
         let mut above_leaves = false;
         for index in page.child_index(visiting.from).map_err(corrupt)?..page.count() {

@@ -29,8 +29,8 @@ pub(crate) struct Walk<'a> {
     pub(crate) limit: PageId,
     /// Pages whose subtrees are skipped.
     pub(crate) skip: Option<&'a PageSet>,
-    /// Roots of subtrees that are already checked. The first reference to one is skipped; a second
-    /// is reported as corruption, because the page is in `seen`.
+    /// Roots of subtrees that are already checked. The first reference to such a root is skipped; a
+    /// second reference is reported as corruption, because the page is in `seen`.
     adopted: BTreeSet<PageId>,
     /// Gets the rows, except those of nested buckets.
     pub(crate) visit: Option<&'a mut VisitRow<'a>>,
@@ -70,8 +70,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Counts the pages of a part as visited. A part that shares pages with an earlier one is
-    /// ignored, so the walk visits its pages itself, and finds out whether one is used twice.
+    /// Counts the pages of a part as visited. A part that shares pages with an earlier part is
+    /// ignored. The walk then visits these pages itself, and finds out if a page is used twice.
     pub(crate) fn adopt(&mut self, part: CheckedPart) {
         if self.seen.insert_all(&part.pages) {
             self.adopted.extend(part.roots);
@@ -82,6 +82,9 @@ impl<'a> Walk<'a> {
     /// Visits all pages of a commit, and checks that they are those which the commit has written.
     pub(crate) fn commit(&mut self, meta: &Meta) -> Result<(), BoltError> {
         self.tree(meta.root)?;
+
+        // A lost write leaves an old page whose own checksum is correct. Only the combined checksum
+        // in the meta page reveals that.
         if meta.tree_sum.is_some_and(|sum| sum != self.tree_sum) {
             let expected = format!("the pages of transaction {} below this one", meta.txid);
             return Err(self.store.corrupt(self.store.offset(meta.root), expected, "others"));
@@ -132,10 +135,12 @@ impl<'a> Walk<'a> {
         if depth >= DEPTH_MAX {
             return Err(self.store.too_deep(id));
         }
+
         self.enter(id, page.run_len())?;
         self.prefetcher.after(self.store, id, page);
         self.tree_sum ^= checksum::stored(page.bytes());
         self.check_order(page, id, bounds)?;
+
         match page.kind {
             Kind::Leaf => self.leaf(page, id, depth),
             Kind::Branch => self.children(page, id, bounds, depth),
@@ -146,11 +151,14 @@ impl<'a> Walk<'a> {
         let mut last: Option<&[u8]> = None;
         for index in 0..page.count() {
             let key = page.key(index).map_err(|error| self.store.corrupt_page(id, error))?;
+
+            // Keys that ascend are within the bounds if the first and the last key are.
             let too_low = match last {
                 Some(last) => last >= key,
                 None => bounds.from.is_some_and(|from| key < from),
             };
-            if too_low || (index + 1 == page.count() && bounds.to.is_some_and(|to| key >= to)) {
+            let is_last = index + 1 == page.count();
+            if too_low || (is_last && bounds.to.is_some_and(|to| key >= to)) {
                 let found = format!("key {index} of page {id} out of order");
                 return Err(self.store.corrupt(self.store.offset(id), "ascending keys", found));
             }
@@ -169,19 +177,25 @@ impl<'a> Walk<'a> {
         let store = self.store;
         let corrupt = |error| store.corrupt_page(id, error);
         self.lone_branches += u64::from(page.count() < 2);
+
         let mut ahead = ReadAhead::default();
         let mut above_leaves = false;
         for index in 0..page.count() {
+            // A child's keys lie between its own key in this branch and that of the next child.
             let from = page.key(index).map_err(corrupt)?;
             let to = if index + 1 < page.count() {
                 Some(page.key(index + 1).map_err(corrupt)?)
             } else {
                 bounds.to
             };
+
             let child = page.child(index).map_err(corrupt)?;
             if self.passes_over(child) {
                 continue;
             }
+
+            // Reading ahead pays off only for leaves, and the previous child shows whether this is
+            // their level. A walk that skips pages would read many leaves for nothing.
             if above_leaves {
                 store.read_ahead(page, index, self.limit, &mut ahead)?;
             }
@@ -200,16 +214,21 @@ impl<'a> Walk<'a> {
             match item.flags {
                 0 => {
                     self.rows += 1;
-                    self.visit.iter_mut().for_each(|visit| visit(item.key, item.value));
+                    if let Some(visit) = &mut self.visit {
+                        visit(item.key, item.value);
+                    }
                 }
                 ITEM_BUCKET => {
                     let (_, _, value) = page.leaf_bytes(index).map_err(corrupt)?;
+
                     // Inline buckets that share their bytes would double the work at each level.
                     bucket_bytes += value.len();
                     if bucket_bytes > page.bytes().len() {
                         let offset = self.store.offset(id);
                         return Err(self.store.corrupt(offset, "separate buckets", "an overlap"));
                     }
+
+                    // The callback must not get the rows of a nested bucket.
                     let visit = self.visit.take();
                     self.bucket(&value, id, depth + 1)?;
                     self.visit = visit;
@@ -227,6 +246,7 @@ impl<'a> Walk<'a> {
         if depth >= DEPTH_MAX {
             return Err(self.store.too_deep(home));
         }
+
         self.buckets += 1;
         match BucketRoot::parse(value).map_err(|error| self.store.corrupt_page(home, error))? {
             BucketRoot::Tree { root, .. } => self.subtree(root, Bounds::default(), depth),
