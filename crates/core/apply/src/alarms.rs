@@ -58,19 +58,23 @@ impl Alarms {
     pub(crate) fn apply(&mut self, request: &AlarmRequest) -> (Vec<AlarmMember>, Vec<Op>) {
         let member = AlarmMember { member_id: request.member_id, alarm: request.alarm };
         let entry = (request.alarm, request.member_id);
+
         match request.action {
             ACTION_GET => (self.of_kind(request.alarm), Vec::new()),
             ACTION_ACTIVATE if request.alarm == AlarmType::None as i32 => (Vec::new(), Vec::new()),
             ACTION_ACTIVATE if self.raised.insert(entry) => (vec![member], vec![put_row(&member)]),
+            // The alarm is already active. The response lists it, but no row changes.
             ACTION_ACTIVATE => (vec![member], Vec::new()),
             ACTION_DEACTIVATE if self.raised.remove(&entry) => {
                 (vec![member], vec![Op::delete(Bucket::Alarm, row_key(&member))])
             }
-            // As in Go etcd, an alarm request with an unknown action has no effect.
+            // Disarming an inactive alarm has no effect. As in Go etcd, neither has an unknown
+            // action.
             _ => (Vec::new(), Vec::new()),
         }
     }
 
+    /// Returns the active alarms of one kind, or all active alarms for `AlarmType::None`.
     fn of_kind(&self, kind: i32) -> Vec<AlarmMember> {
         self.iter()
             .filter(|member| kind == AlarmType::None as i32 || member.alarm == kind)
@@ -88,7 +92,11 @@ impl Alarms {
         if self.raised.is_empty() {
             return Ok(());
         }
+
         self.check_corrupt()?;
+
+        // Transactions that only read or delete cost nothing. They must pass, so that clients can
+        // free space.
         if self.is_raised(AlarmType::Nospace) && cost() > 0 {
             return Err(EtcdError::NoSpace);
         }

@@ -82,7 +82,7 @@ impl Cluster {
 
     /// Whether [`Cluster::members`] follows the replay instead of the database.
     pub(crate) fn is_rebuilding(&self) -> bool {
-        self.replay.as_ref().is_some_and(|it| it.distrusted_rows.is_some())
+        self.replay.as_ref().is_some_and(|replay| replay.distrusted_rows.is_some())
     }
 
     /// Returns the newest known cluster version. During a replay, it comes from the rows of the
@@ -129,10 +129,12 @@ impl Cluster {
             // entries too.
             return Ok(Effect::default());
         }
+
         let ops = members.set_attributes(id, name, client_urls);
         let Some(member) = members.members.get(&id) else {
             return Err(format!("attributes of {id}, which is not a member"));
         };
+
         let local = vec![Local::MemberUpdated(member.clone())];
         let v2 = vec![v2_tree::attributes_write(id, name, client_urls)];
         Ok(self.effect(stage, ops, v2, local))
@@ -145,38 +147,51 @@ impl Cluster {
         version: ClusterVersion,
         server: ClusterVersion,
     ) -> Result<Effect, FatalError> {
+        // A replayed entry may set a version that a later downgrade has lowered again. The version
+        // in the database was checked when the state machine was restored.
         if stage == Stage::New {
             check_version(version, server)?;
         }
+
         let before = self.at(stage).version;
         let mut ops = self.at_mut(stage).set_version(version);
+
         // Go etcd refuses a database whose storage version is higher than its own version.
         if version >= ClusterVersion::V3_6 {
             ops.push(Op::put(Bucket::Meta, STORAGE_VERSION, version.to_string()));
         } else if before >= Some(ClusterVersion::V3_6) {
             ops.push(Op::delete(Bucket::Meta, STORAGE_VERSION));
         }
+
         let mut local = vec![Local::ClusterVersionSet(version)];
-        if let Some(before) = before.filter(|it| *it > version) {
+        if let Some(before) = before
+            && before > version
+        {
             local.push(Local::ClusterVersionLowered);
+            // `downgrade cancel` returns to this version. During a replay, the value from the
+            // database is at least as recent.
             if stage == Stage::New {
                 self.lowered_from = Some(before);
             }
         }
+
         Ok(self.effect(stage, ops, vec![v2_tree::version_write(version)], local))
     }
 
     /// Records the target version of a downgrade that starts, or, if `target` is `None`, the end of
     /// a downgrade.
     pub(crate) fn set_downgrade(&mut self, stage: Stage, target: Option<&str>) -> Effect {
+        // The downgrade info exists only as a database row, which already has a replayed change.
         if stage == Stage::Replay {
             return Effect::default();
         }
+
         let mut json = String::new();
         let mut object = gojson::Object::open(&mut json);
         object.string("target-version", target.unwrap_or_default());
         object.boolean("enabled", target.is_some());
         object.finish();
+
         let row = Bytes::from(json);
         self.downgrade = Some(row.clone());
         let ops = vec![Op::put(Bucket::Cluster, DOWNGRADE_KEY, row)];
@@ -190,15 +205,20 @@ impl Cluster {
             return Vec::new();
         };
         let Some(rows) = distrusted_rows else { return Vec::new() };
+
         // The row with the cluster version is always up to date, unlike the rows of members:
         // entries that change the version are among those that the replay repeats.
         let known_version = self.members.version;
         let version = known_version.or(members.version);
+
+        // The ID of a removed member must never be used again, so the removals in the database are
+        // kept. But no ID may be both present and removed, and there the replay decides.
         let removed_before = std::mem::take(&mut self.members.removed);
         self.members = Membership { version, ..members };
         let present = &self.members.members;
         let kept = removed_before.into_iter().filter(|id| !present.contains_key(id));
         self.members.removed.extend(kept);
+
         let mut ops = rewritten_rows(&self.members, &rows);
         if known_version.is_none() {
             ops.extend(version.map(membership::rows::version_row));
@@ -218,10 +238,14 @@ impl Cluster {
         match stage {
             Stage::New => Effect { ops, v2, local },
             Stage::Replay => {
+                // If the member rows are trusted, this member started with their membership, and
+                // the replayed changes are outdated. But a member that was removed must stop again
+                // after a restart.
                 let is_rebuilding =
                     self.replay.as_ref().is_some_and(|replay| replay.distrusted_rows.is_some());
                 let mut local = local;
                 local.retain(|effect| is_rebuilding || *effect == Local::SelfRemoved);
+
                 Effect { ops: Vec::new(), v2, local }
             }
         }
@@ -257,7 +281,8 @@ fn change_locals(change: &Change, members: &Membership, local: NodeId) -> Vec<Lo
     }
 }
 
-/// Returns the rows of `members` and `members_removed` that differ from the rows in the database.
+/// Returns the writes that make the buckets `members` and `members_removed` match `members`.
+/// `before` has the rows that are in the database.
 fn rewritten_rows(members: &Membership, before: &MemberRows) -> Vec<Op> {
     let mut stale: BTreeMap<_, _> = before.iter().collect();
     let mut ops = Vec::new();
@@ -265,11 +290,14 @@ fn rewritten_rows(members: &Membership, before: &MemberRows) -> Vec<Op> {
         if !matches!(op.bucket, Bucket::Members | Bucket::MembersRemoved) {
             continue;
         }
-        let held = stale.remove(&(op.bucket, op.key.clone()));
-        if held != op.value.as_ref() {
+
+        let stored = stale.remove(&(op.bucket, op.key.clone()));
+        if stored != op.value.as_ref() {
             ops.push(op);
         }
     }
+
+    // The remaining rows belong to no present or removed member.
     ops.extend(stale.into_keys().map(|(bucket, key)| Op::delete(*bucket, key.clone())));
     ops
 }

@@ -42,14 +42,19 @@ impl Machine {
                 return Err(bad_entry(entry, "a normal entry was passed as a conf change"));
             }
         }
+
         let change = ConfChange::decode(entry.data.clone())
             .map_err(|error| bad_entry(entry, &error.to_string()))?;
+
+        // A replayed change must get the same decision as the first time. So it is validated
+        // against the members at its position in the log, not against those of the database.
         let outcome = self.cluster.at(stage).validate(&change);
         if outcome == Err(MembershipError::BadContext) {
             // A malformed change stops this member instead of being refused. Go etcd stops here
             // too, so continuing could make the states of the members differ.
             return Err(bad_entry(entry, &MembershipError::BadContext.to_string()));
         }
+
         let request_id = RequestId(change.id);
         let accepted = outcome.as_ref().is_ok_and(|change| *change != membership::Change::None);
         Ok(ConfDecision { change: accepted.then_some(change), request_id, outcome })
@@ -74,10 +79,12 @@ impl Machine {
             ..Applied::default()
         };
         self.conf_state.clone_from(conf_state);
+
         let reply = match decision.outcome {
             Ok(change) => {
                 let effect = self.cluster.change(stage, &change, self.settings.local);
                 self.add_cluster_results(effect, &mut applied);
+                // A replayed entry must not overwrite the row with an older configuration.
                 if stage == Stage::New {
                     let row = conf_state_to_json(conf_state);
                     applied.ops.push(Op::put(Bucket::Meta, CONF_STATE, row));
@@ -86,6 +93,7 @@ impl Machine {
             }
             Err(error) => Err(error),
         };
+
         applied.reply = Some(Reply::Members(reply));
         self.finish(stage, &mut applied);
         Ok(applied)

@@ -87,8 +87,8 @@ impl Settings {
     /// up. With the default election timeout, this is 2.
     #[must_use]
     pub fn lease_ttl_min_seconds(&self) -> i64 {
-        let half_longer_ms = self.election_timeout_ms.saturating_mul(3) / 2;
-        i64::try_from(half_longer_ms.div_ceil(1_000)).unwrap_or(i64::MAX)
+        let ttl_min_ms = self.election_timeout_ms.saturating_mul(3) / 2;
+        i64::try_from(ttl_min_ms.div_ceil(1_000)).unwrap_or(i64::MAX)
     }
 }
 
@@ -194,7 +194,8 @@ pub enum Response {
     DeleteRange(DeleteReply),
     /// Response to a transaction.
     Txn(TxnReply),
-    /// One of the four responses above, whose pairs the member that has the client must still read.
+    /// One of the four responses above, without its key-value pairs. The member that serves the
+    /// client must still read the pairs.
     Unread(Box<UnreadReply>),
     /// Response to a compaction. The compacted rows are deleted later.
     Compaction,

@@ -26,6 +26,7 @@ impl Machine {
         if let Err(error) = self.alarms.check_corrupt() {
             return Ok(Err(error));
         }
+
         let outcome = self.kv.logged_range(request)?;
         Ok(outcome.map(|outcome| response(OpReply::Range(outcome.reply), outcome.unread)))
     }
@@ -40,9 +41,13 @@ impl Machine {
         if let Err(error) = self.alarms.check_write(|| cost) {
             return Ok(Err(error));
         }
+
+        // The quota is local to this member, so it must not decide whether the put is executed.
+        // As in Go etcd, a put over the quota takes effect and then gets an error.
         let over_quota = self.is_over_quota(cost);
         let leases = &self.leases;
         let outcome = self.kv.put(request, &|id: LeaseId| leases.read().exists(id), history)?;
+
         Ok(outcome.and_then(|outcome| {
             let (reply, unread) = self.add_results(outcome, applied);
             within_quota(over_quota, response(OpReply::Put(reply), unread), applied)
@@ -54,7 +59,9 @@ impl Machine {
         request: &DeleteRangeRequest,
         applied: &mut Applied,
     ) -> V3Result {
+        // A NOSPACE alarm does not block deletes, because clients need them to free space.
         self.alarms.check_corrupt()?;
+
         let outcome = self.kv.delete_range(request);
         let (reply, unread) = self.add_results(outcome, applied);
         Ok(response(OpReply::DeleteRange(reply), unread))
@@ -70,9 +77,12 @@ impl Machine {
         if let Err(error) = self.alarms.check_write(|| cost) {
             return Ok(Err(error));
         }
+
+        // As with a put, exceeding the quota changes only the reply.
         let over_quota = self.is_over_quota(cost);
         let leases = &self.leases;
         let outcome = self.kv.txn(request, &|id: LeaseId| leases.read().exists(id), history)?;
+
         Ok(outcome.and_then(|outcome| {
             let (reply, unread) = self.add_results(outcome, applied);
             within_quota(over_quota, response(OpReply::Txn(reply), unread), applied)
@@ -95,20 +105,23 @@ impl Machine {
         applied: &mut Applied,
     ) -> V3Result {
         self.alarms.check_corrupt()?;
+
         let ops = self.kv.compact(Revision(request.revision))?;
         applied.ops.extend(ops);
         applied.local.push(Local::CompactionScheduled(Revision(request.revision)));
         Ok(Response::Compaction)
     }
 
-    /// Adds the changes made by a write to `applied`, and returns the reply to the write with the
-    /// pairs that it lacks.
+    /// Adds the changes made by a write to `applied`, and moves the written keys to their new
+    /// leases. Returns the reply to the write, and the key-value pairs that must still be read for
+    /// that reply.
     pub(crate) fn add_results<R>(
         &mut self,
         outcome: Outcome<R>,
         applied: &mut Applied,
     ) -> (R, Option<Box<Unread>>) {
         let Outcome { reply, unread, ops, events, attach } = outcome;
+
         for (key, old, new) in attach {
             let mut leases = self.leases.write();
             leases.detach(old, &key);
@@ -116,6 +129,7 @@ impl Machine {
             // memory as long as the lease exists.
             leases.attach(new, Bytes::copy_from_slice(&key));
         }
+
         append(&mut applied.ops, ops);
         append(&mut applied.events, events);
         (reply, unread)
@@ -161,10 +175,11 @@ pub(crate) fn within_quota(
         applied.local.push(Local::ProposeNoSpaceAlarm);
         return Err(EtcdError::NoSpace);
     }
+
     Ok(response)
 }
 
-/// Appends a list to another one, without copying if the other one is empty.
+/// Appends `from` to `into`, without copying if `into` is empty.
 fn append<T>(into: &mut Vec<T>, mut from: Vec<T>) {
     if into.is_empty() {
         *into = from;

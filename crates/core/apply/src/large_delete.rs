@@ -36,18 +36,20 @@ impl Machine {
     }
 
     /// Returns the keys that a normal entry may put, and that an unfinished delete has not reached.
-    /// Their tombstones must come first: call [`Machine::delete_step`] with each until it returns
-    /// `None`.
+    /// The tombstones of these keys must be written before the entry is applied: call
+    /// [`Machine::delete_step`] with each key until it returns `None`.
     #[must_use]
     pub fn blocking_keys(&self, entry: &Entry) -> Vec<Bytes> {
         let mut keys = Vec::new();
         if let Ok(EntryPayload::V3(fields)) = decode_payload(&entry.data) {
-            match Request::of(&fields).0 {
+            let (request, _) = Request::of(&fields);
+            match request {
                 Request::Put(put) => keys.push(put.key.clone()),
                 Request::Txn(txn) => add_put_keys(txn, &mut keys),
                 _ => {}
             }
         }
+
         keys.retain(|key| self.kv.is_being_deleted(key));
         keys
     }
@@ -58,9 +60,13 @@ impl Machine {
         let outcome = self.kv.delete_step(key)?;
         let mut applied = Applied { revision: outcome.reply.main, ..Applied::default() };
         let (first, _) = self.add_results(outcome, &mut applied);
+
+        // With its tombstone, each deleted key was detached from its lease. So after the last step,
+        // the leases have nothing left to hide.
         if self.kv.unfinished_delete().is_none() {
             self.leases.write().stop_hiding();
         }
+
         Some(Continued { applied, position: usize::try_from(first.sub).unwrap_or(usize::MAX) })
     }
 
@@ -69,6 +75,9 @@ impl Machine {
     pub(crate) fn delete_began(&mut self, applied: &mut Applied) {
         let revision = self.kv.current_revision();
         applied.deferred_keys = self.kv.keys_left(revision);
+
+        // The store already shows the keys as deleted, but they stay attached to their leases until
+        // their tombstones are written. The leases must not list them in the meantime.
         self.leases.write().hide(self.kv.ranges_being_deleted(revision));
     }
 }

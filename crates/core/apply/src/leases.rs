@@ -29,10 +29,13 @@ impl Machine {
         applied: &mut Applied,
     ) -> V3Result {
         self.alarms.check_write(lease_cost)?;
+
+        // As with a put, exceeding the quota changes only the reply: the lease is granted anyway.
         let over_quota = self.is_over_quota(lease_cost());
         let id = LeaseId(request.id);
         let ttl =
             self.leases.write().grant(id, request.ttl, self.settings.lease_ttl_min_seconds())?;
+
         applied.ops.push(row(id, ttl, 0));
         applied.local.push(Local::LeaseGranted { id, ttl_seconds: ttl });
         within_quota(over_quota, Response::LeaseGrant { id, ttl }, applied)
@@ -44,10 +47,12 @@ impl Machine {
         applied: &mut Applied,
     ) -> V3Result {
         self.alarms.check_corrupt()?;
+
         let keys = self.leases.write().revoke(LeaseId(request.id))?;
         let outcome = self.kv.delete_keys(keys);
         let (reply, _) = self.add_results(outcome, applied);
         applied.revoked_keys = reply.deleted.cast_unsigned();
+
         applied.ops.push(Op::delete(Bucket::Lease, lease_key(request.id)));
         applied.local.push(Local::LeaseRevoked(LeaseId(request.id)));
         Ok(Response::LeaseRevoke)
@@ -64,16 +69,22 @@ impl Machine {
     ) -> Response {
         let is_persisted =
             self.cluster.version().is_some_and(|version| version >= CHECKPOINT_PERSISTED_FROM);
+
         for checkpoint in &request.checkpoints {
-            let (id, remaining) = (LeaseId(checkpoint.id), checkpoint.remaining_ttl);
+            let id = LeaseId(checkpoint.id);
+            let remaining = checkpoint.remaining_ttl;
             if self.leases.write().checkpoint(id, remaining) {
                 applied.local.push(Local::LeaseCheckpointed { id, remaining_seconds: remaining });
             }
+
             let is_written = is_persisted || remaining == 0;
-            if let Some(lease) = self.leases.read().get(id).filter(|_| is_written) {
+            if let Some(lease) = self.leases.read().get(id)
+                && is_written
+            {
                 applied.ops.push(row(id, lease.ttl_seconds, remaining));
             }
         }
+
         Response::LeaseCheckpoint
     }
 }

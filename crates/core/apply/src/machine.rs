@@ -73,36 +73,50 @@ impl Machine {
         if entry.entry_type != EntryType::Normal {
             return Err(bad_entry(entry, "a conf change was passed as a normal entry"));
         }
+
         let mut applied =
             Applied { index: LogIndex(entry.index), term: Term(entry.term), ..Applied::default() };
         let payload =
             decode_payload(&entry.data).map_err(|error| bad_entry(entry, &error.to_string()))?;
+
         match payload {
+            // A new leader appends an empty entry at the start of its term.
             EntryPayload::Empty if stage == Stage::New => {
                 applied.local.push(Local::FirstEntryOfTerm);
             }
             EntryPayload::Empty => {}
+
             EntryPayload::V2(request) => {
                 applied.request_id = RequestId(request.id);
                 applied.kind = (stage == Stage::New).then(|| RequestKind::of_v2(&request));
                 self.apply_v2(stage, entry, &request, &mut applied)?;
+
                 if self.settings.records_authors && !applied.v2_events.is_empty() {
                     self.stamp_events(entry, &request, &mut applied);
                 }
             }
+
             EntryPayload::V3(request) => {
                 applied.request_id = request_id(&request);
-                let revision = self.kv.current_revision();
+                let revision_before = self.kv.current_revision();
                 let reply = self.apply_v3(stage, entry, &request, history, &mut applied)?;
-                if self.settings.records_authors && self.kv.current_revision() != revision {
+
+                // Stamps are stored by revision, so an entry that changes no key gets no stamp.
+                if self.settings.records_authors && self.kv.current_revision() != revision_before {
                     self.stamp_revision(entry, identity(&request).name, &mut applied);
                 }
                 applied.reply = Some(Reply::V3(reply));
-                if self.kv.unfinished_delete().is_some() && self.kv.is_unfinished(revision + 1) {
+
+                // A large delete leaves its tombstones to later steps (decision 0051). The
+                // unfinished delete may belong to an earlier entry, so its revision is checked too.
+                if self.kv.unfinished_delete().is_some()
+                    && self.kv.is_unfinished(revision_before + 1)
+                {
                     self.delete_began(&mut applied);
                 }
             }
         }
+
         self.finish(stage, &mut applied);
         Ok(applied)
     }
@@ -120,9 +134,12 @@ impl Machine {
         };
         let mut ops = meta_ops(self.consistent.index, self.consistent.term, v2);
         ops.push(self.v2_events.state_op(&self.v2));
-        let lowered_from = self.lowered_from().map(|it| it.to_string()).unwrap_or_default();
+
+        let lowered_from =
+            self.lowered_from().map(|version| version.to_string()).unwrap_or_default();
         ops.extend(pinned_op(LOWERED_FROM, self.consistent, lowered_from.as_bytes()));
         ops.extend(pinned_op(TERM_JUMPS, self.consistent, &self.term_jumps.encode()));
+
         ops.extend(self.authors.open_rows());
         ops
     }
@@ -134,6 +151,7 @@ impl Machine {
         if self.is_replaying() {
             return None;
         }
+
         Some(Frozen {
             index: self.consistent.index,
             term: self.consistent.term,
@@ -304,7 +322,9 @@ impl Machine {
         self.v2.check_invariants();
         self.v2_events.check_invariants(&self.v2);
         self.cluster.members().check_invariants();
-        let (applied, consistent) = (self.applied.index, self.consistent.index);
+
+        let applied = self.applied.index;
+        let consistent = self.consistent.index;
         let v2 = self.v2_applied.index;
         assert!(applied <= consistent, "applied {applied} above consistent {consistent}");
         assert!(
@@ -319,6 +339,9 @@ impl Machine {
         if LogIndex(entry.index) != expected {
             return Err(FatalError::OutOfOrder { expected, found: LogIndex(entry.index) });
         }
+
+        // After a restart, the log is applied again from the raft snapshot on. The database may be
+        // ahead of that snapshot, and must not get the changes of an entry twice.
         if LogIndex(entry.index) <= self.consistent.index {
             Ok(Stage::Replay)
         } else {
@@ -333,20 +356,25 @@ impl Machine {
             self.term_jumps.record(position.index, self.applied.term, position.term);
         }
         self.applied = position;
-        // At the end of a replay, the index stays the same and only the term is set. The term is
-        // missing in a database written by Go etcd 3.4.
+
+        // During a replay, the database is ahead of the entry, and its positions must not move
+        // back. The last replayed entry has the same index and only sets the term, which is missing
+        // in a database written by Go etcd 3.4.
         if self.consistent.index <= position.index {
             self.consistent = position;
         }
         if self.v2_applied.index <= position.index {
             self.v2_applied = position;
         }
+
+        // A replayed request is usually not executed again, so its reply would be wrong.
         if stage == Stage::Replay {
             applied.reply = None;
         }
         if stage == Stage::Replay && !self.is_replaying() {
             applied.ops.append(&mut self.cluster.finish_replay());
         }
+
         applied.revision = self.kv.current_revision();
     }
 
@@ -360,6 +388,8 @@ impl Machine {
         let Effect { ops, v2, local } = effect;
         applied.ops.extend(ops);
         applied.local.extend(local);
+
+        // Go etcd 3.4 to 3.6 reads the members from the v2 tree, so the tree mirrors each change.
         if self.wants_v2() {
             for write in &v2 {
                 let outcome = v2::write_to(&mut self.v2, write);
@@ -379,12 +409,18 @@ impl Machine {
     ) -> Result<Result<Response, EtcdError>, FatalError> {
         let (request, kind) = Request::of(fields);
         applied.kind = (stage == Stage::New).then_some(kind);
+
+        // Users and roles may have changed while the request waited in the log, so the proposer's
+        // permission check is repeated here (decision 0045).
         if self.auth.is_enabled()
             && let Err(refusal) = request.authorize(&self.authorizer(identity(fields)))
         {
             return Ok(Err(refusal));
         }
+
         Ok(match request {
+            // Members and versions are applied during a replay too, because the replayed membership
+            // and the v2 tree may lack them.
             Request::Cluster(request) => Ok(self.cluster_entry(stage, entry, request, applied)?),
             // The database already has the changes of all other replayed requests.
             _ if stage == Stage::Replay => Ok(Response::Empty),
@@ -400,6 +436,8 @@ impl Machine {
             Request::Authenticate(login) => self.login_entry(login, applied),
             Request::Auth(change) => self.auth_entry(change, applied),
             Request::NoEffect => Ok(Response::Empty),
+            // Members that know this kind of request apply it. If this member skipped the entry,
+            // its state could differ from theirs.
             Request::Unknown => return Err(bad_entry(entry, "a request of unknown kind")),
         })
     }

@@ -1,6 +1,7 @@
 //! The database rows that record the last log entry whose changes are in the database.
 //!
-//! Owns:       `meta/consistent_index`, `meta/term`, `etchV2Meta/position`, and the rows pinned to them.
+//! Owns:       `meta/consistent_index`, `meta/term`, `etchV2Meta/position`, and the rows pinned to
+//!             them.
 //! Uses:       `types`.
 //! Never:      decides which rows are trusted; `restore` does that.
 //! Invariants: a row is read exactly as it was written, or it is refused.
@@ -31,6 +32,7 @@ pub(crate) const TERM_JUMPS: &[u8] = b"termJumps";
 
 /// Version number of the format of the v2 rows and of the row with their position.
 const FORMAT: u8 = 1;
+/// Length in bytes of the row with the position: the format byte and four 64-bit numbers.
 const V2_POSITION_LEN: usize = 33;
 
 /// The last log entry whose changes are in the rows of the v2 tree, and the cluster to which these
@@ -41,9 +43,9 @@ pub struct V2Position {
     pub cluster_id: ClusterId,
     /// The index of the entry.
     pub index: LogIndex,
-    /// Its term.
+    /// The term of the entry.
     pub term: Term,
-    /// The index of the v2 tree after it.
+    /// The index of the v2 tree after the entry.
     pub v2_index: u64,
 }
 
@@ -66,6 +68,7 @@ impl V2Position {
         if row.len() != V2_POSITION_LEN || row[0] != FORMAT {
             return None;
         }
+
         let field = |at: usize| read_u64(row.get(at..at + 8)?);
         Some(Self {
             cluster_id: ClusterId(field(1)?),
@@ -86,13 +89,15 @@ pub(crate) fn meta_ops(index: LogIndex, term: Term, v2: V2Position) -> Vec<Op> {
     ]
 }
 
-/// Returns a row of `etchV2Meta` that is valid only at this position, and so must be part of every
-/// commit. It lapses when a restore or another release writes to the database. `None` for no value.
+/// Returns a pinned row of `etchV2Meta`: a row that is valid only at the position `last`, and so
+/// must be part of every commit. The row becomes invalid when a restore or another release writes
+/// to the database. Returns `None` if `value` is empty.
 pub(crate) fn pinned_op(key: &'static [u8], last: Position, value: &[u8]) -> Option<Op> {
     (!value.is_empty()).then(|| Op::put(Bucket::V2Meta, key, [&pin(last), value].concat()))
 }
 
-/// Returns the value of such a row; empty if it is missing or has lapsed.
+/// Returns the value of a pinned row. The value is empty if the row is missing, or was written at a
+/// position other than `last`.
 pub(crate) fn read_pinned(
     source: &dyn Source,
     key: &[u8],
@@ -102,6 +107,7 @@ pub(crate) fn read_pinned(
     Ok(row.strip_prefix(&*pin(last)).unwrap_or_default().to_vec())
 }
 
+/// Returns the prefix that ties the value of a pinned row to a position.
 fn pin(last: Position) -> Vec<u8> {
     [last.index.0, last.term.0].map(u64::to_be_bytes).concat()
 }

@@ -43,8 +43,9 @@ pub(crate) enum ClusterRequest<'a> {
 #[must_use]
 pub fn is_known_entry(entry: &Entry) -> bool {
     match (entry.entry_type, decode_payload(&entry.data)) {
-        (EntryType::Normal, Ok(EntryPayload::V3(it))) => {
-            !matches!(Request::of(&it).0, Request::Unknown)
+        (EntryType::Normal, Ok(EntryPayload::V3(fields))) => {
+            let (request, _) = Request::of(&fields);
+            !matches!(request, Request::Unknown)
         }
         (EntryType::Normal, payload) => payload.is_ok(),
         (EntryType::ConfChange, _) => true,
@@ -52,8 +53,8 @@ pub fn is_known_entry(entry: &Entry) -> bool {
     }
 }
 
-/// Whether an entry may change the keys, leases or users of clients. Members append the other entries
-/// by themselves, for example at each start and after each election.
+/// Whether an entry may change the keys, leases or users of clients. Members append the other
+/// entries by themselves, for example at each start and after each election.
 #[must_use]
 pub fn may_hold_write(entry: &Entry) -> bool {
     if entry.entry_type != EntryType::Normal || entry.data.is_empty() {
@@ -61,15 +62,18 @@ pub fn may_hold_write(entry: &Entry) -> bool {
     }
 
     match decode_payload(&entry.data) {
-        Ok(EntryPayload::V3(request)) => !matches!(
-            Request::of(&request).0,
-            Request::Cluster(_)
-                | Request::Compaction(_)
-                | Request::LeaseCheckpoint(_)
-                | Request::Authenticate(_)
-                | Request::Range(_)
-                | Request::NoEffect
-        ),
+        Ok(EntryPayload::V3(fields)) => {
+            let (request, _) = Request::of(&fields);
+            !matches!(
+                request,
+                Request::Cluster(_)
+                    | Request::Compaction(_)
+                    | Request::LeaseCheckpoint(_)
+                    | Request::Authenticate(_)
+                    | Request::Range(_)
+                    | Request::NoEffect
+            )
+        }
         // The members and the cluster version are under `/0` in the v2 tree.
         Ok(EntryPayload::V2(request)) => {
             !matches!(RequestKind::of_v2(&request), RequestKind::V2Get | RequestKind::V2Sync)
@@ -86,12 +90,16 @@ pub fn summarize_requests(entries: &[Entry]) -> Option<String> {
     let mut counts = BTreeMap::<String, usize>::new();
     for entry in entries.iter().filter(|entry| !entry.data.is_empty()) {
         let kind = match (entry.entry_type, decode_payload(&entry.data)) {
-            (EntryType::Normal, Ok(EntryPayload::V3(it))) => format!("{:?}", Request::of(&it).1),
+            (EntryType::Normal, Ok(EntryPayload::V3(fields))) => {
+                let (_, kind) = Request::of(&fields);
+                format!("{kind:?}")
+            }
             (EntryType::Normal, _) => "v2".to_owned(),
             (EntryType::ConfChange | EntryType::ConfChangeV2, _) => "ConfChange".to_owned(),
         };
         *counts.entry(kind).or_default() += 1;
     }
+
     let counts: Vec<_> = counts.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
     let first = entries.first()?.index;
     let last = entries.last()?.index;
@@ -111,6 +119,7 @@ impl<'a> Request<'a> {
                 }
             };
         }
+
         first_field! {
             cluster_version_set(it) as ClusterVersionSet => Self::Cluster(ClusterRequest::Version(it)),
             cluster_member_attr_set(it) as ClusterMemberAttrSet => Self::Cluster(ClusterRequest::Attributes(it)),

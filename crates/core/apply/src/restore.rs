@@ -56,19 +56,31 @@ impl Machine {
     ) -> Result<(Self, Restored), FatalError> {
         let mut restored = Restored::default();
         let auth = restore_auth(source, &mut restored)?;
+
+        // The replay starts after the snapshot. If the database ends before the snapshot, nothing
+        // would apply the entries in between.
         let consistent = restore_position(source)?;
         if consistent.index < base.index {
-            let (database, snapshot) = (consistent.index, base.index);
-            return Err(FatalError::BehindSnapshot { database, snapshot });
+            return Err(FatalError::BehindSnapshot {
+                database: consistent.index,
+                snapshot: base.index,
+            });
         }
+
         let (kv, leases) = restore_kv(source, &settings, &mut restored)?;
+
+        // Go etcd does not update the v2 rows, so they may be outdated. They are checked before the
+        // members are read, because trusted v2 rows also vouch for the member rows.
         let replay_from = Position { index: base.index, term: base.term };
         let kept = v2::restore_stored_tree(source, &settings, consistent, &base, &mut restored)?;
         let trust = Trust { consistent, v2: kept.is_some() };
         let mut cluster = restore_cluster(source, &settings, &base, trust, &mut restored)?;
+
         let lowered_from = read_pinned(source, LOWERED_FROM, consistent)?;
         cluster.lowered_from =
             membership::ClusterVersion::parse(&String::from_utf8_lossy(&lowered_from));
+
+        // Without trusted v2 rows, the tree starts from the snapshot and the replay completes it.
         let SnapshotBase { v2: base_tree, conf_state, .. } = base;
         let StoredTree { tree: v2, events: v2_events } = match kept {
             Some(kept) => kept,
@@ -79,8 +91,11 @@ impl Machine {
                 v2::rebuild(source, &settings, tree, &mut restored)?
             }
         };
-        let (revision, v2_index) = (kv.current_revision().0, trust.v2.then(|| v2.index()));
-        let (rows, ops) = (StampRows(source), &mut restored.ops);
+
+        let revision = kv.current_revision().0;
+        let v2_index = trust.v2.then(|| v2.index());
+        let rows = StampRows(source);
+        let ops = &mut restored.ops;
         let mut machine = Self {
             authors: authors::Log::restore(&rows, revision.cast_unsigned(), v2_index, ops)?,
             kv,
@@ -99,21 +114,28 @@ impl Machine {
             storage_bytes: 0,
             settings,
         };
+
         machine.complete(source, &mut restored)?;
         Ok((machine, restored))
     }
 
     /// Finishes a restore with the checks that need all parts of the state.
     fn complete(&mut self, source: &dyn Source, restored: &mut Restored) -> Result<(), FatalError> {
+        // If there are entries to replay, `Machine::finish` ends the replay at the last of them.
         if self.is_replaying() {
             return Ok(());
         }
+
+        // The database ends exactly at the snapshot. The position is taken from the snapshot,
+        // because a database written by Go etcd 3.4 lacks the term.
         self.consistent = self.applied;
         self.v2_applied = self.applied;
         restored.ops.append(&mut self.cluster.finish_replay());
+
         if let Some(row) = source.get(Bucket::Meta, CONF_STATE)? {
-            let differs = conf_state_from_json(&row).map_or(true, |found| found != self.conf_state);
-            if differs && self.consistent.index > LogIndex(0) {
+            let matches_snapshot =
+                conf_state_from_json(&row).is_ok_and(|found| found == self.conf_state);
+            if !matches_snapshot && self.consistent.index > LogIndex(0) {
                 // The row with raft's configuration is outdated after a restore with Go etcd. The
                 // snapshot has the correct configuration.
                 restored.notes.push(
@@ -121,6 +143,7 @@ impl Machine {
                 );
             }
         }
+
         Ok(())
     }
 }
@@ -135,6 +158,7 @@ pub(crate) fn restore_auth(
             store.restore(bucket, key, value).ok_or_else(|| bad_row(bucket, key, "is malformed"))
         })?;
     }
+
     restored.ops.extend(store.finish_restore());
     Ok(store)
 }
@@ -165,15 +189,19 @@ fn restore_kv(
     for run in source.key_runs(settings.store.bulk_bytes())? {
         restorer.add(run)?;
     }
+
     let mvcc::Restored { mut store, attachments } = restorer.finish()?;
     store.set_limits(settings.store);
     restored.resume_compaction = store.pending_compaction();
+
+    // The row of a lease does not list its keys. Each key names its lease instead.
     let mut leases = restore_leases(source, settings)?;
     for (lease, key) in attachments {
         if !leases.attach(lease, key) {
             restored.notes.push(format!("a key refers to lease {lease}, which does not exist"));
         }
     }
+
     Ok((store, leases))
 }
 
@@ -204,6 +232,8 @@ pub fn collect_run(
             RevKey::parse(key).ok_or_else(|| bad_row(Bucket::Key, key, "is not a revision"))?;
         Ok(run.push(revision, tombstone, value)?)
     };
+
+    // The callback cannot stop the scan, so it keeps the first error and skips the remaining rows.
     let mut outcome = Ok(());
     scan(&mut |key, value| {
         if outcome.is_ok() {
@@ -211,6 +241,7 @@ pub fn collect_run(
         }
     })?;
     outcome?;
+
     run.sort();
     Ok(run)
 }
@@ -234,6 +265,7 @@ fn restore_leases(source: &dyn Source, settings: &Settings) -> Result<lease::Tab
             .ok()
             .filter(|lease| lease.id != 0 && lease_key(lease.id) == key)
             .ok_or_else(|| bad_row(Bucket::Lease, key, "is not a lease with that ID"))?;
+
         // As in Go etcd, a stored TTL is raised if it is below the current minimum, which grows
         // with the election timeout.
         leases.restore(LeaseId(lease.id), lease.ttl.max(ttl_min), lease.remaining_ttl);
@@ -266,14 +298,21 @@ fn restore_cluster(
     let mut members = Membership::from_rows(settings.cluster_id, all_rows)
         .map_err(|error| bad_row(error.bucket, error.key.as_bytes(), error.to_string()))?;
     members.max_learners = settings.max_learners;
+
     if let Some(version) = members.version {
         check_version(version, settings.server_version)?;
     }
+
+    // etcd 3.5.0 to 3.5.19 can leave wrong member rows. The rows are correct if etch wrote the
+    // database last, or if it has a storage version, which etcd writes since 3.6.
     let is_row_trusted = trust.v2 || source.get(Bucket::Meta, STORAGE_VERSION)?.is_some();
     let downgrade = source.get(Bucket::Cluster, DOWNGRADE_KEY)?;
     if is_row_trusted && base.index == trust.consistent.index {
         return Ok(Cluster::new(members, None, downgrade));
     }
+
+    // Replayed configuration changes are validated against the members at their position in the
+    // log. So the replay has its own membership, which starts at the snapshot.
     let replay = match members_at(base, settings)? {
         Some(replay_members) => Replay {
             members: replay_members,
@@ -294,6 +333,7 @@ fn restore_cluster(
 fn members_at(base: &SnapshotBase, settings: &Settings) -> Result<Option<Membership>, FatalError> {
     match &base.v2 {
         Some(tree) => v2::members_of(tree, settings).map(Some),
+        // Without a snapshot, the replay starts at the first entry, before any member was added.
         None if base.index == LogIndex(0) => {
             let mut none = Membership::new(settings.cluster_id);
             none.max_learners = settings.max_learners;
@@ -328,6 +368,7 @@ pub(crate) fn visit_rows(
         outcome = visit(key, value);
         if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
+
     scanned?;
     outcome
 }

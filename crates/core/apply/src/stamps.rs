@@ -13,6 +13,8 @@ use types::Bucket;
 use crate::contract::{Applied, Source};
 use crate::machine::Machine;
 
+const NANOS_PER_MILLI: i64 = 1_000_000;
+
 impl Machine {
     /// Returns the newest stamps, which may not be in the database yet.
     #[must_use]
@@ -23,12 +25,18 @@ impl Machine {
     /// Records the stamp of the revision that the entry created. Entries from Go etcd have no
     /// stamp, so at most their `user` is known.
     pub(crate) fn stamp_revision(&mut self, entry: &Entry, user: &str, applied: &mut Applied) {
-        let (revision, mut author) = (self.kv.current_revision().0.cast_unsigned(), Vec::new());
+        let revision = self.kv.current_revision().0.cast_unsigned();
+        let mut author = Vec::new();
         let stamp = Stamp::of(&entry.data).or_else(|| {
-            (!user.is_empty())
-                .then(|| Author { name: user, ..Author::default() }.encode(&mut author))?;
+            if user.is_empty() {
+                return None;
+            }
+
+            // The time 0 stands for an unknown time.
+            Author { name: user, ..Author::default() }.encode(&mut author);
             Some(Stamp { unix_ms: 0, author: &author })
         });
+
         if let Some(stamp) = stamp {
             self.authors.push_v3(revision, stamp, &mut applied.ops);
         }
@@ -46,15 +54,17 @@ impl Machine {
         let stamp = if request.method == "SYNC" {
             Author::EXPIRY.encode(&mut author);
             Some(Stamp {
-                unix_ms: u64::try_from(request.time / 1_000_000).unwrap_or(0),
+                unix_ms: u64::try_from(request.time / NANOS_PER_MILLI).unwrap_or(0),
                 author: &author,
             })
         } else {
             Stamp::of(&entry.data)
         };
         let Some(stamp) = stamp else { return };
+
         for event in &applied.v2_events {
-            let (index, oldest) = (event.node.modified_index, self.v2_events.first());
+            let index = event.node.modified_index;
+            let oldest = self.v2_events.first();
             self.authors.push_v2(index, stamp, oldest, &mut applied.ops);
         }
     }

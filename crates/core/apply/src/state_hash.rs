@@ -43,20 +43,24 @@ impl Machine {
         hasher.number(self.consistent.index.0);
         hasher.number(self.consistent.term.0);
         hasher.number(u64::from(self.kv.digest()));
+
         let leases = self.leases();
         for (id, lease) in leases.iter() {
             hasher.number(id.0.cast_unsigned());
             hasher.number(lease.ttl_seconds.cast_unsigned());
             leases.keys(id).for_each(|key| hasher.field(key));
         }
+
         hasher.number(self.auth.revision());
         hasher.number(u64::from(self.auth.is_enabled()));
         self.auth.users().for_each(|user| hasher.field(&user.encode_to_vec()));
         self.auth.roles().for_each(|role| hasher.field(&role.encode_to_vec()));
+
         for alarm in self.alarms.iter() {
             hasher.number(alarm.member_id);
             hasher.number(u64::from(alarm.alarm.cast_unsigned()));
         }
+
         for row in self.cluster.members().to_rows() {
             hasher.field(&row.key);
             hasher.field(&row.value.unwrap_or_default());
@@ -66,11 +70,13 @@ impl Machine {
             hasher.number(list.len() as u64);
             list.iter().for_each(|id| hasher.number(*id));
         }
+
         hasher.number(self.v2.index());
         for (path, row) in self.v2.rows() {
             hasher.field(path.as_bytes());
             hasher.field(&row);
         }
+
         hasher.0
     }
 }

@@ -29,6 +29,7 @@ impl Machine {
                 let Some(attributes) = &set.member_attributes else {
                     return Err(bad_entry(entry, "member attributes are missing"));
                 };
+
                 let id = NodeId(set.member_id);
                 self.cluster
                     .publish(stage, id, &attributes.name, &attributes.client_urls)
@@ -38,6 +39,7 @@ impl Machine {
                 self.cluster.set_downgrade(stage, set.enabled.then_some(&*set.ver))
             }
         };
+
         self.add_cluster_results(effect, applied);
         Ok(Response::Empty)
     }

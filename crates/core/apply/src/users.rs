@@ -51,12 +51,16 @@ impl Passwords {
     pub fn missing_rows(&self, before: &Self) -> Vec<Op> {
         let rows = self.users.iter().filter_map(|(name, (hash, stored))| {
             let since = match before.users.get(name) {
+                // The password is unchanged, so the revision that this member knew still holds.
                 Some((old_hash, since)) if old_hash == hash => *since,
                 // The time of the change is unknown. A valid JWT that this revokes is outdated
                 // anyway: etcd would ask for a new login at its next request for a key.
                 Some(_) if *stored <= before.auth_revision => self.auth_revision,
+                // The user is new, or the snapshot has recorded the change. Either way, the
+                // password was set after `before`, which gives a lower bound.
                 _ => self.auth_revision.min(before.auth_revision + 1),
             };
+
             (since > *stored).then(|| row(name, since))
         });
         rows.collect()
@@ -83,17 +87,24 @@ impl Machine {
         login: &InternalAuthenticateRequest,
         applied: &mut Applied,
     ) -> V3Result {
+        // The user may have been deleted, or auth switched off, while the login was in the log.
         self.auth.password_hash(&login.name)?;
+
         // Go members that issue JWTs write logins without a token.
         if !login.simple_token.is_empty() {
             let (user, secret) = (login.name.clone(), login.simple_token.clone());
             applied.local.push(Local::LoggedIn { user, secret });
         }
+
         Ok(Response::LoggedIn(applied.index))
     }
 
     pub(crate) fn auth_entry(&mut self, change: Change<'_>, applied: &mut Applied) -> V3Result {
+        // All members must compute the same hash from a plaintext password, so the salt comes from
+        // the entry instead of a random source.
         let salt = u128::from(applied.request_id.0) << 64 | u128::from(applied.index.0);
+
+        // Only these changes can set or remove a password.
         let user = match change {
             Change::UserAdd(request) => Some(request.name.clone()),
             Change::UserDelete(request) => Some(request.name.clone()),
@@ -102,19 +113,29 @@ impl Machine {
         };
         let hash = |store: &auth::Store| Some(store.user(user.as_ref()?).ok()?.password.clone());
         let before = hash(&self.auth);
+
         applied.ops.extend(self.auth.change(change, salt.to_be_bytes())?);
-        if let Some(name) = user.as_ref().filter(|_| hash(&self.auth) != before) {
+
+        // JWTs from before a password change must be rejected, so the auth revision of the change
+        // is recorded (decision 0045).
+        if let Some(name) = &user
+            && hash(&self.auth) != before
+        {
             applied.ops.push(self.record_password_revision(name));
         }
+
+        // A user who was just added has no tokens to invalidate.
         applied.local.push(Local::AuthChanged { logged_out: before.and(user) });
         Ok(Response::Empty)
     }
 
     fn record_password_revision(&mut self, name: &str) -> Op {
+        // The change has deleted the user.
         if self.auth.user(name).is_err() {
             self.password_revisions.remove(name.as_bytes());
             return Op::delete(Bucket::V2Meta, row_key(name.as_bytes()));
         }
+
         self.password_revisions.insert(name.into(), self.auth.revision());
         row(name.as_bytes(), self.auth.revision())
     }

@@ -41,6 +41,8 @@ impl Machine {
         request: &V2Request,
         applied: &mut Applied,
     ) -> Result<(), FatalError> {
+        // etcd 3.4 has no v3 requests for publishing a member or setting the cluster version. It
+        // writes both as v2 PUTs to reserved paths, which must change the membership too.
         if is_plain_put(request) {
             if let Some(id) = v2_tree::attributes_owner(&request.path) {
                 let (name, client_urls) = json::attributes_from_json(request.val.as_bytes())
@@ -53,6 +55,7 @@ impl Machine {
                 self.reply_mirrored(request, applied);
                 return Ok(());
             }
+
             if request.path == v2_tree::VERSION_PATH {
                 let version = parse_version(entry, &request.val)?;
                 let server = self.settings.server_version;
@@ -62,6 +65,7 @@ impl Machine {
                 return Ok(());
             }
         }
+
         if self.wants_v2() {
             let outcome = self.v2.apply(request);
             let result = add_results(outcome, &mut self.v2_events, applied);
@@ -144,16 +148,22 @@ pub(crate) fn restore_stored_tree(
     let Some(position) = trusted_position(source, settings.cluster_id, consistent)? else {
         return Ok(None);
     };
+
+    // Rebuilding the tree from the snapshot and the log also recovers its recent events. That needs
+    // a snapshot with a tree, or a log that starts at the first entry.
     let log = restore_log(source, settings, position.v2_index)?;
-    let has_past = base.v2.is_some() || base.index == LogIndex(0);
-    if log.is_none() && has_past {
+    let can_rebuild = base.v2.is_some() || base.index == LogIndex(0);
+    if log.is_none() && can_rebuild {
         return Ok(None);
     }
+
+    // The rows can be compared with the snapshot only if both are at the same log entry.
     let tree = restore_tree(source, position)?;
     if base.index == consistent.index && base.v2.as_ref().is_some_and(|other| *other != tree) {
         restored.notes.push(V2_ROWS_DIFFER.to_owned());
         return Ok(None);
     }
+
     Ok(Some(match log {
         Some((events, past, newest)) => {
             StoredTree { tree: tree.with_history(newest, past), events }
@@ -206,15 +216,23 @@ fn restore_log(
     let Some((log, past)) = EventLog::restore(&state, index, settings.v2_history, total_at)? else {
         return Ok(None);
     };
+
+    // Only the newest events are kept in memory. Their rows must be consecutive, so the scan stops
+    // at the first row that is missing or malformed.
     let oldest = log.first().max((index + 1).saturating_sub(history::CAPACITY as u64));
     let mut newest = Vec::with_capacity(history::CAPACITY);
     source.scan(Bucket::V2Events, &row_key(oldest), &mut |key, row| {
         let next = oldest + newest.len() as u64;
-        let event = (next <= index && *key == row_key(next)).then(|| event_rows::decode(next, row));
-        let Some(event) = event.flatten() else { return ControlFlow::Break(()) };
+        let is_expected = next <= index && *key == row_key(next);
+        if !is_expected {
+            return ControlFlow::Break(());
+        }
+
+        let Some(event) = event_rows::decode(next, row) else { return ControlFlow::Break(()) };
         newest.push(Arc::new(event));
         ControlFlow::Continue(())
     })?;
+
     let is_whole = oldest + newest.len() as u64 == index + 1;
     Ok(is_whole.then_some((log, past, newest)))
 }
@@ -239,6 +257,7 @@ pub(crate) fn rebuild(
     if restored.ops.len() > before {
         restored.notes.push("the v2 rows of the database are outdated; rebuilding them".to_owned());
     }
+
     restored.ops.extend(rows.into_iter().map(|(path, row)| Op::put(Bucket::V2, path, row)));
     write_down(source, settings, tree, restored)
 }
@@ -251,6 +270,7 @@ fn write_down(
     tree: Store,
     restored: &mut Restored,
 ) -> Result<StoredTree, FatalError> {
+    // Find the range of indexes that the rows of the earlier history cover.
     let mut stale = 0..0;
     visit_rows(source, Bucket::V2Events, |key, _| {
         if let Some(index) = event_rows::index_of(key).filter(|index| *index < u64::MAX) {
@@ -258,6 +278,7 @@ fn write_down(
         }
         Ok(())
     })?;
+
     let limits = settings.v2_history;
     let index = tree.index();
     let first = tree.history().events().next().map_or(index + 1, |event| event.node.modified_index);
@@ -266,12 +287,14 @@ fn write_down(
     for event in tree.history().events() {
         events.push(event, &mut ops);
     }
+
     if events.bounds() != (first..index + 1) {
         // The events in memory have gaps, or do not end at the index of the v2 tree. No etcd
         // version writes such a history, so it is not used.
         let events = EventLog::new(limits, index, stale);
         return Ok(StoredTree { tree: tree.without_history(), events });
     }
+
     restored.ops.extend(ops);
     Ok(StoredTree { tree, events })
 }
