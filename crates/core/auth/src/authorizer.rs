@@ -60,6 +60,7 @@ impl<'a> Authorizer<'a> {
         if !self.store.is_enabled {
             return Ok(());
         }
+
         self.login()?;
         let account = self.account.ok_or(EtcdError::UserNotFound)?;
         permit_if(account.has_role(ROOT) || account.has_role(role))
@@ -78,7 +79,8 @@ impl<'a> Authorizer<'a> {
     /// Checks a put.
     pub fn put(&self, put: &PutRequest) -> Verdict {
         self.write(&put.key, &[])?;
-        // Otherwise the new key would prevent the owner of the lease from revoking it.
+        // Without this check, a user could attach a key to another user's lease. The owner of the
+        // lease may not write that key, and so could no longer revoke the lease.
         self.write_lease(LeaseId(put.lease))?;
         if put.prev_kv { self.read(&put.key, &[]) } else { Ok(()) }
     }
@@ -103,9 +105,11 @@ impl<'a> Authorizer<'a> {
 
     /// Requires the permission to write all keys of a lease.
     pub fn write_lease(&self, id: LeaseId) -> Verdict {
+        // The ID 0 means "no lease". Root may write all keys, so they need not be listed.
         if id == LeaseId(0) || self.root().is_ok() {
             return Ok(());
         }
+
         self.leases.read().keys(id).try_for_each(|key| self.write(key, &[]))
     }
 
@@ -134,12 +138,18 @@ impl<'a> Authorizer<'a> {
         if !self.store.is_enabled {
             return Ok(None);
         }
+
+        // Auth revisions start at 1, so only a client that has not logged in has revision 0.
         if self.identity.revision == 0 {
             return Err(EtcdError::UserEmpty);
         }
+
+        // Users or roles have changed since the credentials were verified, so the credentials may
+        // no longer be valid.
         if self.identity.revision < self.store.revision {
             return Err(EtcdError::AuthOldRevision);
         }
+
         let account = self.account.ok_or(EtcdError::PermissionDenied)?;
         Ok((!account.has_role(ROOT)).then_some(account))
     }

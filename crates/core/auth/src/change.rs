@@ -42,6 +42,7 @@ impl Store {
     /// etcd's error for an invalid change, such as a duplicate name or an unknown role.
     pub fn change(&mut self, change: Change<'_>, salt: [u8; 16]) -> Rows {
         let mut rows = match change {
+            // As in Go etcd, enabling auth does not raise the auth revision.
             Change::AuthEnable => return self.enable(),
             Change::AuthDisable if self.is_enabled => vec![self.set_enabled(false)],
             Change::AuthDisable => Vec::new(),
@@ -58,6 +59,8 @@ impl Store {
             Change::RoleGrantPermission(request) => self.grant_permission(request)?,
             Change::RoleRevokePermission(request) => self.revoke_permission(request)?,
         };
+
+        // A request without effect, such as granting a role twice, leaves the revision alone.
         if !rows.is_empty() {
             rows.push(self.next_revision());
         }
@@ -68,10 +71,14 @@ impl Store {
         if self.is_enabled {
             return Ok(Vec::new());
         }
+
+        // Only the role `root` can change users and roles or disable auth. Without a user who has
+        // that role, enabling auth would lock everybody out.
         let root = self.users.get(ROOT.as_bytes()).ok_or(EtcdError::RootUserNotExist)?;
         if !root.has_role(ROOT) {
             return Err(EtcdError::RootRoleNotExist);
         }
+
         Ok(vec![self.set_enabled(true)])
     }
 
@@ -80,6 +87,7 @@ impl Store {
         if self.users.contains_key(&name) {
             return Err(EtcdError::UserAlreadyExist);
         }
+
         let options = Some(request.options.unwrap_or_default());
         let user = User { name, options, ..User::default() };
         self.set_password(user, &request.password, &request.hashed_password, salt)
@@ -89,11 +97,14 @@ impl Store {
         let hash = if user.options.is_some_and(|options| options.no_password) {
             Some(Vec::new())
         } else if hashed.is_empty() && !clear.is_empty() {
+            // etcd 3.4 writes the plaintext password into the log, and each member hashes it.
             let hash = bcrypt::hash_with_salt(clear, CLEAR_PASSWORD_COST, salt).ok();
             hash.map(|hash| hash.format_for_version(bcrypt::Version::TwoA).into_bytes())
         } else {
+            // Later releases hash the password before they propose the change.
             STANDARD.decode(hashed).ok()
         };
+
         let password = hash.ok_or(EtcdError::NoPasswordUser)?.into();
         Ok(vec![self.put_user(User { password, ..user })])
     }
@@ -106,9 +117,13 @@ impl Store {
 
     fn grant_role(&mut self, name: &str, role: &str) -> Rows {
         let mut user = self.user(name)?.clone();
+
+        // As in Go etcd, the role `root` can be granted without having been added.
         if role != ROOT {
             self.role(role)?;
         }
+
+        // The roles of a user are stored in sorted order. Granting a role twice is not an error.
         let Err(at) = user.roles.binary_search_by(|held| held.as_str().cmp(role)) else {
             return Ok(Vec::new());
         };
@@ -118,6 +133,7 @@ impl Store {
 
     fn revoke_role(&mut self, name: &str, role: &str) -> Rows {
         self.protect_root(&[name, role])?;
+
         let mut user = self.user(name)?.clone();
         let at = user.roles.iter().position(|held| held == role);
         user.roles.remove(at.ok_or(EtcdError::RoleNotGranted)?);
@@ -136,6 +152,8 @@ impl Store {
         self.protect_root(&[name])?;
         let role = self.roles.remove(name.as_bytes()).ok_or(EtcdError::RoleNotFound)?;
         let mut rows = vec![Op::delete(Bucket::AuthRoles, role.name.clone())];
+
+        // Otherwise a later role with the same name would be granted to the users of this role.
         for mut user in self.holders(name.as_bytes()) {
             user.roles.retain(|held| held != name);
             rows.push(self.put_user(user));
@@ -146,11 +164,17 @@ impl Store {
     fn grant_permission(&mut self, request: &pb::AuthRoleGrantPermissionRequest) -> Rows {
         let Permission { perm_type, key, range_end } =
             request.perm.as_ref().ok_or(EtcdError::PermissionNotGiven)?;
-        if key.is_empty() || !(matches!(**range_end, [] | [0]) || key < range_end) {
+
+        // An empty end stands for a single key, and a zero byte for all keys from `key` on.
+        let is_valid_range =
+            !key.is_empty() && (matches!(**range_end, [] | [0]) || key < range_end);
+        if !is_valid_range {
             return Err(EtcdError::InvalidAuthMgmt);
         }
+
         let mut role = self.role(&request.name)?.clone();
         let granted = &mut role.key_permission;
+
         // Go compares only the first permission with this key, and all members must decide alike.
         let first = granted.iter_mut().find(|granted| granted.key == key);
         if let Some(same) = first.filter(|first| first.range_end == range_end) {
@@ -161,6 +185,7 @@ impl Store {
             let at = granted.partition_point(|granted| granted.key <= key);
             granted.insert(at, Permission { perm_type: *perm_type, key, range_end });
         }
+
         Ok(vec![self.put_role(role)])
     }
 
@@ -169,13 +194,16 @@ impl Store {
         let before = role.key_permission.len();
         role.key_permission
             .retain(|granted| granted.key != request.key || granted.range_end != request.range_end);
+
         if role.key_permission.len() == before {
             return Err(EtcdError::PermissionNotGranted);
         }
+
         Ok(vec![self.put_role(role)])
     }
 
-    /// Refuses a removal while auth is on if all names in the request are `root`.
+    /// Refuses to delete the user `root` or the role `root`, or to revoke that role from that user,
+    /// while auth is on. Such a change could leave nobody who can manage the cluster.
     fn protect_root(&self, names: &[&str]) -> Result<(), EtcdError> {
         let is_protected = self.is_enabled && names.iter().all(|name| *name == ROOT);
         if is_protected { Err(EtcdError::InvalidAuthMgmt) } else { Ok(()) }

@@ -11,8 +11,10 @@ impl KeySet {
     /// Returns the keys that these permissions cover. Old releases of etcd stored permissions with
     /// an empty key or an empty range; these cover nothing.
     pub fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
-        let range = |it: &Permission| KeyRange::from_request(it.key.clone(), it.range_end.clone());
-        Self(permissions.filter(|it| !it.key.is_empty()).map(range).collect())
+        let range = |permission: &Permission| {
+            KeyRange::from_request(permission.key.clone(), permission.range_end.clone())
+        };
+        Self(permissions.filter(|permission| !permission.key.is_empty()).map(range).collect())
     }
 
     /// Returns the start of each interval, and its exclusive end if it has one.
@@ -23,6 +25,7 @@ impl KeySet {
     /// Whether the set contains `key` and all other keys of the range of a request.
     #[must_use]
     pub fn covers(&self, key: &[u8], range_end: &[u8]) -> bool {
+        // An end of one zero byte stands for a range without an upper bound.
         self.0.covers(key, (range_end != [0]).then_some(range_end))
     }
 }

@@ -13,7 +13,8 @@ use crate::key_set::KeySet;
 
 /// Name of the role that may do everything, and of the user who must have it while auth is on.
 pub const ROOT: &str = "root";
-/// The buckets of a [`Store`], in the order in which they must be restored.
+/// The buckets of a [`Store`], in the order in which they must be restored. Roles come before
+/// users, because the permissions of a user are merged from its roles.
 pub const BUCKETS: [Bucket; 3] = [Bucket::Auth, Bucket::AuthRoles, Bucket::AuthUsers];
 
 const ENABLED_KEY: &[u8] = b"authEnabled";
@@ -105,7 +106,9 @@ impl Store {
         if name != ROOT {
             return Ok(role.key_permission.clone());
         }
-        let (key, range_end) = (Bytes::new(), Bytes::from_static(&[0]));
+
+        let key = Bytes::new();
+        let range_end = Bytes::from_static(&[0]);
         Ok(vec![Permission { perm_type: Type::Readwrite.into(), key, range_end }])
     }
 
@@ -117,6 +120,7 @@ impl Store {
         if !self.is_enabled {
             return Err(EtcdError::AuthNotEnabled);
         }
+
         let user = self.user(name).map_err(|_| EtcdError::AuthFailed)?;
         if user.options.is_some_and(|options| options.no_password) {
             return Err(EtcdError::NoPasswordUser);
@@ -134,12 +138,15 @@ impl Store {
     }
 
     pub(crate) fn put_user(&mut self, user: User) -> Op {
+        // The permissions of all roles are merged here, so that checking a request needs only one
+        // set of keys.
         let roles = user.roles.iter().filter_map(|name| self.role(name).ok());
         let permissions = roles.flat_map(|role| &role.key_permission);
         let [readable, writable] = [Type::Read, Type::Write].map(|wanted| {
             let types = [i32::from(wanted), Type::Readwrite.into()];
             KeySet::of(permissions.clone().filter(|granted| types.contains(&granted.perm_type)))
         });
+
         let row = Op::put(Bucket::AuthUsers, user.name.clone(), user.encode_to_vec());
         self.users.insert(user.name.clone(), Arc::new(Account { user, readable, writable }));
         row
@@ -148,6 +155,7 @@ impl Store {
     pub(crate) fn put_role(&mut self, role: Role) -> Op {
         let row = Op::put(Bucket::AuthRoles, role.name.clone(), role.encode_to_vec());
         self.roles.insert(role.name.clone(), Arc::new(role));
+
         // The rows of these users stay the same; only their merged permissions change.
         for user in self.holders(&row.key) {
             self.put_user(user);

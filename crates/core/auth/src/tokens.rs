@@ -34,6 +34,8 @@ impl Tokens {
 
     /// Adds the token of a login.
     pub fn add(&mut self, now_ms: u64, secret: &str, user: &str) {
+        // No timer removes expired tokens. Instead each login checks a few tokens in rotation, and
+        // since it checks more tokens than it adds, expired tokens cannot pile up.
         for _ in 0..CHECKS_PER_LOGIN {
             let Some(next) = self.to_check.pop_front() else { break };
             let is_valid = self.logins.get(&next).is_some_and(|login| now_ms < login.expires_ms);
@@ -43,6 +45,7 @@ impl Tokens {
                 self.logins.remove(&next);
             }
         }
+
         let secret = Arc::from(secret);
         self.to_check.push_back(Arc::clone(&secret));
         let expires_ms = now_ms.saturating_add(self.ttl_ms);
