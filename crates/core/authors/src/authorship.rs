@@ -21,7 +21,9 @@ impl From<Option<Stamp<'_>>> for Authorship {
     fn from(stamp: Option<Stamp<'_>>) -> Self {
         let Some(Stamp { unix_ms, author }) = stamp else { return Self::default() };
         let Author { cause, address, name, is_certificate } = Author::decode(author);
-        let (user, certificate) = if is_certificate { ("", name) } else { (name, "") };
+        let user = if is_certificate { "" } else { name };
+        let certificate = if is_certificate { name } else { "" };
+
         Self {
             unix_ms: unix_ms.cast_signed(),
             cause: cause.name().to_owned(),

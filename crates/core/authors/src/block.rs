@@ -11,7 +11,10 @@ use types::{Bucket, Op};
 
 /// How many revisions or v2 indexes share a row.
 pub(crate) const NUMBERS: u64 = 128;
+/// Version of the row format, and the first byte of each row.
 const FORMAT: u8 = 1;
+/// Bytes reserved for a new block: enough for 128 stamps of three bytes and a few authors.
+const BLOCK_CAPACITY_BYTES: usize = 512;
 
 /// What the stamps are numbered by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +41,7 @@ impl Series {
     }
 }
 
+/// Returns the first number of the row that contains `number`.
 pub(crate) fn first_of(number: u64) -> u64 {
     number - number % NUMBERS
 }
@@ -49,14 +53,16 @@ pub(crate) struct Block {
     bytes: Vec<u8>,
     /// The position of each encoded author in `bytes`.
     authors: Vec<Range<usize>>,
-    /// The lowest number that may be stamped next, and the time of the last stamp.
+    /// The lowest number that may be stamped next.
     next: u64,
+    /// The time of the last stamp.
     unix_ms: u64,
 }
 
 impl Block {
     pub(crate) fn new(number: u64) -> Self {
-        let (first, mut bytes) = (first_of(number), Vec::with_capacity(512));
+        let first = first_of(number);
+        let mut bytes = Vec::with_capacity(BLOCK_CAPACITY_BYTES);
         bytes.push(FORMAT);
         Self { first, bytes, authors: Vec::new(), next: first, unix_ms: 0 }
     }
@@ -76,18 +82,28 @@ impl Block {
         if number < self.next {
             return;
         }
-        let known = self.authors.iter().rposition(|place| self.bytes[place.clone()] == *author);
+
+        // A stamp begins with its offset in the row and the slot of its author. A row has at most
+        // 128 stamps, so each of the two fits into a byte.
+        let known = self.authors.iter().rposition(|span| self.bytes[span.clone()] == *author);
         let slot = known.unwrap_or(self.authors.len());
-        self.bytes
-            .extend_from_slice(&[(number - self.first).to_le_bytes()[0], slot.to_le_bytes()[0]]);
+        let offset = number - self.first;
+        self.bytes.extend_from_slice(&[offset.to_le_bytes()[0], slot.to_le_bytes()[0]]);
+
+        // Only the first stamp of an author spells the author out.
         if known.is_none() {
             self.bytes.push(author.len().to_le_bytes()[0]);
             self.authors.push(self.bytes.len()..self.bytes.len() + author.len());
             self.bytes.extend_from_slice(author);
         }
+
+        // The times come from the clocks of different members and may run backwards. Zigzag
+        // encoding keeps a small negative difference as short as a small positive difference.
         let step = unix_ms.wrapping_sub(self.unix_ms).cast_signed();
         encode_varint(((step << 1) ^ (step >> 63)).cast_unsigned(), &mut self.bytes);
-        (self.next, self.unix_ms) = (number + 1, unix_ms);
+
+        self.next = number + 1;
+        self.unix_ms = unix_ms;
     }
 
     pub(crate) fn bytes(&self) -> &[u8] {
@@ -104,16 +120,27 @@ impl Block {
 /// Returns the stamps of a row in ascending order, up to the first malformed byte.
 pub(crate) fn stamps(first: u64, row: &[u8]) -> impl Iterator<Item = (u64, Stamp<'_>)> {
     let mut rest = row.strip_prefix(&[FORMAT]).unwrap_or_default();
-    let (mut authors, mut unix_ms, mut next) = (Vec::new(), 0_u64, 0);
+    let mut authors = Vec::new();
+    let mut unix_ms = 0_u64;
+    let mut next_offset = 0;
+
     std::iter::from_fn(move || {
-        let (offset, slot) = (u64::from(*rest.split_off_first()?), *rest.split_off_first()?);
+        let offset = u64::from(*rest.split_off_first()?);
+        let slot = *rest.split_off_first()?;
+
+        // The first unused slot introduces a new author, whose length and bytes follow.
         if usize::from(slot) == authors.len() {
             let length = *rest.split_off_first()?;
             authors.push(rest.split_off(..usize::from(length))?);
         }
+
+        // The time is the zigzag-encoded difference from the previous stamp.
         let step = decode_varint(&mut rest).ok()?;
         unix_ms = unix_ms.wrapping_add((step >> 1) ^ (step & 1).wrapping_neg());
-        let is_in_order = (std::mem::replace(&mut next, offset + 1)..NUMBERS).contains(&offset);
+
+        // Offsets must ascend and stay within the row; otherwise the row is corrupt.
+        let is_in_order = (next_offset..NUMBERS).contains(&offset);
+        next_offset = offset + 1;
         let stamp = Stamp { unix_ms, author: authors.get(usize::from(slot))? };
         is_in_order.then(|| (first + offset, stamp))
     })

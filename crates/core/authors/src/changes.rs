@@ -22,7 +22,7 @@ const KEYS_MAX_BYTES: usize = 2 << 20;
 pub const VALUE_MAX_BYTES: usize = 256;
 /// Number of keys that one step looks at.
 const STEP_KEYS: usize = 2_048;
-/// Each pass over the keys covers this many times more revisions than the one before.
+/// Each pass over the keys covers this many times more revisions than the previous pass.
 const PASS_GROWTH: i64 = 8;
 /// After this many steps, the next pass covers all remaining revisions. Otherwise a request with
 /// few matches could read all keys of a busy range many times.
@@ -38,7 +38,7 @@ pub struct Selection {
     /// The last key that was looked at.
     reached: Option<Vec<u8>>,
     after: Revision,
-    /// The current pass covers `pass_revisions` revisions before this one.
+    /// The current pass covers the `pass_revisions` revisions before this position.
     before: RevKey,
     pass_revisions: i64,
     steps: usize,
@@ -56,6 +56,8 @@ impl Selection {
     #[must_use]
     pub fn new(request: &ChangesRequest, current: Revision) -> Self {
         let key = request.key.clone();
+        // A prefix ends at the key whose last byte below 0xff is incremented. If the prefix has no
+        // such byte, the range has no upper bound.
         let range = match key.iter().rposition(|byte| *byte != 0xff) {
             _ if !request.is_prefix => KeyRange::One(key),
             Some(last) => {
@@ -64,9 +66,11 @@ impl Selection {
             }
             None => KeyRange::From(key),
         };
+
         let end = RevKey::new(current + 1, 0);
-        let before = request.before.map(|it| RevKey::new(Revision(it.revision), it.sub));
+        let before = request.before.map(|place| RevKey::new(Revision(place.revision), place.sub));
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
+
         Self {
             range,
             reached: None,
@@ -85,39 +89,59 @@ impl Selection {
     /// Examines the next keys that `may_read` allows. Returns whether more follow.
     pub fn step(&mut self, store: &Store, may_read: &dyn Fn(&[u8]) -> bool) -> bool {
         self.compacted = store.compacted_revision().max(Revision::ZERO);
-        let (range, reached, before) = (self.range.clone(), self.reached.take(), self.before);
+
+        let range = self.range.clone();
+        let reached = self.reached.take();
+        let before = self.before;
         let since = Revision(before.main.0.saturating_sub(self.pass_revisions)).max(self.after);
+
+        // A change that is older than a dropped change cannot be among the newest. Returning
+        // `false` also skips the older changes of the same key.
         let mut add = |key: &[u8], at: RevKey, is_delete| {
             Some(at) > self.dropped && may_read(key) && self.add(at, key, is_delete)
         };
         self.reached =
             store.visit_changes(&range, (reached.as_deref(), STEP_KEYS), (since, before), &mut add);
         self.steps += 1;
+
         self.reached.is_some() || self.begin_pass(since)
     }
 
-    /// Continues with the revisions up to `through`, unless none of them is needed.
+    /// Begins a pass over the revisions up to `through`. Returns `false` if no further pass is
+    /// needed.
     fn begin_pass(&mut self, through: Revision) -> bool {
+        // A dropped change means that the response is full, and further passes would find only
+        // older changes.
         if self.dropped.is_some() || through == self.after {
             return false;
         }
+
         let growth = if self.steps < SHORT_STEPS_MAX { PASS_GROWTH } else { i64::MAX };
         self.pass_revisions = self.pass_revisions.saturating_mul(growth);
         self.before = RevKey::new(through + 1, 0);
         true
     }
 
-    /// Returns whether there was room for the change.
+    /// Adds a change, and drops the oldest changes that exceed the limits. Returns whether there
+    /// was room for the added change.
     fn add(&mut self, at: RevKey, key: &[u8], is_delete: bool) -> bool {
         self.key_bytes += key.len();
         self.newest.push(Reverse((at, Bytes::copy_from_slice(key), is_delete)));
-        while self.newest.len() > if self.key_bytes > KEYS_MAX_BYTES { 1 } else { self.limit }
+
+        while self.newest.len() > self.changes_max()
             && let Some(Reverse((oldest, key, _))) = self.newest.pop()
         {
             self.key_bytes -= key.len();
             self.dropped = Some(oldest);
         }
+
         Some(at) > self.dropped
+    }
+
+    /// Returns how many changes may be kept. One change is kept even if its key alone is too large,
+    /// so that a client that reads page by page makes progress.
+    fn changes_max(&self) -> usize {
+        if self.key_bytes > KEYS_MAX_BYTES { 1 } else { self.limit }
     }
 
     /// Reads the values and the stamps of the selected changes.
@@ -129,17 +153,22 @@ impl Selection {
         values: &dyn History,
         rows: &dyn Rows,
     ) -> Result<ChangesResponse, HistoryError> {
-        let (mut stamps, mut changes) = (Reader::new(rows, Series::V3), Vec::new());
+        let mut stamps = Reader::new(rows, Series::V3);
+        let mut changes = Vec::new();
         let oldest = self.newest.peek().map(|Reverse((at, ..))| *at);
+
         for Reverse((at, key, is_delete)) in self.newest.into_sorted_vec() {
             let row = if is_delete { Some(Bytes::new()) } else { values.value(at)? };
             // A compaction may have removed the change since it was selected.
             let Some(Ok(pair)) = row.as_deref().map(KvView::parse) else { continue };
+
             let value = (!is_delete).then_some((pair.value, pair.version == 1));
             let number = at.main.0.cast_unsigned();
             changes.push(change(key, number, value, stamps.stamp(number)?));
         }
-        let next = oldest.filter(|_| self.dropped.is_some());
+
+        // If changes were dropped, the client continues before the oldest selected change.
+        let next = if self.dropped.is_some() { oldest } else { None };
         let next = next.map(|at| Place { revision: at.main.0, sub: at.sub });
         Ok(ChangesResponse { changes, next, compacted_revision: self.compacted.0 })
     }
@@ -159,6 +188,7 @@ pub fn change(
         Some((value, true)) => ("create", value),
         Some((value, false)) => ("update", value),
     };
+
     let Authorship { unix_ms, cause, user, certificate, address } = stamp.into();
     Change {
         key,

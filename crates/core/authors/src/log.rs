@@ -40,16 +40,22 @@ impl Log {
             Ok(row.map(|row| Block::of(first_of(last), &row, |number| number <= last)))
         };
         let mut log = Self { v3: open(Series::V3, revision)?, ..Self::default() };
+
+        // If the v2 stamps stay valid, only their oldest row is needed: the sweep starts there.
         rows.scan(&Series::V2.row_key(0), &mut |key, _| {
             let Some(first) = Series::V2.first_in(key) else { return ControlFlow::Break(()) };
             if v2_index.is_some() {
                 log.v2_oldest = Some(first);
                 return ControlFlow::Break(());
             }
+
             ops.push(Op::delete(Bucket::Authors, key.to_vec()));
             ControlFlow::Continue(())
         })?;
-        log.v2 = v2_index.map_or(Ok(None), |index| open(Series::V2, index))?;
+
+        if let Some(index) = v2_index {
+            log.v2 = open(Series::V2, index)?;
+        }
         Ok(log)
     }
 
@@ -63,8 +69,12 @@ impl Log {
     pub fn push_v2(&mut self, index: u64, stamp: Stamp<'_>, oldest: u64, ops: &mut Vec<Op>) {
         let is_new_row = self.v2.as_ref().is_none_or(|block| block.first != first_of(index));
         open(&mut self.v2, Series::V2, index, ops).push(index, stamp);
+
+        // The stamps expire with the event history. Each new row deletes a few expired rows, which
+        // keeps up with the new rows and bounds the work for one event.
         let swept = self.v2_oldest.get_or_insert(first_of(index));
-        for _ in 0..if is_new_row { SWEPT_ROWS_MAX } else { 0 } {
+        let sweeps = if is_new_row { SWEPT_ROWS_MAX } else { 0 };
+        for _ in 0..sweeps {
             if *swept < first_of(oldest.min(index)) {
                 ops.push(Op::delete(Bucket::Authors, Series::V2.row_key(*swept).to_vec()));
                 *swept += NUMBERS;

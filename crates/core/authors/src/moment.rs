@@ -20,14 +20,17 @@ pub fn find_moment(
     (readable, empty): (RangeInclusive<u64>, u64),
     unix_ms: u64,
 ) -> Result<MomentResponse, HistoryError> {
+    // If the history is readable from its beginning, the empty store is a candidate too.
     let mut search = if *readable.start() <= empty {
         TimeSearch::starting_at(empty, unix_ms)
     } else {
         TimeSearch::new(unix_ms)
     };
+
     rows.scan(&series.row_key(*readable.start()), &mut |key, row| {
         let Some(first) = series.first_in(key) else { return ControlFlow::Break(()) };
         for (revision, stamp) in stamps(first, row) {
+            // The time 0 means that the time is unknown.
             if stamp.unix_ms > 0 && readable.contains(&revision) {
                 search.add(revision, stamp.unix_ms);
             }
@@ -37,6 +40,7 @@ pub fn find_moment(
 
     let next_stamped = search.after_best().unwrap_or(readable.end() + 1);
     let unknown = next_stamped.saturating_sub(search.best() + 1);
+
     // Without an earlier timestamp, an unstamped revision could be years older than the target
     // time.
     let is_known = search.best_unix_ms() > 0 || (search.best() > 0 && unknown == 0);

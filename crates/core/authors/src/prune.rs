@@ -27,21 +27,26 @@ impl Pruner {
     }
 
     /// Returns the changes to the rows whose revisions all lie before `passed`. All retained
-    /// changes before it must already be recorded.
+    /// changes before `passed` must already be recorded.
     ///
     /// # Errors
     /// The rows cannot be read.
     pub fn prune_before(&mut self, passed: u64, rows: &dyn Rows) -> Result<Vec<Op>, HistoryError> {
-        let (end, mut ops) = (first_of(passed), Vec::new());
+        let end = first_of(passed);
+        let mut ops = Vec::new();
         rows.scan(&Series::V3.row_key(self.next), &mut |key, row| {
             let Some(first) = Series::V3.first_in(key).filter(|first| *first < end) else {
                 return ControlFlow::Break(());
             };
+
             let block =
                 Block::of(first, row, |revision| self.kept.binary_search(&revision).is_ok());
-            ops.extend((block.bytes() != row).then(|| block.to_op(Series::V3)));
+            if block.bytes() != row {
+                ops.push(block.to_op(Series::V3));
+            }
             ControlFlow::Continue(())
         })?;
+
         self.next = self.next.max(end);
         self.kept.drain(..self.kept.partition_point(|revision| *revision < end));
         Ok(ops)

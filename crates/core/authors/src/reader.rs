@@ -24,6 +24,7 @@ pub trait Rows {
     /// # Errors
     /// The database cannot be read.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
+        // The scan starts at the next higher key if the row is missing.
         let mut found = None;
         self.scan(key, &mut |first, value| {
             found = (first == key).then(|| Bytes::copy_from_slice(value));
@@ -59,6 +60,7 @@ impl<'a> Reader<'a> {
             _ => self.rows.get(&self.series.row_key(number))?.unwrap_or_default(),
         };
         let (_, row) = self.last.insert((first, row));
+
         Ok(stamps(first, row).find(|(found, _)| *found == number).map(|(_, stamp)| stamp))
     }
 }
