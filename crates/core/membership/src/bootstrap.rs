@@ -39,11 +39,13 @@ pub fn initial_members(
         if id == NodeId(0) {
             return Err(BootstrapError::ZeroId);
         }
+
         let member = Member { id, peer_urls, name: name.clone(), ..Member::default() };
         if members.insert(id, member).is_some() {
             return Err(BootstrapError::IdenticalId(id));
         }
     }
+
     let all: Vec<NodeId> = members.keys().copied().collect();
     Ok((members.into_values().collect(), ids::cluster_id(&all)))
 }
@@ -54,6 +56,7 @@ pub fn initial_members(
 pub fn new_cluster(members: &[Member]) -> (Vec<Entry>, HardState) {
     let mut members: Vec<&Member> = members.iter().collect();
     members.sort_by_key(|member| member.id);
+
     let entry = |(index, member): (u64, &&Member)| {
         let change = ConfChange {
             id: 0,
@@ -65,6 +68,8 @@ pub fn new_cluster(members: &[Member]) -> (Vec<Entry>, HardState) {
         Entry { entry_type: EntryType::ConfChange, term: BOOTSTRAP_TERM, index, data }
     };
     let entries: Vec<Entry> = (1..).zip(&members).map(entry).collect();
+
+    // All initial members write the same entries, so they count as committed without replication.
     let commit = entries.len() as u64;
     (entries, HardState { term: BOOTSTRAP_TERM, vote: 0, commit })
 }

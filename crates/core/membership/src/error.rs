@@ -23,8 +23,8 @@ pub enum MembershipError {
     #[error("membership: cannot remove the last voter")]
     LastVoter,
     /// The context of a configuration change cannot be parsed, or names a different member than the
-    /// change. Go etcd stops its process on such an entry. No correct member proposes one, and
-    /// refusing it gives the same result on every member.
+    /// change. No correct member proposes such a change. If one is committed, Go etcd and etch both
+    /// stop.
     #[error("membership: malformed conf change context")]
     BadContext,
 }

@@ -10,6 +10,7 @@ use types::{ClusterId, NodeId};
 pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -> NodeId {
     let mut sorted: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
     sorted.sort_unstable();
+
     let mut hash = Sha1::new();
     for url in sorted {
         hash.update(url);
@@ -26,6 +27,7 @@ pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -
 pub fn cluster_id(members: &[NodeId]) -> ClusterId {
     let mut sorted = members.to_vec();
     sorted.sort_unstable();
+
     let mut hash = Sha1::new();
     for id in sorted {
         hash.update(id.0.to_be_bytes());
@@ -33,6 +35,7 @@ pub fn cluster_id(members: &[NodeId]) -> ClusterId {
     ClusterId(leading_u64(hash))
 }
 
+/// Returns the first eight bytes of the hash as a big-endian number.
 fn leading_u64(hash: Sha1) -> u64 {
     let digest = hash.finalize();
     digest.iter().take(8).fold(0, |value, byte| value << 8 | u64::from(*byte))

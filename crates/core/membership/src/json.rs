@@ -38,7 +38,8 @@ pub fn member_to_json(member: &Member) -> Bytes {
 /// # Errors
 /// The input is not a JSON object of this format.
 pub fn member_from_json(text: &[u8]) -> Result<Member, JsonError> {
-    Ok(parse_object::<MemberJson>("member", text)?.into_member().0)
+    let (member, _) = parse_object::<MemberJson>("member", text)?.into_member();
+    Ok(member)
 }
 
 /// Encodes the context of a configuration change. For a promotion, `member` needs only its ID.
@@ -62,8 +63,9 @@ pub fn parse_context(text: &[u8]) -> Result<(Member, bool), JsonError> {
 #[must_use]
 pub fn downgrade_target(row: &[u8]) -> Option<crate::ClusterVersion> {
     let info: serde_json::Value = serde_json::from_slice(row).ok()?;
-    let target = info["target-version"].as_str().filter(|_| info["enabled"] == true)?;
-    crate::ClusterVersion::parse(target)
+    let target = info["target-version"].as_str()?;
+    let is_enabled = info["enabled"] == true;
+    if is_enabled { crate::ClusterVersion::parse(target) } else { None }
 }
 
 /// Encodes the response to `GET /members` on the peer port: the members ascending by ID, with a
@@ -82,7 +84,7 @@ pub fn members_to_json<'a>(members: impl IntoIterator<Item = &'a Member>) -> Byt
 /// The input is not an array of members.
 pub fn members_from_json(text: &[u8]) -> Result<Vec<Member>, JsonError> {
     let members = parse::<Option<Vec<MemberJson>>>("member list", text)?.unwrap_or_default();
-    Ok(members.into_iter().map(|member| member.into_member().0).collect())
+    Ok(members.into_iter().map(MemberJson::into_member).map(|(member, _)| member).collect())
 }
 
 /// Encodes the name and client URLs that a member publishes; the value of
@@ -130,6 +132,8 @@ pub fn raft_attributes_from_json(text: &[u8]) -> Result<(Vec<String>, bool), Jso
 pub fn conf_state_to_json(conf_state: &ConfState) -> Bytes {
     let mut out = String::new();
     let mut object = Object::open(&mut out);
+
+    // Go omits empty lists, but always writes `auto_leave`.
     let lists = [
         ("voters", &conf_state.voters),
         ("learners", &conf_state.learners),
@@ -142,6 +146,7 @@ pub fn conf_state_to_json(conf_state: &ConfState) -> Bytes {
         }
     }
     object.boolean("auto_leave", conf_state.auto_leave);
+
     object.finish();
     out.into()
 }
@@ -207,6 +212,7 @@ struct MemberJson {
 }
 
 impl MemberJson {
+    /// Returns the member, and whether the JSON describes a promotion.
     fn into_member(self) -> (Member, bool) {
         let member = Member {
             id: NodeId(self.id),

@@ -19,11 +19,13 @@ pub struct Kind {
     fields: RangeInclusive<u32>,
     /// The first minor version of etcd 3 that supports these fields; `None` if only etch does.
     go: Option<u16>,
+    /// The first version of etch that supports these fields.
     etch: [u16; 3],
     /// Whether this binary writes such entries, as well as applying them.
     is_proposed: bool,
 }
 
+/// The first row that contains a field decides, so [`UNKNOWN`] must come last.
 static KINDS: [Kind; 9] = [
     Kind::of_go(3..=11, 4),
     Kind::of_go(1000..=1000, 4),
@@ -36,6 +38,7 @@ static KINDS: [Kind; 9] = [
     UNKNOWN,
 ];
 
+/// Matches every field, and no release supports it.
 const UNKNOWN: Kind =
     Kind { fields: 0..=u32::MAX, go: None, etch: [u16::MAX; 3], is_proposed: false };
 

@@ -110,24 +110,37 @@ impl Membership {
         if id == NodeId(0) {
             return Ok(Change::None);
         }
+
         if self.removed.contains(&id) {
             return Err(MembershipError::IdRemoved);
         }
+
         match change.change_type {
+            // A promotion has the same change type as an addition. Only the context tells them
+            // apart.
             ConfChangeType::AddNode | ConfChangeType::AddLearnerNode => {
-                match context_of(change, id)? {
-                    (_, true) => self.validate_promotion(id),
-                    (member, false) => self.validate_addition(member),
+                let (member, is_promote) = context_of(change, id)?;
+                if is_promote {
+                    self.validate_promotion(id)
+                } else {
+                    self.validate_addition(member)
                 }
             }
+
+            // Two concurrent removals can both pass the checks of their proposers. A cluster
+            // without voters could never commit another entry.
             ConfChangeType::RemoveNode if self.voters().map(|voter| voter.id).eq([id]) => {
                 Err(MembershipError::LastVoter)
             }
             ConfChangeType::RemoveNode => self.member(id).map(|_| Change::Remove(id)),
+
             ConfChangeType::UpdateNode => {
                 let was_learner = self.member(id)?.is_learner;
                 let (member, _) = context_of(change, id)?;
                 self.check_urls_free(&member)?;
+
+                // Go etcd before 3.6 may also take the learner flag from the entry. While such a
+                // member can be in the cluster, all members must do the same to stay in agreement.
                 let Member { peer_urls, is_learner, .. } = member;
                 if was_learner == is_learner || self.keeps_learners_on_update() {
                     return Ok(Change::UpdatePeerUrls(id, peer_urls));
@@ -220,10 +233,12 @@ impl Membership {
         if self.members.contains_key(&member.id) {
             return Err(MembershipError::IdExists);
         }
+
         self.check_urls_free(&member)?;
         if !member.is_learner {
             return Ok(Change::AddVoter(member));
         }
+
         if self.learners().count() >= self.max_learners {
             return Err(MembershipError::TooManyLearners);
         }
@@ -252,6 +267,7 @@ impl Membership {
     }
 }
 
+/// Returns the member in the context of a change, and whether the change is a promotion.
 fn context_of(change: &ConfChange, id: NodeId) -> Result<(Member, bool), MembershipError> {
     let (member, is_promote) =
         json::parse_context(&change.context).map_err(|_| MembershipError::BadContext)?;

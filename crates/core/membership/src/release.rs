@@ -111,17 +111,24 @@ impl Release {
         let supports = |version: &str| {
             go.zip(ClusterVersion::parse(version)).is_none_or(|(own, wanted)| wanted <= own)
         };
+
         if entry.entry_type != EntryType::Normal {
             return true;
         }
+
         match decode_payload(&entry.data) {
             Ok(EntryPayload::Empty) | Err(_) => true,
+            // etcd 3.7 reads no v2 request at all.
             Ok(EntryPayload::V2(_)) if go > Some(ClusterVersion::V3_6) => false,
-            Ok(EntryPayload::V2(it)) if !is_about_cluster(&it) => self.has_v2(),
-            Ok(EntryPayload::V2(it)) => it.path != v2_tree::VERSION_PATH || supports(&it.val),
-            Ok(EntryPayload::V3(it)) => {
+            // etcd 3.6 has no v2 store, but still reads the v2 requests about the cluster.
+            Ok(EntryPayload::V2(request)) if !is_about_cluster(&request) => self.has_v2(),
+            // Go etcd stops at an entry that sets a cluster version above its own version.
+            Ok(EntryPayload::V2(request)) => {
+                request.path != v2_tree::VERSION_PATH || supports(&request.val)
+            }
+            Ok(EntryPayload::V3(request)) => {
                 Kind::of(&entry.data).is_none_or(|kind| kind.is_known_to(Some(self)))
-                    && it.cluster_version_set.is_none_or(|set| supports(&set.ver))
+                    && request.cluster_version_set.is_none_or(|set| supports(&set.ver))
             }
         }
     }
@@ -150,7 +157,7 @@ fn is_about_cluster(request: &V2Request) -> bool {
             || v2_tree::attributes_owner(&request.path).is_some())
 }
 
-/// Returns the version that a member reports: its `own` one, unless the cluster version is higher.
+/// Returns the version that a member reports: `own`, unless the cluster version is higher.
 #[must_use]
 pub fn announced_version(own: &str, cluster: Option<ClusterVersion>) -> String {
     match cluster.filter(|cluster| Some(*cluster) > ClusterVersion::parse(own)) {

@@ -50,6 +50,7 @@ impl Membership {
         for (bucket, key, value) in rows {
             membership.add_row(bucket, key.as_ref(), value.as_ref())?;
         }
+
         // Older versions of etcd could leave the row of a removed member in `members`; the member
         // stays removed.
         let removed = &membership.removed;
@@ -64,6 +65,7 @@ impl Membership {
             expected,
             source,
         };
+
         match bucket {
             Bucket::Members => {
                 let id = parse_id(key).ok_or_else(|| corrupt("a hexadecimal member id", None))?;
@@ -114,9 +116,11 @@ fn removed_row(id: NodeId) -> Op {
 /// Parses a member ID as printed by etcd: hexadecimal, with or without leading zeros.
 #[must_use]
 pub fn parse_id(text: &[u8]) -> Option<NodeId> {
+    // `from_str_radix` alone would accept a plus sign.
     if !text.iter().all(u8::is_ascii_hexdigit) {
         return None;
     }
+
     let text = std::str::from_utf8(text).ok()?;
     u64::from_str_radix(text, 16).ok().map(NodeId)
 }

@@ -32,11 +32,14 @@ pub struct Connections {
 }
 
 impl Connections {
+    /// Whether a member has been connected for longer than [`HEALTH_INTERVAL_MS`].
     fn is_connected(&self, id: NodeId) -> bool {
         let long_enough = |since: &u64| since.saturating_add(HEALTH_INTERVAL_MS) < self.now_ms;
         id == self.local || self.active_since_ms.get(&id).is_some_and(long_enough)
     }
 
+    /// Whether a member has no connection at all. A member that has just connected is neither
+    /// connected nor down.
     fn is_down(&self, id: NodeId) -> bool {
         id != self.local && !self.active_since_ms.contains_key(&id)
     }
@@ -64,12 +67,15 @@ impl Membership {
         rule: Rule,
     ) -> Result<(), EtcdError> {
         let (voters, started) = self.count_voters(None);
-        // A cluster of one member may always be extended to two, although two members cannot
-        // tolerate a failure: it is the only way to reach three.
+
+        // A new voter counts towards the quorum before it has started, so the started voters must
+        // form the new quorum alone. The exception is a cluster of one member, which could
+        // otherwise never grow.
         let is_restored_single = started == 1 && voters == 1;
         if !is_learner && !is_restored_single && started < quorum(voters + 1) {
             return Err(EtcdError::MemberNotEnoughStarted);
         }
+
         // The check of connections also applies when a learner is added, as in every release of
         // etcd.
         let connected = self.count_connected(connections);
@@ -86,17 +92,22 @@ impl Membership {
     /// # Errors
     /// Too few of the remaining members are started or connected.
     pub fn check_remove(&self, id: NodeId, connections: &Connections) -> Result<(), EtcdError> {
+        // A learner has no vote, so its removal does not affect the quorum.
         if self.members.get(&id).is_some_and(|member| member.is_learner) {
             return Ok(());
         }
+
         let (voters, started) = self.count_voters(Some(id));
         if started < quorum(voters) {
             return Err(EtcdError::MemberNotEnoughStarted);
         }
+
         // A disconnected member does not contribute to the quorum, so its removal can only help.
         if connections.is_down(id) {
             return Ok(());
         }
+
+        // The connected voters that remain must form a quorum of the smaller cluster.
         let all = self.voters().count();
         let left = self.count_connected(connections).saturating_sub(1);
         if left < quorum(all.saturating_sub(1)) { Err(EtcdError::Unhealthy) } else { Ok(()) }
@@ -108,6 +119,7 @@ impl Membership {
     /// Too few members are started.
     pub fn check_promote(&self) -> Result<(), EtcdError> {
         let (voters, started) = self.count_voters(None);
+        // The learner counts as started: it must have caught up with the leader to be promoted.
         if started + 1 < quorum(voters + 1) {
             return Err(EtcdError::MemberNotEnoughStarted);
         }

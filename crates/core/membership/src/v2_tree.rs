@@ -74,7 +74,10 @@ pub fn removed_path(id: NodeId) -> String {
 #[must_use]
 pub fn attributes_owner(path: &str) -> Option<NodeId> {
     let id = path.strip_prefix(MEMBERS_PATH)?.strip_prefix('/')?.strip_suffix("/attributes")?;
-    rows::parse_id(id.as_bytes()).filter(|_| !id.is_empty())
+    if id.is_empty() {
+        return None;
+    }
+    rows::parse_id(id.as_bytes())
 }
 
 /// Returns the writes to the v2 tree for a membership change. `after` is the membership after the
@@ -131,6 +134,7 @@ impl Membership {
                 leaves.push((attributes_path(member.id), published));
             }
         }
+
         leaves.extend(self.removed.iter().map(|id| (removed_path(*id), String::new())));
         leaves.extend(self.version.map(|version| (VERSION_PATH.to_owned(), version.to_string())));
         leaves
@@ -148,11 +152,15 @@ impl Membership {
         let mut membership = Self::new(cluster_id);
         let mut added = Vec::new();
         for (path, value) in leaves {
-            let (path, value) = (path.as_ref(), value.as_ref());
+            let path = path.as_ref();
+            let value = value.as_ref();
+
             if let Some(rest) = path.strip_prefix(MEMBERS_PATH).and_then(|r| r.strip_prefix('/')) {
                 let (id, leaf) = rest.split_once('/').unwrap_or((rest, ""));
                 let id = parse_id(path, id)?;
-                added.extend((leaf == "raftAttributes").then_some(id));
+                if leaf == "raftAttributes" {
+                    added.push(id);
+                }
                 let member = membership.members.entry(id).or_insert_with(|| blank(id));
                 read_leaf(member, path, leaf, value)?;
             } else if let Some(id) =
@@ -165,6 +173,9 @@ impl Membership {
                     Some(version.ok_or_else(|| corrupt(path, "a cluster version", None))?);
             }
         }
+
+        // Adding a member creates its `raftAttributes`, so a member without that node was never
+        // added.
         match membership.members.keys().find(|id| !added.contains(id)) {
             Some(id) => Err(corrupt(&raft_attributes_path(*id), "raft attributes", None)),
             None => Ok(membership),
@@ -176,13 +187,17 @@ fn read_leaf(member: &mut Member, path: &str, leaf: &str, value: &str) -> Result
     match leaf {
         "raftAttributes" => {
             let parsed = json::raft_attributes_from_json(value.as_bytes());
-            (member.peer_urls, member.is_learner) =
+            let (peer_urls, is_learner) =
                 parsed.map_err(|source| corrupt(path, "raft attributes", Some(source)))?;
+            member.peer_urls = peer_urls;
+            member.is_learner = is_learner;
         }
         "attributes" => {
             let parsed = json::attributes_from_json(value.as_bytes());
-            (member.name, member.client_urls) =
+            let (name, client_urls) =
                 parsed.map_err(|source| corrupt(path, "attributes", Some(source)))?;
+            member.name = name;
+            member.client_urls = client_urls;
         }
         _ => return Err(corrupt(path, "raftAttributes or attributes", None)),
     }

@@ -35,10 +35,11 @@ impl ClusterVersion {
         Self { minor: self.minor.saturating_add(1), ..self }
     }
 
-    /// Returns the version of the database's layout at a cluster version. Before 3.6 there was one layout.
+    /// Returns the version of the database's layout at a cluster version. All versions before 3.6
+    /// have the same layout.
     #[must_use]
     pub fn storage(cluster: Option<Self>) -> Self {
-        cluster.map_or(Self::V3_5, |it| it.max(Self::V3_5))
+        cluster.map_or(Self::V3_5, |version| version.max(Self::V3_5))
     }
 
     /// Builds a cluster version from its major and minor version.
@@ -53,10 +54,13 @@ impl ClusterVersion {
     pub fn parse(text: &str) -> Option<Self> {
         let core = text.split(['-', '+']).next()?;
         let mut parts = core.split('.');
-        let (major, minor, patch) = (parts.next()?, parts.next()?, parts.next()?);
+        let major = parts.next()?;
+        let minor = parts.next()?;
+        let patch = parts.next()?;
         if parts.next().is_some() {
             return None;
         }
+
         number(patch)?;
         Some(Self { major: number(major)?, minor: number(minor)? })
     }
@@ -64,7 +68,10 @@ impl ClusterVersion {
 
 fn number(digits: &str) -> Option<u16> {
     // `str::parse` alone would accept a plus sign.
-    digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())?
+    if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    digits.parse().ok()
 }
 
 impl fmt::Display for ClusterVersion {
