@@ -4,8 +4,8 @@
 //! socket or a timer wakes also runs all tasks that follow from it. Further threads start when a
 //! task blocks that thread, or when the thread is never idle.
 //!
-//! Owns:       the worker threads and their watchdog; a `tokio` runtime, for its sockets, timers and
-//!             blocking threads.
+//! Owns:       the worker threads and their watchdog; a `tokio` runtime, for its sockets, timers
+//!             and blocking threads.
 //! Uses:       `async_task`, `tokio`, `platform` for timers.
 //! Never:      spins; wakes a thread while nothing is to be done; knows what its tasks do.
 //! Invariants: a task holds up the others for at most [`FIRST_CHECK`] and one [`CHECK_INTERVAL`],
@@ -148,6 +148,7 @@ pub async fn yield_now() {
         if std::mem::replace(&mut has_yielded, true) {
             return Poll::Ready(());
         }
+
         context.waker().wake_by_ref();
         Poll::Pending
     });
@@ -159,9 +160,13 @@ pub async fn yield_now() {
 /// another thread only if `work` takes too long.
 pub async fn block<R>(is_brief: bool, work: impl FnOnce() -> R) -> R {
     let Some(pool) = Pool::current() else { return work() };
+
+    // Blocking while tasks are queued would wake another thread for them. It is cheaper to let the
+    // few queued tasks finish on this thread first.
     if is_brief && pool.is_finishing_tasks() {
         yield_now().await;
     }
+
     let _away = pool.step_away(is_brief);
     work()
 }

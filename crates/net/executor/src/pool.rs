@@ -55,22 +55,27 @@ struct State {
 }
 
 /// Makes a worker active again when it is dropped.
-pub(crate) struct Away<'a>(&'a Pool, usize);
+pub(crate) struct Away<'a> {
+    pool: &'a Pool,
+    worker: usize,
+}
 
 impl Drop for Away<'_> {
     fn drop(&mut self) {
-        let mut state = self.0.lock();
-        state.scheduler.resume(self.1);
-        self.0.unlock(state);
+        let mut state = self.pool.lock();
+        state.scheduler.resume(self.worker);
+        self.pool.unlock(state);
     }
 }
 
 impl Pool {
     pub(crate) fn start(cores: usize) -> io::Result<Arc<Self>> {
         let watchdog = Alarm::new()?;
+
         let mut builder = tokio::runtime::Builder::new_current_thread();
         builder.max_blocking_threads(BLOCKING_SPARE_THREADS + cores * BLOCKING_THREADS_PER_CORE);
         let runtime = Arc::new(builder.enable_all().thread_name("blocking").build()?);
+
         let scheduler = Scheduler::new(cores);
         let pool = Arc::new(Self {
             unparked: (0..scheduler.workers_max()).map(|_| Condvar::new()).collect(),
@@ -81,6 +86,8 @@ impl Pool {
             is_roused: AtomicBool::new(false),
             watchdog,
         });
+
+        // Workers start on demand, so the watchdog is the only thread at first.
         let watched = Arc::clone(&pool);
         std::thread::Builder::new()
             .name("watchdog".into())
@@ -103,12 +110,10 @@ impl Pool {
     {
         let pool = Arc::clone(self);
         let schedule = WithInfo(move |task, info: ScheduleInfo| {
-            pool.push(
-                task,
-                priority,
-                if info.woken_while_running { Cause::Batch } else { CAUSE.get() },
-            );
+            let cause = if info.woken_while_running { Cause::Batch } else { CAUSE.get() };
+            pool.push(task, priority, cause);
         });
+
         let (task, result) = Builder::new().propagate_panic(true).spawn(|()| future, schedule);
         task.schedule();
         result
@@ -122,30 +127,37 @@ impl Pool {
     pub(crate) fn step_away(self: &Arc<Self>, is_brief: bool) -> Option<Away<'_>> {
         let worker = WORKER.with(|worker| worker.get().map(|(_, number)| *number))?;
         self.change(|scheduler| scheduler.step_away(worker, is_brief));
-        Some(Away(self, worker))
+        Some(Away { pool: self, worker })
     }
 
     /// Ends the threads, without waiting for them.
     pub(crate) fn stop(&self) {
         let mut state = self.lock();
         state.is_stopped = true;
+        // The watchdog sleeps on its timer, and would not notice the stop while that timer is off.
         self.set_watchdog(true);
         drop(state);
-        self.unparked.iter().for_each(|it| _ = it.notify_one());
+
+        self.unparked.iter().for_each(|condvar| _ = condvar.notify_one());
         self.rouse();
     }
 
     fn push(self: &Arc<Self>, task: Runnable, priority: Priority, mut cause: Cause) {
+        // `Cause::Event` tells the scheduler that its own reactor woke the task. A worker of
+        // another pool has the same cause in its thread-local, but is just another thread here.
         let is_ours = |(pool, _): &(Arc<Self>, usize)| Arc::ptr_eq(pool, self);
         if cause == Cause::Event && !WORKER.with(|worker| worker.get().is_some_and(is_ours)) {
             cause = Cause::Other;
         }
+
         self.change(|scheduler| scheduler.push(task, priority, cause));
     }
 
+    /// Changes the scheduler under the lock, and then wakes the worker that the scheduler calls.
     fn change(self: &Arc<Self>, change: impl FnOnce(&mut Scheduler<Runnable>) -> Option<Call>) {
         let mut state = self.lock();
-        let call = change(&mut state.scheduler).filter(|_| !state.is_stopped);
+        let call = change(&mut state.scheduler);
+        let call = if state.is_stopped { None } else { call };
         self.unlock(state);
         self.call(call);
     }
@@ -160,6 +172,7 @@ impl Pool {
         if cfg!(debug_assertions) {
             state.scheduler.check_workers();
         }
+
         if state.is_watched != state.scheduler.needs_checks() && !state.is_stopped {
             state.is_watched = !state.is_watched;
             self.set_watchdog(state.is_watched);
@@ -192,7 +205,9 @@ impl Pool {
 
     #[cold]
     fn start_worker(self: &Arc<Self>, worker: usize) {
-        let (pool, Some(runtime)) = (Arc::clone(self), self.runtime.upgrade()) else { return };
+        let pool = Arc::clone(self);
+        let Some(runtime) = self.runtime.upgrade() else { return };
+
         let thread = std::thread::Builder::new().name(format!("worker-{worker}"));
         if let Err(error) = thread.spawn(move || pool.work(worker, &runtime)) {
             // The next task that is woken tries again.
@@ -203,19 +218,26 @@ impl Pool {
         }
     }
 
+    /// Runs a worker thread, until the pool stops or the worker has been parked for too long.
     fn work(self: Arc<Self>, worker: usize, runtime: &Runtime) {
         WORKER.with(|own| drop(own.set((Arc::clone(&self), worker))));
-        self.reactor
-            .get_or_init(|| runtime.block_on(poll_fn(|it| Poll::Ready(it.waker().clone()))));
+        // The first worker obtains the waker with which any thread can end a sleep in the reactor.
+        self.reactor.get_or_init(|| {
+            runtime.block_on(poll_fn(|context| Poll::Ready(context.waker().clone())))
+        });
         let _sockets_and_timers = runtime.enter();
+
         loop {
             let mut state = self.lock();
             if state.is_stopped {
                 return;
             }
+
             let (order, call) = state.scheduler.next(worker);
             self.unlock(state);
             self.call(call);
+
+            // Each order sets the cause of the wake-ups that happen while it is carried out.
             match order {
                 Order::Run(task, priority) => {
                     CAUSE.set(if priority == Priority::Normal {
@@ -227,6 +249,7 @@ impl Pool {
                 }
                 Order::Peek => {
                     CAUSE.set(Cause::Other);
+                    // A yield makes `tokio` poll its sockets and timers once, without sleeping.
                     runtime.block_on(tokio::task::yield_now());
                 }
                 Order::Poll => {
@@ -248,6 +271,8 @@ impl Pool {
         let is_parked = |state: &mut State| state.scheduler.is_parked(worker) && !state.is_stopped;
         let mut state = self.lock();
         self.unparked[worker].wait_while_for(&mut state, is_parked, PARKED_MAX);
+
+        // A worker that is still parked has reached the timeout, and exits.
         let is_needed = !is_parked(&mut state);
         if !is_needed {
             state.scheduler.remove(worker);
@@ -255,11 +280,15 @@ impl Pool {
         is_needed
     }
 
+    /// Runs the watchdog thread, which also cleans up after the pool has stopped.
     fn watch(self: Arc<Self>, runtime: Arc<Runtime>) {
         while self.watchdog.wait().is_ok() && !self.lock().is_stopped {
             self.change(Scheduler::check);
         }
+
+        // Each worker holds a reference to the runtime until it exits.
         while Arc::strong_count(&runtime) > 1 && self.watchdog.wait().is_ok() {}
+
         // Dropping the runtime wakes the tasks that wait for sockets or timers. Dropping those
         // tasks may wake others.
         drop(runtime);

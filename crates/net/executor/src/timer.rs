@@ -20,9 +20,11 @@ use tokio::net::unix::pipe::Receiver;
 
 /// Longest time to which the kernel's timer is set; its range is smaller than that of an `Instant`.
 const WAIT_MAX: Duration = Duration::from_secs(86_400);
+/// The kernel's timer may be set too early by the remaining wait divided by this number.
+const SLACK_DIVISOR: u32 = 4;
 
-/// A timer of an executor. The cost of setting one grows with the number of timers, so use them for
-/// a member's steps and peers, not for each request.
+/// A timer of an executor. The cost of setting a timer grows with the number of timers, so use them
+/// for a member's steps and peers, not for each request.
 pub struct Timer {
     timers: Arc<Timers>,
     id: u64,
@@ -40,6 +42,7 @@ impl Timer {
     pub fn set(&mut self, due: Instant) {
         if self.due.replace(due) != Some(due) {
             let mut table = self.timers.lock();
+            // A task may already wait for this timer, so its waker is carried over.
             let waker = table.set.remove(&self.id).and_then(|(_, waker)| waker);
             table.set.insert(self.id, (due, waker));
             self.timers.arm(&mut table);
@@ -62,9 +65,11 @@ impl Timer {
         if self.due.is_none() {
             return Poll::Pending;
         }
+
         match self.timers.lock().set.get_mut(&self.id) {
             Some((_, Some(waker))) => waker.clone_from(context.waker()),
             Some((_, waker)) => *waker = Some(context.waker().clone()),
+            // `fire_when_due` removes a timer from the table when the timer fires.
             None => self.due = None,
         }
         if self.due.is_none() { Poll::Ready(()) } else { Poll::Pending }
@@ -92,6 +97,7 @@ pub(crate) struct Timers {
 
 #[derive(Default)]
 struct Table {
+    /// The due time and the waiting task of each timer that is set, by timer ID.
     set: BTreeMap<u64, (Instant, Option<Waker>)>,
     last_id: u64,
     /// When the kernel's timer fires.
@@ -113,14 +119,22 @@ impl Timers {
             // Setting the kernel's timer also resets its expiration count, so there is no need to
             // read the count.
             drop(self.fired.try_io(|| Err::<(), _>(io::ErrorKind::WouldBlock.into())));
-            let (mut table, now) = (self.lock(), Instant::now());
+
+            let mut table = self.lock();
+            let now = Instant::now();
             table.set.retain(|_, (due, waker)| {
-                wakers.extend(waker.take_if(|_| *due <= now));
-                *due > now
+                let is_due = *due <= now;
+                if is_due {
+                    wakers.extend(waker.take());
+                }
+                !is_due
             });
+
+            // The kernel's timer has fired, so it must be set again for the remaining timers.
             table.armed = None;
             self.arm(&mut table);
             drop(table);
+
             wakers.drain(..).for_each(Waker::wake);
         }
     }
@@ -128,6 +142,7 @@ impl Timers {
     fn arm(&self, table: &mut Table) {
         let earliest = table.set.values().map(|(due, _)| *due).min();
         self.move_kernel_timer(table, earliest);
+
         let is_in_time = earliest.is_none_or(|due| table.armed.is_some_and(|armed| armed <= due));
         debug_assert!(is_in_time, "armed for {:?}, but due at {earliest:?}", table.armed);
     }
@@ -136,6 +151,7 @@ impl Timers {
         if wanted == table.armed {
             return;
         }
+
         let now = Instant::now();
         match (table.armed, wanted) {
             (Some(armed), Some(wanted)) if may_stay(armed, wanted, now) => return,
@@ -154,7 +170,7 @@ impl Timers {
 /// system calls when every message postpones a timer. The kernel's timer is still moved before it
 /// fires.
 fn may_stay(armed: Instant, wanted: Instant, now: Instant) -> bool {
-    armed <= wanted && wanted - armed <= (wanted - now) / 4
+    armed <= wanted && wanted - armed <= (wanted - now) / SLACK_DIVISOR
 }
 
 #[cfg(test)]
