@@ -19,7 +19,8 @@ use crate::{Demand, Grant, Outcome, RESOURCES, Resource, Shares, stalls};
 
 /// A request counts as delayed once it has waited this long.
 const DELAY_REPORTED: Duration = Duration::from_millis(100);
-/// It counts again after this many checks (10 s), so that it stays among the recent reports.
+/// A delayed request is reported again after this many checks (10 s), so that it stays among the
+/// recent reports.
 const REPORT_CHECKS: u32 = 40;
 
 tokio::task_local! {
@@ -29,13 +30,13 @@ tokio::task_local! {
 /// Why a request gets nothing of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejection {
-    /// What it is known to need cannot fit into the memory limit, so a retry would fail too.
+    /// The known size of the request cannot fit into the memory limit, so a retry would fail too.
     TooLarge,
-    /// The queue is full of requests that are ahead of it, or its timeout has passed.
+    /// The queue is full of requests that are ahead of this request, or the timeout has passed.
     Busy,
 }
 
-/// One connection. Clones refer to the same one.
+/// One connection. Clones refer to the same connection.
 #[derive(Clone)]
 pub struct Client(pub(crate) Arc<Connection>);
 
@@ -57,18 +58,17 @@ pub(crate) struct Connection {
 
 impl Client {
     pub(crate) fn new(shares: Arc<Shares>, id: u64, address: Option<SocketAddr>) -> Self {
-        let (user, held, disconnect, received, sent, unsent, window_bytes) = Default::default();
         Self(Arc::new(Connection {
             shares,
             id,
             address,
-            user,
-            held,
-            disconnect,
-            received,
-            sent,
-            unsent,
-            window_bytes,
+            user: Mutex::default(),
+            held: Default::default(),
+            disconnect: Notify::default(),
+            received: AtomicU64::default(),
+            sent: Arc::default(),
+            unsent: OnceLock::new(),
+            window_bytes: AtomicUsize::default(),
         }))
     }
 
@@ -108,8 +108,8 @@ impl Client {
         self.0.window_bytes.load(Ordering::Relaxed)
     }
 
-    /// Sets [`Client::window_bytes`] and returns true, unless requests wait that were charged with
-    /// the old value.
+    /// Sets [`Client::window_bytes`] and returns true. Returns false instead while requests of this
+    /// client wait, because they were charged with the old value.
     pub fn try_set_window(&self, bytes: usize) -> bool {
         let is_free = !self.pool(Resource::RequestMemory).queue.has(self);
         if is_free {
@@ -182,9 +182,10 @@ impl Client {
     }
 
     async fn wait(&self, resource: Resource, demand: Demand) -> Result<Grant, Rejection> {
-        // What other requests hold can hide that this one will never fit, so it may have to leave
-        // the queue again.
         let deadline = Instant::now() + demand.timeout;
+
+        // The memory that other requests hold can hide that this request will never fit. If that
+        // shows while the request is queued, it leaves the queue and starts over.
         loop {
             self.wait_until_possible(resource, demand).await?;
             if let Some(outcome) = self.wait_in_queue(resource, demand, deadline).await {
@@ -202,6 +203,7 @@ impl Client {
     ) -> Result<(), Rejection> {
         let mut checks = 0..stalls::STALL_CHECKS;
         while self.pool(resource).is_too_large(demand) {
+            // Waiting cannot help a request that exceeds the limit even in an empty process.
             if checks.next().is_none() || self.pool(resource).exceeds_limit(demand) {
                 return Err(Rejection::TooLarge);
             }
@@ -210,7 +212,8 @@ impl Client {
         Ok(())
     }
 
-    /// Returns `None` if the demand turns out to be too large for now.
+    /// Waits in the fair queue until the demand is granted or rejected. Returns `None` if the
+    /// demand turns out to be too large for now.
     async fn wait_in_queue(
         &self,
         resource: Resource,
@@ -222,6 +225,8 @@ impl Client {
         let waiter = Waiter { client: self.clone(), demand, sender };
         let position = pool::change(self.pool(resource), |pool| pool.enqueue(waiter));
         let _queued = Queued { client: self, resource, position };
+
+        // Memory that only holds unread data gives way to a waiting request (decision 0071).
         if resource.is_memory() {
             (self.0.shares.reclaim)();
         }
@@ -229,11 +234,13 @@ impl Client {
         for check in 0.. {
             let interval = if check == 0 { DELAY_REPORTED } else { stalls::CHECK_INTERVAL };
             match timeout_at(deadline.min(Instant::now() + interval), &mut granted).await {
+                // A full queue rejects a request by dropping its sender.
                 Ok(grant) => return Some(grant.map_err(|_| Rejection::Busy)),
                 Err(_) if Instant::now() >= deadline => break,
                 Err(_) if check % REPORT_CHECKS == 0 => self.report(resource, Outcome::Delayed),
                 Err(_) => {}
             }
+
             // Try again, because memory can become free without any grant being released. This
             // request may also fit while the head of the queue does not.
             pool::change(self.pool(resource), |_| {});
@@ -245,21 +252,24 @@ impl Client {
             if let Some(grant) = granted.try_recv().ok().or_else(retry) {
                 return Some(Ok(grant));
             }
+
             if self.pool(resource).is_too_large(demand) {
                 return None;
             }
+
+            // The pool has no task of its own, so the waiting requests drive its periodic checks.
             pool::relieve(self.pool(resource));
         }
 
-        // The timeout has passed. An estimate must not reject the request, so it now needs only what
-        // it is known to need, which may be nothing.
-        Some(match demand.at_least {
-            0 if demand.amount > 0 => Ok(self.overdraw(resource, 0.into())),
-            _ => self
-                .pool(resource)
-                .take(self, demand.without_estimate(), true)
-                .ok_or(Rejection::Busy),
-        })
+        // The timeout has passed. An estimate must not get the request rejected, so the request
+        // asks only for what it is known to need, which may be nothing.
+        let is_only_estimate = demand.at_least == 0 && demand.amount > 0;
+        if is_only_estimate {
+            return Some(Ok(self.overdraw(resource, 0.into())));
+        }
+
+        let grant = self.pool(resource).take(self, demand.without_estimate(), true);
+        Some(grant.ok_or(Rejection::Busy))
     }
 
     pub(crate) fn pool(&self, resource: Resource) -> MutexGuard<'_, Pool> {
@@ -283,6 +293,8 @@ impl Client {
         if resource == Resource::RequestMemory {
             return self.0.received.load(Ordering::Relaxed);
         }
+
+        // Bytes that are still in the kernel's buffer have not reached the client.
         self.0.sent.load(Ordering::Relaxed).wrapping_sub(unsent.unwrap_or(0))
     }
 

@@ -27,12 +27,14 @@ impl Grant {
         self.amount
     }
 
-    /// Adds another grant to this one.
+    /// Adds another grant to this grant.
     ///
     /// # Panics
-    /// If it belongs to another client or resource.
+    /// If `other` belongs to another client or resource.
     pub fn merge(&mut self, mut other: Self) {
         assert_eq!((self.client.0.id, self.resource), (other.client.0.id, other.resource));
+
+        // `other` is left empty, so dropping it returns nothing to the pool.
         self.amount += std::mem::take(&mut other.amount);
         *self.promised.get_mut() += std::mem::take(other.promised.get_mut());
     }
@@ -46,9 +48,16 @@ impl Grant {
     pub fn allocated_except(&self, later_bytes: usize) {
         let settled =
             || self.promised.fetch_min(later_bytes, Ordering::Relaxed).saturating_sub(later_bytes);
+
         if self.promised.load(Ordering::Relaxed) > later_bytes {
             pool::change(self.client.pool(self.resource), |pool| {
-                pool.memory.iter().filter(|it| it.is_measured).for_each(|it| it.settle(settled()));
+                // Without measurements, nothing else would count the allocated bytes. They then
+                // stay promised until the grant is released.
+                if let Some(memory) = &pool.memory
+                    && memory.is_measured
+                {
+                    memory.settle(settled());
+                }
             });
         }
     }
@@ -64,10 +73,15 @@ impl Grant {
     pub fn release(&mut self, amount: usize) {
         let amount = amount.min(self.amount);
         self.amount -= amount;
+
+        // A grant cannot go on promising more bytes than it holds.
         let unneeded = self.promised.get_mut().saturating_sub(self.amount);
         *self.promised.get_mut() -= unneeded;
+
         pool::change(self.client.pool(self.resource), |pool| {
-            pool.memory.iter().for_each(|memory| memory.settle(unneeded));
+            if let Some(memory) = &pool.memory {
+                memory.settle(unneeded);
+            }
             pool.set_held(&self.client, self.client.held(self.resource) - amount);
         });
     }
@@ -101,7 +115,9 @@ impl Grant {
     /// Like [`Grant::attach`], for the final encoding of a response. Starts stall detection.
     #[must_use]
     pub fn attach_encoded(self: &Arc<Self>, data: impl Into<Bytes>) -> Bytes {
-        self.transfer.iter().for_each(|it| it.is_clients_turn.store(true, Ordering::Relaxed));
+        if let Some(transfer) = &self.transfer {
+            transfer.is_clients_turn.store(true, Ordering::Relaxed);
+        }
         self.attach(data)
     }
 

@@ -35,6 +35,7 @@ use report::Reports;
 const CALL_BYTES: usize = 8 << 10;
 /// What the transport allocates at once for a large response: a chunk, or one large value as JSON.
 const RESPONSE_BUFFER_BYTES: usize = 2 << 20;
+/// How long a request waits for its share before it is rejected, unless it sets its own timeout.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Something that clients compete for.
@@ -116,7 +117,7 @@ pub struct Demand {
     pub existing: usize,
     /// The memory that the request's data uses while it waits.
     pub waiting_bytes: usize,
-    /// How long it waits before it is rejected.
+    /// How long the request waits before it is rejected.
     pub timeout: Duration,
 }
 
@@ -169,7 +170,8 @@ impl Shares {
     ) -> Arc<Self> {
         let memory = Arc::new(memory);
         Arc::new(Self {
-            pools: RESOURCES.map(|it| Mutex::new(Pool::new(it, limit(it), &memory))),
+            pools: RESOURCES
+                .map(|resource| Mutex::new(Pool::new(resource, limit(resource), &memory))),
             memory,
             reclaim: Box::new(reclaim),
             reports: Mutex::default(),
@@ -177,13 +179,13 @@ impl Shares {
         })
     }
 
-    /// Adds a connection; one on a Unix socket has no address.
+    /// Adds a connection. A connection on a Unix socket has no address.
     #[must_use]
     pub fn connect(self: &Arc<Self>, address: Option<SocketAddr>) -> Client {
         Client::new(Arc::clone(self), self.next_client.fetch_add(1, Ordering::Relaxed), address)
     }
 
-    /// Changes the memory limit, in bytes, and the sizes of the pools. Nothing granted is taken back.
+    /// Changes the memory limit, in bytes, and the sizes of the pools. Existing grants stay valid.
     pub fn resize(&self, memory_bytes: usize, limit: impl Fn(Resource) -> Limit) {
         self.memory.set_limit(memory_bytes);
         for resource in RESOURCES {
@@ -201,16 +203,22 @@ impl Shares {
     /// Returns the bytes that caches may take: 0 while anybody waits for memory.
     #[must_use]
     pub fn free_memory(&self) -> usize {
-        let mut kinds = RESOURCES.into_iter().filter(|it| it.is_memory());
-        if kinds.all(|it| self.pool(it).queue.is_empty()) { self.memory.free(0) } else { 0 }
+        let mut resources = RESOURCES.into_iter().filter(|resource| resource.is_memory());
+        let nobody_waits = resources.all(|resource| self.pool(resource).queue.is_empty());
+        if nobody_waits { self.memory.free(0) } else { 0 }
     }
 
-    /// Lowers an estimate for a response so that it leaves memory to others, because it may be far
-    /// too high.
+    /// Caps the estimated size of a response. An estimate may be far too high, and must leave
+    /// memory to other requests.
     #[must_use]
     pub fn cap_estimate(&self, bytes: usize) -> usize {
-        let sure = self.limit(Resource::ResponseMemory).capacity / 2;
-        if bytes <= sure { bytes } else { bytes.min(sure.max(self.memory.unused() / 2)) }
+        let half_guarantee = self.limit(Resource::ResponseMemory).capacity / 2;
+        if bytes <= half_guarantee {
+            return bytes;
+        }
+
+        let half_unused = self.memory.unused() / 2;
+        bytes.min(half_guarantee.max(half_unused))
     }
 
     /// Returns the clients throttled since startup, by IP address.
@@ -219,7 +227,8 @@ impl Shares {
         self.reports.lock().totals.clone()
     }
 
-    /// Returns the connections throttled in the last 15 s, from the latest 1,000 events per resource.
+    /// Returns the connections throttled in the last 15 s, from the latest 1,000 events per
+    /// resource.
     #[must_use]
     pub fn recently_held_back(&self) -> Counts {
         self.reports.lock().recent()

@@ -15,6 +15,16 @@ const MEASURE_BYTES: usize = 256 << 10;
 /// Above half of the limit, a measurement first returns freed memory, at most this often.
 const TRIM_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The last sixteenth of the limit is a reserve, which keeps the member alive while it serves one
+/// very large request.
+const RESERVE_DIVISOR: usize = 16;
+/// Even the lightest client must leave an eighth of the limit unused.
+const LOAD_MIN_DIVISOR: usize = 8;
+/// The heaviest client must leave a third of the limit unused.
+const LOAD_MAX_DIVISOR: usize = 3;
+/// If the process cannot be measured, a third of the limit is assumed to be resident.
+const ASSUMED_RESIDENT_DIVISOR: usize = 3;
+
 static TRIM: OnceLock<fn()> = OnceLock::new();
 
 /// Sets the function that makes the process's allocator return its freed memory at once. An
@@ -46,7 +56,8 @@ impl Memory {
     /// assumed, and each grant counts in full until it is dropped.
     pub fn new(limit: usize, measure: impl Fn() -> Option<usize> + Send + Sync + 'static) -> Self {
         let first = measure();
-        let (resident, measured_at) = (first.unwrap_or(limit / 3), Instant::now());
+        let resident = first.unwrap_or(limit / ASSUMED_RESIDENT_DIVISOR);
+        let measured_at = Instant::now();
         let usage = Mutex::new(Usage {
             resident,
             measured_at,
@@ -54,8 +65,14 @@ impl Memory {
             allocated_since: 0,
             promised: 0,
         });
-        let (limit, in_transit) = (limit.into(), 0.into());
-        Self { limit, in_transit, measure: Box::new(measure), is_measured: first.is_some(), usage }
+
+        Self {
+            limit: limit.into(),
+            in_transit: 0.into(),
+            measure: Box::new(measure),
+            is_measured: first.is_some(),
+            usage,
+        }
     }
 
     pub(crate) fn limit(&self) -> usize {
@@ -66,10 +83,9 @@ impl Memory {
         self.limit.store(bytes, Ordering::Relaxed);
     }
 
-    /// What a request may allocate if it has no competitor. The last sixteenth of the limit keeps the
-    /// member alive meanwhile.
+    /// What a request may allocate if it has no competitor: all unused memory except the reserve.
     pub(crate) fn grantable(&self) -> usize {
-        self.unused().saturating_sub(self.limit() / 16)
+        self.unused().saturating_sub(self.limit() / RESERVE_DIVISOR)
     }
 
     /// What a request could allocate at best if all others had finished.
@@ -78,16 +94,17 @@ impl Memory {
         // already. Counting them twice would reject requests that fit.
         let (resident, promised) = self.usage();
         let used = if self.is_measured { resident } else { resident + promised };
+
         let kept = used.saturating_sub(self.in_transit.load(Ordering::Relaxed));
-        self.limit().saturating_sub(kept + self.limit() / 16)
+        self.limit().saturating_sub(kept + self.limit() / RESERVE_DIVISOR)
     }
 
-    /// What a client may still allocate. It must leave its `load` unused, so that heavy clients stop
-    /// at two thirds of the limit, and light ones at seven eighths. The rest is for the store, the
-    /// log and the guarantees, which do not wait.
+    /// What a client may still allocate. The client must leave its `load` unused, so that heavy
+    /// clients stop at two thirds of the limit, and light clients at seven eighths. The rest is for
+    /// the store, the log and the guarantees, which do not wait.
     pub(crate) fn free(&self, load: usize) -> usize {
         let limit = self.limit();
-        self.unused().saturating_sub(load.clamp(limit / 8, limit / 3))
+        self.unused().saturating_sub(load.clamp(limit / LOAD_MIN_DIVISOR, limit / LOAD_MAX_DIVISOR))
     }
 
     /// The distance to the limit.
@@ -99,10 +116,16 @@ impl Memory {
     /// Returns the resident and the promised bytes.
     fn usage(&self) -> (usize, usize) {
         let mut usage = self.usage.lock();
-        if usage.allocated_since >= MEASURE_BYTES || usage.measured_at.elapsed() >= MEASURE_INTERVAL
-        {
+        let is_outdated = usage.allocated_since >= MEASURE_BYTES
+            || usage.measured_at.elapsed() >= MEASURE_INTERVAL;
+        if is_outdated {
             usage.resident = (self.measure)().unwrap_or(usage.resident);
-            if usage.resident + usage.promised > self.limit() / 2
+
+            // Freed memory that the allocator keeps counts as resident, and would make requests
+            // wait needlessly. But returning it costs page faults, so that is done only when
+            // memory gets scarce.
+            let is_half_used = usage.resident + usage.promised > self.limit() / 2;
+            if is_half_used
                 && usage.trimmed_at.elapsed() >= TRIM_INTERVAL
                 && let Some(trim) = TRIM.get()
             {
@@ -110,8 +133,11 @@ impl Memory {
                 usage.trimmed_at = Instant::now();
                 usage.resident = (self.measure)().unwrap_or(usage.resident);
             }
-            (usage.measured_at, usage.allocated_since) = (Instant::now(), 0);
+
+            usage.measured_at = Instant::now();
+            usage.allocated_since = 0;
         }
+
         (usage.resident, usage.promised)
     }
 
@@ -120,10 +146,12 @@ impl Memory {
         self.usage.lock().promised
     }
 
+    /// Counts bytes that were granted but are not allocated yet.
     pub(crate) fn promise(&self, bytes: usize) {
         self.usage.lock().promised += bytes;
     }
 
+    /// Ends the promise of bytes that were allocated, or are no longer needed.
     pub(crate) fn settle(&self, bytes: usize) {
         let mut usage = self.usage.lock();
         usage.promised -= bytes;

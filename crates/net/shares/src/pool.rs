@@ -10,6 +10,11 @@ use crate::queue::{Position, Queue, Waiter};
 use crate::stalls::{Stalls, Tracked};
 use crate::{Client, Demand, Grant, Limit, Memory, Resource};
 
+/// A load of up to a quarter of a pool's capacity is light, and passes even if the pool is full.
+const LIGHT_LOAD_DIVISOR: usize = 4;
+/// While memory is free, a queue may hold this many times [`Limit::queue_bytes`].
+const QUEUE_GROWTH: usize = 2;
+
 pub(crate) struct Pool {
     resource: Resource,
     pub(crate) limit: Limit,
@@ -32,6 +37,7 @@ pub(crate) fn change<R>(mut pool: MutexGuard<'_, Pool>, edit: impl FnOnce(&mut P
     result
 }
 
+/// Grants the waiting requests in the order of the queue, up to the first that does not fit.
 fn serve(mut pool: MutexGuard<'_, Pool>) {
     let mut served = Vec::new();
     while let Some((client, demand)) = pool.queue.first()
@@ -39,6 +45,7 @@ fn serve(mut pool: MutexGuard<'_, Pool>) {
     {
         served.push((pool.queue.pop_first(), grant));
     }
+
     // Unlock first: dropping an undelivered grant locks the pool again.
     drop(pool);
     for (waiter, grant) in served {
@@ -46,16 +53,24 @@ fn serve(mut pool: MutexGuard<'_, Pool>) {
     }
 }
 
-/// Admits one waiting request regardless of its load, because slow clients can keep the load high
-/// for minutes. Then ends stalled transfers. Waiters call it, and it acts once per check interval.
+/// Admits one waiting request regardless of its load, and then ends stalled transfers. Every
+/// waiting request calls this function, but it acts only once per check interval.
 pub(crate) fn relieve(mut pool: MutexGuard<'_, Pool>) {
     let Some(stalled) = pool.stalls.check() else { return };
-    let (resource, free) = (pool.resource, pool.memory.as_ref().map_or(0, |it| it.free(0)));
-    let next =
-        pool.queue.find(|it| it.client.held(resource) == 0 && pool.new_bytes(it.demand) < free);
+
+    // Slow clients can keep the load high for minutes. So the pool admits one request that fits
+    // into free memory, from a client that holds none of the pool.
+    let resource = pool.resource;
+    let free = pool.memory.as_ref().map_or(0, |memory| memory.free(0));
+    let next = pool
+        .queue
+        .find(|waiter| waiter.client.held(resource) == 0 && pool.new_bytes(waiter.demand) < free);
     let next = next.and_then(|position| pool.queue.remove(position));
-    let served = next.map(|it| (pool.grant(&it.client, it.demand), it.sender));
+    let served = next.map(|waiter| (pool.grant(&waiter.client, waiter.demand), waiter.sender));
+
     let victims = pool.choose_victims(stalled);
+
+    // Unlock first: dropping an undelivered grant locks the pool again.
     drop(pool);
     drop(served.map(|(grant, sender)| sender.send(grant)));
     victims.iter().for_each(|victim| victim.evict(resource));
@@ -78,26 +93,34 @@ impl Pool {
         self.take(client, demand, self.queue.is_empty())
     }
 
-    /// Grants the demand if it is within the guarantee, or if memory is free. `is_next` is false for
-    /// a request that would overtake waiting ones.
+    /// Grants the demand if it is within the guarantee, or if memory is free. `is_next` is false
+    /// for a request that would overtake waiting requests.
     pub(crate) fn take(&mut self, client: &Client, demand: Demand, is_next: bool) -> Option<Grant> {
-        let (capacity, new) = (self.limit.capacity, self.new_bytes(demand));
-        // The load is what the pool would hold if all holders were like this client. It is the whole
-        // pool for a client that takes part in a flood, and little for a bystander.
+        let capacity = self.limit.capacity;
+        let new = self.new_bytes(demand);
+
+        // The load is what the pool would hold if all holders were like this client. It is the
+        // whole pool for a client that takes part in a flood, and little for a bystander.
         let own = client.held(self.resource) + demand.amount;
         let load = own.saturating_mul(self.holders).min(self.used);
+
         let is_guaranteed =
             self.is_light(load) || (is_next && self.used + demand.amount <= capacity);
         let fits = match &self.memory {
+            // Threads, scans and writes have only their fixed capacity.
             None => is_guaranteed,
+            // The guarantee holds even if no memory is free, so that a flood of one resource cannot
+            // block another resource. A request above the capacity must still fit into memory.
             Some(memory) if is_guaranteed => new <= capacity.max(memory.grantable()),
+            // Beyond the guarantee, a request must leave its load unused, so the heaviest clients
+            // stop first. A request that overtakes the queue counts as having the highest load.
             Some(memory) => new < memory.free(if is_next { load } else { usize::MAX }),
         };
         fits.then(|| self.grant(client, demand))
     }
 
     fn is_light(&self, load: usize) -> bool {
-        load <= self.limit.capacity / 4
+        load <= self.limit.capacity / LIGHT_LOAD_DIVISOR
     }
 
     /// Whether the demand would exceed the memory limit even if all other requests had finished.
@@ -111,13 +134,13 @@ impl Pool {
         self.memory.as_ref().is_some_and(|memory| new > memory.limit().max(self.limit.capacity))
     }
 
-    /// Lowers the estimated part of a demand to what can be granted some day.
+    /// Lowers the estimated part of a demand to what can be granted once other requests finish.
     pub(crate) fn fit(&self, demand: Demand) -> Demand {
         let excess = self.new_bytes(demand).saturating_sub(self.room());
         Demand { amount: (demand.amount - excess).max(demand.at_least), ..demand }
     }
 
-    /// The most new bytes that waiting can get a request.
+    /// The largest number of new bytes that a request can get by waiting.
     fn room(&self) -> usize {
         let later = self.memory.as_ref().map_or(0, |memory| memory.grantable_later());
         later.max(self.limit.capacity)
@@ -128,33 +151,45 @@ impl Pool {
         if stalled.is_empty() {
             return Vec::new();
         }
-        // A client that reads nothing gains nothing from more memory.
-        let ids: BTreeSet<u64> =
-            stalled.iter().filter(|it| it.is_silent()).map(|it| it.client.0.id).collect();
-        let first = self
-            .queue
+
+        // Evictions are for the first waiting request that can use the memory. A client that reads
+        // nothing gains nothing from more memory, and neither does a request that cannot fit.
+        let silent_clients: BTreeSet<u64> = stalled
             .iter()
-            .find(|it| !ids.contains(&it.client.0.id) && !self.is_too_large(it.demand));
+            .filter(|transfer| transfer.is_silent())
+            .map(|transfer| transfer.client.0.id)
+            .collect();
+        let first = self.queue.iter().find(|waiter| {
+            !silent_clients.contains(&waiter.client.0.id) && !self.is_too_large(waiter.demand)
+        });
         let Some(first) = first else { return Vec::new() };
-        let freed: usize = stalled.iter().map(|it| it.amount).sum();
+
+        // An eviction harms its client, so it must help that request: either it frees enough
+        // memory, or it leaves so little in the pool that any load is light.
+        let freed: usize = stalled.iter().map(|transfer| transfer.amount).sum();
         let empties_pool =
             !self.is_light(self.used) && self.is_light(self.used.saturating_sub(freed));
         if freed < self.new_bytes(first.demand) && !empties_pool {
             return Vec::new();
         }
-        let mut needed: usize = self.queue.iter().map(|it| it.demand.amount).sum();
-        stalled.sort_by_key(|it| it.amount);
-        let largest = std::iter::from_fn(|| {
-            let victim = stalled.pop().filter(|_| needed > 0)?;
+
+        // Taking the largest transfers first covers the whole queue with the fewest evictions.
+        let mut needed: usize = self.queue.iter().map(|waiter| waiter.demand.amount).sum();
+        let mut victims = Vec::new();
+        stalled.sort_by_key(|transfer| transfer.amount);
+        while needed > 0
+            && let Some(victim) = stalled.pop()
+        {
             needed = needed.saturating_sub(victim.amount);
-            Some(victim)
-        });
-        largest.collect()
+            victims.push(victim);
+        }
+        victims
     }
 
     pub(crate) fn enqueue(&mut self, waiter: Waiter) -> Position {
         let is_free = self.memory.as_ref().is_some_and(|memory| memory.free(0) > 0);
-        self.queue.push(waiter, self.limit.queue_bytes * if is_free { 2 } else { 1 })
+        let growth = if is_free { QUEUE_GROWTH } else { 1 };
+        self.queue.push(waiter, self.limit.queue_bytes * growth)
     }
 
     pub(crate) fn set_held(&mut self, client: &Client, amount: usize) {
@@ -163,9 +198,10 @@ impl Pool {
         self.holders = self.holders - usize::from(before > 0) + usize::from(amount > 0);
         client.set_held(self.resource, amount);
 
-        // Watchers may keep their memory for years.
-        if let Some(memory) =
-            self.memory.as_ref().filter(|_| self.resource != Resource::WatchMemory)
+        // Memory in transit is expected to become free soon, but watchers may keep their memory for
+        // years. The wrapping difference also subtracts, if the client holds less than before.
+        if let Some(memory) = &self.memory
+            && self.resource != Resource::WatchMemory
         {
             memory.in_transit.fetch_add(amount.wrapping_sub(before), Ordering::Relaxed);
         }
@@ -182,9 +218,13 @@ impl Pool {
 
     /// Grants the demand even if the pool is full.
     pub(crate) fn grant(&mut self, client: &Client, demand: Demand) -> Grant {
-        let (resource, promised) = (self.resource, self.new_bytes(demand));
-        self.memory.iter().for_each(|memory| memory.promise(promised));
+        let resource = self.resource;
+        let promised = self.new_bytes(demand);
+        if let Some(memory) = &self.memory {
+            memory.promise(promised);
+        }
         self.set_held(client, client.held(resource) + demand.amount);
+
         let mut grant = Grant {
             client: client.clone(),
             resource,
@@ -193,6 +233,8 @@ impl Pool {
             transfer: None,
             on_drop: None,
         };
+
+        // The client has yet to send the request, so it can stall from the start.
         if resource == Resource::RequestMemory {
             self.begin_transfer(&mut grant);
         }

@@ -16,7 +16,7 @@ pub(crate) type Position = (u128, u64);
 pub(crate) struct Waiter {
     pub(crate) client: Client,
     pub(crate) demand: Demand,
-    /// Dropping it rejects the request.
+    /// Dropping the sender rejects the request.
     pub(crate) sender: oneshot::Sender<Grant>,
 }
 
@@ -52,15 +52,22 @@ impl Queue {
         let backlog = self.backlogs.entry(waiter.client.0.id).or_default();
         let connections = self.hosts.entry(waiter.client.host()).or_default();
         *connections += u128::from(backlog.count == 0);
-        // Requests that left without being served must not push their successors back.
+
+        // A request is due its amount after the connection's previous request. The amount counts
+        // once for each waiting connection of the address, so that more connections gain an address
+        // nothing. The upper bound keeps requests that left without being served from pushing their
+        // successors back.
         let start = backlog.last_due.clamp(self.now, self.now + backlog.amount * *connections);
         backlog.last_due = start + waiter.demand.amount as u128 * *connections;
+
         backlog.count += 1;
         backlog.amount += waiter.demand.amount as u128;
         self.arrivals += 1;
         self.bytes += CALL_BYTES + waiter.demand.waiting_bytes;
         let position = (backlog.last_due, self.arrivals);
         self.waiters.insert(position, waiter);
+
+        // The requests that would be served last are rejected. The new request may be among them.
         while self.bytes > bytes_max
             && let Some((last, _)) = self.waiters.last_key_value()
         {
@@ -84,7 +91,8 @@ impl Queue {
 
     pub(crate) fn pop_first(&mut self) -> Option<Waiter> {
         let position = *self.waiters.keys().next()?;
-        self.now = position.0;
+        let (due, _) = position;
+        self.now = due;
         self.remove(position)
     }
 
@@ -94,11 +102,15 @@ impl Queue {
 
     pub(crate) fn remove(&mut self, position: Position) -> Option<Waiter> {
         let waiter = self.waiters.remove(&position)?;
-        let (id, host) = (waiter.client.0.id, waiter.client.host());
+        let id = waiter.client.0.id;
+        let host = waiter.client.host();
         self.bytes -= CALL_BYTES + waiter.demand.waiting_bytes;
+
         let backlog = self.backlogs.get_mut(&id).expect("each waiter is counted");
         backlog.count -= 1;
         backlog.amount -= waiter.demand.amount as u128;
+
+        // Only connections and addresses with waiting requests are tracked.
         if backlog.count == 0 {
             self.backlogs.remove(&id);
             if let Some(connections @ 2..) = self.hosts.remove(&host) {

@@ -14,7 +14,9 @@ use crate::{Client, Resource};
 const ROWS_MAX: usize = 200;
 /// Each combination of resource and outcome is logged at most once in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// How long an event counts as recent.
 const RECENT_TIME: Duration = Duration::from_secs(15);
+/// Number of recent events that are kept for each resource.
 const RECENT_MAX: usize = 1_000;
 
 /// What happened to a client that asked for a scarce resource.
@@ -56,7 +58,7 @@ pub struct HeldBack {
 /// How often each case has happened.
 pub type Counts = BTreeMap<HeldBack, u64>;
 
-/// Counts until it is dropped.
+/// Counts throttled clients until it is dropped.
 pub struct Recording(Arc<Mutex<Counts>>);
 
 impl Recording {
@@ -91,14 +93,18 @@ impl Reports {
     }
 
     pub(crate) fn add(&mut self, client: &Client, resource: Resource, outcome: Outcome) {
-        let address = client.0.address.map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
+        let address =
+            client.0.address.map(|peer| SocketAddr::new(peer.ip().to_canonical(), peer.port()));
         let case = HeldBack {
             address: address.map(|address| address.to_string()).unwrap_or_default(),
             user: client.0.user.lock().clone(),
             resource,
             outcome,
         };
-        if self.logged.get(&(resource, outcome)).is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+
+        let is_log_due =
+            self.logged.get(&(resource, outcome)).is_none_or(|at| at.elapsed() >= LOG_INTERVAL);
+        if is_log_due {
             self.logged.insert((resource, outcome), Instant::now());
             tracing::warn!(
                 remote = case.address,
@@ -109,14 +115,19 @@ impl Reports {
                  busiest clients"
             );
         }
+
         let latest = self.latest.entry(resource).or_default();
         if latest.len() == RECENT_MAX {
             latest.pop_front();
         }
         latest.push_back((Instant::now(), case.clone()));
+
         for counts in self.recordings.iter().filter_map(Weak::upgrade) {
             count(&mut counts.lock(), case.clone());
         }
+
+        // The totals are kept for the life of the process, so they omit the port, which changes
+        // with each connection.
         let address = address.map(|address| address.ip().to_string()).unwrap_or_default();
         count(&mut self.totals, HeldBack { address, ..case });
     }

@@ -12,9 +12,10 @@ use tokio::time::Instant;
 use crate::{Client, Outcome, Resource};
 
 /// A transfer has stalled if this many checks find no progress. Checks are counted instead of time,
-/// because this process may be the one that was paused.
+/// because a pause of this process must not look like a pause of the client.
 pub(crate) const STALL_CHECKS: u32 = 12;
-/// The same for a whole connection. The TCP window of a slow reader can stay closed for seconds.
+/// A whole connection has stalled if this many checks find no progress. The limit is higher,
+/// because the TCP window of a slow reader can stay closed for seconds.
 const SILENT_CHECKS: u32 = 40;
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -36,7 +37,8 @@ impl Transfer {
         self.has_moved.store(true, Ordering::Relaxed);
     }
 
-    /// Ready when the transport must reset the stream. A caller must report [`Transfer::moved`] too.
+    /// Ready when the transport must reset the stream. A transport that calls this method must also
+    /// call [`Transfer::moved`].
     pub fn poll_evicted(&self, context: &Context<'_>) -> Poll<()> {
         self.transport.register(context.waker());
         self.can_reset.store(true, Ordering::Relaxed);
@@ -85,17 +87,25 @@ impl Tracked {
         can_reset.load(Ordering::Relaxed) && !is_evicted.load(Ordering::Relaxed)
     }
 
+    /// Records the progress since the last check, and returns whether the transfer has stalled.
     fn check(&mut self, resource: Resource) -> bool {
         let unsent = self.client.unsent();
         let before = self.transferred.replace(self.client.transferred(resource, unsent));
+
+        // An empty send queue shows that the network is not the bottleneck. If the stream still
+        // does not move, the client is not reading it.
         self.silent_checks = self.silent_checks.saturating_add(1);
         self.unread_checks = self.unread_checks.saturating_add(u32::from(unsent == Some(0)));
+
         if before != self.transferred {
             self.silent_checks = 0;
         }
         if self.transfer.has_moved.swap(false, Ordering::Relaxed) {
             self.unread_checks = 0;
         }
+
+        // A single unread stream counts as stalled only if it can be reset on its own. Otherwise
+        // its eviction would close a connection that may be serving other streams.
         self.silent_checks >= SILENT_CHECKS
             || (self.can_reset() && self.unread_checks > STALL_CHECKS)
     }
@@ -107,6 +117,7 @@ impl Stalls {
     }
 
     pub(crate) fn begin(&mut self, client: &Client, amount: usize) -> Arc<Transfer> {
+        // A request waits for the client from the start, a response only once it is encoded.
         let is_clients_turn = (self.resource == Resource::RequestMemory).into();
         let transfer = Arc::new(Transfer { is_clients_turn, ..Transfer::default() });
         let tracked = Tracked {
@@ -132,8 +143,12 @@ impl Stalls {
             return None;
         }
         self.next_check = now + CHECK_INTERVAL;
+
+        // A transfer that waits for the server has not been stalled by its client.
         let open = self.transfers.values_mut();
-        let open = open.filter(|it| it.transfer.is_clients_turn.load(Ordering::Relaxed));
-        Some(open.filter_map(|it| it.check(self.resource).then(|| it.clone())).collect())
+        let open = open.filter(|tracked| tracked.transfer.is_clients_turn.load(Ordering::Relaxed));
+        let stalled =
+            open.filter_map(|tracked| tracked.check(self.resource).then(|| tracked.clone()));
+        Some(stalled.collect())
     }
 }
