@@ -159,29 +159,41 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
     for dir in [&options.paths.snap, &options.paths.wal] {
         create_durably(disk.as_ref(), dir)?;
     }
+
+    // A repair that has begun replaces the files, so it must finish that before any is opened.
     let promises = Promises::resume(options)?;
+
     let snaps = SnapStore::new(Arc::clone(&disk), &options.paths.snap);
     let database = open_database(options)?;
     // The database is locked, so no other process can be using the temporary files of snapshots.
     snaps.remove_temp_files()?;
+
     let had_log = has_log(options).map_err(io("look for log"))?;
     if !had_log {
+        // Entries are durable in the log before they are applied. So a database with applied
+        // entries means that the log was lost or is elsewhere, and not that this is a first start.
         let end = consistent_index(database.view().as_ref())?;
         if end > LogIndex(0) {
             return Err(mismatch(options, ContradictionError::NoLog { database: end }));
         }
+
         let bootstrap = bootstrap
             .ok_or_else(|| BootError::NoBootstrapData { path: options.paths.wal.clone() })?;
         create_log(options, bootstrap)?;
     }
+
     let (keys, opened) = KeysAhead::read_during(options, &snaps, database.view().as_ref(), || {
         log::open(options, &snaps, database)
     });
     let (OpenLog { mut wal, mut replay, snapshot }, mut database) = opened?;
+
     // Opening the log synced it, so a crash cannot lose this snapshot's record.
     if let Some(snapshot) = &snapshot {
         database = catch_up_database(options, &snaps, database, LogIndex(snapshot.metadata.index))?;
     }
+
+    // With `--wal-dir`, the log may belong to another history than the database. That must be
+    // ruled out before any of its entries is applied.
     Pair {
         disk: options.disk.as_ref(),
         paths: &options.paths,
@@ -191,13 +203,19 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
         log: &replay,
     }
     .check()?;
-    let promises = promises.map_or(Ok(None), |it| it.unless_kept(options, &replay))?;
+
+    let promises = match promises {
+        Some(promises) => promises.unless_kept(options, &replay)?,
+        None => None,
+    };
     let found = match &promises {
         Some(promises) => Found::Repairing { is_adopted: promises.is_adopted },
         None if !had_log => Found::Fresh,
         None if is_unbootstrapped(&replay) => Found::Unbootstrapped,
         None => Found::Existing { is_adopted: false },
     };
+
+    // Both of these steps append to the log, so they come before raft is built from it.
     if options.force_new_cluster && matches!(found, Found::Existing { .. }) {
         let conf_state = conf_state_of(&replay, snapshot.as_ref());
         let consistent = consistent_index(database.view().as_ref())?;
@@ -206,9 +224,14 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
     if let Some(bootstrap) = bootstrap.filter(|bootstrap| lacks(bootstrap, &replay)) {
         append_bootstrap_entries(&mut wal, &mut replay, bootstrap)?;
     }
+
     let log = OpenLog { wal, replay, snapshot };
     let mut booted = assemble(options, found, log, snaps, database, keys)?;
+
     if let Some(Promises { last_entry: (term, index), voters, is_adopted, .. }) = promises {
+        // The new log lacks entries that this member may have acknowledged. If it voted by that
+        // log, it could help to elect a leader that lacks them too. The new database is also
+        // missing the adoption mark of the old one.
         booted.driver.recall_log(term, index, &voters);
         booted.restored.ops.extend(is_adopted.then(|| adoption_op(true)));
     } else if let Found::Existing { is_adopted } = &mut booted.found {
@@ -217,6 +240,7 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
         *is_adopted = adoption != Adoption::Ours;
         booted.restored.ops.extend((adoption == Adoption::New).then(|| adoption_op(true)));
     }
+
     Ok(booted)
 }
 
@@ -261,12 +285,15 @@ fn append_bootstrap_entries(
     replay: &mut Replay,
     bootstrap: &BootstrapData,
 ) -> Result<(), BootError> {
+    // A member that joins a running cluster gets all entries from the leader.
     if bootstrap.members.is_empty() {
         return Ok(());
     }
+
     let (entries, hard_state) = consensus::bootstrap::new_cluster(&bootstrap.members);
     wal.append(&entries, Some(&hard_state))?;
     wal.flush(true)?;
+
     replay.entries = entries;
     replay.hard_state = hard_state;
     Ok(())
@@ -283,7 +310,8 @@ fn is_unbootstrapped(replay: &Replay) -> bool {
 /// entries.
 fn lacks(bootstrap: &BootstrapData, replay: &Replay) -> bool {
     let Metadata { node_id, cluster_id } = replay.metadata;
-    is_unbootstrapped(replay) && (node_id, cluster_id) == (bootstrap.local, bootstrap.cluster_id)
+    let is_same_member = node_id == bootstrap.local && cluster_id == bootstrap.cluster_id;
+    is_unbootstrapped(replay) && is_same_member
 }
 
 /// Returns the newest snapshot that has both a record in the log and a `.snap` file. Usually it is
@@ -299,6 +327,7 @@ fn newest_snapshot(
     if newest.is_some() {
         return Ok(newest);
     }
+
     Ok(snaps.load_newest(&Wal::valid_snapshots(disk, wal)?)?)
 }
 
@@ -323,6 +352,9 @@ fn catch_up_database(
     if snapshot <= consistent {
         return Ok(database);
     }
+
+    // The log already records the snapshot, but the database is older. The entries in between are
+    // not replayed, so only the received database can close the gap.
     let received = snaps.db_snapshot_path(snapshot);
     let disk = options.disk.as_ref();
     if !disk.exists(&received).map_err(io("look for received database"))? {
@@ -330,6 +362,7 @@ fn catch_up_database(
             ContradictionError::OlderThanSnapshot { database: consistent, snapshot, received };
         return Err(mismatch(options, why));
     }
+
     let old = database.view();
     let passwords = received::read_passwords(&*old, &options.paths.db())?;
     replace_database(options, &received, &*old, passwords.as_ref())?;
@@ -350,6 +383,7 @@ fn conf_state_of(replay: &Replay, snapshot: Option<&Snapshot>) -> ConfState {
     recorded.or_else(of_file).unwrap_or_default()
 }
 
+/// Restores the state machine from the database, and raft from the log.
 fn assemble(
     options: &Options,
     found: Found,
@@ -364,17 +398,22 @@ fn assemble(
     let settings = settings_of(options, metadata);
     let base = snapshot_base(snapshot.as_ref(), conf_state.clone())?;
     let snapshot_index = base.index;
+
     let restored = {
-        let (view, threads) = (database.view(), options.start_threads);
+        let view = database.view();
+        let threads = options.start_threads;
         let source = keys.with(ViewSource { view: view.as_ref(), threads });
         Machine::restore(&source, settings.clone(), base)
     };
+
     // The restore has already checked most pages. If the restore and this check both fail, the
     // check's error is returned, because it identifies the corruption.
     let engine = Box::new(database.check()?);
     let (machine, restored) = restored?;
+
     let stored = stored::read(&machine, engine.view().as_ref(), &replay);
     let clean_stop = CleanStop::open(Arc::clone(&options.disk), &options.paths.wal, &replay);
+
     let recovered = Recovered {
         snapshot: proto::raftpb::SnapshotMetadata {
             conf_state,
@@ -386,6 +425,7 @@ fn assemble(
         consistent_index: consistent,
     };
     let driver = Driver::new(driver_options(options, metadata.node_id), recovered)?;
+
     // A crash may have lost the last commit index. Raft derives it from the files and does not
     // write it again, but the next start ignores snapshots above the commit index in the log.
     if replay.hard_state.commit < driver.committed().0 {
@@ -394,6 +434,7 @@ fn assemble(
         wal.append(&[], Some(&state))?;
         wal.flush(true)?;
     }
+
     Ok(Booted {
         metadata,
         wal,
@@ -458,6 +499,8 @@ fn force_new_cluster(
     conf_state: &ConfState,
     consistent: LogIndex,
 ) -> Result<(), BootError> {
+    // A crash may have lost the last commit index, but whatever was applied is committed. Entries
+    // after it are dropped only if a clean stop has recorded that they were never acknowledged.
     let commit = replay.hard_state.commit.max(consistent.0);
     let tail = CleanStop::split_off_unacknowledged(
         &**disk,
@@ -468,6 +511,7 @@ fn force_new_cluster(
     if let Some(requests) = apply::summarize_requests(&tail) {
         tracing::info!(requests, "discarding uncommitted WAL entries");
     }
+
     let forced = consensus::bootstrap::force_new_cluster(
         replay.metadata.node_id,
         replay.hard_state,
@@ -476,12 +520,16 @@ fn force_new_cluster(
         conf_state,
         consistent,
     );
+
+    // A killed member may have acknowledged entries after its commit index, so these were kept.
     let tail = &forced.kept[forced.kept.partition_point(|entry| entry.index <= commit)..];
     if let Some(requests) = apply::summarize_requests(tail) {
         tracing::warn!(requests, "no clean stop recorded: applying requests that may have failed");
     }
+
     wal.append(&forced.appended, Some(&forced.hard_state))?;
     wal.flush(true)?;
+
     replay.entries = forced.kept;
     replay.entries.extend(forced.appended);
     replay.hard_state = forced.hard_state;

@@ -33,6 +33,8 @@ pub(super) enum Adoption {
 }
 
 impl Adoption {
+    /// Only this implementation writes the bucket `etchV2Meta`, so a database that has applied
+    /// entries and no row in that bucket comes from another implementation.
     pub(super) fn look(view: &dyn View) -> Result<Self, BootError> {
         let mut rows = 0;
         let mut marked = false;
@@ -41,6 +43,7 @@ impl Adoption {
             marked |= key == ADOPTED_KEY;
             std::ops::ControlFlow::Continue(())
         })?;
+
         Ok(match (marked, rows) {
             (true, _) => Self::Known,
             // A database to which nothing was ever committed belongs to an interrupted first start

@@ -79,7 +79,7 @@ pub enum BootError {
 
 impl BootError {
     /// Describes the error, without advice, if it means that files are corrupt, missing or
-    /// mismatched. Other errors may pass, and are no reason to replace the files.
+    /// mismatched. Other errors may be transient, and are no reason to replace the files.
     #[must_use]
     pub fn damage(&self) -> Option<String> {
         let is_damage = match self {

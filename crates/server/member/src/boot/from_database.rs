@@ -24,14 +24,19 @@ pub(super) fn record_without_tree(
     database: &UncheckedEngine,
     newest: Option<&Snapshot>,
 ) -> Result<Option<WalSnapshot>, BootError> {
-    let with_tree = newest.filter(|it| !it.data.is_empty()).map(|it| it.metadata.index);
+    let with_tree =
+        newest.filter(|snapshot| !snapshot.data.is_empty()).map(|snapshot| snapshot.metadata.index);
     let has_exact_members = database.view().get(Bucket::Meta, b"storageVersion")?.is_some()
         || (newest.is_some() && with_tree.is_none());
     if !has_exact_members {
         return Ok(None);
     }
-    let (disk, dir, from) = (options.disk.as_ref(), &options.paths.wal, with_tree.unwrap_or(0));
+
+    let disk = options.disk.as_ref();
+    let dir = &options.paths.wal;
+    let from = with_tree.unwrap_or(0);
     let mut records = Wal::valid_snapshots_from(disk, dir, LogIndex(from))?;
+    // The result is empty if no segment covers `from`. Then the whole log is searched.
     if records.is_empty() {
         records = Wal::valid_snapshots(disk, dir)?;
     }
@@ -49,6 +54,9 @@ pub(super) fn supply_snapshot(
     let disk = Arc::clone(&options.disk);
     let (mut wal, log) = Wal::open(disk, &options.paths.wal, record.clone(), wal_options(options))?;
     let database = catch_up_database(options, snaps, database, LogIndex(record.index))?;
+
+    // The snapshot needs the term of the database's last entry. That entry is either in the log, or
+    // it is the entry of `record` itself.
     let view = database.view();
     let LogIndex(index) = consistent_index(view.as_ref())?;
     let entry = log.entries.iter().find(|entry| entry.index == index);
@@ -62,11 +70,15 @@ pub(super) fn supply_snapshot(
     let conf_state = machine.membership().conf_state();
     let metadata = SnapshotMetadata { conf_state: conf_state.clone(), index, term };
     snaps.save(&Snapshot { data: machine.v2().to_json().into(), metadata })?;
+
+    // Startup uses a snapshot file only if the log has its record, and ignores a record above the
+    // commit index. So the commit index is raised first.
     if index > record.index {
         let commit = log.hard_state.commit.max(index);
         wal.append(&[], Some(&HardState { commit, ..log.hard_state }))?;
         wal.save_snapshot(&WalSnapshot { index, term, conf_state: Some(conf_state) })?;
     }
+
     tracing::info!(index, "the log's snapshot has no v2 tree; took the members from the database");
     Ok(database)
 }

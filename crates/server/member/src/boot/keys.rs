@@ -37,14 +37,17 @@ impl KeysAhead {
         if threads <= 1 || snaps.has_snap_dbs().unwrap_or(true) {
             return (Self::default(), work());
         }
+
         let bytes_max = options.store.bulk_bytes();
         let read = || ViewSource { view, threads }.key_runs(bytes_max);
         std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().name("restore".to_owned());
+            // If the thread cannot be started, the restore reads the keys itself.
             let reader = thread.spawn_scoped(scope, read).ok();
             let done = work();
-            let runs =
-                reader.map(|it| it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+            let runs = reader.map(|reader| {
+                reader.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            });
             (Self { runs: Cell::new(runs), bytes_max }, done)
         })
     }
@@ -75,7 +78,13 @@ impl Source for Joined<'_> {
     }
 
     fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, FatalError> {
-        let ahead = self.keys.runs.take().filter(|_| self.keys.bytes_max == bytes_max);
-        ahead.unwrap_or_else(|| self.rest.key_runs(bytes_max))
+        // The limit decides which values stay in memory, so runs that were read with another limit
+        // cannot be used.
+        if let Some(runs) = self.keys.runs.take()
+            && self.keys.bytes_max == bytes_max
+        {
+            return runs;
+        }
+        self.rest.key_runs(bytes_max)
     }
 }

@@ -1,6 +1,7 @@
 //! Finds the snapshot at which a member starts, and opens the log there.
 //!
-//! Invariants: it is the newest snapshot that has a file, and a record at or below the commit index.
+//! Invariants: that snapshot is the newest one that has a file, and a record at or below the commit
+//!             index.
 //! Source:     internals/disk-formats.md.
 
 use std::sync::Arc;
@@ -32,14 +33,21 @@ pub(super) fn open(
     if let Some(log) = open_at_newest_file(options, snaps)? {
         return Ok((log, database));
     }
-    let (disk, dir) = (options.disk.as_ref(), &options.paths.wal);
+
+    let disk = options.disk.as_ref();
+    let dir = &options.paths.wal;
     let mut snapshot = newest_snapshot(disk, dir, snaps)?;
+
+    // Newer releases of etcd leave snapshot records without a usable file. The file is then made
+    // from the database, and the search is repeated to find it.
     if let Some(record) = from_database::record_without_tree(options, &database, snapshot.as_ref())?
     {
         database = from_database::supply_snapshot(options, snaps, database, record)?;
         snapshot = newest_snapshot(disk, dir, snaps)?;
     }
+
     let log = open_at(options, snapshot).map_err(|error| match error {
+        // The segments at the start of the log are deleted, and no snapshot file replaces them.
         WalError::SegmentNotFound { .. } => mismatch(options, ContradictionError::BeginsLater),
         error => error.into(),
     })?;
@@ -54,18 +62,25 @@ fn open_at_newest_file(options: &Options, snaps: &SnapStore) -> Result<Option<Op
         Some(_) => return Ok(None),
         None => None,
     };
+
     let log = match open_at(options, snapshot) {
         Ok(log) => log,
         // A failed sync must not be retried.
         Err(error @ WalError::Io { .. }) => return Err(error),
         Err(_) => return Ok(None),
     };
+
+    // The full search would choose differently if the log has a newer record, or if this snapshot
+    // is above the commit index.
     let Replay { snapshot, hard_state, newest_record, .. } = &log.replay;
-    Ok((snapshot.index == newest_record.0 && snapshot.index <= hard_state.commit).then_some(log))
+    let is_newest = snapshot.index == newest_record.0;
+    let is_committed = snapshot.index <= hard_state.commit;
+    Ok((is_newest && is_committed).then_some(log))
 }
 
 fn open_at(options: &Options, snapshot: Option<Snapshot>) -> Result<OpenLog, WalError> {
-    let (disk, start) = (Arc::clone(&options.disk), start_of(snapshot.as_ref()));
+    let disk = Arc::clone(&options.disk);
+    let start = start_of(snapshot.as_ref());
     let (wal, replay) = Wal::open(disk, &options.paths.wal, start, wal_options(options))?;
     if replay.repaired {
         tracing::warn!("cut a torn record off the end of the log; the file was copied to .broken");

@@ -36,10 +36,12 @@ pub(crate) fn contradicted(
          differ from those of its leader {leader}. This member may hold the only copy, so its \
          data directory is left as it is"
     );
+
     // With `auto`, the next start names the remedies.
     if options.policies.is_automatic {
         return cause;
     }
+
     let replace = manual_replacement(membership, local);
     format!(
         "{cause}. To continue with its data, stop the others and start it with \
@@ -58,11 +60,10 @@ pub(crate) fn how_to_replace(options: &Options, membership: &Membership, id: Nod
 }
 
 fn manual_replacement(membership: &Membership, id: NodeId) -> String {
-    let member = membership.members.get(&id);
-    let (name, urls) = member.map_or_else(
-        || ("NAME".to_owned(), "URLS".to_owned()),
-        |member| (member.name.clone(), member.peer_urls.join(",")),
-    );
+    let (name, urls) = match membership.members.get(&id) {
+        Some(member) => (member.name.clone(), member.peer_urls.join(",")),
+        None => ("NAME".to_owned(), "URLS".to_owned()),
+    };
     format!(
         "run `etcdctl member remove {id}` and `etcdctl member add {name} --peer-urls={urls}` at \
         another member, empty this member's data directory, and start it with \

@@ -80,12 +80,18 @@ impl Pair<'_> {
     /// Whether the database has keys that no entry of the log has written. This can be determined
     /// only if the log still has the first entries of the cluster.
     fn has_keys_from_elsewhere(&self) -> Result<bool, BootError> {
-        let mut shared = self.log.entries.iter().take_while(|entry| entry.index <= self.end.0);
         // The index of a restored database is never 0, because `etcdctl snapshot restore` counts
         // the entries that add the members. So a database at index 0 was not restored.
-        if self.end == LogIndex(0) || self.log.snapshot.index > 0 || shared.any(may_write_keys) {
+        if self.end == LogIndex(0) {
             return Ok(false);
         }
+
+        // The keys may come from entries before the snapshot, or from an entry that is in the log.
+        let mut applied = self.log.entries.iter().take_while(|entry| entry.index <= self.end.0);
+        if self.log.snapshot.index > 0 || applied.any(may_write_keys) {
+            return Ok(false);
+        }
+
         let mut has_keys = false;
         self.view.scan(Bucket::Key, b"", &mut |_, _| {
             has_keys = true;
@@ -107,14 +113,19 @@ impl Pair<'_> {
     fn belongs_to_log_inside(&self) -> bool {
         let Some(inside) = self.read_log_inside() else { return false };
         let inside_end = inside.entries.last().map_or(inside.snapshot.index, |last| last.index);
+
         // An old log may have stayed in the data directory when `--wal-dir` was first set. Such a
         // log soon ends before the last entry applied to the database.
         if self.end > LogIndex(inside_end) {
             return false;
         }
+
         match inside.snapshot.index.cmp(&self.log.snapshot.index) {
+            // A copy or a continuation of the log inside would have that log's snapshot too.
             Ordering::Greater => true,
+            // A restore always writes a snapshot, so a log without a snapshot was not restored.
             Ordering::Equal => inside.snapshot.index > 0 && self.differs_from(&inside),
+            // The log in use has a newer snapshot, so it may be a continuation.
             Ordering::Less => false,
         }
     }
@@ -126,6 +137,7 @@ impl Pair<'_> {
         if dir == self.paths.wal || !Wal::exists(self.disk, &dir).ok()? {
             return None;
         }
+
         let snapshot = newest_snapshot(self.disk, &dir, self.snaps).ok()?;
         Wal::read(self.disk, &dir, start_of(snapshot.as_ref())).ok()
     }
@@ -133,14 +145,17 @@ impl Pair<'_> {
     /// Whether `other` is a different log and not a copy of the log in use. The first entries
     /// cannot tell, because logs of two restores with the same members begin with the same entries.
     fn differs_from(&self, other: &Replay) -> bool {
+        // The database has applied no entry after the snapshot, so there is no entry to compare.
         if self.end == LogIndex(other.snapshot.index) {
             self.warn_of_another_restore(other);
             return false;
         }
+
         // An entry that was not committed may have been replaced later, so a difference in such an
         // entry proves nothing.
         let is_committed = self.end <= LogIndex(other.hard_state.commit);
-        let (here, there) = (self.last_entry(self.log), self.last_entry(other));
+        let here = self.last_entry(self.log);
+        let there = self.last_entry(other);
         is_committed && here.is_some() && here != there
     }
 
@@ -172,8 +187,8 @@ fn may_write_keys(entry: &Entry) -> bool {
         _ if entry.entry_type != EntryType::Normal => false,
         Ok(EntryPayload::Empty) => false,
         Ok(EntryPayload::V2(request)) => request.path.starts_with(V2_KEYS),
-        Ok(EntryPayload::V3(it)) => {
-            it.put.is_some() || it.txn.is_some() || it.delete_range.is_some()
+        Ok(EntryPayload::V3(request)) => {
+            request.put.is_some() || request.txn.is_some() || request.delete_range.is_some()
         }
         // An entry that cannot be decoded counts as writing keys. Applying it later reports what is
         // wrong with it.

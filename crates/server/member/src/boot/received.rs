@@ -23,13 +23,19 @@ pub(crate) fn replace_database(
     passwords: Option<&Passwords>,
 ) -> Result<(), EngineError> {
     let io = |source| BoltError::Io { path: received.to_owned(), source };
+
     // The engine would create a missing file.
     options.disk.open(received, OpenMode::Read).map_err(io)?;
-    match passwords.map(|it| store_password_revisions(options, received, old, it)) {
+
+    // A snapshot from a Go member does not say since when each password has applied. Without those
+    // revisions, revoked JWTs would be valid again. Only the old database can supply them, so they
+    // are stored before the rename replaces it.
+    match passwords.map(|before| store_password_revisions(options, received, old, before)) {
         Some(Err(error)) if !error.is_damage() => return Err(error),
         // The caller's check reports corruption, under the file name that a repair looks for.
         _ => {}
     }
+
     options.disk.rename(received, &options.paths.db()).map_err(io)?;
     Ok(options.disk.sync_dir(&options.paths.snap).map_err(io)?)
 }
@@ -42,7 +48,7 @@ pub(super) fn read_passwords(
 ) -> Result<Option<Passwords>, EngineError> {
     match Passwords::read(&ViewSource { view, threads: 1 }) {
         Ok(passwords) => Ok(Some(passwords)),
-        Err(error) if view.check().is_err_and(|it| it.is_damage()) => {
+        Err(error) if view.check().is_err_and(|check_error| check_error.is_damage()) => {
             tracing::warn!(%error, "cannot compare passwords with a snapshot");
             Ok(None)
         }
@@ -61,13 +67,14 @@ fn store_password_revisions(
 ) -> Result<(), EngineError> {
     let database = UncheckedEngine::open(options.disk.as_ref(), received, options.no_sync)?;
     let passwords = read_passwords(&*database.view(), received)?;
-    let missing = passwords.map(|it| it.missing_rows(before));
+    let missing = passwords.map(|passwords| passwords.missing_rows(before));
     let mut rows = Rows::default();
     missing.into_iter().flatten().for_each(|row| rows.push(row));
     if rows.ops() == 0 {
         return Ok(());
     }
-    // Without this row, the others would mark the directory as created by etch.
+
+    // Without the adoption row, the password rows would mark the directory as created by etch.
     rows.push(adoption_op(!matches!(Adoption::look(old), Ok(Adoption::Ours))));
     database.commit_and_close(&rows.to_batch())
 }

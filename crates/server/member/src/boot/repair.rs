@@ -50,6 +50,8 @@ impl Damaged {
     /// if the log no longer identifies its member.
     #[must_use]
     pub fn examine(options: &Options, error: &BootError) -> Option<Self> {
+        // A log can lack entries although all its remaining records are intact. Its readable end
+        // then cannot be trusted to be the real end.
         let is_log_cut = match error {
             BootError::Engine(error) if error.is_damage() => false,
             BootError::Wal(error) if error.is_damage() => false,
@@ -61,9 +63,11 @@ impl Damaged {
             ) => true,
             _ => return None,
         };
+
         let salvage = Salvage::read(options.disk.as_ref(), &options.paths.wal).ok()?;
         let database = open_database(options).ok();
-        let adoption = database.as_ref().and_then(|it| Adoption::look(&*it.view()).ok());
+        let adoption =
+            database.as_ref().and_then(|database| Adoption::look(&*database.view()).ok());
         Some(Self {
             identity: salvage.metadata?,
             members: database.as_ref().map(members_in).unwrap_or_default(),
@@ -88,12 +92,22 @@ impl Damaged {
     /// File system errors.
     pub fn begin_repair(&self, options: &Options, peers: &Peers) -> Result<(), BootError> {
         let Salvage { hard_state: HardState { term, vote, .. }, last_entry, .. } = self.salvage;
-        // An earlier repair may be unfinished.
-        let earlier = Promises::read(options, FETCHING)?.filter(|it| it.identity == self.identity);
+        let (last_term, _) = last_entry;
+
+        // An earlier repair may be unfinished. The log that it created is then shorter than the
+        // log that the member had before, and the promise about that older log still holds.
+        let earlier =
+            Promises::read(options, FETCHING)?.filter(|earlier| earlier.identity == self.identity);
+
+        // The newest readable hard state may be older than the last entry. The member has been in
+        // that entry's term, so it must not go back to an earlier one.
+        let recorded_vote = (Term(term), NodeId(vote));
+        let lowest_vote = (last_term.max(Term(1)), NodeId(0));
+
         let promises = Promises {
             identity: self.identity,
-            vote: (Term(term), NodeId(vote)).max((last_entry.0.max(Term(1)), NodeId(0))),
-            last_entry: earlier.map_or(last_entry, |it| it.last_entry.max(last_entry)),
+            vote: recorded_vote.max(lowest_vote),
+            last_entry: earlier.map_or(last_entry, |earlier| earlier.last_entry.max(last_entry)),
             is_adopted: self.is_adopted,
             voters: peers.voters().collect(),
         };
@@ -153,15 +167,21 @@ impl Promises {
         let Some(promises) = Self::read(options, BEGUN)? else {
             return Self::read(options, FETCHING);
         };
-        let (disk, paths) = (&options.disk, &options.paths);
+
+        let Options { disk, paths, .. } = options;
         for dir in [&paths.snap, &paths.wal] {
             set_aside(disk.as_ref(), dir).map_err(io("set corrupt files aside"))?;
         }
+
+        // The new log starts with the old term and vote, so that the member cannot vote twice in
+        // one term.
         let mut wal =
             Wal::create(Arc::clone(disk), &paths.wal, promises.identity, wal_options(options))?;
         let (Term(term), NodeId(vote)) = promises.vote;
         wal.append(&[], Some(&HardState { term, vote, commit: 0 }))?;
         wal.flush(true)?;
+
+        // The rename comes last: after a crash before it, the next start repeats all these steps.
         let renamed = disk.rename(&paths.snap.join(BEGUN), &paths.snap.join(FETCHING));
         renamed.and_then(|()| disk.sync_dir(&paths.snap)).map_err(io("record repair"))?;
         Ok(Some(promises))
@@ -175,24 +195,31 @@ impl Promises {
     ) -> Result<Option<Self>, BootError> {
         let start = (log.snapshot.term, log.snapshot.index);
         let (term, index) = log.entries.last().map_or(start, |entry| (entry.term, entry.index));
-        if (Term(term), LogIndex(index)) >= self.last_entry || log.metadata != self.identity {
+        let has_caught_up = (Term(term), LogIndex(index)) >= self.last_entry;
+        let is_other_member = log.metadata != self.identity;
+        if has_caught_up || is_other_member {
             options
                 .disk
                 .remove_file(&options.paths.snap.join(FETCHING))
                 .map_err(io("end repair"))?;
             return Ok(None);
         }
+
+        // The log still lacks entries, so a cluster made from it would lose them.
         if options.force_new_cluster { Err(BootError::UnderRepair) } else { Ok(Some(self)) }
     }
 
     /// Deletes the corrupt files from the previous repair, and writes the file [`BEGUN`].
     fn write(&self, Options { disk, paths, .. }: &Options) -> io::Result<()> {
+        // `set_aside` takes an existing `*.damaged` file for the work of this repair, and would
+        // delete the current file instead of keeping it.
         for dir in [&paths.snap, &paths.wal] {
             for name in disk.list(dir)?.iter().filter(|name| name.ends_with(SUFFIX)) {
                 disk.remove_file(&dir.join(name))?;
             }
             disk.sync_dir(dir)?;
         }
+
         let Self {
             identity,
             vote: (term, vote),
@@ -200,7 +227,8 @@ impl Promises {
             is_adopted,
             voters,
         } = self;
-        let (local, cluster) = (identity.node_id.0, identity.cluster_id.0);
+        let local = identity.node_id.0;
+        let cluster = identity.cluster_id.0;
         let numbers = [local, cluster, term.0, vote.0, last_term.0, last.0, u64::from(*is_adopted)];
         let mut bytes: Vec<u8> = numbers
             .into_iter()
@@ -208,6 +236,8 @@ impl Promises {
             .flat_map(u64::to_be_bytes)
             .collect();
         bytes.extend(crc32c::crc32c(&bytes).to_be_bytes());
+
+        // The rename makes the file appear complete or not at all.
         let temporary = paths.snap.join("tmp-repair");
         let file = disk.open(&temporary, OpenMode::CreateOrOpen)?;
         file.set_len(0)?;
@@ -218,13 +248,16 @@ impl Promises {
     }
 
     fn read(Options { disk, paths, .. }: &Options, name: &str) -> Result<Option<Self>, BootError> {
-        let (path, mut bytes) = (paths.snap.join(name), [0; FILE_BYTES_MAX]);
+        let path = paths.snap.join(name);
+        let mut bytes = [0; FILE_BYTES_MAX];
         let mut read = || {
             if !disk.exists(&path)? {
                 return Ok(None);
             }
+
             // The process that renamed the file may have been killed before this sync.
             disk.sync_dir(&paths.snap)?;
+
             let len = disk.open(&path, OpenMode::Read)?.read_at(0, &mut bytes)?;
             let damaged = || {
                 io::Error::new(io::ErrorKind::InvalidData, format!("{} is corrupt", path.display()))
@@ -236,11 +269,15 @@ impl Promises {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (bytes, crc) = bytes.split_last_chunk()?;
-        let numbers: Vec<u64> =
-            bytes.as_chunks().0.iter().map(|it| u64::from_be_bytes(*it)).collect();
+        let (words, _) = bytes.as_chunks();
+        let numbers: Vec<u64> = words.iter().map(|word| u64::from_be_bytes(*word)).collect();
         let (&[local, cluster, term, vote, last_term, last, adopted], voters) =
             numbers.split_first_chunk()?;
-        (crc32c::crc32c(bytes).to_be_bytes() == *crc).then(|| Self {
+        if crc32c::crc32c(bytes).to_be_bytes() != *crc {
+            return None;
+        }
+
+        Some(Self {
             identity: Metadata { node_id: NodeId(local), cluster_id: ClusterId(cluster) },
             vote: (Term(term), NodeId(vote)),
             last_entry: (Term(last_term), LogIndex(last)),
@@ -250,12 +287,15 @@ impl Promises {
     }
 }
 
+/// Renames the data files in `dir` to `*.damaged`. Can be repeated after a crash.
 fn set_aside(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     let is_data = |name: &&String| {
         *name == "db" || [".wal", ".snap", ".snap.db"].iter().any(|end| name.ends_with(end))
     };
+
     for name in disk.list(dir)?.iter().filter(is_data) {
-        let (path, aside) = (dir.join(name), dir.join(format!("{name}{SUFFIX}")));
+        let path = dir.join(name);
+        let aside = dir.join(format!("{name}{SUFFIX}"));
         // If both exist, `path` is left over from an interrupted attempt.
         if disk.exists(&aside)? { disk.remove_file(&path)? } else { disk.rename(&path, &aside)? }
     }

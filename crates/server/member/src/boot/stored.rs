@@ -8,30 +8,37 @@ use types::{ClusterId, LogIndex, Term};
 use wal::Replay;
 
 pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
+    // A crash may have lost the last commit index, but whatever was applied is committed.
     let index = log.hard_state.commit.max(machine.consistent_index().0);
-    let (mut committed, mut logged) = (machine.membership().clone(), machine.membership().clone());
-    let changes = log.entries.iter().filter(|it| it.entry_type == EntryType::ConfChange);
-    for entry in changes.filter(|it| it.index > machine.membership_index().0) {
+
+    // Replay the configuration changes that the restored membership lacks. `logged` gets all of
+    // them, and `committed` only those up to `index`.
+    let mut committed = machine.membership().clone();
+    let mut logged = machine.membership().clone();
+    let changes = log.entries.iter().filter(|entry| entry.entry_type == EntryType::ConfChange);
+    for entry in changes.filter(|entry| entry.index > machine.membership_index().0) {
         let change = ConfChange::decode(entry.data.clone()).ok();
-        if let Some(change) = change.and_then(|it| logged.validate(&it).ok()) {
+        if let Some(change) = change.and_then(|change| logged.validate(&change).ok()) {
             logged.apply(&change);
             if entry.index <= index {
                 committed.apply(&change);
             }
         }
     }
+
     let (bucket, key) = archive::Origin::ROW;
     let row = view.get(bucket, key).ok().flatten();
     let origin = row.and_then(|row| archive::Origin::parse(&row, logged.cluster_id));
-    let term =
-        log.entries.iter().rfind(|it| it.index == index).map_or(log.snapshot.term, |it| it.term);
+
+    let last_committed = log.entries.iter().rfind(|entry| entry.index == index);
+    let term = last_committed.map_or(log.snapshot.term, |entry| entry.term);
     Stored {
         position: (Term(term), LogIndex(index)),
         last_write: last_write(machine, log),
         committed,
         logged,
         source_log: origin.as_ref().map(source_log).unwrap_or_default(),
-        origin: origin.map(|it| ClusterId(it.source)),
+        origin: origin.map(|origin| ClusterId(origin.source)),
     }
 }
 

@@ -18,7 +18,10 @@ use types::NodeId;
 
 use super::{Booted, BootstrapData};
 
+/// At most this much of the file `auto/state` is read.
 const STATE_MAX_BYTES: u64 = 1 << 20;
+/// How many directories above `auto/state` are synced: `auto`, the data directory and its parent.
+const LEVELS_SYNCED: usize = 3;
 
 /// A data directory. All methods can return file system errors.
 #[derive(Clone)]
@@ -54,8 +57,8 @@ pub struct VolumeState {
 }
 
 impl VolumeState {
-    /// Begins the check of the opened data. If that lacks the member itself and no `peers` are known,
-    /// the plan provides them.
+    /// Begins the check of the opened data. If the data's membership lacks this member and no
+    /// `peers` are known, the plan provides the peers.
     #[must_use]
     pub fn into_check(
         self,
@@ -63,9 +66,9 @@ impl VolumeState {
         booted: &Booted,
         peers: &mut Vec<Member>,
     ) -> StartCheck {
-        let plan = self.plan.filter(|it| it.cluster == booted.metadata.cluster_id);
+        let plan = self.plan.filter(|plan| plan.cluster == booted.metadata.cluster_id);
         if peers.is_empty() && !booted.machine.membership().members.contains_key(&resident.own.id) {
-            peers.extend(plan.iter().flat_map(|it| &it.members).map(Identity::to_member));
+            peers.extend(plan.iter().flat_map(|plan| &plan.members).map(Identity::to_member));
         }
         StartCheck::new(resident, booted.stored.clone(), peers, plan, self.conflict)
     }
@@ -92,7 +95,8 @@ impl Volume {
 
     /// Whether the directory has a log or a database.
     pub fn has_data(&self) -> io::Result<bool> {
-        let (disk, paths) = (self.disk.as_ref(), Paths::new(&self.root, None));
+        let disk = self.disk.as_ref();
+        let paths = Paths::new(&self.root, None);
         Ok(disk.exists(&paths.db())?
             || wal::Wal::exists(disk, &paths.wal)?
             || disk.exists(&paths.snap.join(super::repair::BEGUN))?)
@@ -106,6 +110,7 @@ impl Volume {
         };
         let mut json = vec![0; usize::try_from(file.len()?.min(STATE_MAX_BYTES)).unwrap_or(0)];
         file.read_at(0, &mut json)?;
+
         // The process that wrote the file may have been killed before syncing it.
         self.sync()?;
         Ok(serde_json::from_slice(&json).unwrap_or_default())
@@ -118,6 +123,7 @@ impl Volume {
         file.set_len(0)?;
         file.write_at(0, &serde_json::to_vec(state)?)?;
         file.sync_data()?;
+
         self.disk.rename(&self.path("state.tmp"), &self.path("state"))?;
         self.sync()
     }
@@ -129,6 +135,8 @@ impl Volume {
         if let Some(id) = unused_id {
             return Ok((id, plan));
         }
+
+        // Raft reserves the ID 0 for "no member".
         let id = NodeId(random.max(1));
         self.save(&VolumeState { unused_id: Some(id), last_id, ..VolumeState::default() })?;
         Ok((id, None))
@@ -158,6 +166,8 @@ impl Volume {
     /// Prepares the start that follows an ending. The member's files must be closed.
     pub fn conclude(&self, ending: Ending) -> io::Result<()> {
         match ending {
+            // The ID is spent first. Otherwise a crash in between would leave an empty member that
+            // takes the same ID again.
             Ending::Removed | Ending::SetAside(_) => {
                 self.spend_id().and_then(|()| self.set_aside())
             }
@@ -177,9 +187,11 @@ impl Volume {
         let auto = self.root.join("auto");
         self.disk.create_dir_all(&auto)?;
         self.sync()?;
+
         let number = |name: &String| name.strip_prefix("retired-")?.parse::<u32>().ok();
         let last = self.disk.list(&auto)?.iter().filter_map(number).max().map_or(0, u64::from);
         let path = self.path(&format!("retired-{}", last + 1));
+
         self.disk.rename(&self.root.join("member"), &path)?;
         tracing::warn!(path = %path.display(), "set the data of a former member aside; delete it when it is no longer needed");
         self.sync()
@@ -197,9 +209,11 @@ impl Volume {
         if !self.disk.exists(&staged)? {
             return Ok(());
         }
+
         if self.disk.exists(&member)? {
             self.set_aside()?;
         }
+
         self.disk.rename(&staged, &member)?;
         self.sync()?;
         self.disk.sync_dir(&self.staging())
@@ -210,6 +224,6 @@ impl Volume {
     }
 
     fn sync(&self) -> io::Result<()> {
-        disk::sync_names_above(self.disk.as_ref(), &self.path("state"), 3)
+        disk::sync_names_above(self.disk.as_ref(), &self.path("state"), LEVELS_SYNCED)
     }
 }
