@@ -38,18 +38,24 @@ pub fn register(
 ) -> Vec<(RequestId, Bytes)> {
     let RaftView { leader, term, .. } = raft.view();
     let wanted = proposals.filter(|proposal| !proposal.sender.is_closed());
-    let mut accepted = Vec::with_capacity(wanted.size_hint().1.unwrap_or(0));
+    let (_, count_max) = wanted.size_hint();
+    let mut accepted = Vec::with_capacity(count_max.unwrap_or(0));
     let mut waiting = Vec::with_capacity(accepted.capacity());
+
     for Proposal { id, leader: chosen, data, sender } in wanted {
         if chosen.is_some() && chosen == leader {
             accepted.push((id, data));
             waiting.push((id, sender));
         } else {
+            // The leader was lost or has changed while the proposal was queued. Raft has not seen
+            // the proposal, so the caller can retry it without the risk of applying it twice.
             let _ = sender.send(Outcome::not_taken());
         }
     }
+
     let Some(leader) = leader else { return accepted };
     waiters.propose(leader, term, waiting);
+
     // The leader may have changed after it was compared above. In that case `waiters` learned of
     // the change before these proposals were registered, and will not reject them.
     if raft.view().leader != Some(leader) {
@@ -74,6 +80,8 @@ pub async fn watch_v2(
         Ok(registered) => registered,
         Err(refusal) => return Ok(Err(refusal)),
     };
+
+    // A watcher with a past index may have its event in the history already.
     let Some(search) = search else { return Ok(Ok(watch)) };
     let (reply, found) = oneshot::channel();
     host.send(Message::V2Search((search, reply)));

@@ -79,6 +79,7 @@ impl Tables {
         }
     }
 
+    /// Completes the parked reads whose index is applied.
     fn take_parked(&mut self, now: Instant, into: &mut Deliveries) {
         let mut oldest = now;
         while let Some(first) = self.parked.first_entry()
@@ -106,6 +107,7 @@ impl Tables {
         }
     }
 
+    /// Completes the proposals that match `is_lost` with an error.
     fn fail_where(&mut self, error: EtcdError, is_lost: impl Fn(&Proposal) -> bool) {
         let lost = self.proposals.iter().filter(|(_, proposal)| is_lost(proposal));
         let lost: Vec<RequestId> = lost.map(|(id, _)| *id).collect();
@@ -147,6 +149,7 @@ impl WaiterTables {
         if ids.is_empty() {
             return;
         }
+
         let mut tables = self.lock();
         for id in ids {
             if let Some(proposal) = tables.proposals.remove(id) {
@@ -162,22 +165,24 @@ impl WaiterTables {
         responses.give(tables);
     }
 
+    /// Completes reads once the entry at `index` is applied, which may be immediately.
     fn park_reads(&self, ids: Vec<RequestId>, index: LogIndex) {
         let mut tables = self.lock();
         let mut responses = Deliveries::default();
+
         if tables.applied >= index {
             tables.take_reads(&ids, Ok(()), &mut responses);
         } else {
+            // Role checks read no data, so they need not wait for apply.
             let (checks, ids): (Vec<_>, Vec<_>) =
                 ids.into_iter().partition(|id| tables.role_checks.contains(id));
             tables.take_reads(&checks, Ok(()), &mut responses);
-            tables
-                .parked
-                .entry(index)
-                .or_insert_with(|| (self.clock.now(), Vec::new()))
-                .1
-                .extend(ids);
+
+            let (_, parked) =
+                tables.parked.entry(index).or_insert_with(|| (self.clock.now(), Vec::new()));
+            parked.extend(ids);
         }
+
         responses.give(tables);
     }
 
@@ -193,8 +198,8 @@ pub struct Waiters(Arc<WaiterTables>);
 impl Waiters {
     /// Creates the empty tables of the member with the ID `local`, and returns their three ends.
     pub(crate) fn new(local: NodeId, clock: Arc<dyn Clock>) -> (Self, RaftEnd, ApplyEnd) {
-        let room = Arc::new(WaiterTables { local, clock, tables: Mutex::default() });
-        (Self(Arc::clone(&room)), RaftEnd(Arc::clone(&room)), ApplyEnd(room))
+        let tables = Arc::new(WaiterTables { local, clock, tables: Mutex::default() });
+        (Self(Arc::clone(&tables)), RaftEnd(Arc::clone(&tables)), ApplyEnd(tables))
     }
 
     /// Registers proposals with the current leader and term. Call this before passing the proposals
@@ -207,6 +212,8 @@ impl Waiters {
     ) {
         let mut tables = self.0.lock();
         if !tables.stopped {
+            // A client that has given up may have called `forget` already, so nothing would remove
+            // its proposal. It dropped its receiver before that call, which shows here.
             let proposals = waiting
                 .into_iter()
                 .filter(|(_, sender)| !sender.is_closed())
@@ -220,9 +227,13 @@ impl Waiters {
     /// reads have been completed with an error.
     pub fn read(&self, senders: Vec<oneshot::Sender<ReadResult>>) -> Option<RequestId> {
         let mut tables = self.0.lock();
+
+        // Finding the reads of disconnected clients takes a pass over all reads, so it is done only
+        // at the limit.
         if tables.reads_waiting + senders.len() > READS_WAITING_MAX {
             tables.prune_reads();
         }
+
         let is_full = tables.reads_waiting + senders.len() > READS_WAITING_MAX;
         if tables.stopped || is_full {
             let error =
@@ -231,6 +242,7 @@ impl Waiters {
             Delivery::Reads(senders, Err(error)).give();
             return None;
         }
+
         tables.last_read += 1;
         tables.reads_waiting += senders.len();
         let id = RequestId(tables.last_read);
@@ -265,9 +277,14 @@ impl Waiters {
     pub fn read_passage(&self, taken: Instant) -> StageTimes {
         let applied = self.0.clock.now();
         let tables = self.0.lock();
+
+        // Single reads are not timed. The commit index counts as confirmed when the last completed
+        // reads were parked, if they ended after `taken`. Otherwise it counts as confirmed when the
+        // first waiting reads were parked.
         let responded =
             tables.last_parked.filter(|(_, until)| *until > taken).map(|(since, _)| since);
         let parked = responded.or_else(|| tables.parked.values().next().map(|(since, _)| *since));
+
         StageTimes {
             taken,
             log_write: Duration::ZERO,
@@ -291,9 +308,11 @@ impl Waiters {
     pub fn stop(&self) {
         let mut tables = self.0.lock();
         tables.stopped = true;
+
         for (_, proposal) in std::mem::take(&mut tables.proposals) {
             drop(proposal.sender.send(Outcome::failure(EtcdError::Stopped)));
         }
+
         tables.reads_waiting = 0;
         for (_, reads) in std::mem::take(&mut tables.reads) {
             Delivery::Reads(reads, Err(EtcdError::Stopped)).give();

@@ -66,8 +66,10 @@ pub(crate) struct Waiting {
     /// If set, the events up to this revision were dropped, and must be read from history.
     pub(crate) skip_to: Option<Revision>,
     pub(crate) revisions: VecDeque<(Revision, Vec<Event>)>,
-    /// The number and size of the revisions after the first batch.
-    backlog: (usize, usize),
+    /// The number of revisions after the first batch.
+    backlog_revisions: usize,
+    /// The size of the events of those revisions.
+    backlog_bytes: usize,
 }
 
 /// Connects the `Apply` step with the watch streams of all clients.
@@ -116,6 +118,7 @@ impl WatchHub {
         let queue = Arc::new(Queue::new(&self.tuning));
         self.streams.fetch_add(1, Ordering::AcqRel);
         self.lock_table().queues.insert(id, Arc::clone(&queue));
+
         // The new stream must start after the revisions that were published while there was no
         // stream. If apply has seen no stream, it may still be recording such a revision. Taking
         // the lock once waits until that is done.
@@ -135,12 +138,14 @@ impl WatchHub {
     /// `Publish` step must run. Without streams the events are dropped.
     pub(crate) fn add(&self, batch: Drain<'_, (Revision, Vec<Event>)>) -> bool {
         let Some(&(last, _)) = batch.as_slice().last() else { return false };
+
         let mut waiting = self.waiting.lock();
         let has_streams = self.has_streams();
         let limits = (self.tuning.watch_revisions, self.publish_bytes.load(Ordering::Relaxed));
         if has_streams && waiting.admits(batch.as_slice(), limits) {
             waiting.revisions.extend(batch);
         } else {
+            // Apply never waits for watchers. They read the dropped events from history.
             waiting.skip(last);
         }
         has_streams
@@ -161,6 +166,7 @@ impl WatchHub {
     /// delay the caller, which must then pass on all events.
     pub(crate) fn narrow(&self, revision: Revision, events: usize) -> Option<Arc<RangeSet>> {
         let mut table = self.table.try_lock_for(NARROW_TIMEOUT)?;
+        // Narrowing visits every watcher, which is only worth it if there are more events.
         (table.watchers.len() <= events).then(|| table.watchers.narrow(revision))
     }
 
@@ -199,6 +205,7 @@ impl WatchHub {
         if !self.has_long_queues.load(Ordering::Relaxed) || free() > 0 {
             return;
         }
+
         let Table { watchers, queues, .. } = &mut *self.lock_table();
         self.has_long_queues.store(false, Ordering::Relaxed);
         for (&stream, queue) in queues.iter() {
@@ -221,8 +228,8 @@ impl WatchHub {
 }
 
 impl Waiting {
-    /// Counts a batch, and says whether there is room for it. The first one always has room: it is
-    /// in memory already, and its size does not show that `Publish` is behind.
+    /// Counts a batch, and says whether there is room for it. The first batch always has room: it
+    /// is in memory already, and its size does not show that `Publish` is behind.
     fn admits(
         &mut self,
         batch: &[(Revision, Vec<Event>)],
@@ -231,15 +238,17 @@ impl Waiting {
         if self.revisions.is_empty() {
             return true;
         }
-        let (revisions, bytes) = &mut self.backlog;
-        *revisions += batch.len();
-        *bytes += batch.iter().flat_map(|(_, events)| events).map(Event::bytes).sum::<usize>();
-        *revisions < revisions_max && *bytes <= bytes_max
+
+        self.backlog_revisions += batch.len();
+        self.backlog_bytes +=
+            batch.iter().flat_map(|(_, events)| events).map(Event::bytes).sum::<usize>();
+        self.backlog_revisions < revisions_max && self.backlog_bytes <= bytes_max
     }
 
     fn skip(&mut self, revision: Revision) {
         self.revisions.clear();
-        self.backlog = (0, 0);
+        self.backlog_revisions = 0;
+        self.backlog_bytes = 0;
         self.skip_to = Some(revision);
     }
 }

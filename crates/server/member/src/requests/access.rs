@@ -88,9 +88,11 @@ impl Checks {
         check: impl Fn(&Authorizer<'_>) -> Verdict,
     ) -> Verdict {
         let verdict = self.authorize_locally(context, &check);
+        // Without a leader, the member cannot catch up, so its own denial stands.
         if verdict.is_ok() || !context.has_leader() {
             return verdict;
         }
+
         // This member may lag behind a login or a grant that another member has acknowledged.
         Box::pin(context.linearize()).await?;
         self.authorize_locally(context, &check)
@@ -116,17 +118,26 @@ impl Checks {
         check: impl FnOnce(&Authorizer<'_>) -> Verdict,
     ) -> Verdict {
         let Some(revision) = context.auth_revision() else { return Ok(()) };
+
         let is_unchanged = |user: &&User| {
             self.checked_at == Some(revision)
-                || context.password(&user.name).is_some_and(|it| Some(it.since) <= self.checked_at)
+                || context
+                    .password(&user.name)
+                    .is_some_and(|password| Some(password.since) <= self.checked_at)
         };
         let user = match self.user.as_ref().filter(is_unchanged) {
             Some(user) => Some(user.clone()),
+            // The user was deleted or has a new password.
             None if self.user.is_some() => context.identify(revision)?,
             // The call began before auth was enabled. If its certificate names no user, the client
             // may have a password.
-            None => context.identify(revision)?.filter(|it| context.password(&it.name).is_some()),
+            None => {
+                context.identify(revision)?.filter(|user| context.password(&user.name).is_some())
+            }
         };
+
+        // The authorizer refuses an identity that is older than the last change of users or roles.
+        // This user is known to be valid, so only the current permissions should decide.
         check_as(context, user.map(|user| User { revision: u64::MAX, ..user }).as_ref(), check)
     }
 
@@ -136,12 +147,13 @@ impl Checks {
         let current = context.auth_revision();
         if let Some(revision) = current {
             let was_up_to_date =
-                self.user.as_ref().is_some_and(|it| Some(it.revision) >= self.checked_at);
+                self.user.as_ref().is_some_and(|user| Some(user.revision) >= self.checked_at);
             self.user = context.identify(revision)?;
-            if let Some(user) = self.user.as_mut().filter(|_| was_up_to_date) {
+            if was_up_to_date && let Some(user) = &mut self.user {
                 user.revision = user.revision.max(revision);
             }
         }
+
         self.checked_at = current;
         Ok(())
     }
@@ -166,6 +178,7 @@ impl Checks {
         if attempt().is_ok() {
             return Ok(());
         }
+
         // This member may lag behind a login or a grant that another member has acknowledged. A
         // denial makes clients give up their lease, so it needs a quorum.
         Box::pin(context.linearize()).await?;
@@ -179,9 +192,13 @@ impl Checks {
     ) -> Verdict {
         loop {
             self.refresh_user(context)?;
+            // Auth is off.
             if self.checked_at.is_none() {
                 return Ok(());
             }
+
+            // Users or roles may change between identifying the user and checking the permission.
+            // The verdict counts only if both steps saw the same auth revision.
             let verdict = check_as(context, self.user.as_ref(), check);
             if self.is_current(context) {
                 return verdict;
@@ -271,6 +288,9 @@ impl WatchChecks {
             self.revoked.insert(id);
             return Delivery::Revoke { id, revision, error };
         }
+
+        // The client was already told that a revoked watcher is cancelled, so the watcher's queued
+        // items are skipped. `Canceled` is the last of them; after it, the ID may be used again.
         let is_revoked = match item {
             WatchItem::Canceled { id, .. } => self.revoked.remove(id),
             WatchItem::Compacted { id, .. }

@@ -61,6 +61,8 @@ pub fn list(
     } else {
         (Series::V3, v3::list(state, request, is_wanted)?)
     };
+
+    // The time and the author of a change are not in its row, but in a bucket of their own.
     let stamps = state.stamps();
     let mut stamps = Reader::new(&stamps, series);
     for event in &mut response.events {
@@ -80,11 +82,16 @@ impl Kept {
     fn respond(&self, after: i64) -> Option<EventsResponse> {
         let at = |revision| EventsResponse { revision, ..EventsResponse::default() };
         if after < 0 {
+            // The client only asks where to start.
             Some(at(self.current))
         } else if after < self.forgotten || after > self.current {
+            // The changes that the client needs are gone, or its revision is ahead of this store.
             Some(self.gap())
+        } else if after >= self.complete {
+            // The client has every change whose rows are written.
+            Some(at(after))
         } else {
-            (after >= self.complete).then(|| at(after))
+            None
         }
     }
 

@@ -10,39 +10,49 @@ use crate::{Host, Shared, boot};
 /// cluster.
 pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
     let Hello { from, is_empty, .. } = hello;
-    let applied = shared.raft.status().map(|it| it.applied);
-    let (membership, view) = (shared.summary.membership(), shared.raft.view());
+    let applied = shared.raft.status().map(|status| status.applied);
+    let membership = shared.summary.membership();
+    let view = shared.raft.view();
     let member = membership.members.get(&from.id);
     let reservation = Reservation::find(&membership, hello);
 
-    // An old copy of a volume may hold an ID that has been used since, or that was added for other URLs.
-    let is_spent =
-        member.is_some_and(|it| !it.client_urls.is_empty() || it.peer_urls != from.peer_urls);
+    // An old copy of a volume may hold an ID that has been used since, or that was added for other
+    // URLs.
+    let is_spent = member
+        .is_some_and(|member| !member.client_urls.is_empty() || member.peer_urls != from.peer_urls);
     let verdict = if membership.removed.contains(&from.id) || (*is_empty && is_spent) {
         Some(Verdict::Removed)
     } else if !is_empty || !view.is_leader || reservation.is_some() {
+        // A sender with data needs no admission, and only the leader admits. A sender with a
+        // reservation was added already, and takes the reserved ID.
         None
     } else if member.is_some() {
         Some(Verdict::Admitted(membership.members.values().map(Identity::of).collect()))
     } else {
+        // The `Duties` step adds the member. The sender learns the result from a later hello.
         let reason = shared.applicants.request(from, shared.clock.now());
         host.send(Message::Duties(ToDuties::Responded));
         Some(Verdict::Pending(reason))
     };
 
-    let committed = shared.raft.status().map(|it| (it.commit_term, it.commit)).unwrap_or_default();
+    let (commit_term, commit) =
+        shared.raft.status().map(|status| (status.commit_term, status.commit)).unwrap_or_default();
     let origin = shared.state.origin(membership.cluster_id);
     let leader = view.leader.and_then(|id| membership.members.get(&id)).map(Identity::of);
     Running {
         leader,
         verdict,
-        is_applied: applied >= Some(committed.1),
+        is_applied: applied >= Some(commit),
         source_log: origin.as_ref().map(boot::source_log).unwrap_or_default(),
-        last_write: shared.raft.status().map(|it| (it.last_term, it.last_index)),
+        last_write: shared.raft.status().map(|status| (status.last_term, status.last_index)),
         has_started: true,
         term_jumps: shared.state.term_jumps().encode(),
         reservation,
-        ..Running::of(&membership, origin.map(|it| ClusterId(it.source)), committed)
+        ..Running::of(
+            &membership,
+            origin.map(|origin| ClusterId(origin.source)),
+            (commit_term, commit),
+        )
     }
 }
 
@@ -50,8 +60,8 @@ pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
 #[must_use]
 pub fn divergence(shared: &Shared) -> Option<Ending> {
     let membership = shared.summary.membership();
-    let others = membership.voters().filter(|it| it.id != shared.local);
-    let rivals = others.map(|it| (it.name.clone(), it.peer_urls.clone())).collect();
+    let others = membership.voters().filter(|voter| voter.id != shared.local);
+    let rivals = others.map(|voter| (voter.name.clone(), voter.peer_urls.clone())).collect();
     shared.raft.has_diverged().then_some(Ending::Conflict(Conflict::new(rivals, true)))
 }
 

@@ -34,13 +34,21 @@ pub fn prepare(
     options: &Options,
     id: NodeId,
 ) -> Result<Bytes, EtcdError> {
+    // Only a leader tracks the progress of members, so a missing row of its own means that this
+    // member does not lead.
     let status = raft.status().ok_or(EtcdError::NotLeader)?;
-    let matched = |id| status.progress.iter().find(|row| row.0 == id).map(|row| row.1.matched.0);
+    let matched = |id| {
+        let (_, progress) = status.progress.iter().find(|(member, _)| *member == id)?;
+        Some(progress.matched.0)
+    };
     let own = matched(status.id).ok_or(EtcdError::NotLeader)?;
+
     check_learner(summary, id)?;
     if options.strict_reconfig_check {
         summary.membership().check_promote()?;
     }
+
+    // A voter that is far behind would count towards the quorum without being able to help it.
     strict::check_learner_ready(matched(id).unwrap_or(0), own)?;
     Ok(json::conf_change_context(&Member { id, ..Member::default() }, true))
 }

@@ -23,8 +23,10 @@ pub async fn renew(shared: &Shared, host: &dyn Host, ids: &[LeaseId]) -> Option<
     if attempt.needs_batch {
         host.send(Message::Raft(ToRaft::ClearCheckpoints));
     }
+
     // If raft was delayed, for example because the process was suspended, the other members
-    // may have elected a new leader.
+    // may have elected a new leader. A missing lease is always confirmed: the client gives the
+    // lease up, although a new leader may have granted it.
     let detector = &shared.raft.stall_detector;
     let stalls = detector.unconfirmed_stalls(shared.clock.now(), shared.options.timing.tick);
     let needs_quorum = stalls.is_some() || attempt.results.contains(&Renewal::NotFound);
@@ -32,7 +34,8 @@ pub async fn renew(shared: &Shared, host: &dyn Host, ids: &[LeaseId]) -> Option<
         return None;
     }
     stalls.into_iter().for_each(|stalls| detector.confirm(stalls));
-    let renewed = attempt.results.iter().filter(|it| matches!(it, Renewal::Renewed(_)));
+
+    let renewed = attempt.results.iter().filter(|result| matches!(result, Renewal::Renewed(_)));
     shared.stats.leases_renewed.add(renewed.count() as u64);
     Some(attempt.results)
 }
@@ -41,8 +44,12 @@ fn try_renew(shared: &Shared, ids: &[LeaseId]) -> Option<Attempt> {
     // The log is checked first: in the other order, an entry could be applied in between.
     let applied = shared.state.applied();
     let is_pending = |change| shared.raft.leases.is_pending(change, applied);
-    let of = |id: &LeaseId| [LeaseChange::Grant(*id), LeaseChange::Revoke(*id)].map(is_pending);
-    let pending: Vec<_> = ids.iter().map(of).collect();
+    let pending_changes =
+        |id: &LeaseId| [LeaseChange::Grant(*id), LeaseChange::Revoke(*id)].map(is_pending);
+    let pending: Vec<_> = ids.iter().map(pending_changes).collect();
+
+    // A faster follower may already have acknowledged a grant or a revocation that this leader has
+    // not applied. A result that such an entry would contradict is withheld.
     let mut attempt = shared.leasing.renew(ids)?;
     for (result, [is_granted, is_revoked]) in attempt.results.iter_mut().zip(pending) {
         let may_be_outdated = if *result == Renewal::NotFound { is_granted } else { is_revoked };

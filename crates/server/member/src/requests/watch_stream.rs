@@ -23,6 +23,7 @@ impl WatchStream {
     /// Opens a stream without watchers.
     pub fn open(shared: &Arc<Shared>, host: Arc<dyn Host>) -> Self {
         let (id, queue) = shared.watch.open();
+        // While there was no stream, `Publish` was not run for new revisions. It must skip to them.
         host.send(Message::Publish);
         Self { shared: Arc::clone(shared), host, id, queue }
     }
@@ -33,6 +34,9 @@ impl WatchStream {
     pub fn create(&self, wanted: i64, spec: WatchSpec, revision: Revision) {
         let (current, compacted) = self.shared.summary.revisions();
         let start = Start { revision, current, compacted };
+
+        // The response is queued under the table's lock, so that no event of the new watcher can
+        // get ahead of it.
         let hub = self.hub();
         let mut table = hub.lock_table();
         let created = table.watchers.create(self.id, wanted, spec, start);
@@ -47,6 +51,7 @@ impl WatchStream {
                 self.queue.push(WatchItem::Refused { refusal, revision: start.current });
             }
         }
+
         let is_behind = table.watchers.wants_history();
         drop(table);
         if is_behind {
@@ -72,6 +77,8 @@ impl WatchStream {
     /// Queues a progress response for the whole stream, if all its watchers have received all past
     /// events. The client then has everything that was applied before this call.
     pub async fn request_progress(&self) {
+        // Publishing lags behind apply. Without this wait, the response could name a revision below
+        // that of a write which the client has already seen acknowledged.
         let target = self.current_revision();
         let mut published = self.hub().published.subscribe();
         let mut closing = self.shared.closing();
@@ -82,6 +89,7 @@ impl WatchStream {
         if !is_told {
             return;
         }
+
         let table = self.hub().lock_table();
         if let Some(revision) = table.watchers.progress_of(self.id) {
             self.queue.push(WatchItem::Progress { id: None, revision });
@@ -109,7 +117,8 @@ impl WatchStream {
     ///
     /// # Errors
     /// If the next response is not small and `is_reserved` is false. The caller reserves the memory
-    /// and calls again, so it holds no events while it waits. Or else it calls [`Self::give_up`].
+    /// and calls again, so it holds no events while it waits. If the memory can never be reserved,
+    /// the caller calls [`Self::give_up`].
     pub async fn next_within_budget(
         &self,
         is_reserved: bool,
@@ -118,6 +127,7 @@ impl WatchStream {
             match self.queue.next(is_reserved).await {
                 Taken::Items(items, bytes) => return Ok((items, bytes)),
                 Taken::Large(large) => return Err(large),
+                // The queue has refused events earlier. Their watchers can read them from history.
                 Taken::Room => {
                     let hub = self.hub();
                     hub.lock_table().watchers.unblock(self.id);

@@ -15,6 +15,7 @@ impl ApplyEnd {
         if outcomes.is_empty() {
             return;
         }
+
         let mut tables = self.0.lock();
         let mut responses = Deliveries::default();
         tables.take_proposals(outcomes, self.0.clock.now(), &mut responses);
@@ -27,8 +28,11 @@ impl ApplyEnd {
         let mut tables = self.0.lock();
         let mut responses = Deliveries::default();
         let now = self.0.clock.now();
+
+        // The proposals get their stage times before the timeline forgets their batch.
         tables.take_proposals(outcomes, now, &mut responses);
         tables.timeline.applied(index);
+
         tables.applied = index;
         tables.take_parked(now, &mut responses);
         responses.give(tables);
@@ -47,6 +51,7 @@ impl ApplyEnd {
     pub(crate) fn term_began(&self, term: Term) {
         let mut tables = self.0.lock();
         tables.term = tables.term.max(term);
+
         let gone = [tables.exited_leader, tables.removed];
         tables.fail_where(EtcdError::TimeoutDueToLeaderFail, |proposal| {
             proposal.term < term && gone.contains(&Some(proposal.leader))

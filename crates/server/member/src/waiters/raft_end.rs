@@ -58,7 +58,9 @@ impl RaftEnd {
     pub(crate) fn leader_found(&self, leader: NodeId) {
         let mut tables = self.0.lock();
         tables.leader = Some(leader);
-        tables.exited_leader.take_if(|dead| *dead == leader);
+        if tables.exited_leader == Some(leader) {
+            tables.exited_leader = None;
+        }
     }
 
     /// Records that the process of another member has exited.
@@ -76,10 +78,12 @@ impl RaftEnd {
     /// are in its log, so only a later term decides their outcome.
     pub(crate) fn leader_settled(&self, leader: Option<NodeId>) {
         let mut tables = self.0.lock();
-        let (local, term) = (self.0.local, tables.term);
+        let local = self.0.local;
+        let term = tables.term;
         tables.fail_where(EtcdError::TimeoutDueToLeaderFail, |proposal| {
             let is_forwarded = proposal.leader != local;
-            proposal.term < term || is_forwarded && Some(proposal.leader) != leader
+            let is_from_earlier_term = proposal.term < term;
+            is_from_earlier_term || (is_forwarded && Some(proposal.leader) != leader)
         });
     }
 }

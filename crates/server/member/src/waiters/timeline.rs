@@ -61,10 +61,12 @@ impl Timeline {
         began: Instant,
     ) {
         let (first_index, last_index) = indexes;
+
         // A new leader may replace entries.
         while self.writes.back().is_some_and(|write| write.last_index >= first_index) {
             self.writes.pop_back();
         }
+
         if self.writes.len() < BATCHES_MAX {
             self.writes.push_back(Write { number, first_index, last_index, began, ended: None });
         }
@@ -77,14 +79,19 @@ impl Timeline {
     }
 
     pub(super) fn committed(&mut self, last_index: LogIndex, at: Instant) {
+        // A batch is charged with its slowest write. A quorum of other members may commit entries
+        // before this member's write has ended; that write counts up to the commit.
         let mut log_write = Duration::ZERO;
-        while let Some(write) = self.writes.front().filter(|it| it.first_index <= last_index) {
+        while let Some(write) = self.writes.front().filter(|write| write.first_index <= last_index)
+        {
             log_write = log_write.max(write.ended.unwrap_or(at) - write.began);
+            // The rest of this write belongs to a later commit.
             if write.last_index > last_index {
                 break;
             }
             self.writes.pop_front();
         }
+
         if self.commits.len() < BATCHES_MAX {
             self.commits.push_back(Commit { last_index, at, log_write });
         }
@@ -102,6 +109,8 @@ impl Timeline {
         let (committed, log_write) = match self.commits.front() {
             Some(commit) => (commit.at, commit.log_write),
             None => {
+                // Nothing committed is waiting, so the proposal is still in the log or waits for
+                // the quorum.
                 let open = self.writes.iter().find(|write| write.ended.is_none());
                 (now, open.map_or(Duration::ZERO, |write| now - write.began))
             }

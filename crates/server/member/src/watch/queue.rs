@@ -67,10 +67,15 @@ impl Items {
 
     fn remove(&mut self, position: usize) -> Option<WatchItem> {
         let item = self.items.remove(position)?;
-        let (before, after) = (self.items.get(position.wrapping_sub(1)), self.items.get(position));
+        let before = self.items.get(position.wrapping_sub(1));
+        let after = self.items.get(position);
+
+        // Events that neighbours share count once. The next response gets a new neighbour, so its
+        // part of the size is computed again.
         if let Some(after) = after {
             self.bytes = self.bytes + after.bytes_beside(before) - after.bytes_beside(Some(&item));
         }
+
         self.bytes -= item.bytes_beside(before);
         self.bytes_on_disk -= item.bytes_on_disk();
         self.events -= item.event_count();
@@ -146,12 +151,18 @@ impl Queue {
     /// `bytes_max` is called only for a queue that exceeds its guaranteed size.
     fn offer(&self, item: WatchItem, bytes_max: impl FnOnce() -> usize) -> Offered {
         let mut items = self.lock();
+
+        // The number of responses is the obstacle, so the size does not matter for resuming.
         if items.items.len() >= self.responses_max {
             items.resume_bytes.get_or_insert(usize::MAX);
             return Offered::Refused;
         }
+
         let more = item.bytes_beside(items.items.back());
         items.largest_bytes = if items.bytes == 0 { more } else { more.max(items.largest_bytes) };
+
+        // Free memory does not matter if the response shares its events with the previous one, if
+        // the reader has reserved memory for it, or if the queue stays within its guaranteed size.
         let is_reserved = items.is_reserved && items.bytes <= self.min_bytes;
         if more > 0 && !is_reserved && items.bytes + more > self.min_bytes {
             let bytes_max = bytes_max().min(items.fixed_limit());
@@ -160,6 +171,7 @@ impl Queue {
                 return Offered::Refused;
             }
         }
+
         items.push(item);
         if std::mem::replace(&mut items.is_woken, true) { Offered::Taken } else { Offered::Tell }
     }
@@ -168,8 +180,14 @@ impl Queue {
     /// with the watcher and the first event of each dropped response.
     pub(super) fn take_back(&self, mut rewind: impl FnMut(i64, &Event)) {
         let mut items = self.lock();
-        let reserved = items.items.front().filter(|_| items.is_reserved);
-        let kept_bytes = self.min_bytes.max(reserved.map_or(0, WatchItem::bytes));
+        let reserved_bytes = match items.items.front() {
+            Some(first) if items.is_reserved => first.bytes(),
+            _ => 0,
+        };
+        let kept_bytes = self.min_bytes.max(reserved_bytes);
+
+        // A watcher that has ended cannot read its events again, so they must stay. The walk goes
+        // from the newest response to the oldest, and so meets a watcher's end before its events.
         let mut ended = BTreeSet::new();
         for position in (0..items.items.len()).rev() {
             match &items.items[position] {
@@ -184,6 +202,7 @@ impl Queue {
                     continue;
                 }
             }
+
             if let Some(item) = items.remove(position) {
                 self.hold_back(&mut items, &item, item.bytes(), self.min_bytes);
             }
@@ -192,14 +211,20 @@ impl Queue {
 
     /// Records that there was no room for `item`, which would have added `bytes`.
     fn hold_back(&self, items: &mut Items, item: &WatchItem, bytes: usize, bytes_max: usize) {
+        // Even an empty queue would refuse this response. The reader must reserve memory for it.
         if bytes > bytes_max {
             items.oversize = item.as_large();
             self.changed.notify_one();
         }
+
+        // The watchers resume when the queue has drained to half, so that they are not refused
+        // again immediately.
         let before = items.resume_bytes.replace(items.bytes.min(bytes_max) / 2);
+
         // An empty queue has no backlog to report. If its reader must wait, the pool reports that.
-        if bytes_max == self.min_bytes && items.bytes > 0 && before.is_none_or(|it| it > bytes_max)
-        {
+        let lacks_memory = bytes_max == self.min_bytes;
+        let is_new_limit = before.is_none_or(|resume_bytes| resume_bytes > bytes_max);
+        if lacks_memory && items.bytes > 0 && is_new_limit {
             self.on_held_back.get().iter().for_each(|report| report());
         }
     }
@@ -226,12 +251,14 @@ impl Queue {
             if items.drop_watcher(id) {
                 end();
             }
+
             // The notice comes before any progress response that would cover the dropped events.
             items.forget_oversize_of(&notice);
             items.bytes += notice.bytes();
             items.items.push_front(notice);
         } else if items.items.iter().all(|item| item.ended_watcher() != Some(id)) {
-            // The queue has refused the response or taken it back, so all before it is valid.
+            // The queue has refused the response or taken it back, so all queued responses precede
+            // it and stay valid.
             end();
             items.push(notice);
         }
@@ -241,8 +268,9 @@ impl Queue {
     pub(crate) fn needs_rows_before(&self, at: Revision) -> bool {
         let items = self.lock();
         let needs_rows = |item: &WatchItem| match item {
-            WatchItem::Events { events, .. } => {
-                events.bytes_on_disk() > 0 && events.revisions().0 <= at
+            WatchItem::Events { events, .. } if events.bytes_on_disk() > 0 => {
+                let (first, _) = events.revisions();
+                first <= at
             }
             _ => false,
         };
@@ -258,28 +286,42 @@ impl Queue {
         self.lock().items.len() < self.responses_max
     }
 
+    /// Returns what the reader receives next, or `None` if it must wait.
     fn take(&self, is_reserved: bool) -> Option<Taken> {
         let items = &mut *self.lock();
         let is_short = items.items.len() <= self.responses_max / 2;
         items.is_reserved = is_reserved;
+
+        // The queue has refused events, and has drained far enough to accept them again.
         if items.resume_bytes.is_some_and(|bytes| is_short && items.bytes <= bytes) {
-            if let Some(large) = items.oversize.take().filter(|_| !is_reserved) {
+            // Without a reservation, an oversize response would only be refused again.
+            if let Some(large) = items.oversize.take()
+                && !is_reserved
+            {
                 return Some(Taken::Large(large));
             }
             items.resume_bytes = None;
             return Some(Taken::Room);
         }
+
+        // A large response needs a reservation, and uses it up.
         let first = items.items.front()?;
-        let (mut bytes, mut count) = (first.response_bytes(), 1);
+        let mut bytes = first.response_bytes();
         if bytes > TAKEN_BYTES && !std::mem::take(&mut items.is_reserved) {
             return first.as_large().map(Taken::Large);
         }
+
+        // Small responses are taken together, so that they are sent in one write.
+        let mut count = 1;
         while let Some(more) = items.items.get(count).map(WatchItem::response_bytes)
             && bytes + more <= TAKEN_BYTES
         {
-            (bytes, count) = (bytes + more, count + 1);
+            bytes += more;
+            count += 1;
         }
         let taken: Vec<WatchItem> = items.items.drain(..count).collect();
+
+        // Events that a response shares with the next one count until that response is taken too.
         let neighbours = taken.iter().skip(1).map(Some).chain([items.items.front()]);
         for (item, next) in taken.iter().zip(neighbours) {
             items.bytes -= item.bytes_beside(next);
@@ -359,6 +401,8 @@ impl Sink for Queues<'_> {
         // The stream of this watcher is closed, so its events are dropped. The watcher itself is
         // removed soon.
         let Some(queue) = self.queues.get(&watcher.stream) else { return true };
+
+        // Watchers that get the same events one after the other share one copy and one encoding.
         let last = &mut self.last[usize::from(prev_kv)];
         last.take_if(|last| !last.are_copies_of(events));
         let item = WatchItem::Events {
@@ -366,6 +410,7 @@ impl Sink for Queues<'_> {
             revision: header_revision,
             events: last.get_or_insert_with(|| SharedEvents::new(events, prev_kv)).clone(),
         };
+
         let offered = queue.offer(item, || {
             let bytes_max = *self.bytes_max.get_or_insert_with(|| self.hub.queue_bytes(self.free));
             if bytes_max > queue.min_bytes {
@@ -373,6 +418,7 @@ impl Sink for Queues<'_> {
             }
             bytes_max
         });
+
         self.deliveries += 1;
         if offered == Offered::Tell {
             self.told.push(Arc::clone(queue));

@@ -27,12 +27,13 @@ impl SharedEvents {
             kind: event.kind,
             key: event.key.clone(),
             kv: event.kv.clone(),
-            prev: prev_kv.then(|| event.previous().cloned()).flatten(),
+            prev: if prev_kv { event.previous().cloned() } else { None },
         };
         let events: Vec<Event> = events.iter().map(copy).collect();
 
         let previous = events.iter().filter_map(|event| event.prev.as_ref());
-        let bytes_on_disk = previous.filter(|it| it.in_memory().is_none()).map(PairRef::size).sum();
+        let bytes_on_disk =
+            previous.filter(|pair| pair.in_memory().is_none()).map(PairRef::size).sum();
         let bytes = events.iter().map(Event::bytes).sum();
         Self(Arc::new(Inner { events, bytes, bytes_on_disk, encoded: OnceLock::new() }))
     }

@@ -61,12 +61,15 @@ impl Batch {
 
     /// Counts the next row, wanted or not, or breaks if the response ends before it.
     pub(super) fn admit(&mut self, revision: i64, row: &[u8]) -> ControlFlow<()> {
+        // A response must not end within a revision, so a revision that has begun gets the higher
+        // limits.
         let (first, latest) = self.revisions.unwrap_or((revision, revision));
         let limit = if revision == latest { &OVERFULL } else { &FULL };
         if self.is_ended() || self.amounts.reaches(limit) {
             self.refused.get_or_insert(revision);
             return ControlFlow::Break(());
         }
+
         self.revisions = Some((first, revision));
         self.amounts.rows += 1;
         self.amounts.row_bytes += row.len();
@@ -84,6 +87,7 @@ impl Batch {
         let shown = &whole[..whole.len().min(self.value_max_bytes)];
         self.amounts.events += 1;
         self.amounts.bytes += key.len() + shown.len();
+
         self.events.push(KeyEvent {
             key: Bytes::copy_from_slice(key),
             revision,
@@ -98,9 +102,12 @@ impl Batch {
     /// Returns the response, after all rows up to the revision `last` were offered or one was
     /// refused.
     pub(super) fn finish(mut self, last: i64, kept: &Kept) -> EventsResponse {
+        // The first revision alone does not fit, so asking again would never make progress.
         if self.revisions.is_some_and(|(first, _)| self.refused == Some(first)) {
             return kept.gap();
         }
+
+        // The refused revision may have been added in part. The next response has all of it.
         let revision = self.refused.map_or(last, |refused| refused - 1);
         self.events.retain(|event| event.revision <= revision);
         let has_more = revision < kept.complete;

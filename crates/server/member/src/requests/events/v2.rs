@@ -23,16 +23,19 @@ pub(super) fn list(
     request: &EventsRequest,
     is_wanted: Filter<'_>,
 ) -> Result<EventsResponse, HistoryError> {
+    // The rows are pinned under the lock and read after it, so that apply does not wait for them.
     let (kept, rows, last) = {
         let Published { machine, overlay, .. } = &*state.blocking_read();
         let kept = kept(machine);
         if let Some(response) = kept.respond(request.after) {
             return Ok(response);
         }
+
         let after = request.after.cast_unsigned();
         let last = kept.complete.cast_unsigned().min(after + limits::V2_HISTORY_CHUNK_EVENTS);
         (kept, EventRows::pin(overlay, state.view(), after + 1..last + 1), last)
     };
+
     let mut batch = Batch::new(request);
     let first_unread = rows.visit_while(|index, row| {
         let flow = batch.admit(index.cast_signed(), row);
@@ -41,6 +44,8 @@ pub(super) fn list(
         }
         Some(flow)
     })?;
+
+    // If the batch had room and the visit still ended early, an event cannot be read.
     let lacks_row = first_unread <= last && !batch.is_ended();
     Ok(if lacks_row { kept.gap() } else { batch.finish(last.cast_signed(), &kept) })
 }
@@ -48,12 +53,18 @@ pub(super) fn list(
 /// Adds the event of a row, if it is wanted. Returns `None` if the row is malformed.
 fn add(batch: &mut Batch, index: u64, row: &[u8], is_wanted: Filter<'_>) -> Option<()> {
     let head = EventHead::parse(row)?;
-    let path = head.path.strip_prefix(KEYS).filter(|path| path.starts_with('/') && !head.refresh);
-    let Some(path) = path else { return Some(()) };
+    // Only user keys are listed. Refreshes of a TTL are left out, as they are for watchers.
+    let Some(path) = head.path.strip_prefix(KEYS) else { return Some(()) };
+    if !path.starts_with('/') || head.refresh {
+        return Some(());
+    }
+
     let event = event_rows::decode(index, row)?;
     let is_directory = head.removes_directory || event.node.dir;
     let key = [path, if is_directory { "/" } else { "" }].concat().into_bytes();
-    if is_wanted(if head.removes_directory { Touched::Tree(&key) } else { Touched::Key(&key) }) {
+    let touched = if head.removes_directory { Touched::Tree(&key) } else { Touched::Key(&key) };
+
+    if is_wanted(touched) {
         let is_delete =
             matches!(event.action, Action::Delete | Action::CompareAndDelete | Action::Expire);
         let value = event.node.value.as_deref().unwrap_or_default().as_bytes();

@@ -27,6 +27,8 @@ pub(super) fn list(
     is_wanted: Filter<'_>,
 ) -> Result<EventsResponse, HistoryError> {
     let from = RevKey::new(Revision(request.after.max(0).saturating_add(1)), 0).to_live();
+
+    // The uncommitted rows are copied under the lock, so that the scan does not delay apply.
     let (kept, waiting, view) = {
         let Published { machine, overlay, .. } = &*state.blocking_read();
         let kept = kept(machine);
@@ -37,15 +39,20 @@ pub(super) fn list(
     };
     let mut overlay = Overlay::new();
     overlay.extend(waiting);
-    let (mut batch, mut malformed) = (Batch::new(request), None);
+
+    let mut batch = Batch::new(request);
+    let mut malformed = None;
     let scanned = Reader::new(&overlay, &view).scan(Bucket::Key, &from, &mut |key, row| {
         let (Some((at, is_delete)), Ok(pair)) = (RevKey::parse(key), KvView::parse(row)) else {
             malformed = Some(HistoryError(format!("malformed row of revision key {key:x?}")));
             return ControlFlow::Break(());
         };
+
+        // A large delete has not written all its rows yet, and must not be reported in part.
         if at.main.0 > kept.complete {
             return ControlFlow::Break(());
         }
+
         batch.admit(at.main.0, row)?;
         // A restore that raises the revision leaves a row without a key.
         if !pair.key.is_empty() && is_wanted(Touched::Key(pair.key)) {
@@ -53,8 +60,12 @@ pub(super) fn list(
         }
         ControlFlow::Continue(())
     });
+
     scanned.map_err(|error| read_error(&error))?;
-    malformed.map_or_else(|| Ok(batch.finish(kept.complete, &kept)), Err)
+    match malformed {
+        Some(error) => Err(error),
+        None => Ok(batch.finish(kept.complete, &kept)),
+    }
 }
 
 /// Copies rows starting at the key `from`, up to one more than fit in a batch. Copying all of a
