@@ -56,9 +56,11 @@ impl Feed {
         for _ in 0..2 {
             let Some(news) = self.changed.take() else { break };
             if news.is_everything {
+                // A failed read leaves the copy incomplete, so the next call must start over.
                 self.read_all(copy).inspect_err(|_| self.changed.everything_changed())?;
                 continue;
             }
+
             for (kind, pair) in &news.changes {
                 let pair = KvView::parse(pair).expect("the store has encoded the pair");
                 copy(match kind {
@@ -78,7 +80,9 @@ impl Feed {
 
     fn read_all(&self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryError> {
         copy(Change::Clear);
-        let (state, mut chunk) = (&*self.shared.state, Vec::new());
+
+        let state = &*self.shared.state;
+        let mut chunk = Vec::new();
         for (start, end) in &self.changed.prefixes {
             let mut next = Some(start.clone());
             while let Some(from) = next {
@@ -89,10 +93,13 @@ impl Feed {
                     CHUNK_KEYS,
                     keep,
                 );
+
+                // The lock is released here, so loading values does not delay apply.
                 for latest in chunk.drain(..) {
                     // If the row is gone, the key has changed, and that change is queued.
                     let Some(pair) = latest.load(state)? else { continue };
-                    let pair = KvView::parse(&pair).map_err(|it| HistoryError(it.to_string()))?;
+                    let pair =
+                        KvView::parse(&pair).map_err(|error| HistoryError(error.to_string()))?;
                     copy(Change::Put(pair));
                 }
             }

@@ -25,6 +25,7 @@ impl Shared {
         self.memory_limit_bytes.store(memory.total_bytes, Ordering::Relaxed);
         self.proposal_bytes.store(memory.proposal_bytes(), Ordering::Relaxed);
         self.watch.resize(&memory);
+
         host.send(Message::Raft(ToRaft::Resize(memory.raft)));
         host.send(Message::Apply(ToApply::Resize(Box::new(memory), value_bytes)));
     }

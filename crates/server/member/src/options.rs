@@ -13,6 +13,9 @@ use types::limits;
 
 pub use disk::Paths;
 
+/// The part of the request timeout that does not depend on the election timeout.
+const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
+
 /// Timing of raft and of requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
@@ -41,7 +44,7 @@ impl Timing {
     #[must_use]
     #[inline]
     pub fn request_timeout(&self) -> Duration {
-        Duration::from_secs(5) + 2 * self.election_timeout()
+        REQUEST_TIMEOUT_BASE + 2 * self.election_timeout()
     }
 }
 

@@ -42,7 +42,8 @@ pub struct OpenRevision {
 
 impl fmt::Debug for OpenRevision {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "open revision {}", self.key.0)
+        let (revision, _) = self.key;
+        write!(out, "open revision {revision}")
     }
 }
 
@@ -67,6 +68,7 @@ impl Readers {
         if state.registered.len() >= limits::READS_PROTECTED_MAX {
             return Err(EtcdError::RequestTooManyRequests);
         }
+
         state.next += 1;
         let key = (revision, state.next);
         state.registered.insert(key, self.clock.now());
@@ -82,8 +84,10 @@ impl Readers {
     /// Whether a compaction at `at` must wait, because a read within its time limit needs an older
     /// revision.
     pub(crate) fn hold_back(&self, at: Revision, now: Instant) -> bool {
+        // Among the reads of older revisions, the one that began last is protected the longest.
         let latest = self.lock().registered.range(..(at, 0)).map(|(_, began)| *began).max();
         let Some(began) = latest else { return false };
+
         let is_in_time = now < began + PROTECTED_MAX;
         if !is_in_time {
             tracing::warn!(

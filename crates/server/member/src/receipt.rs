@@ -19,7 +19,7 @@ impl Receipt {
         Self(index)
     }
 
-    /// Returns the receipt for the entries up to `index`. Panics unless this one covers them.
+    /// Returns the receipt for the entries up to `index`. Panics unless `self` covers them.
     pub(crate) fn up_to(self, index: LogIndex) -> Self {
         let Self(end) = self;
         assert!(index <= end, "entry {index} is applied, but the durable log ends at {end}");

@@ -98,6 +98,8 @@ impl Shared {
     ) -> Self {
         let raft = RaftState::new(clock.as_ref());
         let stopwatch = || Stopwatch::start(Arc::clone(&clock));
+
+        // These parts keep copies of the replicated state, and start from the restored one.
         let published = state.read();
         let machine = &published.machine;
         let logins = Logins::new(machine, options.policies.token_ttl, stopwatch());
@@ -109,7 +111,8 @@ impl Shared {
         let releases = Releases::restore(state.view().as_ref(), machine.membership());
         let summary = Arc::new(Summary::of(machine));
         drop(published);
-        let pace = options.archive.as_ref().map(|it| it.pace).unwrap_or_default();
+
+        let pace = options.archive.as_ref().map(|archive| archive.pace).unwrap_or_default();
         Self {
             archiving: Arc::new(Archiving::new(pace, Arc::clone(&clock))),
             waiters,

@@ -5,6 +5,11 @@ use std::time::Duration;
 
 use archive::{Sealer, Store};
 
+/// The archive may lag by this many poll intervals before it counts as behind.
+const LAG_MAX_POLLS: u32 = 6;
+/// With a long `--archive-interval`, the archive may lag by this many of those intervals instead.
+const LAG_MAX_SEGMENTS: u32 = 3;
+
 /// `--archive-url`, and the flags that go with it.
 #[derive(Clone)]
 pub struct ArchiveOptions {
@@ -59,7 +64,7 @@ impl ArchivePace {
     /// Returns the lag at which the archive counts as behind: by default, a minute.
     #[must_use]
     pub fn lag_max(&self) -> Duration {
-        (6 * self.poll_interval).max(3 * self.interval)
+        (LAG_MAX_POLLS * self.poll_interval).max(LAG_MAX_SEGMENTS * self.interval)
     }
 }
 

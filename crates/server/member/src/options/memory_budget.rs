@@ -8,6 +8,13 @@ use types::limits;
 /// Lower bound on the assumed memory size, so that the largest requests still fit.
 const MEMORY_MIN_BYTES: u64 = 128 << 20;
 
+/// Unapplied entries may take 1/8 of the memory, and so may waiting proposals.
+const BACKLOG_DIVISOR: u64 = 8;
+/// The appends that a follower has not acknowledged may take 1/32 of the memory.
+const IN_FLIGHT_DIVISOR: u64 = 32;
+/// Each buffer of rows or watch events may take 1/64 of the memory.
+const BUFFER_DIVISOR: u64 = 64;
+
 /// Limits in bytes. Each is a share of the memory, capped by a constant in `types::limits`. That
 /// constant documents what happens at the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,19 +36,21 @@ impl MemoryBudget {
     #[must_use]
     pub fn of(memory_bytes: u64) -> Self {
         let memory = memory_bytes.max(MEMORY_MIN_BYTES);
-        let share =
-            |part: u64, most: usize| usize::try_from(memory / part).map_or(most, |it| it.min(most));
+        let share = |divisor: u64, most: usize| {
+            usize::try_from(memory / divisor).map_or(most, |bytes| bytes.min(most))
+        };
+
         let most = ByteLimits::default();
         Self {
             total_bytes: share(1, usize::MAX),
             raft: ByteLimits {
-                backlog_bytes: most.backlog_bytes.min(memory / 8),
-                in_flight_bytes: most.in_flight_bytes.min(memory / 32),
+                backlog_bytes: most.backlog_bytes.min(memory / BACKLOG_DIVISOR),
+                in_flight_bytes: most.in_flight_bytes.min(memory / IN_FLIGHT_DIVISOR),
                 ..most
             },
-            overlay_bytes: share(64, limits::OVERLAY_BYTES_MAX),
-            watch_publish_bytes: share(64, limits::WATCH_PUBLISH_BYTES),
-            watch_recent_bytes: share(64, limits::WATCH_RECENT_BYTES),
+            overlay_bytes: share(BUFFER_DIVISOR, limits::OVERLAY_BYTES_MAX),
+            watch_publish_bytes: share(BUFFER_DIVISOR, limits::WATCH_PUBLISH_BYTES),
+            watch_recent_bytes: share(BUFFER_DIVISOR, limits::WATCH_RECENT_BYTES),
         }
     }
 

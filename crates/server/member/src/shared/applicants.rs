@@ -7,6 +7,7 @@ use joining::Identity;
 use parking_lot::Mutex;
 use types::NodeId;
 
+/// Maximum number of applicants. Further ones are told to wait, and are not recorded.
 const APPLICANTS_MAX: usize = 32;
 /// An applicant that has not asked for this long is forgotten.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,10 +31,12 @@ impl Applicants {
     /// Records a request, and returns why it is not granted yet.
     pub(crate) fn request(&self, identity: &Identity, now: Instant) -> String {
         let mut all = self.0.lock();
-        all.retain(|it| now - it.asked < IDLE_TIMEOUT);
+        all.retain(|applicant| now - applicant.asked < IDLE_TIMEOUT);
+
         let mut obstacle = None;
-        if let Some(known) = all.iter_mut().find(|it| it.identity == *identity) {
-            (known.asked, known.is_due) = (now, true);
+        if let Some(known) = all.iter_mut().find(|applicant| applicant.identity == *identity) {
+            known.asked = now;
+            known.is_due = true;
             obstacle.clone_from(&known.obstacle);
         } else if all.len() < APPLICANTS_MAX {
             let identity = identity.clone();
@@ -47,13 +50,16 @@ impl Applicants {
         } else {
             obstacle = Some(format!("{APPLICANTS_MAX} other members are waiting to join"));
         }
+
         obstacle.unwrap_or_else(|| "the leader is adding this member".to_owned())
     }
 
     /// Returns the applicant whose turn it is.
     pub(crate) fn next(&self) -> Option<Applicant> {
         let mut all = self.0.lock();
-        let position = all.iter().position(|it| it.is_due)?;
+        let position = all.iter().position(|applicant| applicant.is_due)?;
+
+        // The applicant moves to the back, so that it cannot starve the others by asking often.
         let applicant = Applicant { is_due: false, ..all.remove(position)? };
         all.push_back(applicant.clone());
         Some(applicant)
@@ -66,8 +72,10 @@ impl Applicants {
         obstacle: Option<String>,
         silent_since: Option<Instant>,
     ) {
-        if let Some(known) = self.0.lock().iter_mut().rfind(|it| it.identity.id == id) {
-            (known.obstacle, known.silent_since) = (obstacle, silent_since);
+        if let Some(known) = self.0.lock().iter_mut().rfind(|applicant| applicant.identity.id == id)
+        {
+            known.obstacle = obstacle;
+            known.silent_since = silent_since;
         }
     }
 }

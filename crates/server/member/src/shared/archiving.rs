@@ -49,9 +49,10 @@ struct Status {
     safe: Option<(Mark, Instant)>,
     /// The break in the archive's chain, from its discovery until a state is restorable again.
     broken: Option<Break>,
-    /// The histories that keep a restore from taking this one.
+    /// The other histories that keep a restore from choosing this member's history.
     rivals: Vec<HistoryId>,
     stored_bytes: u64,
+    /// The current error of each kind of [`Work`].
     errors: [Option<StoreError>; 3],
     failures: u64,
     /// Whether a panic has stopped the steps `Archive` and `Bases`. Only a restart starts them again.
@@ -128,19 +129,27 @@ impl Archiving {
         let status = self.status.lock();
         let now = self.clock.now();
         let unix_ms = self.clock.unix_ms();
+
+        // The mark has a wall-clock time. After that clock has jumped, the mark's age would be
+        // wrong, so its time is derived from the monotonic clock instead.
         let safe = status.safe.map(|(mark, at)| {
             let until_ms = unix_ms.saturating_sub(millis(now - at));
             let has_jumped = until_ms.abs_diff(mark.until_ms) > CLOCK_JUMP_MS;
             if has_jumped { Mark { until_ms, ..mark } } else { mark }
         });
+
+        // A request to the store that never returns reports no error. So a writer that has been
+        // silent for half of the permitted lag counts as failing too.
         let [entries_error, bases_error, _] = &status.errors;
         let hangs = status.worked_at.is_some_and(|at| now - at > self.pace.lag_max() / 2);
+
         let broken = status.broken.iter().map(|why| {
             format!("the archive cannot restore the newest state, because {why}; repairing it")
         });
         let failure = status.errors.iter().flatten().next().map(ToString::to_string);
         let crash = status.has_crashed.then(|| CRASHED.to_owned());
         let errors = crash.into_iter().chain(broken).chain(failure).chain(status.ambiguity());
+
         ArchiveStatus {
             // After a crash, this member always reports itself as a failing writer. If it becomes the
             // leader, the other members take over the archive only when they see that report.
@@ -186,12 +195,16 @@ impl Archiving {
         if status.has_crashed {
             return Err(CRASHED);
         }
+        // `status` stays locked, so that `set_writer` cannot clear the requests before this one is
+        // added and leave it waiting.
         status.history.ok_or("this member is not writing an archive")?;
+
         let mut requests = self.base_requests.lock();
         requests.retain(|request| !request.is_closed());
         if requests.len() >= BASE_REQUESTS_MAX {
             return Err("too many clients are waiting for a base snapshot");
         }
+
         let (sender, receiver) = oneshot::channel();
         requests.push(sender);
         Ok(receiver)
@@ -203,6 +216,8 @@ impl Archiving {
 
     pub(crate) fn set_writer(&self, is_writer: bool) {
         self.queue.reset(is_writer);
+
+        // The newest restorable state, the totals and a crash outlast a change of the writer.
         let status = &mut *self.status.lock();
         *status = Status {
             worked_at: is_writer.then(|| self.clock.now()),
@@ -212,6 +227,8 @@ impl Archiving {
             has_crashed: status.has_crashed,
             ..Status::default()
         };
+
+        // Dropping the senders closes the channels of the waiting clients.
         self.base_requests.lock().clear();
     }
 
@@ -227,10 +244,12 @@ impl Archiving {
     /// logged.
     pub(crate) fn report(&self, work: Work, error: Option<StoreError>) {
         let status = &mut *self.status.lock();
+        // A result may arrive after this member has stopped being the writer.
         let Some(worked_at) = &mut status.worked_at else { return };
         if let (Work::Entries, None) = (work, &error) {
             *worked_at = self.clock.now();
         }
+
         status.failures += u64::from(error.is_some());
         match (&status.errors[work as usize], &error) {
             (None, Some(error)) => {
@@ -270,6 +289,7 @@ impl Archiving {
                 Make sure that its mount is stable, and that nothing else deletes objects there");
             status.failures += 1;
         }
+
         status.broken = Some(why);
         status.base = None;
         status.safe = None;
@@ -277,6 +297,7 @@ impl Archiving {
 
     pub(crate) fn note_rivals(&self, history: HistoryId, rivals: Vec<HistoryId>) {
         let mut status = self.status.lock();
+        // The check runs without the lock, so the member may write another history by this time.
         if status.history == Some(history) && status.rivals != rivals {
             status.rivals = rivals;
             match status.ambiguity() {

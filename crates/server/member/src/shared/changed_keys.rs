@@ -42,6 +42,8 @@ pub(crate) struct News {
 impl ChangedKeys {
     pub(crate) fn new(prefixes: Vec<Vec<u8>>) -> Self {
         let with_end = |prefix: Vec<u8>| {
+            // The range ends at the prefix with its last byte incremented. Trailing 0xff bytes
+            // cannot be incremented and are cut off; if no byte remains, the range has no end.
             let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
             let end = last.map(|last| [&prefix[..last], &[prefix[last] + 1]].concat());
             (prefix, end)
@@ -55,16 +57,20 @@ impl ChangedKeys {
     pub(crate) fn applied(&self, entries: &[Applied], store: &Store) {
         let events = entries.iter().flat_map(|applied| &applied.events);
         let mut queue = self.queue.lock();
-        for event in events.filter(|it| self.prefixes.iter().any(|(p, _)| it.key.starts_with(p))) {
+        let is_followed =
+            |key: &[u8]| self.prefixes.iter().any(|(prefix, _)| key.starts_with(prefix));
+        for event in events.filter(|event| is_followed(&event.key)) {
             queue.bytes += CHANGE_BYTES + event.kv.len();
             queue.news.changes.push((event.kind, Pair::clone(&event.kv)));
         }
+
         // A large delete is visible immediately, but its events come later.
-        let loses_keys = entries.iter().filter(|it| it.deferred_keys > 0).any(|delete| {
+        let loses_keys = entries.iter().filter(|entry| entry.deferred_keys > 0).any(|delete| {
             let mut prefixes = self.prefixes.iter();
             prefixes
                 .any(|(from, to)| store.is_deleting_between(delete.revision, from, to.as_deref()))
         });
+
         if loses_keys || queue.news.is_everything || queue.bytes > QUEUED_MAX_BYTES {
             drop(queue);
             self.everything_changed();
@@ -76,7 +82,8 @@ impl ChangedKeys {
     /// Notes that any key may have changed.
     pub(crate) fn everything_changed(&self) {
         let mut queue = self.queue.lock();
-        (queue.news, queue.bytes) = (News { changes: Vec::new(), is_everything: true }, 0);
+        queue.news = News { changes: Vec::new(), is_everything: true };
+        queue.bytes = 0;
         self.has_news.store(true, Ordering::Release);
     }
 
@@ -84,6 +91,7 @@ impl ChangedKeys {
         if !self.has_news.load(Ordering::Acquire) {
             return None;
         }
+
         let mut queue = self.queue.lock();
         self.has_news.store(false, Ordering::Release);
         queue.bytes = 0;

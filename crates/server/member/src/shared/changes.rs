@@ -19,6 +19,7 @@ impl Changes {
     /// Records a change, after it has become visible.
     #[inline]
     pub(crate) fn note(&self) {
+        // Only the first change since `take` wakes the step, so later changes take no lock.
         if !self.has_changed.swap(true, Ordering::AcqRel) {
             self.wake();
         }
@@ -33,6 +34,8 @@ impl Changes {
     /// Wakes `waker` at the first change since the last call of [`Changes::take`].
     pub(crate) fn wait(&self, waker: &Waker) {
         *self.waiting.lock() = Some(waker.clone());
+
+        // A change that came before the waker was stored has found nobody to wake.
         if self.has_changed.load(Ordering::Acquire) {
             self.wake();
         }

@@ -41,8 +41,12 @@ impl History for OverlayHistory<'_> {
             };
             visit(revision, tombstone, &Bytes::copy_from_slice(value))
         });
+
         scanned.map_err(|error| read_error(&error))?;
-        malformed.map_or(Ok(()), |text| Err(HistoryError(text)))
+        match malformed {
+            Some(message) => Err(HistoryError(message)),
+            None => Ok(()),
+        }
     }
 }
 
@@ -130,15 +134,19 @@ impl apply::Source for ViewSource<'_> {
                     .map_err(|error| read_error(&error))
             })
         };
+
         std::thread::scope(|scope| {
             let start = |index| {
                 let thread = std::thread::Builder::new().name("restore".to_owned());
                 (index, thread.spawn_scoped(scope, move || read(index)))
             };
+            // Collecting starts all threads before this thread reads part 0 and joins them.
             let others: Vec<_> = (1..count).map(start).collect();
             let others = others.into_iter().map(|(index, thread)| match thread {
-                Ok(thread) => thread.join().unwrap_or_else(|it| std::panic::resume_unwind(it)),
-                // The thread could not be started, so this one reads its part.
+                Ok(thread) => {
+                    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+                }
+                // The thread could not be started, so the calling thread reads its part.
                 Err(_) => read(index),
             });
             std::iter::once(read(0)).chain(others).collect()

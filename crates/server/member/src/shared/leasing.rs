@@ -64,9 +64,11 @@ impl Leasing {
         if self.has_deadlines() || !self.leads(term) {
             return;
         }
-        // Built before locking, so that raft does not wait for it.
+
+        // These are built before locking `leading`, so that raft does not wait for them.
         let deadlines = Deadlines::new(table, millis(grace));
         let checkpoints = Checkpoints::new(table, self.forgotten.lock().clone());
+
         *self.leading.lock() = Some(Leading {
             term,
             clock: LeaseClock::start(self.stopwatch.now_ms()),
@@ -123,6 +125,8 @@ impl Leasing {
         self.as_leader(|leading, now_ms| {
             let mut needs_batch = false;
             let renew = |id: &LeaseId| match leading.deadlines.renew(now_ms, *id) {
+                // The log may have a checkpoint of this lease, from which the next leader would
+                // continue. The renewal is confirmed only after an entry has cleared it.
                 Renewal::Renewed(_) if !leading.checkpoints.renewed(*id) => {
                     needs_batch = true;
                     Renewal::Undecided
@@ -184,8 +188,8 @@ impl Leasing {
         has_leases.unwrap_or(false)
     }
 
-    /// Returns the next checkpoints to propose. Unless they `are_wanted`, it only clears existing
-    /// ones.
+    /// Returns the next checkpoints to propose. Unless checkpoints `are_wanted`, the batch only
+    /// clears existing checkpoints.
     pub(crate) fn next_checkpoints(&self, are_wanted: bool) -> Vec<(LeaseId, i64)> {
         let batch = self.as_leader(|leading, now_ms| {
             leading.checkpoints.next_batch(now_ms, are_wanted.then_some(&leading.deadlines))
@@ -200,9 +204,11 @@ impl Leasing {
     /// Calls `act` with the state of the current term and the time of its clock, if this member has
     /// deadlines.
     fn as_leader<R>(&self, act: impl FnOnce(&mut Leading, u64) -> R) -> Option<R> {
+        // Deadlines belong to one term. Another leader may have renewed the leases since then.
         let mut leading = self.leading.lock();
         leading.take_if(|leading| !self.leads(leading.term));
         let leading = leading.as_mut()?;
+
         leading.clock.advance(self.stopwatch.now_ms(), leading.is_log_stalled);
         Some(act(leading, leading.clock.now_ms()))
     }

@@ -121,8 +121,11 @@ impl Logins {
                 Local::LoggedIn { user, secret } => {
                     self.tokens.lock().add(self.stopwatch.now_ms(), secret, user)
                 }
+                // Disabling auth logs everybody out.
                 Local::AuthChanged { .. } if !machine.auth().is_enabled() => self.reset(machine),
                 Local::AuthChanged { logged_out } => {
+                    // Tokens are removed before the new revision is published. Otherwise a revoked
+                    // token could be taken for valid at that revision.
                     if let Some(user) = logged_out {
                         self.tokens.lock().remove_user(user);
                     }
@@ -144,10 +147,14 @@ impl Logins {
 
     fn publish(&self, machine: &Machine) {
         let copy = Permissions::of(machine);
+
+        // The revision changes under the lock, so that a check that has seen the new permissions
+        // also sees the new revision afterwards.
         let mut permissions = self.permissions.write();
         *permissions = copy;
         self.revision.store(revision_of(machine.auth()), Ordering::Release);
         drop(permissions);
+
         self.notify();
     }
 }

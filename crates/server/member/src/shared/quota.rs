@@ -76,15 +76,18 @@ impl Quota {
 
     /// Records that a write of `cost` bytes did not fit, and returns the request for the alarm.
     pub fn alarm_for_write(&self, cost: i64) -> InternalRaftRequest {
-        let (size, quota) = (self.used_bytes(), self.limit_bytes);
+        let size = self.used_bytes();
+        let quota = self.limit_bytes;
         tracing::warn!(size, quota, "alarm raised: database space exceeded");
+
         self.refused_bytes.store(cost, Ordering::Relaxed);
         self.alarm_request(AlarmAction::Activate)
     }
 
     /// Returns the request that raises or disarms this member's alarm.
     pub fn alarm_request(&self, action: AlarmAction) -> InternalRaftRequest {
-        let (member_id, alarm) = (self.local.0, AlarmType::Nospace.into());
+        let member_id = self.local.0;
+        let alarm = AlarmType::Nospace.into();
         let alarm = Some(AlarmRequest { action: action.into(), member_id, alarm });
         InternalRaftRequest { alarm, ..InternalRaftRequest::default() }
     }

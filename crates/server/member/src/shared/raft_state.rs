@@ -178,10 +178,14 @@ impl RaftState {
     pub(crate) fn leader_found(&self, leader: NodeId, clock: &dyn Clock) {
         let mut details = self.details.lock();
         let now = clock.now();
+
+        // The first leader that this member sees is not a change.
         if details.leader_elected.replace(now).is_some() {
             details.leader_changes.push_front(now);
             details.leader_changes.truncate(LEADER_CHANGES_MAX);
         }
+
+        // A leader that is elected again keeps the time since which it has led.
         if details.leadership.leader != Some(leader) {
             details.leadership = Leadership::of(Some(leader), clock);
         }

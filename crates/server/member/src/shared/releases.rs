@@ -39,12 +39,15 @@ impl Releases {
     pub(crate) fn restore(view: &dyn View, membership: &Membership) -> Self {
         let releases = Self::default();
         let row = view.get(Bucket::V2Meta, ROW_KEY).ok().flatten().unwrap_or_default();
-        for (id, version) in
-            String::from_utf8_lossy(&row).lines().filter_map(|it| it.split_once(' '))
-        {
-            let etch = version.strip_prefix("etch ").map(|it| Release::Etch(Etch::parse(it)));
-            if let (Ok(id), Some(release)) =
-                (u64::from_str_radix(id, 16), etch.or_else(|| Release::parse_go(version)))
+        let text = String::from_utf8_lossy(&row);
+
+        for (id, version) in text.lines().filter_map(|line| line.split_once(' ')) {
+            let release = match version.strip_prefix("etch ") {
+                Some(etch_version) => Some(Release::Etch(Etch::parse(etch_version))),
+                None => Release::parse_go(version),
+            };
+            if let Ok(id) = u64::from_str_radix(id, 16)
+                && let Some(release) = release
                 && membership.members.contains_key(&NodeId(id))
             {
                 releases.record(NodeId(id), release);
@@ -58,8 +61,10 @@ impl Releases {
     pub fn record(&self, id: NodeId, release: Release) -> bool {
         let mut known = self.lock();
         if known.peers.len() >= PEERS_MAX && !known.peers.contains_key(&id) {
+            // The table is full. A commit makes room by dropping the peers that are not members.
             return true;
         }
+
         let before = known.peers.insert(id, release);
         if before != Some(release) {
             tracing::info!(peer = %id, %release, "learned the release of a peer");
@@ -83,7 +88,8 @@ impl Releases {
     pub fn without_v2<'a>(&self, membership: &'a Membership) -> Option<(&'a Member, Release)> {
         let known = self.lock();
         membership.members.values().find_map(|member| {
-            known.peers.get(&member.id).filter(|it| !it.has_v2()).map(|it| (member, *it))
+            let release = *known.peers.get(&member.id)?;
+            (!release.has_v2()).then_some((member, release))
         })
     }
 
@@ -118,6 +124,9 @@ impl Releases {
     /// Forgets former members, and returns the change of the row if it is outdated.
     pub(crate) fn take_change(&self, membership: &Membership) -> Option<Op> {
         let mut known = self.lock();
+
+        // An unknown ID may be that of a member whose addition is not applied yet. It is kept as
+        // long as the table has room.
         let count = known.peers.len();
         known.peers.retain(|id, _| {
             membership.members.contains_key(id)
@@ -126,6 +135,7 @@ impl Releases {
         if known.peers.len() < count {
             self.changed(&mut known);
         }
+
         std::mem::take(&mut known.is_row_outdated).then(|| row(&known.peers))
     }
 

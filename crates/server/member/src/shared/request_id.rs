@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use types::{NodeId, RequestId};
 
+/// Width of the part after the member ID: the start time and the counter.
 const SUFFIX_BITS: u32 = 48;
+/// Width of the counter.
 const COUNTER_BITS: u32 = 8;
+/// Selects the bits of the start time, in milliseconds, that fit into an ID.
 const TIME_MASK: u64 = (1 << (SUFFIX_BITS - COUNTER_BITS)) - 1;
 
 /// Generates request IDs. An ID combines the member ID, the start time of the process and a counter

@@ -108,12 +108,15 @@ impl State {
         if let Some(published) = self.published.try_read() {
             return published;
         }
+
         // Boxed, to keep the future of every request small.
         Box::pin(self.read_after_writer()).await
     }
 
     async fn read_after_writer(&self) -> RwLockReadGuard<'_, Published> {
         loop {
+            // Created before the attempt, so that an unlock directly after a failed attempt is not
+            // missed.
             let unlocked = self.unlocked.notified();
             if let Some(published) = self.published.try_read() {
                 return published;
@@ -158,7 +161,11 @@ impl State {
     /// entry has not written all its rows; try again after [`State::rows_taken`].
     pub fn all_rows<R>(&self, look: impl FnOnce(&mvcc::Store) -> R) -> Option<(AllRows, R)> {
         let Published { machine, overlay, .. } = &*self.blocking_read();
-        let store = Some(machine.store()).filter(|store| store.unfinished_delete().is_none())?;
+        let store = machine.store();
+        if store.unfinished_delete().is_some() {
+            return None;
+        }
+
         let revision = store.current_revision();
         Some((AllRows { overlay: overlay.clone(), view: self.view(), revision }, look(store)))
     }
@@ -240,6 +247,7 @@ impl State {
     pub(crate) fn copy_flags(&self, local: NodeId, machine: &Machine) {
         let member = machine.membership().members.get(&local);
         self.is_learner.store(member.is_some_and(|member| member.is_learner), Ordering::Relaxed);
+
         // Avoid the v2 tree's `get`, which would count as a client read.
         let setting = machine.v2().files(v2auth::paths::ENABLED);
         let is_on = setting.iter().any(|(_, value)| v2auth::paths::is_enabled(value));

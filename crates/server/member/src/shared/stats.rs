@@ -207,7 +207,10 @@ impl V2Stats {
     /// operations.
     #[must_use]
     pub fn writes(&self) -> [(&'static str, [u64; 2]); WRITES.len()] {
-        std::array::from_fn(|at| (WRITES[at].0, self.writes[at].each_ref().map(Count::value)))
+        std::array::from_fn(|at| {
+            let (name, _) = WRITES[at];
+            (name, self.writes[at].each_ref().map(Count::value))
+        })
     }
 
     /// Counts a read of the v2 tree.
@@ -225,6 +228,7 @@ impl V2Stats {
                 }
             }
         }
+
         self.expires.add(after.expire_count.saturating_sub(before.expire_count));
     }
 }
@@ -260,12 +264,14 @@ impl Stats {
     pub(crate) fn applied(&self, applied: &Applied, took: Duration) {
         self.leases(&applied.local);
         self.operations(applied);
+
         let puts = applied.events.iter().filter(|event| event.kind == EventKind::Put);
         let sizes = puts.map(|event| {
             let value = KvView::parse(&event.kv).map_or(0, |pair| pair.value.len());
             (event.key.len() + value) as u64
         });
         self.put_bytes.add(sizes.sum());
+
         if let Some(kind) = applied.kind {
             self.applies.0[kind as usize][usize::from(has_worked(applied))].observe(took);
         }

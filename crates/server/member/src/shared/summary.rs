@@ -39,8 +39,10 @@ impl Summary {
         Revision(self.revision.load(Ordering::Acquire))
     }
 
-    /// Returns the current and the compacted revision. The second is never the higher one.
+    /// Returns the current and the compacted revision. The compacted revision is never higher.
     pub(crate) fn revisions(&self) -> (Revision, Revision) {
+        // This reads in the opposite order of `update`. Otherwise a newer compaction could be
+        // paired with an older revision.
         let compacted = Revision(self.compacted.load(Ordering::Acquire));
         (self.revision(), compacted)
     }
@@ -55,6 +57,7 @@ impl Summary {
             let copy = Arc::new(machine.membership().clone());
             *self.membership.write() = copy;
         }
+
         self.revision.store(machine.store().current_revision().0, Ordering::Release);
         self.compacted.store(machine.store().compacted_revision().0, Ordering::Release);
         self.has_v2_data.store(apply::has_v2_data(machine.v2()), Ordering::Release);

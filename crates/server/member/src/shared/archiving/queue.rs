@@ -40,21 +40,27 @@ impl Queue {
     }
 
     /// Takes entries that were applied. Returns whether the `Archive` step must be notified: for
-    /// the first urgent ones, and when they fill an object.
+    /// the first urgent entries, and when the waiting entries fill an object.
     pub(crate) fn push(&self, entries: &[Entry], is_urgent: impl FnOnce() -> bool) -> bool {
         if !self.is_open.load(Ordering::Relaxed) {
             return false;
         }
+
+        // Apply must not wait for a slow archive, so a full queue is emptied. The dropped entries
+        // are read from the log's files.
         let mut waiting = self.waiting.lock();
         if waiting.bytes > self.pace.waiting_bytes {
             *waiting = Waiting { is_urgent: waiting.is_urgent, ..Waiting::default() };
         }
+
         let before = waiting.bytes;
         waiting.bytes += entries.iter().map(size).sum::<usize>();
         waiting.entries.extend(entries.iter().cloned());
+
         let becomes_urgent = !waiting.is_urgent && is_urgent();
         waiting.is_urgent |= becomes_urgent;
-        becomes_urgent || (before + 1..=waiting.bytes).contains(&self.pace.object_bytes)
+        let fills_object = (before + 1..=waiting.bytes).contains(&self.pace.object_bytes);
+        becomes_urgent || fills_object
     }
 
     pub(crate) fn fills_an_object(&self) -> bool {
@@ -73,7 +79,12 @@ impl Queue {
     /// Takes the entries from `first` up to `last`, until they fill an object. If `first` is not in
     /// memory, returns the last index that must be read from the files.
     pub(crate) fn take(&self, first: LogIndex, last: LogIndex) -> Result<Vec<Entry>, LogIndex> {
-        let (waiting, mut taken, mut bytes) = (&mut *self.waiting.lock(), Vec::new(), 0);
+        let waiting = &mut *self.waiting.lock();
+        let mut taken = Vec::new();
+        let mut bytes = 0;
+
+        // The result must be consecutive, so the loop stops at a gap. Entries before `first` are
+        // not needed any more, and are dropped.
         while bytes < self.pace.object_bytes
             && let Some(index) = waiting.entries.front().map(|entry| LogIndex(entry.index))
             && index <= last.min(LogIndex(first.0 + taken.len() as u64))
@@ -85,6 +96,7 @@ impl Queue {
                 taken.push(entry);
             }
         }
+
         let missing =
             waiting.entries.front().map_or(last, |entry| last.min(LogIndex(entry.index - 1)));
         if taken.is_empty() { Err(missing) } else { Ok(taken) }

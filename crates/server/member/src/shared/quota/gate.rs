@@ -66,7 +66,10 @@ impl Gate {
         limit: u64,
     ) -> Option<Reservation> {
         let size = used + uncommitted * PAGE_FACTOR + bytes;
-        let add = |others| (size + others * IN_FLIGHT_FACTOR <= limit).then_some(others + bytes);
+        let add = |in_flight| {
+            let fits = size + in_flight * IN_FLIGHT_FACTOR <= limit;
+            fits.then_some(in_flight + bytes)
+        };
         self.in_flight_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         Some(Reservation { in_flight_bytes: Arc::clone(&self.in_flight_bytes), bytes })
     }
@@ -107,13 +110,17 @@ impl Turn<'_> {
         quota_bytes: u64,
         now: Instant,
     ) -> Option<Reservation> {
+        // Earlier writes have used up the rate, so this write must wait.
         let start = self.reserve_used_until.map_or(now, |until| until.max(now));
         if start > now + DELAY_MIN {
             return None;
         }
+
         let limit = quota_bytes.saturating_sub(self.bytes * IN_FLIGHT_FACTOR);
         let reservation = self.gate.reserve(self.bytes, sizes, limit)?;
 
+        // The write delays the next one by the same share of `RESERVE_TIME` as it takes of the
+        // reserve.
         let reserve_bytes =
             quota_bytes.saturating_sub(self.gate.hold_bytes.load(Ordering::Relaxed));
         let nanos =

@@ -3,7 +3,7 @@
 //! A faster follower applies and acknowledges such an entry before the leader does. The leader must
 //! not contradict it in between.
 //!
-//! Invariants: an entry is recorded before it can be committed. Those of earlier terms are not
+//! Invariants: an entry is recorded before it can be committed. Entries of earlier terms are not
 //!             needed, because a leader renews nothing until it has applied them.
 
 use std::collections::BTreeMap;

@@ -30,6 +30,7 @@ impl SoleMember {
     pub(crate) fn set_sole_term(&self, term: Option<Term>, committed: LogIndex) {
         let term = term.map_or(0, |term| term.0);
         if self.sole_term.load(Ordering::SeqCst) != term {
+            // In the other order, a reader could pair the new term with an outdated index.
             self.committed.store(committed.0, Ordering::SeqCst);
             self.sole_term.store(term, Ordering::SeqCst);
         }

@@ -37,6 +37,7 @@ impl StallDetector {
     pub(crate) fn record_tick(&self, now: Instant, tick: Duration) -> bool {
         let now_ms = self.millis(now);
         let is_late = is_late(self.last_ms.load(Ordering::Acquire), now_ms, tick);
+
         // Count the delay before storing the time of this tick. Otherwise another thread could
         // trust the role in between.
         if is_late {
@@ -55,6 +56,7 @@ impl StallDetector {
     /// role first. After that, pass the returned value to [`StallDetector::confirm`].
     pub(crate) fn unconfirmed_stalls(&self, now: Instant, tick: Duration) -> Option<u64> {
         let stalls = self.stalls.load(Ordering::Acquire);
+        // A delay is counted only at the next tick, so one that still lasts is detected here.
         let is_silent = is_late(self.last_ms.load(Ordering::Acquire), self.millis(now), tick);
         let is_confirmed = self.confirmed.load(Ordering::Acquire) >= stalls;
         (is_silent || !is_confirmed).then_some(stalls)

@@ -160,6 +160,8 @@ impl<B: Bounds> Times<B> {
 
     /// Counts one duration.
     pub fn observe(&self, time: Duration) {
+        // Only one bucket is counted; `cumulative` adds them up. A duration above the last bound
+        // shows only in the total.
         let mut bound = B::FIRST;
         for bucket in self.buckets.iter().take(B::COUNT) {
             if time <= bound {
@@ -168,6 +170,7 @@ impl<B: Bounds> Times<B> {
             }
             bound *= 2;
         }
+
         self.count.add(1);
         self.sum_micros.add(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
     }
