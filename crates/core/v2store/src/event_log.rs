@@ -21,6 +21,8 @@ use crate::{Event, Stats, Store};
 pub const STATE_KEY: &[u8] = b"history";
 const FORMAT: u8 = 1;
 const STATE_BYTES: usize = 179;
+/// Size of the six 64-bit numbers that follow the format byte in the state row.
+const STATE_NUMBERS_BYTES: usize = 48;
 
 /// Maximum number of old rows that each new event deletes. Deleting one row per event would keep
 /// the number of rows constant. The additional deletions gradually remove rows that a higher limit
@@ -84,10 +86,12 @@ impl EventLog {
     #[must_use]
     pub fn new(limits: HistoryLimits, index: u64, rows: Range<u64>) -> Self {
         let next = index + 1;
+
         // If the old rows end before `next`, Go's server wrote events in between, which have no
         // rows. Then there is nothing to delete directly before `next`, and the old rows are
         // removed as `leftover`.
         let swept = if rows.is_empty() || rows.end < next { next } else { rows.start.min(next) };
+
         let mut log = Self {
             limits,
             first: next,
@@ -124,10 +128,10 @@ impl EventLog {
     /// the average size.
     #[must_use]
     pub fn held_bytes(&self) -> u64 {
-        let empty_at = (self.first - self.swept.min(self.first))
+        let expired_rows = (self.first - self.swept.min(self.first))
             .saturating_add(self.leftover.end - self.leftover.start);
-        let count = (self.next - self.first).max(1);
-        self.bytes().saturating_add((self.bytes() / count).saturating_mul(empty_at))
+        let kept_rows = (self.next - self.first).max(1);
+        self.bytes().saturating_add((self.bytes() / kept_rows).saturating_mul(expired_rows))
     }
 
     /// Adds an event: appends its row and the deletions of expired rows to `ops`.
@@ -137,19 +141,27 @@ impl EventLog {
             // Events are missing between the last event and this one. This store skips no index, so
             // another server implementation must have processed them. Without them, the earlier
             // events are useless.
-            (self.first, self.next) = (index, index);
+            self.first = index;
+            self.next = index;
             self.marks.clear();
         }
+
+        // The row and the mark both record the total size before this event, so update the total
+        // after them.
         let row = event_rows::encode(event, self.total);
         self.mark(index);
         self.total = self.total.saturating_add(event_rows::cost(&row));
         self.next = index + 1;
         ops.push(Op::put(Bucket::V2Events, row_key(index).to_vec(), row));
+
+        // The new row may have overwritten a leftover row. Take it out of `leftover` first, or the
+        // sweep would delete the new row.
         self.shorten_leftover();
         self.trim();
         self.sweep(ops);
     }
 
+    /// Sets a mark at the event `index`, if the last mark is far enough behind.
     fn mark(&mut self, index: u64) {
         let (events, bytes) = self.part();
         let is_due = |mark: &Mark| index - mark.index >= events || self.total - mark.total >= bytes;
@@ -166,32 +178,41 @@ impl EventLog {
 
     /// Removes events beyond the limits from the range. Their rows are deleted later.
     fn trim(&mut self) {
-        let least = CAPACITY as u64;
-        let always = self.next.saturating_sub(least);
-        let by_count = self.next.saturating_sub(self.limits.events.max(least));
-        self.first = self.first.max(by_count);
+        // A `.snap` file holds the newest 1000 events, so these are kept whatever the limits are.
+        let events_min = CAPACITY as u64;
+        let always_kept_from = self.next.saturating_sub(events_min);
+
+        let first_by_count = self.next.saturating_sub(self.limits.events.max(events_min));
+        self.first = self.first.max(first_by_count);
+
+        // Sizes are known only at the marks, so the size limit drops events a whole mark at a time.
+        // This loop also drops the marks whose events the count limit has removed.
         while let [Some(oldest), Some(second)] = [self.marks.front(), self.marks.get(1)] {
-            let is_large = self.total - oldest.total > self.limits.bytes && second.index <= always;
-            if !is_large && second.index > self.first {
+            let is_too_large =
+                self.total - oldest.total > self.limits.bytes && second.index <= always_kept_from;
+            if !is_too_large && second.index > self.first {
                 break;
             }
+
             self.first = self.first.max(second.index);
             self.marks.pop_front();
         }
     }
 
+    /// Deletes up to [`SWEEP_ROWS`] rows: first expired rows, then rows of an earlier history.
     fn sweep(&mut self, ops: &mut Vec<Op>) {
         for _ in 0..SWEEP_ROWS {
-            let empty_at = if self.swept < self.first {
+            let cursor = if self.swept < self.first {
                 &mut self.swept
             } else if !self.leftover.is_empty() {
                 &mut self.leftover.start
             } else {
                 break;
             };
-            ops.push(Op::delete(Bucket::V2Events, row_key(*empty_at).to_vec()));
-            *empty_at += 1;
+            ops.push(Op::delete(Bucket::V2Events, row_key(*cursor).to_vec()));
+            *cursor += 1;
         }
+
         self.shorten_leftover();
     }
 
@@ -200,6 +221,8 @@ impl EventLog {
         if self.leftover.end >= self.next {
             self.leftover.start = self.leftover.start.max(self.next);
         }
+
+        // The state row stores an empty range as zeros.
         if self.leftover.is_empty() {
             self.leftover = 0..0;
         }
@@ -211,15 +234,18 @@ impl EventLog {
     pub fn state_op(&self, store: &Store) -> Op {
         let mut row = Vec::with_capacity(STATE_BYTES);
         row.push(FORMAT);
+
         let Range { start, end } = self.leftover;
         for number in [store.index(), self.first, self.total, self.swept, start, end] {
             row.extend(number.to_be_bytes());
         }
+
         let (front, _) = store.history().ring();
         row.extend(u16::try_from(front).unwrap_or(0).to_be_bytes());
         for (_, counter) in store.stats().fields() {
             row.extend(counter.to_be_bytes());
         }
+
         Op::put(Bucket::V2Meta, STATE_KEY, row)
     }
 
@@ -235,14 +261,18 @@ impl EventLog {
         limits: HistoryLimits,
         mut total_at: impl FnMut(u64) -> Result<Option<u64>, E>,
     ) -> Result<Option<(Self, SavedHistory)>, E> {
-        let Some((mut log, past)) = Self::parse(state, limits).filter(|(log, _)| {
-            log.next - 1 == index
-                && log.first <= log.next
-                && log.swept <= log.first
-                && log.leftover.start <= log.leftover.end
-        }) else {
+        let Some((mut log, past)) = Self::parse(state, limits) else { return Ok(None) };
+
+        // A state row that was written at another index of the store describes other events.
+        let matches_store = log.next - 1 == index;
+        let is_ordered = log.first <= log.next
+            && log.swept <= log.first
+            && log.leftover.start <= log.leftover.end;
+        if !matches_store || !is_ordered {
             return Ok(None);
-        };
+        }
+
+        // The marks are not stored. Rebuild them from the running totals in the event rows.
         if log.first < log.next {
             let Some(total) = total_at(log.first)? else { return Ok(None) };
             let oldest = Mark { index: log.first, total };
@@ -251,6 +281,8 @@ impl EventLog {
                 return Ok(None);
             }
         }
+
+        // The limits may be lower than those under which the rows were written.
         log.trim();
         Ok(Some((log, past)))
     }
@@ -264,23 +296,33 @@ impl EventLog {
         total_at: &mut impl FnMut(u64) -> Result<Option<u64>, E>,
     ) -> Result<bool, E> {
         let (events, bytes) = self.part();
+
+        // Reading every row would be slow for a long history. So halve the interval until each part
+        // is small enough, which reads only the rows that get a mark. `ends` is a stack with the
+        // ends of the unfinished parts, the nearest on top.
         let mut ends = vec![end];
         let mut start = start;
         while let Some(end) = ends.last().copied() {
+            // A running total never decreases within one history.
             if end.total < start.total {
                 return Ok(false);
             }
+
+            // A single event cannot be divided, however large it is.
             let distance = end.index - start.index;
-            if distance <= 1 || (distance <= events && end.total - start.total <= bytes) {
+            let is_within_part = distance <= events && end.total - start.total <= bytes;
+            if distance <= 1 || is_within_part {
                 self.marks.push_back(start);
                 start = end;
                 ends.pop();
                 continue;
             }
+
             let middle = start.index + distance / 2;
             let Some(total) = total_at(middle)? else { return Ok(false) };
             ends.push(Mark { index: middle, total });
         }
+
         Ok(true)
     }
 
@@ -289,21 +331,27 @@ impl EventLog {
         if format != FORMAT || state.len() != STATE_BYTES {
             return None;
         }
-        let (numbers, rest) = rest.split_at_checked(48)?;
+
+        let (numbers, rest) = rest.split_at_checked(STATE_NUMBERS_BYTES)?;
         let (front, counters) = rest.split_first_chunk::<2>()?;
+
         let mut numbers = numbers.chunks_exact(8).map(read_number);
-        let mut next = || numbers.next();
-        let (index, first, total) = (next()?, next()?, next()?);
-        let (swept, start, end) = (next()?, next()?, next()?);
+        let index = numbers.next()?;
+        let first = numbers.next()?;
+        let total = numbers.next()?;
+        let swept = numbers.next()?;
+        let leftover_start = numbers.next()?;
+        let leftover_end = numbers.next()?;
         let log = Self {
             limits,
             first,
             next: index.checked_add(1)?,
             total,
             swept,
-            leftover: start..end,
+            leftover: leftover_start..leftover_end,
             marks: VecDeque::new(),
         };
+
         let stats = Stats::from_values(counters.chunks_exact(8).map(read_number));
         Some((log, SavedHistory { front: u16::from_be_bytes(*front).into(), stats }))
     }
@@ -315,8 +363,10 @@ impl EventLog {
     pub fn check_invariants(&self, store: &Store) {
         assert_eq!(self.next, store.index() + 1, "the log is not at the index of the store");
         assert!(self.swept <= self.first && self.first <= self.next, "{self:?}");
+
         let oldest = store.history().events().next().map_or(self.next, |e| e.node.modified_index);
         assert!(self.first <= oldest, "events in memory are older than {}", self.first);
+
         assert!(self.marks.front().is_none_or(|mark| mark.index <= self.first), "{self:?}");
         // After a restart, the distance between marks may be only half as large, and each of the
         // newest 1000 events may have a mark.

@@ -13,10 +13,13 @@ use proto::raftpb::wire::put_varint;
 
 use crate::{Action, Event, NodeView};
 
+// The first byte of a row: the action code in the low bits, and flags.
+const ACTION_MASK: u8 = 0x0f;
 const REFRESH: u8 = 0x10;
 const REMOVES_DIRECTORY: u8 = 0x20;
 const HAS_PREVIOUS: u8 = 0x40;
 
+// The flags in the first byte of a node.
 const HAS_VALUE: u8 = 1;
 const DIRECTORY: u8 = 2;
 const HAS_EXPIRATION: u8 = 4;
@@ -27,6 +30,8 @@ const SAME_VALUE: u8 = 16;
 const ROW_OVERHEAD_BYTES: u64 = 16;
 /// Length of a row key.
 const KEY_BYTES: u64 = 8;
+/// Bytes reserved in a new row for its flags and numbers, besides the path and the values.
+const FIELDS_RESERVED_BYTES: usize = 64;
 
 /// The fields of an event that decide which watchers see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,9 +61,11 @@ impl<'a> EventHead<'a> {
     pub fn parse(row: &'a [u8]) -> Option<Self> {
         let mut reader = Reader(row);
         let kind = reader.byte()?;
-        reader.fixed()?;
+        let _total = reader.fixed()?;
         let path = reader.text()?;
-        let (refresh, removes_directory) = (kind & REFRESH != 0, kind & REMOVES_DIRECTORY != 0);
+
+        let refresh = kind & REFRESH != 0;
+        let removes_directory = kind & REMOVES_DIRECTORY != 0;
         Some(Self { path, refresh, removes_directory })
     }
 }
@@ -84,7 +91,7 @@ pub(crate) fn cost(row: &[u8]) -> u64 {
 #[must_use]
 pub fn total_of(row: &[u8]) -> Option<u64> {
     let mut reader = Reader(row);
-    reader.byte()?;
+    let _kind = reader.byte()?;
     Some(u64::from_be_bytes(reader.fixed()?))
 }
 
@@ -94,7 +101,9 @@ pub(crate) fn encode(event: &Event, total: u64) -> Bytes {
     let prev = event.prev_node.as_ref();
     let values = [value, prev.and_then(|node| node.value.as_deref())];
     let text_bytes: usize = values.into_iter().flatten().map(str::len).sum();
-    let mut row = Vec::with_capacity(event.node.key.len() + text_bytes + 64);
+    let mut row = Vec::with_capacity(event.node.key.len() + text_bytes + FIELDS_RESERVED_BYTES);
+
+    // The head comes first, so that a search can skip an event without decoding its nodes.
     let head = EventHead::of(event);
     let flags = [
         (head.refresh, REFRESH),
@@ -104,6 +113,7 @@ pub(crate) fn encode(event: &Event, total: u64) -> Bytes {
     row.push(action_code(event.action) | set_bits(&flags));
     row.extend(total.to_be_bytes());
     push_text(&mut row, head.path);
+
     push_node(&mut row, &event.node, None, None);
     if let Some(prev) = prev {
         push_node(&mut row, prev, Some(prev.modified_index), value);
@@ -116,9 +126,11 @@ pub(crate) fn encode(event: &Event, total: u64) -> Bytes {
 pub fn decode(index: u64, row: &[u8]) -> Option<Event> {
     let mut reader = Reader(row);
     let kind = reader.byte()?;
-    reader.fixed()?;
+    let _total = reader.fixed()?;
     let key: Arc<str> = reader.text()?.into();
-    let action = *ACTIONS.get(usize::from(kind & 0x0f).checked_sub(1)?)?;
+    let action = *ACTIONS.get(usize::from(kind & ACTION_MASK).checked_sub(1)?)?;
+
+    // The modified index of the new node is the row key, so the row does not repeat it.
     let mut node = read_node(&mut reader, &key, Some(index), None)?;
     node.modified_index = index;
     let prev_node = if kind & HAS_PREVIOUS != 0 {
@@ -126,7 +138,10 @@ pub fn decode(index: u64, row: &[u8]) -> Option<Event> {
     } else {
         None
     };
-    reader.0.is_empty().then_some(Event {
+
+    // A row with bytes left over is malformed.
+    let is_complete = reader.0.is_empty();
+    is_complete.then_some(Event {
         action,
         index,
         is_created: action == Action::Create || (action == Action::Set && prev_node.is_none()),
@@ -182,6 +197,7 @@ fn push_node(
         (is_same, SAME_VALUE),
     ];
     row.push(set_bits(&flags));
+
     put_varint(row, node.created_index);
     if let Some(index) = modified_index {
         put_varint(row, index);
@@ -190,9 +206,12 @@ fn push_node(
         row.extend(expiration.to_be_bytes());
     }
     if let Some(ttl) = node.ttl {
+        // A TTL can be negative. Zigzag encoding keeps the varint of a small negative number short.
         put_varint(row, ((ttl << 1) ^ (ttl >> 63)).cast_unsigned());
     }
-    if let Some(value) = value.filter(|_| !is_same) {
+
+    // A value that the event did not change is stored only once.
+    if !is_same && let Some(value) = value {
         push_text(row, value);
     }
 }
@@ -205,11 +224,13 @@ fn read_node(
 ) -> Option<NodeView> {
     let bits = reader.byte()?;
     let has = |bit: u8| bits & bit != 0;
+
     let created_index = reader.varint()?;
     let modified_index = match modified_index {
         Some(index) => index,
         None => reader.varint()?,
     };
+
     let expiration =
         if has(HAS_EXPIRATION) { Some(i64::from_be_bytes(reader.fixed()?)) } else { None };
     let ttl = if has(HAS_TTL) {
@@ -218,11 +239,13 @@ fn read_node(
     } else {
         None
     };
+
     let value = match (has(HAS_VALUE), has(SAME_VALUE)) {
         (false, _) => None,
         (true, true) => Some(Arc::clone(same_as?)),
         (true, false) => Some(reader.text()?.into()),
     };
+
     Some(NodeView {
         key: Arc::clone(key),
         value,

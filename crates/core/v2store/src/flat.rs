@@ -38,33 +38,44 @@ impl FlatKeys<'_> {
         from: &[u8],
         visit: &mut Visit<'_>,
     ) -> Option<()> {
+        // Find the name at which to start among the children.
         let rest = match from.strip_prefix(parent.as_bytes()) {
             Some(rest) => rest.split(|byte| *byte == b'/').next().unwrap_or_default(),
+            // All keys of this directory are after `from`.
             None if from < parent.as_bytes() => &[],
+            // All keys of this directory are before `from`.
             None => return Some(()),
         };
+        // `from` may be any bytes, but names are UTF-8. Starting at the valid prefix is safe,
+        // because `visit_node` skips the keys before `from`.
         let first = rest.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+
         // Directory `a` sorts before `a-b` by name, but after it as the key `a/`. So directories
         // are held back until a later key appears, and some whose names sort before `first` must
         // still be visited.
         let shorter = first.char_indices().filter(|(_, letter)| *letter < '/');
         let earlier = shorter.filter_map(|(at, _)| children.get_key_value(&first[..at]));
         let later = children.range::<str, _>((Bound::Included(first), Bound::Unbounded));
+
         let mut waiting: Vec<(String, &Node)> = Vec::new();
         for (name, node) in earlier.chain(later) {
             if !self.shows_hidden && path::is_hidden(name) {
                 continue;
             }
+
             let key = format!("{parent}{name}");
             while let Some((directory, node)) = waiting.pop_if(|(directory, _)| *directory < key) {
                 self.visit_node(&directory, node, from, visit)?;
             }
+
             if node.is_directory() {
                 waiting.push((key + "/", node));
             } else {
                 self.visit_node(&key, node, from, visit)?;
             }
         }
+
+        // The directory that was held back last has the lowest key.
         waiting.iter().rev().try_for_each(|(key, node)| self.visit_node(key, node, from, visit))
     }
 
@@ -80,6 +91,11 @@ impl FlatKeys<'_> {
                 ..NodeView::default()
             })?;
         }
-        node.children().map_or(Some(()), |children| self.visit_children(key, children, from, visit))
+
+        // Even if a directory's own key is before `from`, keys under it may be after `from`.
+        match node.children() {
+            Some(children) => self.visit_children(key, children, from, visit),
+            None => Some(()),
+        }
     }
 }

@@ -33,7 +33,8 @@ impl History {
     #[must_use]
     pub fn empty_at(index: u64) -> Self {
         // For a store that never had an event, Go sets the first and the last index of the history
-        // to 0.
+        // to 0. Any other empty history starts after `index`, so that a watch from an older index
+        // fails with code 401 instead of waiting forever.
         let start_index = if index == 0 { 0 } else { index.saturating_add(1) };
         Self { start_index, last_index: index, ..Self::default() }
     }
@@ -56,6 +57,7 @@ impl History {
             self.events.pop_front();
             self.front = (self.front + 1) % CAPACITY;
         }
+
         self.last_index = event.node.modified_index;
         self.events.push_back(event);
         self.start_index = self.events[0].node.modified_index;
@@ -100,6 +102,7 @@ impl History {
         if since < self.start_index {
             return Err(cleared(self.start_index, since, store_index));
         }
+
         let first = self.events.partition_point(|event| event.node.modified_index < since);
         let mut rest = self.events.range(first..);
         Ok(rest.find(|event| !event.refresh && matches(event, key, recursive)))
@@ -122,6 +125,7 @@ fn matches(event: &Event, key: &str, recursive: bool) -> bool {
     if recursive && is_below(event_key, key) {
         return true;
     }
+
     // Go compares the paths as text here, not by elements: a watcher of `/foo12` also receives the
     // removal of directory `/foo1`. This behaviour is kept, because scripts can see it
     // (internals/api-quirks.md).

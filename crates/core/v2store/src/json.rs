@@ -17,6 +17,7 @@ pub fn event_body(event: &Event, now_unix_ns: i64) -> String {
     let text =
         |node: &NodeView| node.key.len() + node.value.as_ref().map_or(0, |value| value.len());
     let mut out = String::with_capacity(nodes.map(text).sum::<usize>() + FRAME_BYTES);
+
     push_event(&mut out, event, Keys::Stripped, Some(now_unix_ns));
     out.push('\n');
     out
@@ -48,10 +49,14 @@ impl Iterator for Chunks {
             && let Some((nodes, end)) = self.lists.last_mut()
         {
             let Some(mut node) = nodes.next() else {
+                // This list is complete, so continue with the list that contains it.
                 self.out.push_str(end);
                 self.lists.pop();
                 continue;
             };
+
+            // The children come in the middle of a node's JSON, but may not fit into this chunk. So
+            // write the node with an empty list, and note the position between the brackets.
             let mut object = Object::open(&mut self.out);
             push_head(&mut object, &node, Keys::Stripped, Some(self.now_unix_ns));
             let children = node.nodes.take().filter(|nodes| !nodes.is_empty()).map(|children| {
@@ -62,10 +67,13 @@ impl Iterator for Chunks {
             push_indexes(&mut object, &node);
             object.finish();
             self.out.extend((nodes.len() > 0).then_some(','));
+
+            // Hold back the text after that position until the children are written.
             if let Some((children, position)) = children {
                 self.lists.push((children.into_iter(), self.out.split_off(position)));
             }
         }
+
         Some(std::mem::take(&mut self.out)).filter(|chunk| !chunk.is_empty())
     }
 }
@@ -96,10 +104,12 @@ pub fn error_body(error: &V2Error) -> String {
     let mut object = Object::open(&mut out);
     object.number("errorCode", error.code.number().into());
     object.string("message", error.code.message());
+
     let cause = strip(&error.cause);
     if !cause.is_empty() {
         object.string("cause", cause);
     }
+
     object.number("index", error.index);
     object.finish();
     out.push('\n');
@@ -131,6 +141,7 @@ pub(crate) fn push_event(out: &mut String, event: &Event, keys: Keys, now: Optio
     if let Some(prev_node) = &event.prev_node {
         push_node(object.key("prevNode"), prev_node, keys, now);
     }
+    // Only snapshots have this field. It keeps a restored refresh hidden from watchers.
     if event.refresh && keys == Keys::Full {
         object.boolean("refresh", true);
     }
@@ -162,15 +173,18 @@ fn push_head(object: &mut Object<'_>, node: &NodeView, keys: Keys, now: Option<i
     if !key.is_empty() {
         object.string("key", key);
     }
+
     if let Some(value) = &node.value {
         object.string("value", value);
     }
     if node.dir {
         object.boolean("dir", true);
     }
+
     if let Some(expiration) = node.expiration {
         object.string("expiration", &time::format(expiration));
         let from_now = || now.map(|now| time::ttl_seconds(expiration, now));
+        // As in Go, a `ttl` of 0 is omitted.
         if let Some(ttl) = node.ttl.or_else(from_now).filter(|ttl| *ttl != 0) {
             object.signed("ttl", ttl);
         }

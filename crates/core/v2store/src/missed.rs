@@ -27,7 +27,9 @@ impl Shape {
     pub fn follow(&mut self, event: &Event) -> Vec<String> {
         let path = &*event.node.key;
         let mut removed = Vec::new();
+
         match event.action {
+            // These actions neither add nor remove a node.
             Action::Get | Action::Update | Action::CompareAndSwap => {}
             Action::Set | Action::Create => {
                 // Only the existence of the node matters, so any index and value will do.

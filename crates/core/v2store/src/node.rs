@@ -90,6 +90,7 @@ impl Node {
         // The length of the part of `target` that leads to `node`; a clean path has one `/` before
         // each element.
         let mut end = 0;
+
         for name in path::elements(target) {
             let Some(children) = node.children() else {
                 return Err((V2Code::NotDirectory, path::until(target, end).to_owned()));
@@ -100,6 +101,7 @@ impl Node {
                 None => return Err((V2Code::KeyNotFound, path::until(target, end).to_owned())),
             }
         }
+
         Ok(node)
     }
 
@@ -122,6 +124,8 @@ impl Node {
         index: u64,
     ) -> Option<Vec<String>> {
         let (parent, name) = path::split(target)?;
+
+        // Walk down to the parent, and create the directories that are missing.
         let mut made = Vec::new();
         let mut node = Arc::make_mut(root);
         let mut end = 0;
@@ -135,7 +139,9 @@ impl Node {
             }
             node = Arc::make_mut(children.get_mut(element)?);
         }
+
         let children = node.children_mut()?;
+        // Replacing a node in place reuses its name, which saves an allocation.
         match children.get_mut(name) {
             Some(former) => *former = Arc::new(child),
             None => drop(children.insert(name.into(), Arc::new(child))),

@@ -32,8 +32,10 @@ impl Store {
         value: &str,
         lifetime: Lifetime,
     ) -> Result<Done, V2Error> {
+        // A refresh keeps the value of the node, so it fails if the node does not exist.
         let value =
             if lifetime.refresh { self.find(path)?.shared_value() } else { Arc::from(value) };
+
         let mut done = self.put(path, dir, value, lifetime.expiration, Action::Set)?;
         done.event.refresh = lifetime.refresh;
         Ok(done)
@@ -60,6 +62,7 @@ impl Store {
     ) -> Result<Done, V2Error> {
         self.check_writable(path)?;
         path::check_limits(path, self.index)?;
+
         let key: Arc<str> = path.into();
         let prev_node = match self.root.find(path) {
             Ok(_) if action != Action::Set => return Err(self.error(V2Code::KeyExists, path)),
@@ -70,6 +73,7 @@ impl Store {
             Err(blocked) => return Err(self.refuse(blocked)),
         };
 
+        // All checks have passed. A failed request must not use up an index.
         self.index += 1;
         let expiration = expiration.filter(|expiration| *expiration >= EXPIRATION_MIN);
         let node = Node {
@@ -82,15 +86,19 @@ impl Store {
                 Content::File(value)
             },
         };
+
         self.reschedule(path, prev_node.as_ref().and_then(|node| node.expiration), expiration);
         let view = self.view(&node, &key);
         let row = RowChange { path: path.to_owned(), row: Some(rows::encode(&node)) };
         let made = Node::insert(&mut self.root, path, node, self.index)
             .expect("no file is in the way: checked above");
+
+        // Each new parent directory needs a row too, or the tree could not be restored from rows.
         let parents = made
             .into_iter()
             .map(|path| RowChange { path, row: Some(rows::encode(&Node::directory(self.index))) });
         let changes = parents.chain([row]).collect();
+
         let mut event = self.event(action, view, prev_node);
         event.is_created = action == Action::Create || event.prev_node.is_none();
         Ok(Done { event, changes, removed: Vec::new() })
@@ -103,10 +111,13 @@ impl Store {
         lifetime: Lifetime,
     ) -> Result<Done, V2Error> {
         self.check_writable(path)?;
+
+        // An update may change the expiration of a directory, but a directory has no value.
         let node = self.find(path)?;
         if node.is_directory() && !value.is_empty() {
             return Err(self.error(V2Code::NotFile, path));
         }
+
         Ok(self.rewrite(path, value, lifetime, Action::Update))
     }
 
@@ -127,6 +138,7 @@ impl Store {
     fn rewrite(&mut self, path: &str, value: &str, lifetime: Lifetime, action: Action) -> Done {
         let key: Arc<str> = path.into();
         let prev_node = self.view(self.root.find(path).expect("found before"), &key);
+
         self.index += 1;
         let index = self.index;
         let node = Node::find_mut(&mut self.root, path).expect("found before");
@@ -140,8 +152,10 @@ impl Store {
                 *content = value.into();
             }
         }
+
         let changes = vec![RowChange { path: path.to_owned(), row: Some(rows::encode(node)) }];
         self.reschedule(path, prev_node.expiration, lifetime.expiration);
+
         let mut view = self.view(self.root.find(path).expect("found before"), &key);
         view.modified_index = index;
         let mut event = self.event(action, view, Some(prev_node));
@@ -156,6 +170,7 @@ impl Store {
         recursive: bool,
     ) -> Result<Done, V2Error> {
         self.check_writable(path)?;
+
         let node = self.find(path)?;
         if let Some(children) = node.children() {
             if !dir && !recursive {
@@ -165,6 +180,7 @@ impl Store {
                 return Err(self.error(V2Code::DirectoryNotEmpty, path));
             }
         }
+
         Ok(self.remove(path, Action::Delete))
     }
 
@@ -188,23 +204,29 @@ impl Store {
     fn remove(&mut self, path: &str, action: Action) -> Done {
         self.index += 1;
         let node = Node::detach(&mut self.root, path).expect("found before");
+
+        // The nodes under a directory go with it, and each may have a row, watchers and a deadline.
         let mut removed = Vec::new();
-        let mut ends = Vec::new();
+        let mut removed_deadlines = Vec::new();
         node.visit(path, &mut |path, node| {
             removed.push(path.to_owned());
-            ends.extend(node.expiration.map(|expiration| (expiration, path.to_owned())));
+            removed_deadlines
+                .extend(node.expiration.map(|expiration| (expiration, path.to_owned())));
         });
+
         // Copies of the store share the set of deadlines, so changing it may copy the whole set.
         // Avoid that if there is nothing to remove.
-        if !ends.is_empty() {
+        if !removed_deadlines.is_empty() {
             let deadlines = Arc::make_mut(&mut self.deadlines);
-            for end in &ends {
-                deadlines.remove(end);
+            for deadline in &removed_deadlines {
+                deadlines.remove(deadline);
             }
         }
+
         // List the deepest nodes first, because Go removes nodes and notifies their watchers in
         // this order.
         removed.reverse();
+
         let key: Arc<str> = path.into();
         let view = NodeView {
             key: Arc::clone(&key),
@@ -225,7 +247,10 @@ impl Store {
         if node.is_directory() {
             return Err(self.error(V2Code::NotFile, path));
         }
-        let (value, index) = (node.value(), node.modified_index);
+
+        // The error names each comparison that failed, so do not stop at the first.
+        let value = node.value();
+        let index = node.modified_index;
         let mut causes = Vec::new();
         if !prev_value.is_empty() && prev_value != value {
             causes.push(format!("[{prev_value} != {value}]"));
@@ -233,6 +258,7 @@ impl Store {
         if prev_index != 0 && prev_index != index {
             causes.push(format!("[{prev_index} != {index}]"));
         }
+
         if causes.is_empty() {
             return Ok(());
         }
@@ -268,10 +294,14 @@ impl Store {
         Event { action, node, prev_node, index: self.index, is_created: false, refresh: false }
     }
 
+    /// Moves the deadline of the node at `path` from `before` to `after`.
     fn reschedule(&mut self, path: &str, before: Option<i64>, after: Option<i64>) {
+        // Copies of the store share the set of deadlines, so `make_mut` may copy the whole set.
+        // Most writes have no TTL and need not pay for that.
         if before == after {
             return;
         }
+
         let deadlines = Arc::make_mut(&mut self.deadlines);
         if let Some(expiration) = before {
             deadlines.remove(&(expiration, path.to_owned()));

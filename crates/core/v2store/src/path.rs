@@ -23,6 +23,7 @@ pub fn clean(path: &str) -> Cow<'_, str> {
     if is_surely_clean(path) {
         return Cow::Borrowed(path);
     }
+
     let mut elements: Vec<&str> = Vec::new();
     for element in path.split('/') {
         match element {
@@ -33,6 +34,7 @@ pub fn clean(path: &str) -> Cow<'_, str> {
             _ => elements.push(element),
         }
     }
+
     let mut out = String::with_capacity(path.len() + 1);
     for element in elements {
         out.push('/');
@@ -57,6 +59,7 @@ pub fn into_clean(path: String) -> String {
 /// `true` only for clean ones.
 fn is_surely_clean(path: &str) -> bool {
     let path = path.as_bytes();
+    // An empty, `.` or `..` element begins with `//` or `/.`, unless it is a trailing slash.
     let is_plain = |pair: &[u8]| pair[0] != b'/' || !matches!(pair[1], b'/' | b'.');
     path.len() > 1
         && path.starts_with(b"/")
@@ -78,7 +81,12 @@ pub fn elements(path: &str) -> impl Iterator<Item = &str> {
 #[must_use]
 pub fn split(path: &str) -> Option<(&str, &str)> {
     let (parent, name) = path.rsplit_once('/')?;
-    (!name.is_empty()).then_some((if parent.is_empty() { "/" } else { parent }, name))
+    if name.is_empty() {
+        return None;
+    }
+
+    let parent = if parent.is_empty() { "/" } else { parent };
+    Some((parent, name))
 }
 
 /// The path of a child.

@@ -17,6 +17,8 @@ use crate::{Store, path};
 const FILE: u8 = 1;
 const DIRECTORY: u8 = 2;
 const HAS_EXPIRATION: u8 = 0x10;
+/// Maximum size of a row without its value: the kind, two indexes and the expiration.
+const HEAD_MAX_BYTES: usize = 25;
 
 /// A changed row; its key is the path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,10 +55,13 @@ impl Store {
                 expected: "an index within the supported range",
             });
         }
+
+        // In ascending order, each directory comes before the nodes under it, and no key repeats.
         let mut root = Arc::clone(&Self::new().root);
         let mut last_key = Vec::new();
         for (key, row) in rows {
-            let (key, row) = (key.as_ref(), row.as_ref());
+            let key = key.as_ref();
+            let row = row.as_ref();
             let ascending = last_key.as_slice() < key;
             let inserted = if ascending {
                 insert_row(&mut root, key, row, index)
@@ -69,6 +74,7 @@ impl Store {
             })?;
             last_key = key.to_vec();
         }
+
         Ok(Self::from_root(Arc::unwrap_or_clone(root), index))
     }
 }
@@ -84,16 +90,21 @@ fn insert_row(
         return Err("a clean path");
     }
     path::check_limits(path, 0).map_err(|_| "a path within the limits")?;
+
     let node = decode(row).ok_or("a node")?;
     if node.created_index > node.modified_index || node.modified_index > store_index {
         return Err("indexes no higher than the store's");
     }
+
+    // The namespaces must always exist as directories.
     if path::is_read_only(path) && !node.is_directory() {
         return Err("a directory");
     }
     if path::is_read_only(path) && node.expiration.is_some() {
         return Err("a directory that never expires");
     }
+
+    // `Node::insert` would create a missing parent, and so hide that its row is lost.
     let (parent, _) = path::split(path).ok_or("a path below the root")?;
     if !root.find(parent).is_ok_and(Node::is_directory) {
         return Err("its parent directory before it");
@@ -104,7 +115,7 @@ fn insert_row(
 /// Encodes the row of a node.
 pub(crate) fn encode(node: &Node) -> Bytes {
     let value = node.value().as_bytes();
-    let mut row = Vec::with_capacity(25 + value.len());
+    let mut row = Vec::with_capacity(HEAD_MAX_BYTES + value.len());
     let kind = if node.is_directory() { DIRECTORY } else { FILE };
     row.push(kind | if node.expiration.is_some() { HAS_EXPIRATION } else { 0 });
     row.extend(node.created_index.to_be_bytes());
@@ -120,17 +131,20 @@ fn decode(row: &[u8]) -> Option<Node> {
     let (&head, rest) = row.split_first()?;
     let (created_index, rest) = rest.split_first_chunk::<8>()?;
     let (modified_index, mut rest) = rest.split_first_chunk::<8>()?;
+
     let mut expiration = None;
     if head & HAS_EXPIRATION != 0 {
         let (bytes, tail) = rest.split_first_chunk::<8>()?;
         expiration = Some(i64::from_be_bytes(*bytes));
         rest = tail;
     }
+
     let content = match head & !HAS_EXPIRATION {
         FILE => Content::File(std::str::from_utf8(rest).ok()?.into()),
         DIRECTORY if rest.is_empty() => Content::Directory(Default::default()),
         _ => return None,
     };
+
     Some(Node {
         created_index: u64::from_be_bytes(*created_index),
         modified_index: u64::from_be_bytes(*modified_index),

@@ -66,14 +66,17 @@ impl<T> Searches<T> {
 
     /// Removes the searches that match the event at `index`, and returns their tags.
     pub fn served_by(&mut self, index: u64, event: EventHead<'_>) -> Vec<T> {
-        let mut responded = Vec::new();
+        let mut served = Vec::new();
         if event.refresh {
-            return responded;
+            return served;
         }
+
+        // Unlike for new events, hidden nodes get no special treatment (internals/api-quirks.md).
         for path in prefixes(event.path) {
             let is_own = path == event.path;
-            self.take_at(path, index, &mut responded, |search| is_own || search.recursive);
+            self.take_at(path, index, &mut served, |search| is_own || search.recursive);
         }
+
         if event.removes_directory {
             // Paths are compared as text here, not by elements: the removal of `/foo1` also matches
             // a search for `/foo12`, as in etcd (internals/api-quirks.md).
@@ -81,25 +84,29 @@ impl<T> Searches<T> {
             let below = self.by_key.range(from..).map(|(key, _)| key);
             let below = below.take_while(|key| key.starts_with(event.path)).cloned();
             for key in below.collect::<Vec<_>>() {
-                self.take_at(&key, index, &mut responded, |_| true);
+                self.take_at(&key, index, &mut served, |_| true);
             }
         }
-        responded
+
+        served
     }
 
+    /// Removes the searches for `path` that include `index` and for which `wants_event` is true,
+    /// and adds their tags to `served`.
     fn take_at(
         &mut self,
         path: &str,
         index: u64,
-        responded: &mut Vec<T>,
-        is_told: impl Fn(&Search) -> bool,
+        served: &mut Vec<T>,
+        wants_event: impl Fn(&Search) -> bool,
     ) {
         let Some(searches) = self.by_key.get_mut(path) else { return };
-        let has_response =
-            |search: &Search| (search.from..=search.until).contains(&index) && is_told(search);
-        responded.extend(
-            searches.extract_if(.., |(search, _)| has_response(search)).map(|(_, tag)| tag),
-        );
+
+        let is_served =
+            |search: &Search| (search.from..=search.until).contains(&index) && wants_event(search);
+        served.extend(searches.extract_if(.., |(search, _)| is_served(search)).map(|(_, tag)| tag));
+
+        // `is_empty` looks only at the map, so it must not keep a key without searches.
         if searches.is_empty() {
             self.by_key.remove(path);
         }

@@ -53,9 +53,11 @@ impl Store {
         let mut out = String::new();
         let mut object = Object::open(&mut out);
         push_node(object.key("Root"), &self.root, "/");
+
         let mut hub = Object::open(object.key("WatcherHub"));
         push_history(hub.key("EventHistory"), &self.history);
         hub.finish();
+
         object.number("CurrentIndex", self.index);
         json::push_stats(object.key("Stats"), &self.stats());
         object.number("CurrentVersion", FORMAT_VERSION);
@@ -74,6 +76,9 @@ impl Store {
             Ok(text) => Cow::Borrowed(text),
             Err(_) => Cow::Owned(gojson::replace_broken(text)),
         };
+
+        // A valid tree can nest deeper than `serde_json` allows, so its recursion limit is replaced
+        // by `check_nesting`.
         check_nesting(text.as_bytes())?;
         let mut parser = serde_json::Deserializer::from_str(&text);
         parser.disable_recursion_limit();
@@ -84,16 +89,20 @@ impl Store {
         if index > INDEX_MAX {
             return Err(corrupt("CurrentIndex", "an index within the supported range"));
         }
+
         let root = parsed.root.into_node("/", index)?;
         if !root.is_directory() {
             return Err(corrupt("/", "a directory"));
         }
+
+        // `from_root` adds a missing namespace, but leaves a file of that name in place.
         let mut store = Self::from_root(root, index);
         for space in [path::CLUSTER, path::KEYS] {
             if !store.root.find(space).is_ok_and(Node::is_directory) {
                 return Err(corrupt(space, "a directory"));
             }
         }
+
         let history = parsed.watcher_hub.unwrap_or_default().event_history.unwrap_or_default();
         store.history = Arc::new(history.into_history(index)?);
         store.stats = parsed.stats.unwrap_or_default();
@@ -110,6 +119,8 @@ fn push_node(out: &mut String, node: &Node, here: &str) {
     let expiration = node.expiration.map(time::format);
     object.string("ExpireTime", expiration.as_deref().unwrap_or(time::GO_ZERO));
     object.string("Value", node.value());
+
+    // `Children` is what tells a file from a directory: an empty directory has `{}`.
     let out = object.key("Children");
     match node.children() {
         None => out.push_str("null"),
@@ -128,10 +139,13 @@ fn push_history(out: &mut String, history: &History) {
     let mut object = Object::open(out);
     let (front, back) = history.ring();
     let size = history.events().len();
+
+    // Go's ring buffer is written with all its slots, each event at its position in the ring.
     let mut slots: Vec<Option<&Event>> = vec![None; CAPACITY];
     for (position, event) in history.events().enumerate() {
         slots[(front + position) % CAPACITY] = Some(event);
     }
+
     let mut queue = Object::open(object.key("Queue"));
     gojson::push_list(queue.key("Events"), slots, |out, slot| match slot {
         Some(event) => json::push_event(out, event, Keys::Full, None),
@@ -142,6 +156,7 @@ fn push_history(out: &mut String, history: &History) {
         queue.number(name, value as u64);
     }
     queue.finish();
+
     object.number("StartIndex", history.start_index());
     object.number("LastIndex", history.last_index());
     object.finish();
@@ -149,7 +164,11 @@ fn push_history(out: &mut String, history: &History) {
 
 /// Checks the nesting depth before parsing, because the parser is recursive.
 fn check_nesting(text: &[u8]) -> Result<(), SnapshotError> {
-    let (mut depth, mut in_string, mut escaped) = (0_usize, false, false);
+    let mut depth = 0_usize;
+    let mut in_string = false;
+    let mut escaped = false;
+
+    // Brackets inside a string do not nest, and an escaped quote does not end the string.
     for byte in text {
         match byte {
             _ if escaped => escaped = false,
@@ -165,6 +184,7 @@ fn check_nesting(text: &[u8]) -> Result<(), SnapshotError> {
             _ => {}
         }
     }
+
     Ok(())
 }
 
@@ -193,27 +213,33 @@ impl NodeJson {
         if self.created_index > self.modified_index || self.modified_index > index {
             return Err(corrupt(here, "indexes no higher than the store's"));
         }
+
         let content = match self.children {
             None => Content::File(self.value.into()),
             Some(children) => {
                 let mut nodes = BTreeMap::new();
                 for (name, child) in children {
+                    // No clean path could reach a child with such a name.
                     if name.is_empty() || name.contains('/') || matches!(&*name, "." | "..") {
                         return Err(corrupt(here, "children with valid names"));
                     }
+
                     let child = child.into_node(&path::join(here, &name), index)?;
                     nodes.insert(name.into(), Arc::new(child));
                 }
                 Content::Directory(nodes)
             }
         };
+
         let expiration = match self.expire_time.as_str() {
             time::GO_ZERO => None,
             text => Some(time::parse(text).ok_or_else(|| corrupt(here, "a time as ExpireTime"))?),
         };
+        // The root and the namespaces must always exist, so they must not expire.
         if expiration.is_some() && path::is_read_only(here) {
             return Err(corrupt(here, "a directory that never expires"));
         }
+
         Ok(Node {
             created_index: self.created_index,
             modified_index: self.modified_index,
@@ -270,17 +296,22 @@ impl HistoryJson {
         let queue = self.queue.unwrap_or_default();
         let mut slots = queue.events.unwrap_or_default();
         let capacity = slots.len();
+
+        // Read the ring buffer from its oldest event. It may have any number of slots.
         let mut events = Vec::new();
         for position in 0..queue.size.min(capacity) {
             let slot = slots[(queue.front % capacity + position) % capacity].take();
             let event = slot.ok_or_else(|| corrupt("EventHistory", "as many events as Size"))?;
             events.push(Arc::new(event.into_event()?));
         }
+
+        // `History::scan` uses a binary search, which needs the events in order.
         let ordered = events.is_sorted_by_key(|event| event.node.modified_index);
         let newest = events.last().map_or(0, |event| event.node.modified_index);
         if !ordered || newest > index {
             return Err(corrupt("EventHistory", "events in order, up to the index of the store"));
         }
+
         // The positions in the ring buffer are meaningless if the snapshot comes from a ring buffer
         // of another size.
         let front = if capacity == CAPACITY { queue.front } else { 0 };
@@ -294,6 +325,8 @@ impl EventJson {
             Action::parse(&self.action).ok_or_else(|| corrupt(&self.action, "an action"))?;
         let node = self.node.into_view()?;
         let prev_node = self.prev_node.map(EventNodeJson::into_view).transpose()?;
+
+        // The JSON has neither `index` nor `is_created`; both follow from the other fields.
         Ok(Event {
             action,
             index: node.modified_index,
@@ -313,7 +346,9 @@ impl EventNodeJson {
                 Some(time::parse(&text).ok_or_else(|| corrupt(&self.key, "a time as expiration"))?)
             }
         };
+
         Ok(NodeView {
+            // The JSON omits a `ttl` of 0, so the expiration decides whether the node has a TTL.
             ttl: expiration.map(|_| self.ttl),
             key: self.key.into(),
             value: self.value.map(Arc::from),

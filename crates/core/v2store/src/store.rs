@@ -94,10 +94,13 @@ impl Store {
                 Node::insert(&mut root, space, Node::directory(0), 0);
             }
         }
+
+        // Neither snapshots nor rows store the set of deadlines, so rebuild it from the tree.
         let mut deadlines = BTreeSet::new();
         root.visit("/", &mut |path, node| {
             deadlines.extend(node.expiration.map(|expiration| (expiration, path.to_owned())));
         });
+
         Self {
             root,
             index,
@@ -174,9 +177,13 @@ impl Store {
     /// request takes long. Nodes with the same expiration are removed together.
     #[must_use]
     pub fn sync_time(&self, now_unix_ns: i64, max: usize) -> Option<i64> {
-        let last =
+        let batch_end =
             self.deadlines.iter().take(max).next_back().map(|(expiration, _)| *expiration)?;
-        Some(if self.deadlines.len() > max { last.min(now_unix_ns) } else { now_unix_ns })
+
+        // A SYNC entry removes every node that has expired by its time, while all other writes
+        // wait. So the time is the only means to limit the work of one entry (decision 0015).
+        let exceeds_batch = self.deadlines.len() > max;
+        Some(if exceeds_batch { batch_end.min(now_unix_ns) } else { now_unix_ns })
     }
 
     /// Sets this member's clock time. It only determines the `ttl` in later events, never the
@@ -208,6 +215,7 @@ impl Store {
                 }
             });
         }
+
         files
     }
 
@@ -232,6 +240,7 @@ impl Store {
                 nodes.push(listing(node, path.into(), Depth::Nothing));
             });
         }
+
         nodes
     }
 
@@ -242,6 +251,7 @@ impl Store {
             expiration: (request.expiration != 0).then_some(request.expiration),
             refresh: request.refresh == Some(true),
         };
+
         match request.method.as_str() {
             "POST" => self.create_in_order(path, request.dir, &request.val, lifetime),
             "PUT" => self.apply_put(request, lifetime),
@@ -249,7 +259,9 @@ impl Store {
                 self.compare_and_delete(path, &request.prev_value, request.prev_index)
             }
             "DELETE" => self.delete(path, request.dir, request.recursive),
+            // A quorum read goes through the log, so it sees all writes committed before it.
             "QGET" => Applied::reply(self.get(path, request.recursive, request.sorted)),
+            // The time comes from the entry, so all members expire the same nodes.
             "SYNC" => self.expire(request.time),
             _ => {
                 let cause = "etcdserver: unknown method";
@@ -292,6 +304,7 @@ impl Store {
         value: &str,
         lifetime: Lifetime,
     ) -> Applied {
+        // Padding with zeros makes the byte order of the names equal to their order of creation.
         let path = format!("{path}/{:020}", self.index + 1);
         let path = path::clean(&path);
         let result = self.do_create(&path, dir, value, lifetime);
@@ -362,10 +375,14 @@ impl Store {
             is_created: false,
             refresh: false,
         }));
+
+        // Removing a directory also removes the deadlines under it, so look up the first deadline
+        // again after each removal.
         while let Some((expiration, path)) = self.deadlines.first().cloned() {
             if expiration > now {
                 break;
             }
+
             let done = self.do_expire(&path);
             increment(&mut self.stats.expire_count);
             let event = self.remember(done.event);
@@ -373,6 +390,8 @@ impl Store {
             applied.removed.push(done.removed);
             applied.changes.extend(done.changes);
         }
+
+        // Each removal has advanced the index of the store.
         if let Ok(event) = &mut applied.result {
             event.index = self.index;
         }
@@ -388,6 +407,7 @@ impl Store {
                 rows.push((path.to_owned(), rows::encode(node)));
             }
         });
+
         // The traversal returns `/a/x` before `/a-x`, but in byte order it comes after.
         rows.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         rows
@@ -408,6 +428,7 @@ impl Store {
             assert!(path::check_limits(path, 0).is_ok(), "{path} is beyond the limits");
             deadlines.extend(node.expiration.map(|expiration| (expiration, path.to_owned())));
         });
+
         assert_eq!(*self.deadlines, deadlines, "deadlines do not mirror the tree");
         assert!(self.root.find(path::CLUSTER).is_ok_and(Node::is_directory), "/0 is missing");
         assert!(self.root.find(path::KEYS).is_ok_and(Node::is_directory), "/1 is missing");
@@ -417,14 +438,17 @@ impl Store {
     fn conclude_create(&mut self, result: Result<Done, V2Error>) -> Applied {
         let stats = &mut self.stats;
         count(&result, &mut stats.create_success, &mut stats.create_fail);
+
         // If a create fails because one of the parents is a file, Go counts it both as a failed
         // create and as a failed set.
         if result.as_ref().is_err_and(|error| error.code == V2Code::NotDirectory) {
             increment(&mut stats.sets_fail);
         }
+
         self.conclude(result)
     }
 
+    /// Turns the result of an operation into [`Applied`], and adds its event to the history.
     fn conclude(&mut self, result: Result<Done, V2Error>) -> Applied {
         match result {
             Ok(Done { event, changes, removed }) => {
@@ -459,12 +483,13 @@ pub(crate) enum Depth {
 
 /// Returns a node as replies show it, with its visible children.
 pub(crate) fn listing(node: &Node, key: Arc<str>, depth: Depth) -> NodeView {
-    let children = node.children().filter(|_| depth != Depth::Nothing);
+    let children = if depth == Depth::Nothing { None } else { node.children() };
     let below = if depth == Depth::All { Depth::All } else { Depth::Nothing };
     let nodes = children.map(|children| {
         let visible = children.iter().filter(|(name, _)| !path::is_hidden(name));
         visible.map(|(name, child)| listing(child, path::join(&key, name).into(), below)).collect()
     });
+
     NodeView {
         value: (!node.is_directory()).then(|| node.shared_value()),
         dir: node.is_directory(),

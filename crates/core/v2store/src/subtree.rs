@@ -18,7 +18,8 @@ pub struct Subtree {
 }
 
 impl Store {
-    /// Like [`Store::get`], but returns `None` if the response needs more than `bytes_max` of memory.
+    /// Like [`Store::get`], but returns `None` if the response needs more than `bytes_max` of
+    /// memory.
     ///
     /// # Errors
     /// As [`Store::get`].
@@ -28,10 +29,12 @@ impl Store {
         recursive: bool,
         bytes_max: usize,
     ) -> Result<Option<Event>, V2Error> {
-        let (path, depth) = (path::clean(path), depth(recursive));
+        let path = path::clean(path);
+        let depth = depth(recursive);
         let node = self.find_for_read(&path)?;
-        Ok(bytes_left(node, path.len(), depth, bytes_max)
-            .map(|_| event(node, &path, depth, self.index)))
+
+        let fits = bytes_left(node, path.len(), depth, bytes_max).is_some();
+        Ok(fits.then(|| event(node, &path, depth, self.index)))
     }
 
     #[inline]
@@ -48,6 +51,8 @@ impl Store {
     pub fn subtree(&self, path: &str, recursive: bool) -> Result<Subtree, V2Error> {
         let path = path::clean(path).into_owned();
         self.find(&path)?;
+
+        // `find` yields the error for a missing node, but not the node's `Arc`. So walk down again.
         let node =
             path::elements(&path).try_fold(&self.root, |node, name| node.children()?.get(name));
         let node = Arc::clone(node.expect("found above"));
@@ -82,9 +87,10 @@ pub(crate) fn event(node: &Node, path: &str, depth: Depth, index: u64) -> Event 
 /// Subtracts the size of a listing from `budget`, and stops as soon as that is used up.
 fn bytes_left(node: &Node, path_bytes: usize, depth: Depth, budget: usize) -> Option<usize> {
     let left = budget.checked_sub(size_of::<NodeView>() + path_bytes + node.value().len())?;
-    let Some(children) = node.children().filter(|_| depth != Depth::Nothing) else {
+    if depth == Depth::Nothing {
         return Some(left);
-    };
+    }
+    let Some(children) = node.children() else { return Some(left) };
     let below = if depth == Depth::All { Depth::All } else { Depth::Nothing };
     children.iter().try_fold(left, |left, (name, child)| {
         bytes_left(child, path_bytes + 1 + name.len(), below, left)

@@ -101,10 +101,9 @@ impl Hub {
     }
 
     /// Registers a watcher at the current index of the store, or returns a matching event from the
-    /// history. Past events match by other rules than new ones (internals/api-quirks.md). `oldest`
-    /// is the
-    /// index of the oldest event in the database or, if the database has no events, of the oldest
-    /// event in memory.
+    /// history. Past events match by other rules than new events (internals/api-quirks.md).
+    /// `oldest` is the index of the oldest event in the database or, if the database has no events,
+    /// of the oldest event in memory.
     ///
     /// # Errors
     /// Code 401 if events at `since` have been dropped.
@@ -117,14 +116,22 @@ impl Hub {
         let key = path::clean(&watch.key).into_owned();
         let index = store.index();
         let since = if watch.since == 0 { index + 1 } else { watch.since };
+
+        // The first requested events are only in the database, which this crate cannot read. The
+        // watcher is registered before the caller searches them, so that it misses no event that
+        // happens during the search.
         if (oldest..store.history().start_index()).contains(&since) {
             let recursive = watch.recursive;
             let search = Search { key: key.clone(), recursive, from: since, until: index };
             return Ok(Registered::Older(self.insert(key, watch, since), search));
         }
+
+        // The requested events are gone. Starting at a later event would hide the gap.
         if since < oldest {
             return Err(cleared(oldest, since, index));
         }
+
+        // All requested events are in memory, or have not happened yet.
         if let Some(event) = store.history().scan(&key, watch.recursive, since, index)? {
             return Ok(Registered::Past(Arc::clone(event)));
         }
@@ -134,6 +141,7 @@ impl Hub {
     fn insert(&mut self, key: String, watch: &Watch, since: u64) -> WatcherId {
         self.last_id += 1;
         let id = WatcherId(self.last_id);
+
         let key: Arc<str> = key.into();
         let interest = Interest { recursive: watch.recursive, stream: watch.stream, since };
         self.by_path.entry(Arc::clone(&key)).or_default().insert(id, interest);
@@ -157,12 +165,13 @@ impl Hub {
     /// member does not know the events up to `index`.
     pub fn remove_outdated(&mut self, index: u64) -> Vec<WatcherId> {
         let waiting = self.by_path.values().flatten();
-        let given_up: Vec<WatcherId> =
+        let outdated: Vec<WatcherId> =
             waiting.filter(|(_, interest)| interest.since <= index).map(|(id, _)| *id).collect();
-        for id in &given_up {
+
+        for id in &outdated {
             self.remove(*id);
         }
-        given_up
+        outdated
     }
 
     /// Returns the deliveries for a new event. `removed` are the paths of all nodes that it removed
@@ -174,9 +183,14 @@ impl Hub {
         if event.refresh || self.is_empty() {
             return deliveries;
         }
+
+        // Deleting a directory yields only one event. The watchers of the nodes in the directory
+        // receive that event too, or they would never learn that their node is gone.
         for path in removed {
             self.tell(path, event, Pass::Removed, &mut deliveries);
         }
+
+        // Any other interested watcher is on the path of the event or on one of its parents.
         for path in prefixes(&event.node.key) {
             self.tell(path, event, Pass::Walk, &mut deliveries);
         }
@@ -186,18 +200,23 @@ impl Hub {
     /// Adds the deliveries for the watchers of one path.
     fn tell(&mut self, path: &str, event: &Event, pass: Pass, deliveries: &mut Vec<Delivery>) {
         let Some(watchers) = self.by_path.get_mut(path) else { return };
+
+        // A hidden node is visible to a watcher that names it, but not to watchers further up.
         let event_key = &*event.node.key;
         let is_own = event_key == path;
         if !is_own && is_hidden_from(path, event_key) {
             return;
         }
+
         let index = event.node.modified_index;
         let paths = &mut self.paths;
         watchers.retain(|id, interest| {
-            let is_told =
-                (interest.recursive || is_own || pass == Pass::Removed) && index >= interest.since;
-            let is_last = is_told && !interest.stream;
-            if is_told {
+            let covers_event = interest.recursive || is_own || pass == Pass::Removed;
+            // A watcher may wait for a future index, and then skips the events before it.
+            let is_notified = covers_event && index >= interest.since;
+            let is_last = is_notified && !interest.stream;
+
+            if is_notified {
                 deliveries.push(Delivery { watcher: *id, is_last });
             }
             if is_last {
@@ -205,6 +224,7 @@ impl Hub {
             }
             !is_last
         });
+
         if watchers.is_empty() {
             self.by_path.remove(path);
         }
