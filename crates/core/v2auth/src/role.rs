@@ -97,15 +97,19 @@ impl Role {
     /// The first error in the body; existing roles are not checked.
     pub fn parse_request(body: &str, name: &str) -> Result<Self, AuthError> {
         let request = Self::parse(body).map_err(|_| AuthError::InvalidJson)?;
+
         if request.name != name {
             return Err(AuthError::OtherRole);
         }
+        // A request either creates a role with its permissions, or changes an existing role.
         if request.is_change() && !request.permissions.is_empty() {
             return Err(AuthError::PermissionsAndGrants);
         }
+        // The role `root` is built in and not stored, so it cannot be created or changed.
         if name == ROOT {
             return Err(AuthError::RootRole);
         }
+
         Ok(request)
     }
 
@@ -115,12 +119,15 @@ impl Role {
     /// # Errors
     /// The reason why the change is refused.
     pub fn apply(&self, old: Option<&Self>) -> Result<RoleChange, AuthError> {
+        // A request that grants and revokes nothing creates the role.
         if !self.is_change() {
             return match old {
                 Some(_) => Err(AuthError::RoleExists(self.name.clone())),
                 None => Ok(RoleChange { role: self.clone(), is_new: true }),
             };
         }
+
+        // Grants come first, so a pattern that is both granted and revoked ends up revoked.
         let old = old.ok_or_else(|| AuthError::NoRole(self.name.clone()))?;
         let mut permissions = old.permissions.clone();
         if let Some(grant) = &self.grant {
@@ -130,6 +137,7 @@ impl Role {
             permissions = permissions.without(revoke);
         }
         let role = Self { name: old.name.clone(), permissions, grant: None, revoke: None };
+
         // As in Go, a request also changes a role if it only sorts a list or creates a missing one.
         if role == *old {
             return Err(AuthError::RoleUnchanged);
@@ -188,21 +196,26 @@ impl Permissions {
         self.read.iter().chain(&self.write).flatten().next().is_none()
     }
 
+    /// Adds the granted patterns. Granting a pattern that the role already has is an error.
     fn with(&self, grant: &Self) -> Result<Self, AuthError> {
-        let (mut read, mut write) = (set(&self.read), set(&self.write));
+        let mut read = set(&self.read);
         for pattern in grant.read.iter().flatten() {
             if !read.insert(pattern) {
                 return Err(AuthError::ReadGranted(pattern.clone()));
             }
         }
+
+        let mut write = set(&self.write);
         for pattern in grant.write.iter().flatten() {
             if !write.insert(pattern) {
                 return Err(AuthError::WriteGranted(pattern.clone()));
             }
         }
+
         Ok(Self { read: list(&read), write: list(&write) })
     }
 
+    /// Removes the revoked patterns. Revoking a pattern that the role lacks is not an error.
     fn without(&self, revoke: &Self) -> Self {
         let rest = |held: &List, revoked: &List| list(&(&set(held) - &set(revoked)));
         Self { read: rest(&self.read, &revoke.read), write: rest(&self.write, &revoke.write) }

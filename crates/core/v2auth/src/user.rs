@@ -82,6 +82,7 @@ impl User {
         out
     }
 
+    /// Gives the user `root` the role `root`, whatever its stored or requested roles are.
     fn with_root_role(mut self) -> Self {
         if self.name == ROOT && !self.is_root() {
             self.roles.get_or_insert_default().push(ROOT.to_owned());
@@ -91,24 +92,26 @@ impl User {
 
     fn changed(&self, request: &UserRequest, hash: Option<String>) -> Result<Self, AuthError> {
         let mut roles: BTreeSet<&str> = self.roles().collect();
-        let named = |role: &str| (role.to_owned(), self.name.clone());
         for role in request.grant.iter().flatten() {
             if !roles.insert(role) {
-                let (role, user) = named(role);
-                return Err(AuthError::RoleGranted { role, user });
+                return Err(AuthError::RoleGranted { role: role.clone(), user: self.name.clone() });
             }
         }
         for role in request.revoke.iter().flatten() {
             if !roles.remove(role.as_str()) {
-                let (role, user) = named(role);
-                return Err(AuthError::RoleNotGranted { role, user });
+                return Err(AuthError::RoleNotGranted {
+                    role: role.clone(),
+                    user: self.name.clone(),
+                });
             }
         }
+
         let changed = Self {
             name: self.name.clone(),
             hash: hash.unwrap_or_else(|| self.hash.clone()),
             roles: Some(roles.into_iter().map(str::to_owned).collect()),
         };
+
         // As in Go, a request also changes a user if it only sorts the list of roles or creates a
         // missing one.
         if changed == *self { Err(AuthError::UserUnchanged) } else { Ok(changed) }
@@ -133,12 +136,15 @@ impl UserRequest {
     /// The first error in the body; existing users are not checked.
     pub fn parse(body: &str, name: &str) -> Result<Self, AuthError> {
         let request = Self::read(body).map_err(|_| AuthError::InvalidJson)?;
+
         if request.name != name {
             return Err(AuthError::OtherUser);
         }
+        // A request either creates a user with a list of roles, or changes an existing user.
         if request.is_for_roles() && request.has_roles() {
             return Err(AuthError::RolesAndGrants);
         }
+
         Ok(request)
     }
 
@@ -153,16 +159,21 @@ impl UserRequest {
     /// # Errors
     /// The reason why the change is refused.
     pub fn apply(&self, old: Option<&User>, hash: Option<String>) -> Result<UserChange, AuthError> {
-        let changes = self.is_for_roles() || (old.is_some() && !self.has_roles());
-        if changes {
+        // The same request creates and changes users, so its fields decide. Grants and revocations
+        // always mean a change, and a list of roles always means a creation. A request with neither
+        // sets the password if the user exists, and creates the user otherwise.
+        let is_change = self.is_for_roles() || (old.is_some() && !self.has_roles());
+        if is_change {
             let old = old.ok_or_else(|| AuthError::NoUser(self.name.clone()))?;
             let user = old.changed(self, hash)?;
             return Ok(UserChange { user, is_new: false, is_created: false });
         }
+
         let hash = hash.ok_or_else(|| AuthError::EmptyPassword(self.name.clone()))?;
         if old.is_some() {
             return Err(AuthError::UserExists(self.name.clone()));
         }
+
         let user = User { name: self.name.clone(), hash, roles: self.roles.clone() };
         let is_created = !self.has_roles();
         Ok(UserChange { user: user.with_root_role(), is_new: true, is_created })
