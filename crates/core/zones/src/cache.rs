@@ -34,9 +34,12 @@ impl Cache {
         if unix_seconds != self.unix_seconds {
             *self = Self { unix_seconds, ..Self::default() };
         }
+
         self.answers.get(question).map(|(answer, _)| Arc::clone(answer))
     }
 
+    /// Keeps an answer if it was costly to build. `visits` is the number of keys that were read for
+    /// it, and `scope` the common prefix of their paths.
     pub(crate) fn offer(
         &mut self,
         question: (Name, Kind),
@@ -47,6 +50,7 @@ impl Cache {
         if visits < VISITS_MIN {
             return;
         }
+
         if self.answers.len() == ANSWERS_MAX || self.visits + visits > VISITS_KEPT_MAX {
             self.clear();
         }

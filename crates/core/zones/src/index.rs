@@ -49,7 +49,9 @@ impl Index {
 
     /// Whether records were dropped for lack of memory, and a quarter of the memory is now free.
     pub(crate) fn has_room_again(&self) -> bool {
-        self.counts.is_incomplete && self.counts.bytes < self.bytes_max / 4 * 3
+        // A reload reads all keys again, so it is not worth doing for a little free memory.
+        let reload_below_bytes = self.bytes_max / 4 * 3;
+        self.counts.is_incomplete && self.counts.bytes < reload_below_bytes
     }
 
     pub(crate) fn put(
@@ -59,7 +61,9 @@ impl Index {
         value: &[u8],
         lease: i64,
     ) -> Result<(), InvalidRecordError> {
+        // The former value must go even if the new value does not fit, or it would be served stale.
         self.delete(path);
+
         let (parsed, outcome) = Parsed::read(path, zone_labels, value, lease);
         let key = index_key(path);
         let bytes = self.counts.bytes + bytes_of(&key, &parsed);
@@ -67,6 +71,8 @@ impl Index {
             self.counts.is_incomplete = true;
             return Err(InvalidRecordError::Memory);
         }
+
+        // An invalid record is stored too, because some of its fields may still be usable.
         self.counts.bytes = bytes;
         self.counts.records += 1;
         self.counts.broken += usize::from(parsed.is_flawed);
@@ -80,12 +86,14 @@ impl Index {
     pub(crate) fn delete(&mut self, path: &[u8]) {
         let key = index_key(path);
         let Some(parsed) = self.records.remove(&*key) else { return };
+
         for tag in &parsed.tags {
             match self.tags.get_mut(tag) {
                 Some(count) if *count > 1 => *count -= 1,
                 _ => drop(self.tags.remove(tag)),
             }
         }
+
         self.counts.bytes -= bytes_of(&key, &parsed);
         self.counts.records -= 1;
         self.counts.broken -= usize::from(parsed.is_flawed);
@@ -100,6 +108,8 @@ impl Index {
         let from = |start: &[u8]| {
             self.records.range::<[u8], _>((Bound::Included(start), Bound::Unbounded))
         };
+
+        // Keys such as `/a-b` sort between `/a` and `/a/x`, so this takes two ranges.
         let own = path.to_vec();
         let at = from(path).take_while(move |(key, _)| name_path(key) == own);
         let start = [path, b"/"].concat();
@@ -115,7 +125,9 @@ pub(crate) fn index_key(path: &[u8]) -> Cow<'_, [u8]> {
     if !path.iter().any(|byte| matches!(byte, 0 | b'.' | b'A'..=b'Z')) {
         return path.into();
     }
-    let labels = path.split(|it| *it == b'/').flat_map(|part| part.rsplit(|it| *it == b'.'));
+
+    let labels =
+        path.split(|byte| *byte == b'/').flat_map(|part| part.rsplit(|byte| *byte == b'.'));
     [&labels.collect::<Vec<_>>().join(&b'/').to_ascii_lowercase()[..], b"\0", path].concat().into()
 }
 

@@ -27,14 +27,18 @@ pub(crate) struct Lookup<'a> {
 
 impl<'a> Lookup<'a> {
     pub(crate) fn answer(&mut self, name: &Name, kind: Kind) -> Answer {
+        // This server is authoritative only, and forwards nothing.
         let Some(zone) = self.zone_of(name) else {
             return Answer { code: Code::Refused, ..Answer::default() };
         };
+
         let mut additionals = Vec::new();
         let code = match self.find(name, zone, kind, &mut additionals) {
             Some(answers) if !answers.is_empty() => {
                 return Answer { answers, additionals, ..Answer::default() };
             }
+            // The records may be among those that a limit has left out. Resolvers would cache a
+            // negative answer, so report a failure instead.
             _ if self.is_incomplete || self.selector.visits >= VISITS_MAX => {
                 return Answer { code: Code::Failure, ..Answer::default() };
             }
@@ -43,6 +47,8 @@ impl<'a> Lookup<'a> {
             None if !zone.server.is_within(name) => Code::NoSuchName,
             _ => Code::NoError,
         };
+
+        // The SOA tells resolvers how long they may cache a negative answer (RFC 2308).
         Answer { code, authority: Some(self.soa(zone)), ..Answer::default() }
     }
 
@@ -61,11 +67,13 @@ impl<'a> Lookup<'a> {
             Kind::Soa | Kind::Any if is_apex => Some(vec![self.soa(zone)]),
             Kind::Cname => self.cname(name, zone),
             Kind::Ptr => self.pointers(name, zone),
+            // ANY gets the records of the first type that has any (RFC 8482).
             Kind::Any => [Kind::A, Kind::Aaaa, Kind::Txt, Kind::Ptr]
                 .into_iter()
                 .find_map(|kind| self.find(name, zone, kind, additionals)?.into_iter().next())
                 .map(|first| vec![first])
                 .or_else(|| self.find(name, zone, Kind::Other, additionals)),
+            // There is no such data, but NXDOMAIN would deny the data of other types too.
             Kind::Ns | Kind::Soa | Kind::Other => {
                 self.selector.has_name(name, &zone.name).then(Vec::new)
             }
@@ -78,16 +86,22 @@ impl<'a> Lookup<'a> {
     fn pointers(&mut self, name: &Name, zone: &Zone) -> Option<Vec<Set>> {
         let own = name.path();
         let is_own = |path: &[u8]| match path.strip_prefix(&*own) {
+            // A key under the name.
             Some([b'/', label @ ..]) => {
                 let is_address = label.len() <= 3 && label.iter().all(u8::is_ascii_hexdigit);
                 !is_address && label != b"*" && !label.contains(&b'/')
             }
+            // The key of the name itself.
             Some(_) => true,
+            // A key elsewhere counts only if it is a stored wildcard.
             None => path.ends_with(b"/*"),
         };
+
         let mut set = SetBuilder::default();
         for (path, record) in self.selector.matching(name, &zone.name)? {
-            if let (true, Some(Host::Name(target))) = (is_own(path), &record.host) {
+            if is_own(path)
+                && let Some(Host::Name(target)) = &record.host
+            {
                 set.add(Data::Ptr(target.clone()), self.ttl(record));
             }
         }
@@ -104,7 +118,8 @@ impl<'a> Lookup<'a> {
     }
 
     fn soa(&self, zone: &Zone) -> Set {
-        let (server, mailbox) = (zone.server.clone(), zone.mailbox.clone());
+        let server = zone.server.clone();
+        let mailbox = zone.mailbox.clone();
         let soa = Data::Soa { server, mailbox, serial: self.now.unix_seconds };
         Set::of_one(&zone.name, self.settings.negative_ttl, soa)
     }
@@ -113,7 +128,10 @@ impl<'a> Lookup<'a> {
     fn records(&mut self, name: &Name, zone: &Zone, kind: Kind) -> Option<Vec<Found<'a>>> {
         let selector = &mut self.selector;
         let mut found = match kind {
+            // The name servers of a zone are stored under its key `dns/ns`.
             Kind::Ns => selector.within(&zone.server.path())?,
+            // Every record of the zone is under the apex, so the apex has a key of its own for its
+            // addresses. `--dns-apex-fallback` decides what counts if that key has no records.
             Kind::A | Kind::Aaaa if *name == zone.name => {
                 match selector.within(&[&zone.path[..], b"/dns/apex"].concat()) {
                     Some(found) => found,
@@ -123,18 +141,24 @@ impl<'a> Lookup<'a> {
             }
             _ => selector.matching(name, &zone.name)?,
         };
-        found.retain(|(_, it)| it.host.is_some() || (kind == Kind::Txt && it.text.is_some()));
+
+        // A record without a host, such as a broken record, can contribute only a text.
+        found.retain(|(_, record)| {
+            record.host.is_some() || (kind == Kind::Txt && record.text.is_some())
+        });
         keep_one_group(&mut found);
         Some(found)
     }
 
+    /// Returns the seconds for which resolvers may cache a record. A TTL or lease of 0 means none.
     fn ttl(&self, record: &Parsed) -> u32 {
         match (record.ttl, record.lease) {
             (0, 0) => TTL_DEFAULT_SECONDS,
+            // A lease never lowers a TTL below `LEASE_MIN_SECONDS`, so a short TTL needs no lookup.
             (ttl, 0) | (ttl @ 1..=LEASE_MIN_SECONDS, _) => ttl,
             (ttl, lease) => {
-                // If the remaining time is unknown, assume the minimum, so that no answer outlives
-                // its lease.
+                // Only the leader knows the remaining time. Other members assume the minimum, so
+                // that their TTL is never longer than the leader's (decision 0059).
                 let left = (self.now.lease_seconds)(lease).unwrap_or(0);
                 let left = left.clamp(LEASE_MIN_SECONDS.into(), LEASE_MAX_SECONDS.into());
                 let left = u32::try_from(left).expect("the bounds have this type");
@@ -143,6 +167,7 @@ impl<'a> Lookup<'a> {
         }
     }
 
+    /// Returns the innermost zone of a name; subzones come before their parents in `zones`.
     fn zone_of(&self, name: &Name) -> Option<&'a Zone> {
         self.zones.iter().find(|zone| name.is_within(&zone.name))
     }

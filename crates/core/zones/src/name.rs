@@ -15,17 +15,21 @@ impl Name {
     /// Joins labels from left to right. Returns `None` if a label is empty or too long, or if the
     /// whole name is too long.
     pub fn from_labels<'a>(labels: impl IntoIterator<Item = &'a [u8]>) -> Option<Self> {
-        let (mut bytes, mut len) = ([0; NAME_MAX_BYTES], 0);
+        let mut bytes = [0; NAME_MAX_BYTES];
+        let mut len = 0;
         for label in labels {
             if !(1..=LABEL_MAX_BYTES).contains(&label.len()) {
                 return None;
             }
+
             let room = bytes.get_mut(len..=len + label.len())?;
             room[0] = u8::try_from(label.len()).ok()?;
             room[1..].copy_from_slice(label);
             room[1..].make_ascii_lowercase();
             len += room.len();
         }
+
+        // The byte at `len` is still zero, and ends the name.
         bytes.get(..=len).map(|bytes| Self(bytes.into()))
     }
 
@@ -66,11 +70,14 @@ impl Name {
 
     /// Whether this is a reverse lookup name for an address or a network.
     pub(crate) fn is_reverse(&self) -> bool {
-        self.suffixes().any(|it| matches!(it, b"\x07in-addr\x04arpa\0" | b"\x03ip6\x04arpa\0"))
+        self.suffixes()
+            .any(|suffix| matches!(suffix, b"\x07in-addr\x04arpa\0" | b"\x03ip6\x04arpa\0"))
     }
 
     /// Returns the key of the name without the prefix: `/lan/shop/web` for `web.shop.lan`.
     pub(crate) fn path(&self) -> Vec<u8> {
+        // The path has a slash for each length byte of the name, and the labels in reverse order.
+        // So start with all slashes, and copy the labels in from the end.
         let mut path = vec![b'/'; self.0.len() - 1];
         let mut end = path.len();
         for label in self.labels() {

@@ -93,6 +93,7 @@ impl Parsed {
         (parsed, outcome)
     }
 
+    /// Sets the fields from a value. After an error, the fields that are already set stay in use.
     fn fill(
         &mut self,
         path: &[u8],
@@ -102,15 +103,20 @@ impl Parsed {
         if value.len() > VALUE_MAX_BYTES {
             return Err(InvalidRecordError::Large);
         }
+
         let record = Record::parse(value)?;
         if !record.host.is_empty() {
             self.host = Some(Host::parse(&record.host).ok_or(InvalidRecordError::Host)?);
         }
+
         self.text = (!record.text.is_empty()).then(|| unescape(record.text.as_bytes()).into());
         self.group = record.group.as_str().into();
         self.tags =
             record.tags.iter().map(|tag| tag.as_bytes().to_ascii_lowercase().into()).collect();
         self.ttl = record.ttl.min(TTL_MAX_SECONDS);
+
+        // The target comes last, so that a bad key or number keeps the record only out of SRV, MX
+        // and NS answers. These answers need a name, so an address takes the name of its key.
         let name = match &self.host {
             None => return Ok(()),
             Some(Host::Name(name)) => name.clone(),
@@ -137,18 +143,30 @@ impl Host {
         if let Ok(address) = text.parse::<IpAddr>() {
             return Some(Self::Address(address.to_canonical()));
         }
+
         // A mistyped address or a URL would become a CNAME that never resolves.
         // Delegated reverse zones have a slash in their names (RFC 2317).
+        let name = Name::parse(text)?;
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.*/".contains(&byte);
-        let name = Name::parse(text).filter(|_| text.bytes().all(is_plain))?;
-        let is_number = |label: &[u8]| label.iter().all(|it| it.is_ascii_digit() || *it == b'/');
-        (!name.labels().last().is_some_and(is_number)).then_some(Self::Name(name))
+        if !text.bytes().all(is_plain) {
+            return None;
+        }
+
+        // `10.0.0.256` and `10.0.0.0/8` pass as names so far, but their last label is a number.
+        let is_number =
+            |label: &[u8]| label.iter().all(|byte| byte.is_ascii_digit() || *byte == b'/');
+        if name.labels().last().is_some_and(is_number) {
+            return None;
+        }
+
+        Some(Self::Name(name))
     }
 }
 
 impl Target {
     fn new(name: Name, record: &Record) -> Option<Self> {
-        let (priority, weight) = (record.priority.try_into().ok()?, record.weight.try_into().ok()?);
+        let priority = record.priority.try_into().ok()?;
+        let weight = record.weight.try_into().ok()?;
         Some(Self {
             name,
             port: record.port.try_into().ok()?,
@@ -165,8 +183,11 @@ fn name_of_key(path: &[u8], zone_labels: usize, strip: i64) -> Option<Name> {
     if path.contains(&0) {
         return None;
     }
+
     let path = path.strip_suffix(b"/").unwrap_or(path).strip_prefix(b"/")?;
-    let labels = path.rsplit(|it| *it == b'/').flat_map(|part| part.split(|it| *it == b'.'));
+    let labels =
+        path.rsplit(|byte| *byte == b'/').flat_map(|part| part.split(|byte| *byte == b'.'));
+
     let strip = usize::try_from(strip)
         .ok()
         .filter(|strip| strip.saturating_add(zone_labels.max(1)) <= labels.clone().count());

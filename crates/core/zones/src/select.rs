@@ -29,18 +29,25 @@ impl<'a> Selector<'a> {
     /// not exist. Under the zone, the labels `*` and `any` stand for any label.
     pub(crate) fn matching(&mut self, name: &Name, zone: &Name) -> Option<Vec<Found<'a>>> {
         let path = path_of(name)?;
+
+        // `fixed` is the length of the path before its first wildcard. It starts at the length of
+        // the zone's path, which is the zone's name in wire format without the final zero.
         let mut fixed = zone.as_bytes().len() - 1;
         for label in labels(&path[fixed..]).take_while(|label| !is_wildcard(label)) {
             fixed += 1 + label.len();
         }
+
         if fixed == path.len() {
             return self.within(&path).or_else(|| self.substitutes(&path, zone));
         }
+
+        // The index can only look up a prefix, so compare the remaining labels key by key.
         let mut found = self.within(&path[..fixed])?;
         found.retain(|(key, _)| {
             let mut stored = labels(&key[fixed..]);
-            labels(&path[fixed..])
-                .all(|asked| stored.next().is_some_and(|it| is_wildcard(asked) || it == asked))
+            labels(&path[fixed..]).all(|asked| {
+                stored.next().is_some_and(|label| is_wildcard(asked) || label == asked)
+            })
         });
         Some(found)
     }
@@ -54,23 +61,30 @@ impl<'a> Selector<'a> {
     /// a stored wildcard covers.
     fn substitutes(&mut self, path: &[u8], zone: &Name) -> Option<Vec<Found<'a>>> {
         let zone_bytes = zone.as_bytes().len() - 1;
-        let (parent, label) = split_last(path).filter(|it| it.0.len() >= zone_bytes)?;
+        let (parent, label) = split_last(path).filter(|(parent, _)| parent.len() >= zone_bytes)?;
         let is_in_service = parent.len() > zone_bytes;
-        // Resolvers ask for each parent of a name, and stop at NXDOMAIN (RFC 8020).
+
+        // Resolvers ask for each parent of a name, and stop at NXDOMAIN (RFC 8020). So `_tcp` and
+        // `_udp` must exist, or a resolver would never ask for `_SERVICE._tcp`.
         if is_protocol(label) && (!is_in_service || self.exists(parent)) {
             return Some(Vec::new());
         }
+
         let found = match (split_last(parent), label.strip_prefix(b"_")) {
+            // Both `_SERVICE._tcp` and `TAG.SERVICE` have at least two labels before the zone.
             _ if !is_in_service => None,
+            // `_web._tcp.ZONE` resolves like `web.ZONE`.
             (Some((domain, protocol)), Some(service)) if is_protocol(protocol) => {
                 self.within(&[domain, b"/", service].concat())
             }
+            // `TAG.web.ZONE` resolves to the instances of `web` with that tag.
             _ if self.index.has_tag(label) => self.within(parent).map(|mut found| {
                 found.retain(|(_, record)| record.tags.iter().any(|tag| **tag == *label));
                 found
             }),
             _ => None,
         };
+
         found.filter(|found| !found.is_empty()).or_else(|| {
             let star = self.stored_wildcard(path, zone)?;
             self.within(&star)
@@ -96,7 +110,7 @@ impl<'a> Selector<'a> {
     /// existing ancestor (RFC 4592).
     fn stored_wildcard(&mut self, mut path: &[u8], zone: &Name) -> Option<Vec<u8>> {
         while path.len() >= zone.as_bytes().len() {
-            path = &path[..path.iter().rposition(|it| *it == b'/')?];
+            path = &path[..path.iter().rposition(|byte| *byte == b'/')?];
             if self.exists(path) {
                 return Some([path, b"/*"].concat());
             }
@@ -109,6 +123,8 @@ impl<'a> Selector<'a> {
         self.index.within(path).next().is_some()
     }
 
+    /// Counts a lookup of `path`, and shortens the scope to a prefix of it. The cache uses the
+    /// scope to tell which key changes can affect the answer.
     fn note(&mut self, path: &[u8]) {
         self.visits += 1;
         let scope = self.scope.get_or_insert_with(|| path.to_vec());
@@ -124,18 +140,24 @@ pub(crate) fn keep_one_group(found: &mut Vec<Found<'_>>) {
     if found.iter().all(|(_, record)| record.group.is_empty()) {
         return;
     }
+
+    // Find the shortest key, and count the records that this search has passed.
     let depth = |(path, _): &Found<'_>| labels(path).count();
-    let (mut shortest, mut searched) = (found[0], 0);
+    let mut shortest = found[0];
+    let mut searched = 0;
     for next in found.iter() {
         if depth(next) < depth(&shortest) {
-            if next.1.group.is_empty() {
+            let (_, record) = next;
+            if record.group.is_empty() {
                 break;
             }
             shortest = *next;
         }
         searched += 1;
     }
-    let group = &shortest.1.group;
+
+    let (_, shortest_record) = shortest;
+    let group = &shortest_record.group;
     let belongs = |(_, record): &Found<'_>| record.group.is_empty() || record.group == *group;
     let is_rival = |other: &Found<'_>| !belongs(other) && depth(other) == depth(&shortest);
     if !group.is_empty() && !found[..searched].iter().any(is_rival) {
@@ -145,11 +167,12 @@ pub(crate) fn keep_one_group(found: &mut Vec<Found<'_>>) {
 
 /// Returns `None` if a label contains a slash or a zero byte, because no key maps to such a name.
 fn path_of(name: &Name) -> Option<Vec<u8>> {
-    name.labels().all(|label| !label.iter().any(|it| matches!(it, b'/' | 0))).then(|| name.path())
+    let has_key = name.labels().all(|label| !label.iter().any(|byte| matches!(byte, b'/' | 0)));
+    has_key.then(|| name.path())
 }
 
 fn labels(path: &[u8]) -> impl Iterator<Item = &[u8]> {
-    path.split(|it| *it == b'/').skip(1)
+    path.split(|byte| *byte == b'/').skip(1)
 }
 
 fn is_wildcard(label: &[u8]) -> bool {
@@ -161,6 +184,6 @@ fn is_protocol(label: &[u8]) -> bool {
 }
 
 fn split_last(path: &[u8]) -> Option<(&[u8], &[u8])> {
-    let slash = path.iter().rposition(|it| *it == b'/')?;
+    let slash = path.iter().rposition(|byte| *byte == b'/')?;
     Some((&path[..slash], &path[slash + 1..]))
 }

@@ -25,10 +25,14 @@ impl Weights {
     pub(crate) fn scale(&self, weight: u32) -> u16 {
         let weight = u64::from(weight);
         let scaled = if self.largest > WEIGHT_MAX {
+            // SRV has only 16 bits for a weight. Rounding up keeps a small weight above 0.
             (weight * WEIGHT_MAX).div_ceil(self.largest)
         } else if self.are_different && self.has_partial_step {
+            // HAProxy's division would distort the ratios. Multiply by `STEP` to cancel it, or by
+            // as much as the largest weight allows.
             weight * STEP.min(WEIGHT_MAX / self.largest)
         } else {
+            // Equal weights and multiples of `STEP` keep their ratios in HAProxy.
             weight
         };
         u16::try_from(scaled).expect("the largest weight is scaled to fit")

@@ -63,12 +63,16 @@ impl Zones {
     #[must_use]
     pub fn new(mut settings: Settings) -> Self {
         settings.prefix.truncate(settings.prefix.trim_end_matches('/').len());
+
         let zone = |name: &Name| {
             let below = |labels| name.below(labels).unwrap_or_else(|| name.clone());
-            let (server, mailbox) = (below("ns.dns"), below("hostmaster"));
+            let server = below("ns.dns");
+            let mailbox = below("hostmaster");
             Zone { name: name.clone(), path: name.path(), server, mailbox }
         };
         let mut zones: Vec<Zone> = settings.zones.iter().map(zone).collect();
+
+        // A query takes the first zone that contains its name, which must be the innermost zone.
         zones.sort_by_key(|zone| Reverse(zone.path.len()));
         Self { index: Index::new(settings.memory_bytes), cache: Cache::default(), settings, zones }
     }
@@ -124,6 +128,7 @@ impl Zones {
         if let Some(answer) = self.cache.find(&question, now.unix_seconds) {
             return answer;
         }
+
         let mut lookup = Lookup {
             selector: Selector::new(&self.index),
             zones: &self.zones,
@@ -132,6 +137,7 @@ impl Zones {
             now,
         };
         let answer = Arc::new(lookup.answer(name, kind));
+
         let Selector { scope, visits, .. } = lookup.selector;
         self.cache.offer(question, &answer, scope.unwrap_or_default(), visits);
         answer

@@ -24,6 +24,8 @@ impl<'a> Lookup<'a> {
         if self.is_own_server(name, zone) {
             return Some(self.own_addresses(zone, kind).into_iter().collect());
         }
+
+        // Collect the name's own data. An answer must not have both such data and a CNAME.
         let found = self.records(name, zone, kind)?;
         let mut own = SetBuilder::default();
         let mut is_alias = may_be_alias(name, zone, &found);
@@ -39,11 +41,13 @@ impl<'a> Lookup<'a> {
                 _ => {}
             }
         }
-        // A resolver applies a cached CNAME to all types, and would then miss SRV and MX records. So
-        // a service is an alias only as a last resort, and with a TTL of 0.
+
+        // A resolver applies a cached CNAME to all types, and would then miss SRV and MX records.
+        // So a service is an alias only as a last resort, and with a TTL of 0.
         let mut targets = found.iter().filter_map(|(_, record)| record.target.as_ref());
-        let is_service = targets.any(|it| it.port != 0 || it.takes_mail);
+        let is_service = targets.any(|target| target.port != 0 || target.takes_mail);
         let mut last_resort = None;
+
         // In a reverse zone, host names are the data of PTR records.
         if !name.is_reverse() && (is_alias || kind != Kind::Txt) {
             for (target, record) in self.host_names(&found) {
@@ -51,21 +55,22 @@ impl<'a> Lookup<'a> {
                 let sets = self.after_cname(target, zone, kind, chain);
                 chain.pop();
                 let Some(mut sets) = sets else { continue };
+
                 let ttl = self.ttl(record);
-                sets.insert(
-                    0,
-                    Set::of_one(
-                        name,
-                        if is_service { 0 } else { ttl },
-                        Data::Cname(target.clone()),
-                    ),
-                );
+                let cname_ttl = if is_service { 0 } else { ttl };
+                sets.insert(0, Set::of_one(name, cname_ttl, Data::Cname(target.clone())));
                 let last = &sets[sets.len() - 1];
                 match &last.data[0] {
+                    // A name has only one CNAME, so the first host that leads somewhere wins.
                     _ if is_alias && !is_service => return Some(sets),
+                    // The name should not be an alias, so it takes the host's addresses as its own.
                     Data::Address(_) => {
-                        last.data.iter().for_each(|it| own.add(it.clone(), ttl.min(last.ttl)))
+                        for address in &last.data {
+                            own.add(address.clone(), ttl.min(last.ttl));
+                        }
                     }
+                    // The addresses of a host outside the zones are unknown here, so only a CNAME
+                    // can lead the resolver to them.
                     Data::Cname(end) if is_alias && self.zone_of(end).is_none() => {
                         last_resort = Some(sets)
                     }
@@ -73,26 +78,28 @@ impl<'a> Lookup<'a> {
                 }
             }
         }
+
         Some(own.finish(name).map(|set| vec![set]).or(last_resort).unwrap_or_default())
     }
 
     /// Answers CNAME with the alias that a query for another type would get.
     pub(super) fn cname(&mut self, name: &Name, zone: &Zone) -> Option<Vec<Set>> {
         for kind in [Kind::A, Kind::Aaaa, Kind::Txt] {
-            if let Some(first) = self.follow(name, zone, kind, &mut Vec::new())?.into_iter().next()
-            {
-                return Some(
-                    matches!(first.data[0], Data::Cname(_)).then_some(first).into_iter().collect(),
-                );
-            }
+            let sets = self.follow(name, zone, kind, &mut Vec::new())?;
+            let Some(first) = sets.into_iter().next() else { continue };
+
+            // A name with other data has no CNAME.
+            let is_alias = matches!(first.data[0], Data::Cname(_));
+            return Some(is_alias.then_some(first).into_iter().collect());
         }
+
         Some(Vec::new())
     }
 
     /// Whether `name` is the zone's name server, and no record gives it an address.
     fn is_own_server(&mut self, name: &Name, zone: &Zone) -> bool {
         *name == zone.server
-            && !self.records(name, zone, Kind::Ns).is_some_and(|it| has_address(&it))
+            && !self.records(name, zone, Kind::Ns).is_some_and(|found| has_address(&found))
     }
 
     /// Returns the hosts that are DNS names rather than addresses, starting with a random one.
@@ -102,6 +109,7 @@ impl<'a> Lookup<'a> {
             Some(Host::Address(_)) | None => None,
         });
         let mut named: Vec<_> = named.collect();
+
         let first = (self.now.choice as usize).checked_rem(named.len()).unwrap_or(0);
         named.rotate_left(first);
         named
@@ -121,13 +129,19 @@ impl<'a> Lookup<'a> {
         if is_loop || chain.len() > CNAMES_MAX {
             return None;
         }
+
         let sets = self.zone_of(target).and_then(|zone| self.follow(target, zone, kind, chain));
-        // A name outside the zone is left to the resolver.
-        Some(sets.unwrap_or_default()).filter(|it| !it.is_empty() || !target.is_within(&zone.name))
+        let sets = sets.unwrap_or_default();
+
+        // A target without data is a dead end only inside the zone. A name outside the zone is left
+        // to the resolver.
+        let is_dead_end = sets.is_empty() && target.is_within(&zone.name);
+        if is_dead_end { None } else { Some(sets) }
     }
 }
 
-/// The apex always has other data: its SOA.
+/// An alias must have no other data. That rules out a name with addresses, and the apex, which
+/// always has its SOA.
 fn may_be_alias(name: &Name, zone: &Zone, found: &[Found<'_>]) -> bool {
     *name != zone.name && !has_address(found)
 }

@@ -18,14 +18,19 @@ impl Lookup<'_> {
     /// Answers NS. If the zone has no name server records, the answer names this member.
     pub(super) fn name_servers(&mut self, zone: &Zone, additionals: &mut Vec<Set>) -> Vec<Set> {
         let stored = self.targets(&zone.name, zone, Kind::Ns, additionals);
-        stored.filter(|sets| !sets.is_empty()).unwrap_or_else(|| {
-            additionals.extend(
-                [Kind::A, Kind::Aaaa].into_iter().filter_map(|it| self.own_addresses(zone, it)),
-            );
-            vec![Set::of_one(&zone.name, TTL_DEFAULT_SECONDS, Data::Ns(zone.server.clone()))]
-        })
+        if let Some(sets) = stored
+            && !sets.is_empty()
+        {
+            return sets;
+        }
+
+        additionals.extend(
+            [Kind::A, Kind::Aaaa].into_iter().filter_map(|kind| self.own_addresses(zone, kind)),
+        );
+        vec![Set::of_one(&zone.name, TTL_DEFAULT_SECONDS, Data::Ns(zone.server.clone()))]
     }
 
+    /// Answers SRV, MX or NS from the records, and adds the targets' addresses to `additionals`.
     pub(super) fn targets(
         &mut self,
         name: &Name,
@@ -34,10 +39,13 @@ impl Lookup<'_> {
         additionals: &mut Vec<Set>,
     ) -> Option<Vec<Set>> {
         let found = self.records(name, zone, kind)?;
+
+        // A weight is scaled relative to all weights of its priority, so collect these first.
         let mut weights = BTreeMap::<u16, Weights>::new();
         for target in found.iter().filter_map(|(_, record)| record.target.as_ref()) {
             weights.entry(target.priority).or_default().add(target.weight);
         }
+
         let mut set = SetBuilder::default();
         let mut addresses = Addresses::new();
         let mut endpoints = BTreeSet::new();
@@ -45,6 +53,7 @@ impl Lookup<'_> {
         for (_, record) in found {
             let (Some(host), Some(target)) = (&record.host, &record.target) else { continue };
             let Target { port, priority, .. } = *target;
+
             let data = match (kind, host, target.name.clone()) {
                 (Kind::Srv, _, name) => {
                     let weight = weights[&priority].scale(target.weight);
@@ -53,18 +62,23 @@ impl Lookup<'_> {
                 (Kind::Mx, _, name) if target.takes_mail => {
                     Data::Mx { preference: priority, target: name }
                 }
+                // Only a record whose host is an IP address counts as a name server.
                 (Kind::Ns, Host::Address(_), name) => Data::Ns(name),
                 _ => continue,
             };
+
             let ttl = self.ttl(record);
             let is_wanted = match host {
+                // A target that does not resolve is useless to the client. Several records can name
+                // the same host, so each host is resolved only once.
                 Host::Name(name) => *resolves
                     .entry(name)
                     .or_insert_with(|| self.resolve(name, zone, &mut addresses)),
                 Host::Address(address) => {
                     let of_target = addresses.entry((kind_of(address), target.name.clone()));
                     of_target.or_default().add(Data::Address(*address), ttl);
-                    // With `targetstrip`, several records share a target.
+                    // With `targetstrip`, several records share a target. SRV lists each pair of
+                    // target and port once, even if the records differ in priority or weight.
                     kind != Kind::Srv || endpoints.insert((&target.name, port))
                 }
             };
@@ -72,25 +86,31 @@ impl Lookup<'_> {
                 set.add(data, ttl);
             }
         }
-        additionals.extend(addresses.into_iter().filter_map(|((_, name), it)| it.finish(&name)));
+
+        additionals.extend(addresses.into_iter().filter_map(|((_, name), set)| set.finish(&name)));
         Some(set.finish(name).into_iter().collect())
     }
 
     /// Adds the addresses of a target that is a host name. Returns whether a client can resolve it,
     /// as far as the zone of the query can tell.
     fn resolve(&mut self, target: &Name, asked: &Zone, addresses: &mut Addresses) -> bool {
+        // Nothing is known about a name outside the zones, so assume that it resolves.
         let Some(zone) = self.zone_of(target) else { return true };
+
         // With the zone `.`, the target may be any name of the internet.
         let mut resolves = !target.is_within(&asked.name) || asked.path.is_empty();
         for kind in [Kind::A, Kind::Aaaa] {
             let sets = self.follow(target, zone, kind, &mut Vec::new()).unwrap_or_default();
             let Some(Set { owner, ttl, data }) = sets.into_iter().next() else { continue };
             resolves = true;
+
+            // If the target is an alias, its first set is a CNAME, which adds no address.
             let all = addresses.entry((kind, owner)).or_default();
             data.into_iter()
-                .filter(|it| matches!(it, Data::Address(_)))
-                .for_each(|it| all.add(it, ttl));
+                .filter(|data| matches!(data, Data::Address(_)))
+                .for_each(|address| all.add(address, ttl));
         }
+
         resolves
     }
 }
