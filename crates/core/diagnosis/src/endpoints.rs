@@ -23,13 +23,18 @@ pub fn is_partial(cluster: &MembersResponse) -> bool {
     cluster.quorum.is_none() || cluster.leader == 0 || unchecked(cluster) > 0
 }
 
-/// Chooses between a member's view and one from the client ports, by which confirms more.
+/// Chooses between a member's view and the view from the client ports. The view with more active
+/// voters wins, and then the view with fewer unchecked members.
 #[must_use]
 pub fn best_view(inside: MembersResponse, mut outside: MembersResponse) -> MembersResponse {
-    let rank = |it: &MembersResponse| (it.quorum.map(|it| it.active), Reverse(unchecked(it)));
+    let rank = |view: &MembersResponse| {
+        (view.quorum.map(|quorum| quorum.active), Reverse(unchecked(view)))
+    };
     if rank(&inside) >= rank(&outside) {
         return inside;
     }
+
+    // The outside view wins, but some problems show better from inside. Carry those findings over.
     for found in inside.findings {
         // Keep `open-v2` even if the two views name different members, because it does not affect
         // `may_fail`.
@@ -37,22 +42,28 @@ pub fn best_view(inside: MembersResponse, mut outside: MembersResponse) -> Membe
             outside.findings.push(found);
             continue;
         }
+
         if !INSIDE_KINDS.contains(&&*found.kind) {
             continue;
         }
-        if outside
+
+        let is_duplicate = outside
             .findings
             .iter()
-            .any(|it| it.kind == found.kind && it.member_ids == found.member_ids)
-        {
+            .any(|other| other.kind == found.kind && other.member_ids == found.member_ids);
+        if is_duplicate {
             continue;
         }
-        // The view from outside has counted on that member.
-        if let Some(quorum) = outside.quorum.as_mut().filter(|_| !found.member_ids.is_empty()) {
+
+        // The outside view computed `may_fail` without knowing of this member's problem.
+        if !found.member_ids.is_empty()
+            && let Some(quorum) = &mut outside.quorum
+        {
             quorum.may_fail = quorum.may_fail.saturating_sub(1);
         }
         outside.findings.push(found);
     }
+
     finding::conclude(&mut outside);
     outside
 }
@@ -67,8 +78,10 @@ fn unchecked(cluster: &MembersResponse) -> usize {
 /// members may just be one membership change apart.
 #[must_use]
 pub fn is_same_cluster(view: &MembersResponse, largest: &MembersResponse) -> bool {
-    let shared =
-        view.members.iter().filter(|it| largest.members.iter().any(|other| other.id == it.id));
+    let shared = view
+        .members
+        .iter()
+        .filter(|member| largest.members.iter().any(|other| other.id == member.id));
     view.cluster_id == largest.cluster_id && (shared.count() > 1 || largest.members.len() <= 2)
 }
 
@@ -80,10 +93,12 @@ pub fn is_same_cluster(view: &MembersResponse, largest: &MembersResponse) -> boo
 pub fn timeouts_show_stall(cluster: &MembersResponse, member_ids: &[u64]) -> bool {
     let has_timed_out = |member: &&MemberState| member_ids.contains(&member.id);
     let is_active = |member: &MemberState| member.participation == Participation::Active.name();
-    let voters = cluster.members.iter().filter(|it| !it.is_learner);
+    let voters = cluster.members.iter().filter(|member| !member.is_learner);
     let is_majority = 2 * voters.clone().filter(has_timed_out).count() > voters.count();
-    (is_majority || cluster.members.iter().filter(has_timed_out).any(is_active))
-        && cluster.findings.iter().all(|it| Severity::of(it) != Severity::Critical)
+
+    let suggests_stall = is_majority || cluster.members.iter().filter(has_timed_out).any(is_active);
+    suggests_stall
+        && cluster.findings.iter().all(|finding| Severity::of(finding) != Severity::Critical)
 }
 
 /// Reports that requests which need a quorum time out on all endpoints.
@@ -95,14 +110,17 @@ pub fn add_stall(cluster: &mut MembersResponse) {
 /// Reports the endpoints that do not lead to this cluster, unless their member is reported already.
 pub fn add_endpoint_findings(cluster: &mut MembersResponse, endpoints: &[EndpointCheck]) {
     for (endpoint, outcome) in endpoints {
-        let participation = owner_of(cluster, endpoint).map(|it| it.participation.as_str());
+        let participation = owner_of(cluster, endpoint).map(|owner| owner.participation.as_str());
         let problem = match outcome {
+            // The endpoint responds, but for another cluster.
             Ok(false) if participation != Some(Participation::Foreign.name()) => {
                 Problem::ForeignEndpoint(endpoint)
             }
+            // A member can be active on its peer port while its client port does not respond.
             Err(error) if participation.is_none_or(|it| it == Participation::Active.name()) => {
-                let is_listed = cluster.members.iter().any(|it| advertises(it, endpoint));
-                let knows_urls = cluster.members.iter().any(|it| !it.client_urls.is_empty());
+                let is_listed = cluster.members.iter().any(|member| advertises(member, endpoint));
+                let knows_urls =
+                    cluster.members.iter().any(|member| !member.client_urls.is_empty());
                 Problem::EndpointDown {
                     url: endpoint,
                     error,
@@ -113,6 +131,7 @@ pub fn add_endpoint_findings(cluster: &mut MembersResponse, endpoints: &[Endpoin
         };
         cluster.findings.push(problem.describe());
     }
+
     finding::conclude(cluster);
 }
 
@@ -126,8 +145,8 @@ pub(crate) fn owner_of<'a>(
     owners.next().is_none().then_some(owner)
 }
 
-/// Returns the client URLs that no other member advertises. A shared one, such as `127.0.0.1` or a
-/// load balancer's, may lead to any member, so a failure there says nothing about this one.
+/// Returns the client URLs that no other member advertises. A shared URL, such as `127.0.0.1` or a
+/// load balancer's, may lead to any member, so a failure there says nothing about this member.
 #[must_use]
 pub fn own_urls(cluster: &MembersResponse, member: &MemberState) -> Vec<String> {
     let is_own = |url: &&String| owner_of(cluster, url).is_some();

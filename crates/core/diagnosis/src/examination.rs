@@ -24,7 +24,7 @@ pub struct Examination {
 }
 
 /// What later rounds are measured against. Under load, no member is ever level with the current
-/// commit index, but a healthy one soon passes an earlier one.
+/// commit index, but a healthy member soon passes an earlier commit index.
 #[derive(Debug, Default)]
 pub(crate) struct Baseline {
     /// The highest commit index in the first round.
@@ -52,8 +52,12 @@ impl Examination {
         problems.extend(resources::problems(cluster, &roster));
         let may_pass = problems.iter().any(Problem::may_pass);
         let findings = problems.iter().map(Problem::describe).collect();
-        let (quorum, leader) = (roster.quorum(), roster.leader);
-        let states: Vec<_> = roster.seats.iter().map(|it| (it.participation, it.lag)).collect();
+
+        // The roster borrows `cluster`, so copy the results out before writing them back.
+        let quorum = roster.quorum();
+        let leader = roster.leader;
+        let states: Vec<_> =
+            roster.seats.iter().map(|seat| (seat.participation, seat.lag)).collect();
 
         for (member, (participation, lag)) in cluster.members.iter_mut().zip(states) {
             participation.name().clone_into(&mut member.participation);
@@ -64,7 +68,15 @@ impl Examination {
         cluster.findings = findings;
         finding::conclude(cluster);
 
+        // Another round is useful only while a problem may still pass by itself.
         let waited = now.saturating_sub(*self.first_round_at.get_or_insert(now));
-        (may_pass && waited < GRACE).then(|| (waited / 2).max(INTERVAL_MIN).min(GRACE - waited))
+        if !may_pass || waited >= GRACE {
+            return None;
+        }
+
+        // Early rounds follow quickly, so that a healthy cluster gets its result soon. The last
+        // interval ends with the grace period.
+        let interval = (waited / 2).max(INTERVAL_MIN);
+        Some(interval.min(GRACE - waited))
     }
 }

@@ -114,14 +114,21 @@ const FREE_SPACE: &str = "Delete keys, then run `etcdctl compaction REVISION` an
 impl Problem<'_> {
     /// Whether a healthy cluster can show this for a moment.
     pub(crate) fn may_pass(&self) -> bool {
+        // A timeout may be a brief overload. Any other failure is a definite result.
         if let Self::Down(member) | Self::Unchecked(member, _) = self {
             return member.failure == "timeout";
         }
-        matches!(self, Self::NoLeader | Self::Stalled | Self::NoArchiveWriter)
-            || matches!(
-                self,
-                Self::Isolated(_) | Self::Partition(..) | Self::Lag(..) | Self::Unready(..)
-            )
+
+        matches!(
+            self,
+            Self::NoLeader
+                | Self::Stalled
+                | Self::NoArchiveWriter
+                | Self::Isolated(_)
+                | Self::Partition(..)
+                | Self::Lag(..)
+                | Self::Unready(..)
+        )
     }
 
     #[expect(clippy::too_many_lines, reason = "a table with one entry for each kind")]
@@ -313,7 +320,9 @@ fn expiry(certificate: &Certificate, users: &[Member<'_>], has_expired: bool) ->
     } else {
         (draft("certificate-expiring", Warning, users), "expires")
     };
-    let (users, time) = (names(users), time(*ends_unix_ms));
+
+    let users = names(users);
+    let time = time(*ends_unix_ms);
     let finding = draft
         .cause(format!("the {purpose} certificate {name:?} of {users} {verb} at {time}"))
         .remedy("Replace the file; the member reads it again without a restart.");
@@ -322,7 +331,9 @@ fn expiry(certificate: &Certificate, users: &[Member<'_>], has_expired: bool) ->
 
 fn archive(writer: Member<'_>, progress: &ArchiveProgress) -> Finding {
     let ArchiveProgress { url, error, safe_unix_ms, .. } = progress;
-    // The published message `ArchiveProgress` cannot get a field for this.
+
+    // The published message `ArchiveProgress` cannot get a field for this case, so it is recognised
+    // by the error message.
     if error.starts_with("several histories") {
         return draft("archive-ambiguous", Warning, &[writer])
             .cause("a restore from the archive would not take this cluster's history")
@@ -330,6 +341,7 @@ fn archive(writer: Member<'_>, progress: &ArchiveProgress) -> Finding {
             .detail(error)
             .remedy(format!("Compare the histories with `etcdutl archive list {url}`, then run `etcdutl archive choose`."));
     }
+
     let draft = if error.is_empty() {
         let cause = format!("the archive is safe only until {}", time(*safe_unix_ms));
         draft("archive-behind", Warning, &[writer]).cause(cause)
@@ -360,6 +372,7 @@ fn replace(member: Member<'_>) -> String {
     )
 }
 
+/// Formats a time in whole seconds.
 fn time(unix_ms: i64) -> String {
     gojson::time::format((unix_ms / 1_000).saturating_mul(1_000_000_000))
 }

@@ -21,15 +21,21 @@ pub(crate) fn problems<'a>(cluster: &'a MembersResponse, roster: &Roster<'a>) ->
     let responding = roster.seats.iter().filter(|seat| seat.observation.is_some());
     let members: Vec<_> = responding.map(|seat| seat.member).collect();
     let alarmed = |alarm: &str| {
-        let found = cluster.members.iter().filter(|it| it.alarms.iter().any(|it| it == alarm));
+        let found = cluster
+            .members
+            .iter()
+            .filter(|member| member.alarms.iter().any(|raised| raised == alarm));
         Some(Vec::from_iter(found)).filter(|found| !found.is_empty())
     };
+
     let mut problems = Vec::from_iter(alarmed("CORRUPT").map(Problem::Corrupt));
     problems.extend(different_snapshots(roster));
+    // The warning about a nearly full quota adds nothing once the alarm is raised.
     problems.extend(alarmed("NOSPACE").map(Problem::NoSpace).or_else(|| quota(&members)));
     problems.extend(roster.seats.iter().flat_map(reported));
-    let elections = roster.reports().map(|it| it.elections).max();
-    problems.extend(elections.filter(|it| *it >= FREQUENT_ELECTIONS).map(Problem::Elections));
+
+    let elections = roster.reports().map(|report| report.elections).max();
+    problems.extend(elections.filter(|count| *count >= FREQUENT_ELECTIONS).map(Problem::Elections));
     problems.extend(open_v2(roster));
     problems.extend(clocks(roster));
     problems.extend(certificates(&members, cluster.unix_ms));
@@ -38,7 +44,8 @@ pub(crate) fn problems<'a>(cluster: &'a MembersResponse, roster: &Roster<'a>) ->
 }
 
 fn reported<'a>(seat: &Seat<'a>) -> Vec<Problem<'a>> {
-    let (member, Some(report)) = (seat.member, seat.report()) else { return Vec::new() };
+    let member = seat.member;
+    let Some(report) = seat.report() else { return Vec::new() };
     let problems = [
         report.slow_sync_ms().map(|ms| Problem::SlowDisk(member, ms)),
         report.is_damaged.then_some(Problem::Damaged(member)),
@@ -49,7 +56,8 @@ fn reported<'a>(seat: &Seat<'a>) -> Vec<Problem<'a>> {
     problems.into_iter().flatten().collect()
 }
 
-/// Raft does not notice such members, because their logs are equal.
+/// Finds members that were restored from different snapshots. Raft does not notice that their data
+/// differs, because their logs are equal.
 fn different_snapshots<'a>(roster: &Roster<'a>) -> Option<Problem<'a>> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for seat in &roster.seats {
@@ -68,15 +76,17 @@ fn open_v2<'a>(roster: &Roster<'a>) -> Option<Problem<'a>> {
 
 fn quota<'a>(members: &[&'a MemberState]) -> Option<Problem<'a>> {
     let fill = |member: &&'a MemberState| {
+        // Go's etcd counts the whole database file against the quota, etch only the pages in use.
         let bytes = if member.is_go { member.database_bytes } else { member.used_bytes };
         let percent = bytes.saturating_mul(100).checked_div(member.quota_bytes.try_into().ok()?)?;
         Some((*member, percent))
     };
+
     let (member, percent) = members.iter().filter_map(fill).max_by_key(|(_, percent)| *percent)?;
     (percent >= QUOTA_WARNING_PERCENT).then_some(Problem::Quota(member, percent))
 }
 
-/// Compares each clock with the median one. Only the gap between their bounds counts, so a slow
+/// Compares each clock with the median clock. Only the gap between their bounds counts, so a slow
 /// response is not taken for skew.
 fn clocks<'a>(roster: &Roster<'a>) -> Vec<Problem<'a>> {
     let bounds = |seat: &Seat<'a>| {
@@ -85,7 +95,10 @@ fn clocks<'a>(roster: &Roster<'a>) -> Vec<Problem<'a>> {
     let mut clocks: Vec<_> = roster.seats.iter().filter_map(bounds).collect();
     clocks.sort_by_key(|(_, bounds)| *bounds);
     let Some(&(median, (low, high))) = clocks.get(clocks.len() / 2) else { return Vec::new() };
+
     let skew = |(member, (from, to)): (_, (i64, i64))| {
+        // The member's clock is either ahead of the median or behind it. If the bounds overlap,
+        // neither difference is positive.
         let ms = from.saturating_sub(high).max(low.saturating_sub(to));
         (ms > CLOCK_SKEW_MAX_MS).then_some(Problem::ClockSkew(member, median, ms))
     };
@@ -96,15 +109,17 @@ fn clocks<'a>(roster: &Roster<'a>) -> Vec<Problem<'a>> {
 fn certificates<'a>(members: &[&'a MemberState], now_ms: i64) -> Vec<Problem<'a>> {
     let mut expiring = BTreeMap::new();
     for member in members {
-        for it in &member.certificates {
-            if it.ends_unix_ms.saturating_sub(now_ms) < CERTIFICATE_WARNING_MS {
-                let key = (it.ends_unix_ms, &it.purpose, &it.name);
-                expiring.entry(key).or_insert((it, Vec::new())).1.push(*member);
+        for certificate in &member.certificates {
+            if certificate.ends_unix_ms.saturating_sub(now_ms) < CERTIFICATE_WARNING_MS {
+                let key = (certificate.ends_unix_ms, &certificate.purpose, &certificate.name);
+                let (_, users) = expiring.entry(key).or_insert((certificate, Vec::new()));
+                users.push(*member);
             }
         }
     }
+
     let problems = expiring.into_values().map(|(certificate, mut users)| {
-        users.dedup_by_key(|it| it.id);
+        users.dedup_by_key(|user| user.id);
         Problem::Certificate { certificate, users, has_expired: certificate.ends_unix_ms <= now_ms }
     });
     problems.collect()
@@ -112,12 +127,15 @@ fn certificates<'a>(members: &[&'a MemberState], now_ms: i64) -> Vec<Problem<'a>
 
 fn archive<'a>(members: &[&'a MemberState], roster: &Roster<'a>) -> Option<Problem<'a>> {
     let writers = members.iter().filter_map(|member| Some((*member, member.archive.as_ref()?)));
-    // While the store rejects the leader, another member writes too.
-    let Some((writer, progress)) = writers.min_by_key(|(_, it)| !it.error.is_empty()) else {
+    // While the store rejects the leader, another member writes too. So prefer a writer without an
+    // error.
+    let Some((writer, progress)) = writers.min_by_key(|(_, progress)| !progress.error.is_empty())
+    else {
         // A cluster without a leader takes no writes, so it needs no writer.
         let is_expected = roster.leader.is_some() && roster.reports().any(|it| it.has_archive);
         return is_expected.then_some(Problem::NoArchiveWriter);
     };
+
     let ArchiveProgress { safe_unix_ms, unix_ms, lag_max_ms, .. } = *progress;
     let limit_ms = if lag_max_ms > 0 { lag_max_ms } else { ARCHIVE_LAG_MAX_MS };
     let is_behind = safe_unix_ms > 0 && unix_ms.saturating_sub(safe_unix_ms) > limit_ms;

@@ -60,17 +60,23 @@ impl<'a> Seat<'a> {
         seen: Option<&'a Observation>,
         cluster: &MembersResponse,
     ) -> Self {
-        let (cluster_id, report) = (cluster.cluster_id, seen.and_then(|it| it.report.as_ref()));
-        // `--force-new-cluster` keeps both IDs. A list with two voters may just be one change off.
-        let has_seceded = report.is_some_and(|it| it.followers.len() == 1)
-            && cluster.members.iter().filter(|it| !it.is_learner).count() > 2;
-        let other_cluster = seen.and_then(|it| it.cluster_id).filter(|id| *id != cluster_id);
-        let other_member = report.filter(|it| it.id != member.id);
+        let cluster_id = cluster.cluster_id;
+        let report = seen.and_then(|seen| seen.report.as_ref());
+
+        // `--force-new-cluster` keeps both IDs, so it shows only as a leader that tracks no member
+        // but itself. With two voters, that may also be a single membership change.
+        let has_seceded = report.is_some_and(|report| report.followers.len() == 1)
+            && cluster.members.iter().filter(|member| !member.is_learner).count() > 2;
+        let other_cluster = seen.and_then(|seen| seen.cluster_id).filter(|id| *id != cluster_id);
+        let other_member = report.filter(|report| report.id != member.id);
         let impostor = other_cluster
             .map(|id| format!("cluster ID {id:x}, expected {cluster_id:x}"))
-            .or(other_member.map(|it| format!("member ID {:x}, expected {:x}", it.id, member.id)))
+            .or(other_member
+                .map(|other| format!("member ID {:x}, expected {:x}", other.id, member.id)))
             .or(has_seceded.then(|| "it leads a cluster without the other members".to_owned()));
-        let observation = seen.filter(|_| impostor.is_none());
+
+        // What another server reports says nothing about this member.
+        let observation = if impostor.is_none() { seen } else { None };
         Self { member, observation, impostor, participation: Unchecked, lag: 0 }
     }
 
@@ -100,25 +106,30 @@ impl<'a> Roster<'a> {
         observed: &'a BTreeMap<u64, Observation>,
         baseline: &mut Baseline,
     ) -> Self {
-        let seat = |it: &'a MemberState| Seat::new(it, observed.get(&it.id), cluster);
+        let seat = |member: &'a MemberState| Seat::new(member, observed.get(&member.id), cluster);
         let seats = cluster.members.iter().map(seat).collect();
         let mut roster = Self { seats, leader: None, is_stalled: false };
         roster.leader = roster.find_leader();
-        let commit = roster.reports().map(|it| it.commit).max().unwrap_or_default();
+
+        let commit = roster.reports().map(|report| report.commit).max().unwrap_or_default();
         baseline.commit.get_or_insert(commit);
         if let Some(leader) = roster.leader_report() {
+            // A busy leader always has uncommitted entries. It counts as stalled only while it has
+            // not committed the entries that it had when it was first seen in this term.
             let proposed = *baseline.proposed.entry(leader.term).or_insert(leader.last_index);
             roster.is_stalled = leader.commit < proposed;
-            baseline
-                .heard
-                .extend(leader.followers.iter().filter(|it| !it.is_silent).map(|it| it.id));
+
+            let responsive = leader.followers.iter().filter(|follower| !follower.is_silent);
+            baseline.heard.extend(responsive.map(|follower| follower.id));
         }
+
         for position in 0..roster.seats.len() {
             let seat = &roster.seats[position];
             let lag = roster.reached(seat).map_or(0, |index| commit.0.saturating_sub(index.0));
             roster.seats[position].participation = roster.classify(seat, baseline);
             roster.seats[position].lag = lag;
         }
+
         roster
     }
 
@@ -130,15 +141,19 @@ impl<'a> Roster<'a> {
         self.reports().find(|it| Some(it.id) == self.leader)
     }
 
-    /// Followers remember a leader for a while, so it counts only if it runs and does not object.
+    /// Followers remember a leader for a while after it is gone. So the member that they name
+    /// counts only if it names itself as the leader too or, without a report from it, seems to run.
     fn find_leader(&self) -> Option<u64> {
-        let leads =
-            |seat: &Seat<'_>| seat.report().map_or(self.runs(seat), |it| it.leader == it.id);
+        let leads = |seat: &Seat<'_>| {
+            seat.report().map_or(self.runs(seat), |report| report.leader == report.id)
+        };
         let is_leader = |id| self.seats.iter().any(|seat| seat.member.id == id && leads(seat));
+
+        // A deposed leader may not have heard of the new term yet, so the highest term decides.
         self.reports()
-            .filter(|it| is_leader(it.leader))
-            .max_by_key(|it| it.term)
-            .map(|it| it.leader)
+            .filter(|report| is_leader(report.leader))
+            .max_by_key(|report| report.term)
+            .map(|report| report.leader)
     }
 
     /// A member that the observer cannot reach may still work with the others. It is given the
@@ -165,23 +180,30 @@ impl<'a> Roster<'a> {
         if !self.runs(seat) {
             return match seat.impostor {
                 Some(_) => Foreign,
+                // A member that was added has no name until its first start.
                 None if seat.member.name.is_empty() => NotStarted,
                 None => Down,
             };
         }
+
         let Some(leader) = self.leader else {
             return if seat.report().is_some() { Leaderless } else { Unchecked };
         };
+
+        // A link can fail in one direction only. The member then still follows the leader, but the
+        // leader receives no responses from it.
         let id = seat.member.id;
         let is_unheard =
             id != leader && self.matched(seat).is_some() && !baseline.heard.contains(&id);
-        if is_unheard || seat.report().is_some_and(|it| it.leader != leader) {
+        if is_unheard || seat.report().is_some_and(|report| report.leader != leader) {
             Isolated
         } else if self.reached(seat).is_some_and(|index| Some(index) < baseline.commit) {
             Lagging
-        } else if seat.report().is_some_and(|it| it.connected.is_some()) {
+        } else if seat.report().is_some_and(|report| report.connected.is_some()) {
             Active
         } else {
+            // `may_fail` depends on the connections between voters, so a member whose connections
+            // are unknown must not count as active.
             Unchecked
         }
     }
@@ -193,16 +215,26 @@ impl<'a> Roster<'a> {
     /// Any majority of voters that are all connected to each other can elect a leader and commit.
     /// So `may_fail` leaves out the worst connected voters until no broken link remains.
     pub(crate) fn quorum(&self) -> Quorum {
-        let mut linked: Vec<_> = self.voters().filter(|it| it.participation == Active).collect();
-        let (voters, active) = (count(self.voters().count()), count(linked.len()));
-        linked.retain(|it| it.report().is_some_and(Report::is_dependable));
+        let mut linked: Vec<_> =
+            self.voters().filter(|seat| seat.participation == Active).collect();
+        let voters = count(self.voters().count());
+        let active = count(linked.len());
+
+        linked.retain(|seat| seat.report().is_some_and(Report::is_dependable));
         loop {
             let cuts = |seat: &Seat<'_>| {
-                linked.iter().filter(|it| it.is_cut_from(seat) || seat.is_cut_from(it)).count()
+                linked
+                    .iter()
+                    .filter(|other| other.is_cut_from(seat) || seat.is_cut_from(other))
+                    .count()
             };
-            let Some((1.., worst)) = linked.iter().map(|it| cuts(it)).zip(0..).max() else { break };
+            // Find the voter with the most broken links, and stop if no voter has any.
+            let Some((1.., worst)) = linked.iter().map(|seat| cuts(seat)).zip(0..).max() else {
+                break;
+            };
             linked.remove(worst);
         }
+
         let needed = voters / 2 + 1;
         Quorum { voters, active, needed, may_fail: count(linked.len()).saturating_sub(needed) }
     }
@@ -210,26 +242,37 @@ impl<'a> Roster<'a> {
     pub(crate) fn problems(&self) -> Vec<Problem<'a>> {
         let mut problems = Vec::from_iter(self.quorum_problem());
         problems.extend(self.seats.iter().filter_map(Self::member_problem));
+
+        // Every member lacks a connection to a member that is down, which is not a partition.
         for seat in &self.seats {
-            let cut = self.seats.iter().filter(|it| self.runs(it) && seat.is_cut_from(it));
-            let others: Vec<_> = cut.map(|it| it.member).collect();
-            problems
-                .extend((!others.is_empty()).then_some(Problem::Partition(seat.member, others)));
+            let cut = self.seats.iter().filter(|other| self.runs(other) && seat.is_cut_from(other));
+            let others: Vec<_> = cut.map(|other| other.member).collect();
+            if !others.is_empty() {
+                problems.push(Problem::Partition(seat.member, others));
+            }
         }
-        if self.voters().count() == 2 && self.seats.iter().all(|it| self.runs(it)) {
-            let learner = self.seats.iter().map(|it| it.member).find(|it| it.is_learner);
+
+        // A majority of two voters is both, so such a cluster survives no failure.
+        if self.voters().count() == 2 && self.seats.iter().all(|seat| self.runs(seat)) {
+            let learner =
+                self.seats.iter().map(|seat| seat.member).find(|member| member.is_learner);
             problems.push(Problem::TwoVoters(learner));
         }
+
         problems
     }
 
     fn quorum_problem(&self) -> Option<Problem<'a>> {
         // Without any report, it is unknown whether there is a leader.
         self.reports().next()?;
+
         let may_vote = |seat: &&Seat<'_>| {
             matches!(seat.participation, Active | Lagging | Leaderless | Unchecked)
         };
-        let (available, quorum) = (count(self.voters().filter(may_vote).count()), self.quorum());
+        let available = count(self.voters().filter(may_vote).count());
+        let quorum = self.quorum();
+
+        // A lost quorum also prevents elections and commits, so only the root cause is reported.
         if available < quorum.needed {
             Some(Problem::NoQuorum(available, quorum))
         } else if self.leader.is_none() {
@@ -241,9 +284,11 @@ impl<'a> Roster<'a> {
 
     fn member_problem(seat: &Seat<'a>) -> Option<Problem<'a>> {
         let member = seat.member;
-        let gap = seat.observation.map_or(&member.failure_text, |it| &it.gap);
+        let gap = seat.observation.map_or(&member.failure_text, |observation| &observation.gap);
         let detail = seat.impostor.as_ref().unwrap_or(gap).clone();
+
         Some(match seat.participation {
+            // A missing leader is reported once for the whole cluster, by `quorum_problem`.
             Active | Leaderless => return None,
             Lagging => Problem::Lag(member, seat.lag),
             Isolated => Problem::Isolated(member),

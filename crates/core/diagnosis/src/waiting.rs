@@ -140,6 +140,7 @@ pub fn add_waiting(cluster: &mut MembersResponse, endpoint: &str, waiting: &Wait
     // Any other failure, such as that of a TLS handshake, is the reason why the member waits.
     let rejecting = owner.filter(|member| member.failure == "other").map(|member| member.id);
     let owner = owner.map(|member| member.id);
+
     cluster.findings.retain(|finding| match finding.kind.as_str() {
         "endpoint-down" => finding.url != endpoint,
         "down" => finding.member_ids.first().copied() != rejecting,
