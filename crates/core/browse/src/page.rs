@@ -84,18 +84,26 @@ impl<S: Source> View<'_, S> {
         size: PageSize,
         has_time: &dyn Fn() -> bool,
     ) -> Page {
-        let (mut page, mut rest) = (Page::default(), Span::below(prefix).starting_at(from));
+        let mut page = Page::default();
+        let mut rest = Span::below(prefix).starting_at(from);
         loop {
             let mut rows = Vec::new();
             let next = self.scan(&rest, CHILDREN_STEP_KEYS, |row| rows.push(row.keep()));
+
             for row in rows {
                 let fields = row.fields();
+
+                // Once a folder is listed, `rest` starts after it, and its other keys are skipped.
+                // A v2 directory has a row of its own, but is not its own child.
                 if !rest.contains(fields.key) || (fields.is_directory && fields.key == prefix) {
                     continue;
                 }
                 if page.is_full(size) {
                     return Page { next: Some(fields.key.to_vec()), ..page };
                 }
+
+                // A key with a further separator stands for the folder that contains it. The scan
+                // continues after that folder, so a large folder costs no more than one step.
                 let end = fields.key[prefix.len()..].iter().position(|byte| *byte == separator);
                 let entry = match end.map(|at| fields.key[..=prefix.len() + at].to_vec()) {
                     None => Entry::Row { row, found: None },
@@ -106,6 +114,8 @@ impl<S: Source> View<'_, S> {
                 };
                 page.push(entry, size);
             }
+
+            // The time is checked only after a step, so that each page makes progress.
             let Some(next) = next else { return page };
             rest = rest.starting_at(&next);
             if !has_time() {
@@ -121,8 +131,11 @@ impl<S: Source> View<'_, S> {
             let span = Span::below(prefix);
             if has_time() {
                 let (counted, next) = self.totals(&span, has_time);
-                (*totals, *is_partial) = (counted, next.is_some());
+                *totals = counted;
+                *is_partial = next.is_some();
             }
+
+            // Time has run out, but the v3 store can count the keys without visiting them.
             if *is_partial {
                 totals.keys = self.count(&span).unwrap_or(totals.keys);
             }
@@ -140,25 +153,43 @@ impl<S: Source> View<'_, S> {
     ) -> Page {
         /// The time is checked after this many bytes, or one value, have been searched.
         const CHECK_BYTES: usize = 64 * 1024;
-        let (mut page, mut rest, mut bytes) = (Page::default(), span.clone(), 0);
-        let needs_values = size.with_values || pattern.is_some_and(|it| it.searches_values);
+
+        let mut page = Page::default();
+        let mut rest = span.clone();
+        let mut bytes = 0;
+        let needs_values =
+            size.with_values || pattern.is_some_and(|pattern| pattern.searches_values);
         let mut rows = Vec::with_capacity(STEP_KEYS);
         loop {
+            // The scan holds the store's lock, so it only collects the rows. Loading values and
+            // matching the pattern come afterwards.
             let next = self.scan(&rest, STEP_KEYS, |row| rows.push(row.keep()));
+
             for row in rows.drain(..) {
                 let row = if needs_values { row.with_value(self.source) } else { Some(row) };
+                // A value that is not in memory may have been removed since the scan.
                 let Some(row) = row else { continue };
                 let fields = row.fields();
+
                 if page.is_full(size) || (bytes >= CHECK_BYTES && !has_time()) {
                     return Page { next: Some(fields.key.to_vec()), ..page };
                 }
-                bytes = if bytes >= CHECK_BYTES { 0 } else { bytes };
+                if bytes >= CHECK_BYTES {
+                    bytes = 0;
+                }
                 bytes += fields.key.len() + if needs_values { fields.value.size() } else { 0 };
+
                 page.searched += u64::from(!fields.is_directory);
-                if let Some(found) = pattern.map_or(Some(None), |pattern| pattern.find(&fields)) {
+                let matched = match pattern {
+                    Some(pattern) => pattern.find(&fields),
+                    // Without a pattern, every row counts as a match of its key.
+                    None => Some(None),
+                };
+                if let Some(found) = matched {
                     page.push(Entry::Row { row, found }, size);
                 }
             }
+
             match next {
                 Some(next) if has_time() => rest.from = next,
                 next => return Page { next, ..page },

@@ -18,6 +18,8 @@ const COMPILED_MAX_BYTES: usize = 1 << 20;
 /// An excerpt begins up to this many bytes before the match.
 const EXCERPT_LEAD_BYTES: usize = 24;
 const EXCERPT_MAX_BYTES: usize = 120;
+/// Maximum number of bytes that follow the first byte of a UTF-8 character.
+const CONTINUATION_MAX_BYTES: usize = 3;
 
 /// A text or regular expression, ready for matching.
 #[derive(Clone, Debug)]
@@ -60,10 +62,14 @@ impl Pattern {
         if text.len() > TEXT_MAX_BYTES {
             return Err(PatternError::TooLong);
         }
+
+        // Matching cannot be interrupted, so an expensive pattern must be refused in advance. A
+        // syntax error is ignored here, because compiling the pattern reports it.
         let parsed = || ParserBuilder::new().utf8(false).build().parse(text).ok();
         if options.is_regex && parsed().is_some_and(|tree| positions(&tree) > POSITIONS_MAX) {
             return Err(PatternError::TooComplex);
         }
+
         let source = if options.is_regex { text.to_owned() } else { regex::escape(text) };
         let regex = RegexBuilder::new(&source)
             .case_insensitive(options.ignores_case)
@@ -85,7 +91,11 @@ impl Pattern {
         if self.regex.is_match(key) {
             return Some(None);
         }
-        let found = self.regex.find(value.filter(|_| self.searches_values)?)?;
+
+        if !self.searches_values {
+            return None;
+        }
+        let found = self.regex.find(value?)?;
         Some(Some(found.range()))
     }
 }
@@ -96,7 +106,11 @@ fn positions(tree: &Hir) -> usize {
     let inner = tree.kind().subs().iter().map(positions).fold(0, usize::saturating_add);
     match tree.kind() {
         HirKind::Literal(literal) => literal.0.len(),
-        HirKind::Repetition(it) => inner.saturating_mul(it.max.unwrap_or(it.min).max(1) as usize),
+        HirKind::Repetition(repetition) => {
+            // An unbounded repetition is a loop, so only its required copies are written out.
+            let copies = repetition.max.unwrap_or(repetition.min).max(1);
+            inner.saturating_mul(copies as usize)
+        }
         _ => inner.max(1),
     }
 }
@@ -105,9 +119,12 @@ fn positions(tree: &Hir) -> usize {
 /// character.
 #[must_use]
 pub fn excerpt(value: &[u8], at: usize) -> &[u8] {
-    let boundary = |place: usize| {
+    // Moves a position back to the start of its character. Continuation bytes are `10xxxxxx`. In a
+    // value that is not UTF-8 there may be no such start, and the position stays as it is.
+    let boundary = |position: usize| {
         let continues = |at: &usize| value.get(*at).is_some_and(|byte| byte & 0xc0 == 0x80);
-        (place.saturating_sub(3)..=place).rfind(|at| !continues(at)).unwrap_or(place)
+        let earliest = position.saturating_sub(CONTINUATION_MAX_BYTES);
+        (earliest..=position).rfind(|at| !continues(at)).unwrap_or(position)
     };
     let start = boundary(at.saturating_sub(EXCERPT_LEAD_BYTES).min(value.len()));
     &value[start..boundary(value.len().min(start + EXCERPT_MAX_BYTES))]

@@ -67,6 +67,7 @@ impl Row<'_> {
                 expiration: None,
             }
         }
+
         match self {
             Self::V3(pair) => of_pair(pair.without_value(), pair.value()),
             Self::Loaded(pair) => {
@@ -125,13 +126,16 @@ impl Source for v2store::FlatKeys<'_> {
         keys_max: usize,
         mut visit: impl FnMut(Row<'_>),
     ) -> Option<Vec<u8>> {
-        let (mut left, mut next) = (keys_max, None);
+        let mut left = keys_max;
+        let mut next = None;
         self.visit_from(&span.from, &mut |node| {
             let key = node.key.as_bytes();
             if span.ends_before(key) || left == 0 {
+                // The scan has to be continued only if the limit has stopped it inside the span.
                 next = span.contains(key).then(|| key.to_vec());
                 return None;
             }
+
             left -= 1;
             visit(Row::V2(Box::new(node)));
             Some(())

@@ -13,6 +13,8 @@ impl Span {
     /// Returns the keys that begin with `prefix`.
     #[must_use]
     pub fn below(prefix: &[u8]) -> Self {
+        // The span ends at the prefix with its last byte incremented. A byte 0xff cannot be
+        // incremented, so it is dropped. If no other byte remains, the span has no end.
         let last = prefix.iter().rposition(|byte| *byte != u8::MAX);
         let until = last.map(|last| [&prefix[..last], &[prefix[last] + 1]].concat());
         Self { from: prefix.to_vec(), until }

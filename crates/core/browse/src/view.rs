@@ -28,7 +28,8 @@ impl<S: Source> View<'_, S> {
     /// Adds up the keys of a span, until it ends or `has_time` returns false. Also returns the key
     /// at which to continue, if any.
     pub fn totals(&self, span: &Span, has_time: &dyn Fn() -> bool) -> (Totals, Option<Vec<u8>>) {
-        let (mut totals, mut rest) = (Totals::default(), span.clone());
+        let mut totals = Totals::default();
+        let mut rest = span.clone();
         loop {
             let next = self.scan(&rest, STEP_KEYS, |row| {
                 let fields = row.fields();
@@ -37,6 +38,7 @@ impl<S: Source> View<'_, S> {
                     totals.bytes += (fields.key.len() + fields.value.size()) as u64;
                 }
             });
+
             match next {
                 Some(next) if has_time() => rest.from = next,
                 next => return (totals, next),
@@ -51,6 +53,8 @@ impl<S: Source> View<'_, S> {
         keys_max: usize,
         visit: impl FnMut(Row<'_>),
     ) -> Option<Vec<u8>> {
+        // One step reads only one readable part. When that part is exhausted, the caller continues
+        // at the start of the next part, and so never sees the keys in between.
         let mut parts = self.parts(span);
         self.source.scan(&parts.next()?, keys_max, visit).or_else(|| Some(parts.next()?.from))
     }
@@ -60,6 +64,7 @@ impl<S: Source> View<'_, S> {
         self.parts(span).map(|part| self.source.count(&part)).sum()
     }
 
+    /// The readable parts of a span, in ascending order.
     fn parts(&self, span: &Span) -> impl Iterator<Item = Span> {
         let first = self.readable.partition_point(|readable| readable.ends_before(&span.from));
         self.readable[first..].iter().map_while(|readable| readable.overlap(span))
