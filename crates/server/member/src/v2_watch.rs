@@ -94,12 +94,18 @@ impl V2Events {
         if self.is_over {
             return V2Next::End;
         }
+
+        // An event from the history comes before any live event.
         let next = match self.first.take() {
             Some(first) => Some(first),
             None => self.receive().await,
         };
         self.is_over = !self.stream || next.is_none();
-        next.map_or(V2Next::Cut, V2Next::Event)
+
+        match next {
+            Some(notice) => V2Next::Event(notice),
+            None => V2Next::Cut,
+        }
     }
 
     /// Returns whether no more events will come for this watcher.
@@ -120,6 +126,8 @@ impl V2Events {
                 None => std::future::pending().await,
             }
         };
+
+        // Events that are already queued are delivered even if the server is stopping.
         tokio::select! {
             biased;
             received = received => received,
@@ -202,8 +210,10 @@ impl V2Watchers {
         let (first, live, search) = match self.hub.register(store, oldest, watch)? {
             Registered::Past(event) => (Some(Arc::new(V2Notice::new(event))), None, None),
             Registered::Live(id) => (None, Some(self.connect(id)), None),
+            // The search may find nothing, so the watcher must collect live events meanwhile.
             Registered::Older(id, search) => (None, Some(self.connect(id)), Some(search)),
         };
+
         let events = V2Events {
             first,
             live,
@@ -248,6 +258,7 @@ impl V2Watchers {
     ) {
         let mut batch = Batch::default();
         for (position, (event, removed)) in burst.into_iter().enumerate() {
+            // There are no watchers, or the earlier events have ended the last watcher.
             if self.hub.is_empty() {
                 break;
             }
@@ -269,14 +280,21 @@ impl V2Watchers {
         if deliveries.is_empty() {
             return;
         }
+
+        // All watchers share one notice, so the event is encoded as JSON only once.
         let notice = Arc::new(V2Notice::new(event));
         for delivery in deliveries {
             let id = delivery.watcher;
             let Some(line) = self.lines.get(&id) else { continue };
+
             let has_room = line.has_room(position);
             if has_room {
                 batch.add(line, &notice);
             }
+
+            // The `Apply` step cannot wait for a slow client, and skipping the event would leave a
+            // gap that the client cannot see. So the watcher is removed. It still receives the
+            // events that are queued for it.
             if delivery.is_last || !has_room {
                 self.leave(id);
             }
@@ -299,8 +317,12 @@ impl V2Watchers {
         if self.hub.is_empty() || missed.is_empty() {
             return Ok(());
         }
+
+        // Delivering the skipped events delays the `Apply` step, so their number is limited.
         let end = missed.end;
         if end - missed.start <= limits::V2_MISSED_EVENTS_MAX {
+            // An event row does not list the nodes that were removed with a directory. Replaying
+            // the events on the earlier tree yields their paths.
             let mut shape = Shape::of(earlier);
             let mut position = 0;
             let mut batch = Batch::default();
@@ -312,10 +334,16 @@ impl V2Watchers {
                 Some(())
             });
             batch.send();
+
+            // The history may not reach back to the first skipped event. Then the visit has
+            // stopped before `end`.
             if seen? == end {
                 return Ok(());
             }
         }
+
+        // A watcher left waiting might wait for a change that has already happened. A disconnected
+        // client watches again, and gets either the event or error 401 (decision 0014).
         self.cut_waiting(now);
         Ok(())
     }
@@ -327,6 +355,8 @@ impl V2Watchers {
             watchers = cut.len(),
             "disconnected v2 watchers, because a snapshot skipped their events"
         );
+
+        // Dropping its sender ends a watcher with `V2Next::Cut`.
         for id in cut {
             self.lines.remove(&id);
         }

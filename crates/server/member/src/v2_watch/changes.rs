@@ -29,18 +29,30 @@ pub fn list(
     may_read: &dyn Fn(&[u8]) -> bool,
 ) -> Result<ChangesResponse, HistoryError> {
     let limit = usize::try_from(request.limit).ok().filter(|limit| (1..LISTED_MAX).contains(limit));
-    let (limit, stamps) = (limit.unwrap_or(LISTED_MAX), shared.state.stamps());
+    let limit = limit.unwrap_or(LISTED_MAX);
+    let stamps = shared.state.stamps();
+
+    // Search the requested indexes, as far as the history still has their events.
     let kept = shared.state.blocking_read().machine.v2_events().bounds();
     let first = kept.start.max(request.after.max(0).cast_unsigned() + 1);
-    let before = request
-        .before
-        .map_or(kept.end, |position| kept.end.min(position.revision.max(0).cast_unsigned()));
-    let (mut end, mut changes, mut stamps) = (before, Vec::new(), Reader::new(&stamps, Series::V2));
+    let before = match request.before {
+        Some(position) => kept.end.min(position.revision.max(0).cast_unsigned()),
+        None => kept.end,
+    };
+
+    // The newest changes come first, so go backwards. Each chunk gets its own view, because the
+    // database cannot reuse the pages of a view while it is being read.
+    let mut end = before;
+    let mut changes = Vec::new();
+    let mut stamps = Reader::new(&stamps, Series::V2);
     while first < end && changes.len() < limit && before - end < SEARCHED_MAX {
         let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS).max(first);
         let rows =
             EventRows::pin(&shared.state.blocking_read().overlay, shared.state.view(), start..end);
-        let (room, mut found) = (limit - changes.len(), VecDeque::new());
+
+        // The rows of a chunk are visited oldest first, so later matches push out earlier matches.
+        let room = limit - changes.len();
+        let mut found = VecDeque::new();
         rows.visit(|index, row| {
             if let Some(key) =
                 shown_key(request, EventHead::parse(row)?).filter(|key| may_read(key))
@@ -54,7 +66,13 @@ pub fn list(
             }
             Some(())
         })?;
-        end = found.back().filter(|_| found.len() == room).map_or(start, |(index, ..)| *index);
+
+        // If the response is full, older matches of this chunk may have been pushed out. The next
+        // request must then continue before the oldest listed change, not before the chunk.
+        end = match found.back() {
+            Some((oldest_index, ..)) if found.len() == room => *oldest_index,
+            _ => start,
+        };
         for (index, key, event) in found {
             let exists =
                 !matches!(event.action, Action::Delete | Action::CompareAndDelete | Action::Expire);
@@ -63,6 +81,7 @@ pub fn list(
             changes.push(authors::change(key, index, value, stamps.stamp(index)?));
         }
     }
+
     let next = (first < end).then(|| Place { revision: end.cast_signed(), sub: 0 });
     Ok(ChangesResponse {
         changes,
@@ -73,14 +92,18 @@ pub fn list(
 
 /// Returns the key under which an event is listed, if the request asks for it.
 fn shown_key<'a>(request: &'a ChangesRequest, event: EventHead<'a>) -> Option<&'a [u8]> {
-    let key = event
-        .path
-        .strip_prefix(KEYS)
-        .filter(|key| key.starts_with('/') && !event.refresh)?
-        .as_bytes();
+    // Only user keys are listed, and a refresh does not count as a change.
+    let key = event.path.strip_prefix(KEYS)?;
+    if !key.starts_with('/') || event.refresh {
+        return None;
+    }
+
+    let key = key.as_bytes();
     if key == request.key || (request.is_prefix && key.starts_with(&request.key)) {
         return Some(key);
     }
+
+    // Deleting a directory yields one event, which also stands for the keys under it.
     let is_below = request.key.strip_prefix(key).is_some_and(|rest| rest.starts_with(b"/"));
     (event.removes_directory && is_below).then_some(&request.key)
 }

@@ -29,6 +29,7 @@ pub struct V2Changes {
 /// # Errors
 /// The database cannot be read, or has a malformed row.
 pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes, HistoryError> {
+    // Hold the lock only to pin the rows. Reading them may take some milliseconds.
     let (rows, next) = {
         let published = shared.state.blocking_read();
         let kept = published.machine.v2_events().bounds();
@@ -37,17 +38,20 @@ pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes,
         let rows = EventRows::pin(&published.overlay, shared.state.view(), start..end);
         (rows, (start > kept.start).then_some(start))
     };
+
     let mut changes = Vec::new();
     rows.visit(|index, row| {
         let head = EventHead::parse(row)?;
         let is_below = || path.strip_prefix(head.path).is_some_and(|rest| rest.starts_with('/'));
         if head.removes_directory && is_below() {
+            // The key has no event of its own when a directory above it is removed.
             changes.push((index, true));
         } else if head.path == path && !head.refresh {
             changes.push((index, event_rows::decode(index, row)?.node.value.is_none()));
         }
         Some(())
     })?;
+
     changes.reverse();
     Ok(V2Changes { changes, next })
 }
@@ -64,7 +68,8 @@ impl EventRows {
     /// was taken while holding the lock on the overlay.
     #[must_use]
     pub(crate) fn pin(overlay: &Overlay, view: Arc<dyn View>, indexes: Range<u64>) -> Self {
-        let (start, end) = (row_key(indexes.start), row_key(indexes.end));
+        let start = row_key(indexes.start);
+        let end = row_key(indexes.end);
         Self { overlay: overlay.part(Bucket::V2Events, &start..&end), view, indexes }
     }
 
@@ -92,19 +97,27 @@ impl EventRows {
         let mut malformed = None;
         let reader = Reader::new(&self.overlay, &self.view);
         let scanned = reader.scan(Bucket::V2Events, &row_key(start), &mut |key, row| {
+            // The scan goes on to the next row that exists. Stop at a gap, so that no caller skips
+            // an event without noticing.
             if start >= end || key != row_key(start) {
                 return ControlFlow::Break(());
             }
+
             let Some(flow) = visit(start, row) else {
                 malformed = Some(format!("malformed row of v2 event {start}"));
                 return ControlFlow::Break(());
             };
             flow?;
+
             start += 1;
             ControlFlow::Continue(())
         });
+
         scanned.map_err(|error| read_error(&error))?;
-        malformed.map_or(Ok(start), |text| Err(HistoryError(text)))
+        match malformed {
+            Some(message) => Err(HistoryError(message)),
+            None => Ok(start),
+        }
     }
 
     /// Passes the events to `searches`. Returns the same as [`EventRows::visit`].
@@ -117,6 +130,7 @@ impl EventRows {
         mut respond: impl FnMut(T, &Arc<V2Notice>),
     ) -> Result<u64, HistoryError> {
         self.visit(|index, row| {
+            // The head of a row decides who wants the event, so most rows are never decoded.
             let responded = searches.served_by(index, EventHead::parse(row)?);
             if !responded.is_empty() {
                 let event = event_rows::decode(index, row)?;

@@ -41,9 +41,11 @@ impl EventSender {
     pub(super) fn has_room(&self, position: usize) -> bool {
         let events = self.waiting.events.load(Ordering::Relaxed);
         let bytes = self.waiting.bytes.load(Ordering::Relaxed);
-        let is_small = events < limits::V2_WATCHER_EVENTS_SURE + position
+
+        // etcd queues 100 events of any size, so the size limit applies only beyond that number.
+        let is_within_size = events < limits::V2_WATCHER_EVENTS_SURE + position
             || bytes < limits::V2_WATCHER_BYTES_MAX;
-        is_small && events < (limits::V2_WATCHER_EVENTS_MAX + position).min(EVENTS_MAX)
+        is_within_size && events < (limits::V2_WATCHER_EVENTS_MAX + position).min(EVENTS_MAX)
     }
 }
 
@@ -116,6 +118,7 @@ impl Batch {
     /// Sends the events.
     pub(super) fn send(self) {
         for Delivery { notice, sender, waiting } in self.0 {
+            // Count the bytes before sending, because the receiver subtracts them on arrival.
             waiting.bytes.fetch_add(notice.text_bytes(), Ordering::Relaxed);
             // Sending fails if the client has disconnected. Its watcher is removed in any case.
             drop(sender.send(notice));
