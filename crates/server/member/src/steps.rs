@@ -151,26 +151,31 @@ impl Steps {
         for note in &restored.notes {
             tracing::info!(note, "restored");
         }
+
         let published = Published::new(machine, restored.ops, receipt);
         let state = State::new(metadata.node_id, published, engine.as_ref());
         let (waiters, raft_end, apply_end) = Waiters::new(metadata.node_id, Arc::clone(&clock));
         let shared =
             Arc::new(Shared::new(metadata.node_id, state, waiters, options, tuning, clock));
         shared.stats.repairs.set(u64::from(booted.found.is_repairing()));
+
         let (host, connected) = connect(&shared);
         let all = shared.as_ref();
         let duties =
             Duties::new(&Arc::new(all.into()), Arc::clone(&host), &mut driver, duties, attributes);
+
+        // The member may have stopped before a compaction had deleted all its rows.
         let mut compact = Compact::new(&all.into());
         if let Some(revision) = restored.resume_compaction {
             compact.receive(ToCompact::Resume(revision));
         }
+
         let Booted { settings, snapshot_index, .. } = booted;
         let adopted = booted.found.is_adopted();
         let archive = shared.options.archive.as_ref();
         let steps = Self {
-            archive: archive.map(|it| {
-                (Archive::new(&all.into(), it, &host), Bases::new(&all.into(), it, &host))
+            archive: archive.map(|options| {
+                (Archive::new(&all.into(), options, &host), Bases::new(&all.into(), options, &host))
             }),
             raft: Raft::new(&all.into(), raft_end, driver, receipt),
             log: Log::new(&all.into(), wal, booted.clean_stop, snaps.clone(), receipt),

@@ -92,12 +92,15 @@ impl Step for Apply {
             {
                 *response = Some(state);
             }
+            // Nothing waits for this response. `Flush`, for example, reports room at every commit.
             (ToApply::RoomMade | ToApply::Replaced(_) | ToApply::ConfState(..), _) => {}
         }
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         self.continue_delete(host);
+
+        // Jobs run in order, so no job starts while an earlier job waits for another step.
         match self.waiting.take() {
             None => self.next_job(host)?,
             Some(Waiting::ConfState(entry, receipt, decision, Some(conf_state))) => {
@@ -108,6 +111,7 @@ impl Step for Apply {
             }
             Some(waiting) => self.waiting = Some(waiting),
         }
+
         let has_job = self.waiting.is_none() && !self.jobs.is_empty();
         Ok(match &self.large_deletes {
             Some(delete) if !has_job || delete.blocks_jobs => Next::At(delete.step_at),
@@ -165,6 +169,7 @@ impl Apply {
         if self.must_wait_for_delete() {
             return Ok(());
         }
+
         let Some(job) = self.jobs.pop_front() else { return Ok(()) };
         match job {
             // Nothing else slows down apply when the database falls behind.
@@ -175,6 +180,8 @@ impl Apply {
             }
             ApplyJob::Entries(entries, receipt) => self.entries(entries, receipt, host)?,
             ApplyJob::Install(snapshot, receipt) => self.begin_install(snapshot, receipt, host),
+            // A snapshot has replaced the database since this job was made. The new database may
+            // still have older rows, and deleting a tombstone before them would revive its key.
             ApplyJob::CompactRows(.., generation) | ApplyJob::CompactFinish(_, generation)
                 if generation != self.generation =>
             {
@@ -212,6 +219,8 @@ impl Apply {
                 1
             }
         };
+
+        // The rest goes to the front of the queue, because entries must be applied in log order.
         if taken < entries.len() {
             entries.nth(taken - 1);
             self.jobs.push_front(ApplyJob::Entries(entries, receipt));
@@ -230,6 +239,8 @@ impl Apply {
         let shared = &self.shared;
         let entries = &entries[..entries.len().min(shared.tuning.apply_entries)];
         let mut done = Vec::with_capacity(entries.len());
+
+        // The machine and the overlay change under one lock, so readers see both together.
         {
             let Published { machine, overlay, receipt: latest } = &mut *shared.state.write();
             *latest = receipt;
@@ -237,20 +248,25 @@ impl Apply {
             // Used only for the `ttl` shown in v2 events. It never affects the result of an entry.
             machine.observe_time(shared.clock.unix_ns());
             let v2_before = machine.v2().stats();
+
             let began = shared.clock.now();
             let mut started = began;
             for entry in entries {
+                // Readers wait for this lock, so the chunk ends when its time is used up.
                 let is_late = started - began > CHUNK_TIME;
                 if entry.entry_type != EntryType::Normal || is_late || !machine.can_apply(entry) {
                     break;
                 }
+
                 let mut applied = machine.apply(entry, &OverlayHistory { overlay, view })?;
                 overlay.extend(std::mem::take(&mut applied.ops));
+
                 // The clock is read once per entry: the end of one is the start of the next.
                 let ended = shared.clock.now();
                 let took = ended - started;
                 started = ended;
                 self.warn_if_slow(entry, took);
+
                 shared.leasing.applied(&applied.local);
                 shared.logins.applied(machine, &applied.local);
                 shared.stats.applied(&applied, took);
@@ -258,6 +274,7 @@ impl Apply {
                 host.observe(Observed::Applied(entry, &applied, machine, &rows));
                 done.push(applied);
             }
+
             shared.stats.v2.wrote(&v2_before, &machine.v2().stats());
             if let Some(changed_keys) = shared.changed_keys.get() {
                 changed_keys.applied(&done, machine.store());
@@ -265,6 +282,7 @@ impl Apply {
             shared.summary.update(machine);
             self.feed_archive(&entries[..done.len()], &done, host);
         }
+
         let count = done.len();
         // After an election, raft accepts a configuration change only once the first entry of the
         // term is applied.
@@ -277,8 +295,8 @@ impl Apply {
     /// the archive sees as applied has been passed on.
     fn feed_archive(&self, entries: &[Entry], results: &[apply::Applied], host: &dyn Host) {
         // While a v2 key has a TTL, the leader proposes a SYNC twice a second.
-        let is_idle = |it: &apply::Applied| {
-            it.kind == Some(apply::RequestKind::V2Sync) && it.v2_events.is_empty()
+        let is_idle = |applied: &apply::Applied| {
+            applied.kind == Some(apply::RequestKind::V2Sync) && applied.v2_events.is_empty()
         };
         if self.shared.archiving.queue.push(entries, || !results.iter().all(is_idle)) {
             host.send(Message::Archive(ToArchive::Wake));
@@ -289,7 +307,8 @@ impl Apply {
         let expected_duration = self.shared.options.warning_apply_duration;
         if took > expected_duration {
             self.shared.stats.slow_applies.add(1);
-            let (index, size) = (entry.index, entry.data.len());
+            let index = entry.index;
+            let size = entry.data.len();
             tracing::warn!(?took, ?expected_duration, index, size, "apply request took too long");
         }
     }
@@ -302,7 +321,9 @@ impl Apply {
         host: &dyn Host,
     ) -> Result<(), FatalError> {
         let decision = self.shared.state.read().machine.check_conf_change(&entry)?;
-        let (index, change) = (LogIndex(entry.index), decision.change.clone());
+
+        let index = LogIndex(entry.index);
+        let change = decision.change.clone();
         host.send(Input::ConfChangeApplied { index, change }.into());
         self.waiting = Some(Waiting::ConfState(entry, receipt, Box::new(decision), None));
         Ok(())
@@ -319,16 +340,19 @@ impl Apply {
         let applied = {
             let Published { machine, overlay, receipt: latest } = &mut *self.shared.state.write();
             *latest = receipt;
+
             let v2_before = machine.v2().stats();
             let mut applied = machine.apply_conf_change(entry, decision, conf_state)?;
             self.shared.stats.v2.wrote(&v2_before, &machine.v2().stats());
             overlay.extend(std::mem::take(&mut applied.ops));
+
             self.shared.state.copy_flags(self.shared.local, machine);
             self.shared.summary.update(machine);
             host.observe(Observed::Applied(entry, &applied, machine, &NoHistory));
             self.feed_archive(std::slice::from_ref(entry), std::slice::from_ref(&applied), host);
             applied
         };
+
         // Raft accepts the next configuration change only when it knows that this one is applied.
         self.pass_on_results(vec![applied], true, host);
         Ok(())
@@ -338,9 +362,11 @@ impl Apply {
         let ApplyHandles { stats, clock, state, .. } = &self.shared;
         let Published { machine, overlay, .. } = &mut *state.write();
         let began = clock.now();
+
         let ops = machine.compact_step(rows, at);
         stats.compacted_rows.add(ops.len() as u64);
         overlay.extend(ops.into_iter().chain(stamps));
+
         let pause = clock.now() - began;
         stats.index_pauses.observe(pause);
         stats.compaction_pauses.observe(pause);
@@ -354,12 +380,15 @@ impl Apply {
 
     fn register_v2(&mut self, registrations: Vec<V2Registration>) {
         self.shared.stats.v2.watch_requests.add(registrations.len() as u64);
+
         let mut registrations = registrations.into_iter().peekable();
         while registrations.peek().is_some() {
             let published = self.shared.state.read();
-            let (store, oldest) = (published.machine.v2(), published.machine.v2_events().first());
+            let store = published.machine.v2();
+            let oldest = published.machine.v2_events().first();
             let is_cached = self.shared.tuning.caches_v2_events;
             let store = if is_cached { store } else { &store.clone().without_history() };
+
             for registration in registrations.by_ref().take(V2_REGISTRATIONS_MAX) {
                 self.v2_watchers.serve(store, oldest, registration);
             }

@@ -87,8 +87,9 @@ impl Archive {
         match self.round {
             Round::Due => self.begin_round(now, host),
             Round::Confirming(ref mut asked, time) => {
-                // Without a quorum, what is applied is still worth saving.
-                let deadline = time.instant + self.pace.backoff / 2;
+                // Without a quorum, what is applied is still worth saving. So the wait is limited.
+                let quorum_timeout = self.pace.backoff / 2;
+                let deadline = time.instant + quorum_timeout;
                 let has_quorum = match asked.poll() {
                     Poll::Pending if now < deadline => return Ok(Next::At(deadline)),
                     response => response == Poll::Ready(Some(Ok(()))),
@@ -109,7 +110,10 @@ impl Archive {
             Round::Over { began, had_quorum, has_checked } => {
                 let round_due = began + self.interval(had_quorum);
                 let check_due = self.writer.check_due(now);
-                if check_due.is_some_and(|due| due <= now) && (now < round_due || !has_checked) {
+
+                // Under load the next round is always due, so a check gets one step even then.
+                let may_check = now < round_due || !has_checked;
+                if may_check && check_due.is_some_and(|due| due <= now) {
                     self.round = Round::Over { began, had_quorum, has_checked: true };
                     if self.writer.check()? == Then::NewRound {
                         self.round = Round::Due;
@@ -121,6 +125,7 @@ impl Archive {
                 }
             }
         }
+
         Ok(Next::Again)
     }
 
@@ -140,10 +145,15 @@ impl Archive {
 
     fn begin_round(&mut self, now: Instant, host: &dyn Host) {
         let time = Timestamp { unix_ms: self.shared.clock.unix_ms(), instant: now };
+
+        // The only member of a cluster needs no quorum: nobody else can have acknowledged a write.
         let is_up_to_date = self.shared.raft.sole_member.is_up_to_date(self.shared.state.applied());
         if is_up_to_date {
             return self.set_goal(time, true);
         }
+
+        // A linearizable read completes once this member has applied everything that was
+        // acknowledged before `time`.
         let (sender, asked) = self.asker.channel();
         let read = self.shared.waiters.read(vec![sender]);
         host.send(Input::ReadIndex(read.into_iter().collect()).into());
@@ -166,12 +176,14 @@ impl Archive {
         let now = self.shared.clock.now();
         self.writer.log.clocks.poll(&self.shared, &self.asker, &self.pace);
         self.writer.log.note_applied();
+
         match self.failure {
             Some((_, retry_at)) if now < retry_at => return Next::At(retry_at),
-            // Another member may have written meanwhile.
+            // After a long failure, another member may have written to the store meanwhile.
             Some((since, _)) if since + self.pace.poll_interval <= now => self.start_over(),
             _ => {}
         }
+
         let since = self.failure.take().map_or(now, |(since, _)| since);
         self.advance(now, host).unwrap_or_else(|error| {
             self.shared.archiving.report(Work::Entries, Some(error));
@@ -195,9 +207,13 @@ impl Step for Archive {
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let was_writer = self.role.is_writer;
         let decide_at = self.role.decide(&self.shared, &self.asker, &self.pace);
+
+        // If this member takes over later, it must know which history has its log.
         if let Some(history) = self.role.seen_history.take() {
             self.writer.chooser.remember(history);
         }
+
+        // What this member knew about the store is outdated once another member has been writing.
         if self.role.is_writer != was_writer {
             self.writer.reporter.set_writer(self.role.is_writer);
             self.writer.log = Log::new(&self.shared, self.pace);
@@ -206,6 +222,7 @@ impl Step for Archive {
         if !self.role.is_writer {
             return Ok(Next::At(decide_at));
         }
+
         let next = self.work(host);
         Ok(if let Next::At(at) = next { Next::At(at.min(decide_at)) } else { next })
     }

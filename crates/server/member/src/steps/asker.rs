@@ -99,6 +99,8 @@ impl Asker {
             (member.id, self.ask(|sender| query(peer, sender)))
         };
         let open: Vec<_> = members.map(ask).collect();
+
+        // With nobody to ask, no response would wake the step to collect the empty round.
         if open.is_empty() {
             self.waker.wake_by_ref();
         }
@@ -117,9 +119,14 @@ impl<T> Asked<T> {
 impl<T> Round<T> {
     /// Takes the responses if none is outstanding. A member that did not respond has `None`.
     pub(super) fn take_responses(&mut self) -> Option<Vec<(NodeId, Option<T>)>> {
-        self.open.retain_mut(|(id, asked)| {
-            asked.poll().map(|response| self.responses.push((*id, response))).is_pending()
+        self.open.retain_mut(|(id, asked)| match asked.poll() {
+            Poll::Ready(response) => {
+                self.responses.push((*id, response));
+                false
+            }
+            Poll::Pending => true,
         });
+
         self.open.is_empty().then(|| std::mem::take(&mut self.responses))
     }
 }

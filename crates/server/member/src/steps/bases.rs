@@ -120,12 +120,15 @@ impl Bases {
                 self.requests.retain(|request| !request.is_closed());
                 self.requests.extend(self.shared.archiving.take_base_requests());
                 schedule.rivals.run(&self.shared.archiving, &self.options, self.shared.clock.now());
+
                 // Under constant load a base may always be due, and a store may forbid deletes.
                 // Neither job may starve the other.
                 let next = self.expire(schedule);
                 let Some(content) = self.due(schedule) else {
                     return next.inspect(|_| self.shared.archiving.report(Work::Bases, None));
                 };
+
+                // A base is read from the database, so `Flush` must first commit what is applied.
                 let (sender, asked) = self.asker.channel();
                 host.send(CaptureFor::Archive(sender).into());
                 self.stage = Stage::Capturing(asked, content);
@@ -136,6 +139,7 @@ impl Bases {
                     self.stage = Stage::Idle;
                     return Ok(Next::At(self.shared.clock.now() + self.options.pace.backoff));
                 };
+
                 let upload = Upload::begin(
                     &self.shared,
                     &self.options,
@@ -156,17 +160,22 @@ impl Bases {
     }
 
     fn due(&self, schedule: &Schedule) -> Option<Content> {
+        // The writer lacks a base for its chain, or a client has asked for a base.
         if self.bases_written < self.chain.bases_needed || !self.requests.is_empty() {
             return Some(Content::Base);
         }
+
+        // A recent base keeps the replay of a restore short. Without new entries it would not help.
         let base = schedule.own_base.into_iter().fold(self.chain.base?, BaseId::max);
         let period =
             self.options.retention.into_iter().fold(self.options.pace.base_period, Duration::min);
         // A wrong clock only makes a base come early.
         let is_old = self.shared.clock.unix_ms().abs_diff(base.unix_ms) >= millis(period);
-        if base.index < self.appended && (is_old || self.entry_bytes >= schedule.base_at_bytes) {
+        let has_grown = self.entry_bytes >= schedule.base_at_bytes;
+        if base.index < self.appended && (is_old || has_grown) {
             return Some(Content::Base);
         }
+
         let is_due =
             schedule.digest_index < self.appended && schedule.digest_at <= self.shared.clock.now();
         is_due.then_some(Content::DigestOnly)
@@ -177,18 +186,23 @@ impl Bases {
         schedule.digest_at = self.next_digest_time();
         schedule.digest_index = id.index;
         self.shared.archiving.report(Work::Bases, None);
+
         if content == Content::Base {
             tracing::info!(%history, index = id.index.0, "wrote a base to the archive");
             schedule.own_base = Some(id);
             schedule.base_at_bytes = self.next_base_bytes();
-            // This comes first, so that no state is called safe without it.
+
+            // Check for rival histories before the base is reported, so that no state is called
+            // safe without that check.
             let now = self.shared.clock.now();
             schedule.rivals = RivalCheck::new(history, now);
             schedule.rivals.run(&self.shared.archiving, &self.options, now);
+
             self.bases_written += 1;
             self.respond(&Ok(id));
             host.send(Message::Archive(ToArchive::BaseWritten));
         }
+
         let base = self.chain.base.max(schedule.own_base);
         // A store may forbid deletes. Retention then reports that, and old digests do no harm.
         drop(archive::delete_old_digests(
@@ -212,7 +226,11 @@ impl Bases {
 
     fn failed(&mut self, error: StoreError) -> Next {
         let mut backoff = self.options.pace.backoff;
-        if !matches!(&self.stage, Stage::Uploading(upload) if upload.may_retry()) {
+        let may_retry = matches!(&self.stage, Stage::Uploading(upload) if upload.may_retry());
+
+        // An upload holds a view, whose pages the database cannot reuse. So after a few failures it
+        // is given up, and the next attempt waits longer.
+        if !may_retry {
             let stage = std::mem::replace(&mut self.stage, Stage::Idle);
             self.respond(&Err(error.clone()));
             if let Stage::Uploading(upload) = stage {
@@ -220,6 +238,7 @@ impl Bases {
             }
             backoff = self.options.pace.poll_interval;
         }
+
         self.shared.archiving.report(Work::Bases, Some(error));
         self.retry_at = self.shared.clock.now() + backoff;
         Next::At(self.retry_at)
@@ -242,14 +261,18 @@ impl Step for Bases {
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let history = self.chain.history;
-        if self.schedule.as_ref().map(|it| it.history) != history {
+
+        // Work in progress belongs to one history, and is dropped when the writer leaves it.
+        if self.schedule.as_ref().map(|schedule| schedule.history) != history {
             self.stage = Stage::Idle;
             self.requests.clear();
             self.schedule = history.map(|history| self.schedule_for(history));
         }
+
         if self.shared.clock.now() < self.retry_at {
             return Ok(Next::At(self.retry_at));
         }
+
         let Some(mut schedule) = self.schedule.take() else {
             // A full store may keep a new history from beginning until retention has made room.
             return Ok(match self.expiry.run(&self.chain, &self.options) {
@@ -257,6 +280,7 @@ impl Step for Bases {
                 Err(error) => self.failed(error),
             });
         };
+
         let next = self.advance(&mut schedule, host).unwrap_or_else(|error| self.failed(error));
         self.schedule = Some(schedule);
         Ok(next)

@@ -103,6 +103,9 @@ impl Compact {
         if readers.hold_back(at, now) || watch.lock_table().watchers.hold_back(at) {
             return true;
         }
+
+        // Queued watch events may still need their previous values. A slow client must not block
+        // the compaction, so this wait has a timeout.
         let since = *self.queues_awaited_since.get_or_insert(now);
         now < since + WATCH_QUEUES_TIMEOUT && watch.needs_rows_before(at)
     }
@@ -116,10 +119,14 @@ impl Compact {
     ) -> Result<Stage, HistoryError> {
         let view = self.shared.state.view();
         let previous = finished_compaction(view.as_ref()).map_err(|it| read_error(&it))?;
+
+        // If this compaction has already finished in this database, its rows are gone and cannot be
+        // hashed.
         if from == RevKey::default() {
             self.pruner = Pruner::default();
             self.hash = (previous < at).then(|| CompactionHash::new(at, previous));
         }
+
         // A snapshot may have replaced the database in the meantime.
         self.hash.take_if(|hash| hash.reply().compact_revision != previous);
 
@@ -173,43 +180,57 @@ impl Step for Compact {
                 self.scheduled.push_back(revision);
             }
             ToCompact::Replaced(generation) => {
-                (self.generation, self.stage) = (generation, Stage::CommitStart);
+                self.generation = generation;
+                self.stage = Stage::CommitStart;
             }
             ToCompact::Continue => self.is_waiting = false,
         }
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
-        let Some(&at) = self.scheduled.front().filter(|_| !self.is_waiting) else {
+        if self.is_waiting {
             return Ok(Next::Idle);
-        };
-        let (now, budget) = (self.shared.clock.now(), self.shared.options.compaction);
+        }
+        let Some(&at) = self.scheduled.front() else { return Ok(Next::Idle) };
+
+        let now = self.shared.clock.now();
+        let budget = self.shared.options.compaction;
         self.stage = match self.stage {
+            // No row may be deleted before the compaction itself is durable. The commit also puts
+            // all rows up to the compacted revision into the database, where the scan reads them.
             Stage::CommitStart => self.ask(host, CaptureFor::Compaction, Stage::AwaitReaders),
             Stage::AwaitReaders => {
                 if self.is_held_back(at, now) {
                     return Ok(Next::At(now + READERS_POLL));
                 }
+
                 self.queues_awaited_since = None;
-                (self.began, self.uncommitted_bytes) = (now, 0);
+                self.began = now;
+                self.uncommitted_bytes = 0;
                 Stage::Read { from: RevKey::default(), not_before: now }
             }
             Stage::Read { not_before, .. } if now < not_before => return Ok(Next::At(not_before)),
             Stage::Read { from, .. } => {
                 self.next_batch(host, from, at).map_err(FatalError::during("compact database"))?
             }
+            // Deletions look small in the overlay, but are expensive to commit. Without this wait,
+            // they would pile up into one very long commit.
             Stage::Pause { .. } if self.uncommitted_bytes >= UNCOMMITTED_BYTES_MAX => {
                 self.uncommitted_bytes = 0;
                 self.ask(host, CaptureFor::Compaction, self.stage)
             }
             Stage::Pause { next } => Stage::Read { from: next, not_before: now + budget.pause },
             Stage::RecordEnd => {
-                if let Some(hash) = self.hash.take().filter(|_| at > self.resumed) {
+                // A resumed compaction may have deleted rows before they could be hashed.
+                if let Some(hash) = self.hash.take()
+                    && at > self.resumed
+                {
                     let is_compared = self.shared.options.policies.compaction_hash_check.is_some();
                     self.shared
                         .compaction_hashes
                         .add(hash.reply(), is_compared && hash.is_comparable());
                 }
+
                 self.ask(host, ApplyJob::CompactFinish(at, self.generation), Stage::CommitEnd)
             }
             // Otherwise a restart could resume a compaction that the client was told is done.
@@ -222,6 +243,7 @@ impl Step for Compact {
                 Stage::CommitStart
             }
         };
+
         Ok(if self.is_waiting { Next::Idle } else { Next::Again })
     }
 }
@@ -229,7 +251,10 @@ impl Step for Compact {
 /// Returns the revision of the last compaction that has finished in this view, or -1.
 fn finished_compaction(view: &dyn View) -> Result<Revision, EngineError> {
     let row = view.get(Bucket::Meta, b"finishedCompactRev")?;
-    Ok(row.and_then(|row| RevKey::parse(&row)).map_or(mvcc::NEVER_COMPACTED, |(key, _)| key.main))
+    match row.and_then(|row| RevKey::parse(&row)) {
+        Some((key, _)) => Ok(key.main),
+        None => Ok(mvcc::NEVER_COMPACTED),
+    }
 }
 
 /// A row of the bucket `key`, borrowed from its page.

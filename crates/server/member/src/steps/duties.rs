@@ -82,7 +82,8 @@ impl Duties {
         settings: duties::Settings,
         attributes: Attributes,
     ) -> Self {
-        let (now, policies) = (shared.clock.now(), shared.options.policies);
+        let now = shared.clock.now();
+        let policies = shared.options.policies;
         let asker = Asker::new(Arc::clone(&host), || Message::Duties(ToDuties::Responded));
         Self {
             shared: Arc::clone(shared),
@@ -133,33 +134,48 @@ impl Step for Duties {
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
-        let (shared, proposer, asker) = (&*self.shared, &self.proposer, &self.asker);
+        let shared = &*self.shared;
+        let proposer = &self.proposer;
+        let asker = &self.asker;
         let now = shared.clock.now();
         if shared.changes.take() {
             self.review_at = now + REVIEW_INTERVAL;
         }
+
+        // A member that has published itself has caught up with the log. Before that, it would act
+        // on downgrades and alarms that ended long ago.
         if self.publish.is_done() {
             self.downgrade.run(shared, proposer);
         }
         self.joins.run(shared, proposer, asker);
+
+        // Each duty does what is due, and returns when it must run again.
         let times = [
-            self.admission.as_mut().map_or(Ok(None), |it| it.run(shared, asker, host))?,
+            match &mut self.admission {
+                Some(admission) => admission.run(shared, asker, host)?,
+                None => None,
+            },
             self.publish.run(shared, proposer, asker),
             self.expiry.run(shared, proposer),
             self.cluster.run(shared, proposer, asker),
-            self.compaction.as_mut().and_then(|it| it.run(shared, proposer)),
-            self.publish.is_done().then(|| self.quota.run(shared, proposer)).flatten(),
-            self.quota_compaction
-                .as_mut()
-                .map_or(Ok(None), |it| it.run(shared, proposer, host))
-                .map_err(FatalError::during("survey history"))?,
-            self.promotion.as_mut().and_then(|it| it.run(shared, proposer, asker)),
-            self.priority.as_mut().and_then(|it| it.run(shared, asker, host)),
+            self.compaction.as_mut().and_then(|duty| duty.run(shared, proposer)),
+            if self.publish.is_done() { self.quota.run(shared, proposer) } else { None },
+            match &mut self.quota_compaction {
+                Some(duty) => duty
+                    .run(shared, proposer, host)
+                    .map_err(FatalError::during("survey history"))?,
+                None => None,
+            },
+            self.promotion.as_mut().and_then(|duty| duty.run(shared, proposer, asker)),
+            self.priority.as_mut().and_then(|duty| duty.run(shared, asker, host)),
             self.hash_checks.run(shared, proposer, asker)?,
             // Nothing else notices that a proposal has timed out.
             proposer.has_pending().then(|| now + REVIEW_INTERVAL),
             (now < self.review_at).then_some(self.review_at),
         ];
+
+        // Under load, waking for each change would be wasteful, and the review comes anyway. Only
+        // when no review is planned must the next change wake this step.
         if now >= self.review_at {
             shared.changes.wait(asker.waker());
         }

@@ -36,6 +36,7 @@ impl Step for Fetch {
         if self.requests.is_empty() && self.lookups.len() > LOOKUPS_MAX {
             self.lookups.clear();
         }
+
         // An earlier request for this follower is from an earlier term.
         self.requests.retain(|earlier| earlier.to != request.to);
         self.requests.push_back(request);
@@ -44,13 +45,16 @@ impl Step for Fetch {
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let Some(request) = self.requests.pop_front() else { return Ok(Next::Idle) };
         let consensus::Fetch { to, first, last, settled } = request;
-        let (disk, dir) = (self.shared.options.disk.as_ref(), &self.shared.options.paths.wal);
+        let disk = self.shared.options.disk.as_ref();
+        let dir = &self.shared.options.paths.wal;
+
         match self.lookups.entry(to).or_default().read(
             disk,
             dir,
             (first..=last, usize::MAX),
             settled,
         ) {
+            // The lookup needs more reads. The other followers get their turn first.
             Ok(None) => self.requests.push_back(request),
             Ok(Some(entries)) => host.send(Input::Fetched(request, entries).into()),
             Err(error) => {
@@ -60,6 +64,7 @@ impl Step for Fetch {
                 host.send(Input::Fetched(request, Vec::new()).into());
             }
         }
+
         Ok(if self.requests.is_empty() { Next::Idle } else { Next::Again })
     }
 }

@@ -82,25 +82,33 @@ impl Flush {
     fn take_rows(&mut self) {
         let published = &mut *self.shared.state.write();
         self.shared.state.clear_urgency();
+
         // A commit now would record the delete as applied without all its rows. The delete requests
         // a commit when it finishes.
         if published.machine.store().unfinished_delete().is_some() {
             return;
         }
+
         self.shared.state.rows_taken.notify_waiters();
         self.defragment.begin_if_ready(published.machine.store(), self.shared.state.sizes());
         let index = published.machine.consistent_index();
         if let Some(row) = self.shared.releases.take_change(published.machine.membership()) {
             published.overlay.extend(vec![row]);
         }
+
+        // Without rows, a commit is still needed to record a new index or to serve a capture.
         let is_wanted = !self.captures.is_empty() && !published.machine.is_replaying();
         if published.overlay.active().ops() == 0 && self.flushed == Some(index) && !is_wanted {
             return;
         }
+
+        // The index is committed with the rows, so that a restart applies no entry twice.
         published.overlay.extend(published.machine.meta_ops());
         let frozen = if is_wanted { published.machine.freeze() } else { None };
         let captured = frozen.map(|frozen| (frozen, std::mem::take(&mut self.captures)));
         let rows = published.overlay.begin_flush();
+
+        // `up_to` panics unless the log is durable this far: the file must never be ahead of it.
         self.taken = Some(Taken { receipt: published.receipt.up_to(index), rows, captured });
     }
 
@@ -109,18 +117,25 @@ impl Flush {
         let (Some(taken), Some(engine)) = (self.taken.take(), &mut self.engine) else {
             return Ok(());
         };
-        let (shared, Taken { receipt, rows, captured }) = (&self.shared, taken);
+        let shared = &self.shared;
+        let Taken { receipt, rows, captured } = taken;
+
+        // The state is not locked during the commit, so `Apply` and readers go on.
         let is_first = self.flushed.replace(receipt.index()).is_none();
         let mut parts = rows.to_parts(is_first);
         let began = shared.clock.now();
         engine.commit_parts(&mut parts).map_err(FatalError::during("commit database"))?;
         shared.stats.commits.observe(shared.clock.now() - began);
+
+        // Publish the new view before the overlay drops the rows, or a reader would find them in
+        // neither place.
         shared.state.set_view(engine.view());
         {
             let published = &mut *shared.state.write();
             published.overlay.finish_flush();
             measure(shared, published, engine.sizes());
         }
+
         if shared.options.policies.compacts_before_quota {
             host.send(Message::Duties(ToDuties::CheckSpace));
         }
@@ -135,11 +150,13 @@ impl Flush {
     fn after_commit(&mut self) -> Next {
         let now = self.shared.clock.now();
         self.schedule.end(now);
+
         // Poll, because no message reports the end of a replay or the release of an old view.
         if !self.captures.is_empty() || self.defragment.is_pending() {
             self.schedule.plan(Urgency::Soon, now);
         }
         self.schedule.plan(self.shared.state.urgency(), now);
+
         let is_defragmenting = self.defragment.is_wanted();
         self.shared.stats.defragmenting.set(u64::from(is_defragmenting));
         let has_work = self.is_hurried || is_defragmenting || self.replacement != Replacement::None;
@@ -156,8 +173,9 @@ impl Flush {
         self.shared.state.set_view(engine.view());
         measure(&self.shared, &mut self.shared.state.write(), engine.sizes());
         self.shared.stats.defragmenting.set(u64::from(self.defragment.is_wanted()));
+
         if let Some((result, clients)) = finished {
-            // The client may have left, so only the log is sure to tell somebody.
+            // The client may have disconnected, so the warning also goes to the log.
             if result == Defragmented::WithoutErasing {
                 tracing::warn!("{}", Defragmented::NOT_ERASED);
             }
@@ -165,6 +183,7 @@ impl Flush {
                 let _ = client.send(result);
             }
         }
+
         if self.shared.options.policies.compacts_before_quota {
             host.send(Message::Duties(ToDuties::CheckSpace));
         }
@@ -172,12 +191,15 @@ impl Flush {
     }
 
     fn replace(&mut self, index: LogIndex) -> Result<Arc<dyn View>, EngineError> {
-        // The old engine locks the file.
-        (self.engine, self.flushed) = (None, None);
+        // The old engine locks the file, so it is closed first.
+        self.engine = None;
+        self.flushed = None;
+
         let FlushHandles { options, state, .. } = &self.shared;
         let received = self.snaps.db_snapshot_path(index);
         let passwords = state.read().machine.passwords();
         boot::replace_database(options, &received, &*state.view(), Some(&passwords))?;
+
         let engine = BoltEngine::open(options.disk.as_ref(), &options.paths.db(), options.no_sync)?;
         Ok(self.engine.insert(Box::new(engine)).view())
     }
@@ -199,43 +221,56 @@ impl Step for Flush {
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
+        // One run takes the rows, and the next run commits them.
         if self.taken.is_some() {
             self.commit(host)?;
             return Ok(self.after_commit());
         }
+
         if let Replacement::Requested(index) = self.replacement {
             self.replacement = Replacement::AwaitsState;
             let view = self.replace(index).map_err(FatalError::during("open received database"))?;
             host.send(Message::Apply(ToApply::Replaced(view)));
         }
+
+        // Until `Apply` has installed the snapshot, a commit would put the old state into the new
+        // file.
         if self.replacement == Replacement::AwaitsState {
             return Ok(Next::Idle);
         }
+
         let now = self.shared.clock.now();
         if self.defragment.is_due(self.schedule.has_paused(now)) {
             self.move_pages(host).map_err(FatalError::during("defragment database"))?;
             return Ok(Next::Again);
         }
+
         let is_hurried = std::mem::take(&mut self.is_hurried);
-        self.schedule
-            .plan(if is_hurried { Urgency::Now } else { self.shared.state.urgency() }, now);
+        let urgency = if is_hurried { Urgency::Now } else { self.shared.state.urgency() };
+        self.schedule.plan(urgency, now);
         if !self.schedule.begin(now) {
             return Ok(self.wait());
         }
+
         self.take_rows();
         // Apply need not wait for the commit, which can be long. It is always notified, because its
         // request for room may be in flight.
         if self.taken.is_some() {
             host.send(Message::Apply(ToApply::RoomMade));
         }
+
         self.defragment.plan_round();
         Ok(if self.taken.is_some() { Next::Again } else { self.after_commit() })
     }
 
     fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
+        // The state in memory does not belong to the received database. The next start finishes
+        // the installation.
         if self.replacement != Replacement::None {
             return Ok(());
         }
+
+        // First commit the rows that were already taken, then the rows applied since.
         self.commit(host)?;
         self.take_rows();
         self.commit(host)
@@ -257,7 +292,8 @@ fn measure(
 }
 
 fn pass_on(purpose: CaptureFor, frozen: &Frozen, view: &Arc<dyn View>, host: &dyn Host) {
-    let (frozen, view) = (|| Box::new(frozen.clone()), Arc::clone(view));
+    let frozen = || Box::new(frozen.clone());
+    let view = Arc::clone(view);
     host.send(match purpose {
         CaptureFor::SnapFile => Message::Snapshots(ToSnapshots::Save(frozen())),
         CaptureFor::Follower => Message::Snapshots(ToSnapshots::ForFollower(frozen(), view)),

@@ -89,6 +89,8 @@ impl Log {
                 ToLog::Scrub => group.to_steps.push(Message::Scrub(self.wal.scrubber().into())),
             }
         }
+
+        // Only write here. The next run syncs the group.
         let began = self.shared.clock.now();
         self.wal.flush(false)?;
         self.shared.stats.wal_writes.observe(self.shared.clock.now() - began);
@@ -97,6 +99,8 @@ impl Log {
 
     fn append(&mut self, write: LogWrite, group: &mut Group) -> Result<(), WalError> {
         let LogWrite { number, entries, hard_state, received, must_sync, then } = write;
+        // A snapshot from the leader is installed only after its file and its record are durable,
+        // so that a restart can finish an interrupted installation.
         if let Some(snapshot) = received {
             let LogHandles { clock, stats, .. } = &self.shared;
             let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
@@ -104,12 +108,14 @@ impl Log {
             self.last_index = LogIndex(record.index);
             group.to_steps.push(ApplyJob::Install(snapshot, self.receipt()).into());
         }
+
         if let Some(last) = entries.last() {
             assert!(must_sync, "entry {} would get a receipt without a sync", last.index);
             self.last_index = LogIndex(last.index);
         }
         self.wal.append(&entries, hard_state.as_ref())?;
         self.stop.appended(&entries);
+
         group.must_sync |= must_sync;
         group.last = Some(number);
         group.to_peers.extend(then);
@@ -130,9 +136,11 @@ impl Log {
             stats.wal_syncs.observe(self.shared.clock.now() - began);
         }
         stats.wal_bytes.set(self.wal.written_bytes());
+
         if let Some(index) = group.release {
             self.wal.release_to(index)?;
         }
+
         if let Some(number) = group.last {
             host.observe(Observed::Synced(number));
         }
@@ -153,6 +161,8 @@ impl Step for Log {
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let fatal = FatalError::during("write log");
+        // A written group is synced before the next group is written, so that the receipt covers
+        // only durable entries. Jobs that arrive meanwhile share the next sync.
         if let Some(written) = self.unsynced.take() {
             if let Some(number) = self.sync(written, host).map_err(fatal)? {
                 host.send(Message::Raft(ToRaft::Persisted(number, self.receipt())));
@@ -162,6 +172,7 @@ impl Step for Log {
             let (group, began) = self.write(jobs).map_err(fatal)?;
             self.unsynced = Some((group, began));
         }
+
         Ok(if self.unsynced.is_none() && self.jobs.is_empty() { Next::Idle } else { Next::Again })
     }
 

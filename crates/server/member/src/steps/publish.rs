@@ -38,13 +38,21 @@ impl Step for Publish {
         let hub = &self.shared.watch;
         let free = || host.free_memory();
         hub.reclaim(&free);
+
+        // Finish the revisions that were taken before taking more, to keep them in order.
         if self.taken.revisions.is_empty() {
-            (self.taken, self.has_more) = (hub.take_waiting(), false);
+            self.taken = hub.take_waiting();
+            self.has_more = false;
         }
+
         let Table { watchers, queues, .. } = &mut *hub.lock_table();
+        // The events up to this revision were not passed on, because a snapshot was installed or
+        // too many events were waiting. Watchers read them from history.
         if let Some(revision) = self.taken.skip_to.take() {
             watchers.skip_to(revision);
         }
+
+        // Publish a bounded chunk, because streams need the same lock to add and cancel watchers.
         let mut sink = hub.sink(queues, &free);
         for _ in 0..CHUNK_REVISIONS {
             let Some((revision, events)) = self.taken.revisions.pop_front() else { break };
@@ -57,6 +65,7 @@ impl Step for Publish {
         if !self.taken.revisions.is_empty() {
             return Ok(Next::Again);
         }
+
         hub.published.send_replace(watchers.published());
         if watchers.wants_history() {
             host.send(Message::CatchUp);

@@ -58,23 +58,32 @@ impl Purge {
                     self.deleted.push_back((file, now + READERS_GRACE));
                 }
             };
+
             if let Err(error) = purge_files(options, recorded, keep) {
                 tracing::warn!(error = with_causes(&error), "failed to purge files");
                 self.deleted.truncate(before);
                 self.due = Some(now + RETRY_BACKOFF);
             }
         }
+
         self.truncate(now);
         self.due.into_iter().chain(self.deleted.front().map(|(_, at)| *at)).min()
     }
 
+    /// Frees the next part of the oldest deleted segment. With `discard`, freeing a whole segment
+    /// at once would stall the log's syncs.
     fn truncate(&mut self, now: Instant) {
-        let Some((file, _)) = self.deleted.front().filter(|(_, at)| *at <= now) else { return };
+        let Some((file, due)) = self.deleted.front() else { return };
+        if *due > now {
+            return;
+        }
+
         let rest = file.len().map_or(0, |len| len.saturating_sub(TRUNCATE_STEP_BYTES));
         // Closing the file frees what is left of it.
         if rest == 0 || file.set_len(rest).is_err() {
             self.deleted.pop_front();
         }
+
         if let Some((_, at)) = self.deleted.front_mut() {
             *at = (*at).max(now + TRUNCATE_PAUSE);
         }
@@ -88,9 +97,12 @@ fn purge_files(
 ) -> Result<(), wal::WalError> {
     let disk: &dyn Disk = options.disk.as_ref();
     let limit = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
+
+    // A limit of 0 keeps all files.
     if options.max_wals > 0 {
         log_names(&wal::purge(disk, &options.paths.wal, limit(options.max_wals), keep)?);
     }
+
     let snaps = SnapStore::new(options.disk.clone(), &options.paths.snap);
     if options.max_snapshots > 0 {
         // Keep all files from `recorded` on: after a crash, the later ones may have no record in
@@ -98,6 +110,7 @@ fn purge_files(
         let max = limit(options.max_snapshots).max(snaps.count_from(recorded)?);
         log_names(&wal::purge_snaps(disk, &options.paths.snap, ".snap", max)?);
     }
+
     // Keep all later databases, because raft may have accepted any of them.
     log_names(&snaps.release_snap_dbs(recorded)?);
     Ok(())

@@ -31,6 +31,10 @@ use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};
 use slow_disk::SlowLog;
 use ticker::Ticker;
 
+/// After a leader change, proposals that went to the former leader may still be applied. Their
+/// clients are told that the outcome is unknown only after this many election timeouts.
+const SETTLE_TIMEOUTS: u32 = 3;
+
 /// Passes inputs and ticks to the consensus core, and executes its effects.
 pub struct Raft {
     shared: RaftHandles,
@@ -62,9 +66,11 @@ impl Step for Raft {
     type Message = ToRaft;
 
     fn receive(&mut self, message: ToRaft) {
+        // The consensus core requires overdue ticks before any other input.
         if !self.is_awake {
             self.wake(self.shared.clock.now());
         }
+
         let clock = &self.shared.clock;
         let mut input = match message {
             ToRaft::Input(input) => input,
@@ -85,6 +91,8 @@ impl Step for Raft {
                 Input::SnapshotReady(snapshot)
             }
             ToRaft::SnapshotRecord(record) => {
+                // Startup ignores a snapshot record above the commit index in the log. So the
+                // commit index is written first, and `run` sends the record after that write.
                 self.log_keeper.saved(LogIndex(record.index), self.driver.log_bytes());
                 self.snapshot_record = Some(*record);
                 Input::RecordCommit
@@ -94,12 +102,14 @@ impl Step for Raft {
                 return self.lease_keeper.iter_mut().for_each(LeaseKeeper::want_batch);
             }
         };
+
         if let Input::Message(message) = &mut input
             && (self.is_stranger(NodeId(message.from))
                 || !drop_forwarded_v2_writes(&self.shared, message))
         {
             return;
         }
+
         match &input {
             Input::Propose(proposals) => {
                 self.waiters.taken(proposals.iter().map(|(id, _)| *id));
@@ -107,9 +117,11 @@ impl Step for Raft {
             Input::ProposeConfChange(id, _) => self.waiters.taken(std::iter::once(*id)),
             Input::PeerExited(id) => self.waiters.process_ended(*id),
             Input::SnapshotSent { to, .. } => self.log_keeper.sent(*to, clock.now()),
+            // A follower may still need these entries, so `truncate_log` picks the time.
             Input::Compact(index) => return self.log_keeper.put_off(*index),
             _ => {}
         }
+
         self.driver.step(input);
     }
 
@@ -118,17 +130,25 @@ impl Step for Raft {
         self.wake(now);
         self.truncate_log(now);
         self.tick_until(now);
+
         self.work(host)?;
         self.keep_leases(now, host)?;
         self.record_commit_if_due(now, host)?;
+
+        // `work` has passed the commit index to `Log`, so the record can follow it.
         if let Some(record) = self.snapshot_record.take() {
             host.send(Message::Log(ToLog::SnapshotRecord(record)));
         }
+
+        // A follower needs an entry that its release cannot apply. Once that entry is truncated,
+        // raft sends the follower a snapshot instead.
         if let Some(index) = self.release_filter.take_withheld() {
             self.driver.step(Input::Compact(index));
         }
+
         // If the snapshot is being sent, the transfer holds its own reference to the database.
         self.offered = None;
+
         self.shared.raft.set_status(&self.driver);
         Ok(Next::At(self.sleep()))
     }
@@ -143,18 +163,20 @@ impl Step for Raft {
 }
 
 impl Raft {
-    /// Whether a voter that has a leader does not know this sender. If the two have continued from
-    /// different states of the cluster, the sender would overwrite the log before that is reported.
+    /// Whether this member is a voter with a leader, and does not know the sender. If the two
+    /// members have continued from different states of the cluster, the sender would overwrite the
+    /// log before the divergence is reported.
     fn is_stranger(&self, from: NodeId) -> bool {
-        self.shared.options.policies.is_automatic
+        let checks_sender = self.shared.options.policies.is_automatic
             && self.shared.raft.view().leader.is_some_and(|leader| leader != from)
-            && self.driver.has_complete_log()
-            && {
-                let membership = self.shared.summary.membership();
-                !membership.members.contains_key(&from)
-                    && !membership.removed.contains(&from)
-                    && membership.voters().any(|it| it.id == self.shared.local)
-            }
+            && self.driver.has_complete_log();
+        if !checks_sender {
+            return false;
+        }
+
+        let membership = self.shared.summary.membership();
+        let is_known = membership.members.contains_key(&from) || membership.removed.contains(&from);
+        !is_known && membership.voters().any(|voter| voter.id == self.shared.local)
     }
 
     pub(super) fn new(
@@ -163,14 +185,17 @@ impl Raft {
         mut driver: Driver,
         receipt: Receipt,
     ) -> Self {
-        let (now, tick) = (shared.clock.now(), shared.options.timing.tick);
+        let now = shared.clock.now();
+        let tick = shared.options.timing.tick;
         driver.set_limits(shared.tuning.memory.raft);
+
         let retention = Retention {
             catch_up: shared.tuning.follower_catch_up,
             entries: shared.options.snapshot_count,
             bytes: shared.tuning.memory.raft.log_bytes,
         };
         let log_keeper = LogKeeper::new(retention, driver.status().applied);
+
         Self {
             shared: shared.clone(),
             waiters,
@@ -199,20 +224,27 @@ impl Raft {
     /// Executes the effects that raft has produced from its inputs.
     fn work(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         let effects = self.driver.drain();
-        let sole_term = self.driver.sole_term().filter(|_| !self.driver.has_peers());
+
+        // A member that is alone trusts its own state without asking a quorum. That must end
+        // before any effect tells a second member that it belongs to the cluster.
+        let sole_term = if self.driver.has_peers() { None } else { self.driver.sole_term() };
         self.shared.raft.sole_member.set_sole_term(sole_term, self.driver.committed());
+
         // Publish the commit index in this process before other members learn of it. As soon as
         // they know it, they may confirm a lease to a client. A query about this lease must then
         // wait here until the entry that granted it is applied.
         self.shared.raft.set_committed(self.driver.committed());
+
         self.execute(effects, host)
     }
 
     fn truncate_log(&mut self, now: Instant) {
         let snapshot_bytes = |index| {
-            let is_lacked = self.driver.status().progress.iter().any(|(_, it)| it.matched < index);
+            let is_lacked =
+                self.driver.status().progress.iter().any(|(_, progress)| progress.matched < index);
             if is_lacked { self.shared.quota.used_bytes() } else { 0 }
         };
+
         if let Some(index) = self.log_keeper.due(now, self.driver.log_bytes(), snapshot_bytes) {
             self.driver.step(Input::Compact(index));
         }
@@ -221,8 +253,10 @@ impl Raft {
     fn keep_leases(&mut self, now: Instant, host: &dyn Host) -> Result<(), FatalError> {
         let Some(keeper) = &mut self.lease_keeper else { return Ok(()) };
         let Some(proposal) = keeper.run(&self.shared, &self.driver, now) else { return Ok(()) };
+
         self.driver.step(proposal);
         self.work(host)?;
+        // The keeper proposes no further batch until this index is committed.
         self.lease_keeper.iter_mut().for_each(|keeper| keeper.appended(self.driver.last_index()));
         Ok(())
     }
@@ -238,9 +272,13 @@ impl Raft {
     /// Returns when this step must run again.
     fn sleep(&mut self) -> Instant {
         self.is_awake = false;
+
+        // An idle member sleeps through ticks on purpose, which must not count as a stall.
         let tick = self.ticker.plan_wake_up(self.driver.quiet_ticks());
         self.shared.raft.stall_detector.excuse_until(tick - self.shared.options.timing.tick);
-        let settled = self.leader_changed_at.map(|since| since + 3 * self.election_timeout);
+
+        let settled =
+            self.leader_changed_at.map(|since| since + SETTLE_TIMEOUTS * self.election_timeout);
         let review = self.lease_keeper.as_ref().and_then(LeaseKeeper::next_run);
         settled.into_iter().chain(review).fold(tick, Instant::min)
     }
@@ -251,9 +289,13 @@ impl Raft {
         if !self.driver.has_unrecorded_commit() {
             return Ok(());
         }
-        if now - *self.unrecorded_since.get_or_insert(now) < self.shared.options.timing.tick / 2 {
+
+        let waited = now - *self.unrecorded_since.get_or_insert(now);
+        let half_tick = self.shared.options.timing.tick / 2;
+        if waited < half_tick {
             return Ok(());
         }
+
         self.driver.step(Input::RecordCommit);
         self.work(host)
     }
@@ -264,13 +306,18 @@ impl Raft {
         if was_held_up && self.shared.raft.view().is_leader {
             self.shared.stats.late_heartbeats.add(1);
         }
+
         for _ in 0..self.ticker.take_due(now) {
             self.driver.step(Input::Tick);
         }
+
         self.slow_log.committed(self.driver.committed(), now);
         if self.shared.options.policies.leader_priority > 0 && self.slow_log.may_lag(now) {
             self.shared.raft.set_disk_lagged();
         }
+
+        // Heartbeats do not wait for the disk, so the followers would never replace a leader with a
+        // slow disk. The leader has to hand over by itself.
         if self.slow_log.should_hand_over(now)
             && let Some(next) = self.successor()
         {
@@ -279,7 +326,12 @@ impl Raft {
             self.slow_log.tried_transfer(now);
             self.driver.step(Input::TransferLeader(next));
         }
-        if self.leader_changed_at.is_some_and(|since| now - since >= 3 * self.election_timeout) {
+
+        // Proposals that went to a former leader have had their time to be applied.
+        let has_settled = self
+            .leader_changed_at
+            .is_some_and(|since| now - since >= SETTLE_TIMEOUTS * self.election_timeout);
+        if has_settled {
             self.leader_changed_at = None;
             let leader = self.shared.raft.view().leader;
             self.waiters.leader_settled(leader);
@@ -290,8 +342,11 @@ impl Raft {
     /// a member only if the others have committed entries without this leader. Only then can they
     /// also elect a new leader without this member's vote, which waits for the same disk.
     fn successor(&self) -> Option<NodeId> {
-        let (voters, status) = (self.driver.conf_state().voters, self.driver.status());
-        let own = status.progress.iter().find(|(id, _)| *id == self.shared.local)?.1.matched;
+        let voters = self.driver.conf_state().voters;
+        let status = self.driver.status();
+        let (_, own_progress) = status.progress.iter().find(|(id, _)| *id == self.shared.local)?;
+        let own = own_progress.matched;
+
         let others = status.progress.iter().filter(|(id, progress)| {
             voters.contains(&id.0) && own < status.commit && progress.matched >= status.commit
         });
@@ -301,6 +356,8 @@ impl Raft {
     }
 
     fn execute(&mut self, effects: Vec<Effect>, host: &dyn Host) -> Result<(), FatalError> {
+        // A snapshot from the leader travels with the next log write. `Log` passes it to `Apply`
+        // once its file and its record are durable.
         let mut received = None;
         for effect in effects {
             host.observe(Observed::Effect(&effect));
@@ -313,6 +370,7 @@ impl Raft {
                     self.release_filter.outgoing(&self.shared, &mut then);
                     self.write_began(number, &entries);
                     self.unrecorded_since = None;
+
                     let received = snapshot.and_then(|_| received.take());
                     let write = LogWrite { number, entries, hard_state, received, must_sync, then };
                     host.send(Message::Log(ToLog::Write(write)));
@@ -341,6 +399,7 @@ impl Raft {
                     let is_leader = role == Role::Leader;
                     self.role_changed(RaftView { term, leader, is_leader }, lost_leader);
                     host.send(Message::Duties(ToDuties::RoleChanged));
+                    // The choice of the member that writes the archive depends on the leader.
                     if self.shared.options.archive.is_some() {
                         host.send(Message::Archive(ToArchive::Wake));
                     }
@@ -354,6 +413,8 @@ impl Raft {
                 Effect::RegainedEntries { last } => {
                     lost_log::report_regained(self.shared.local, last);
                 }
+                // The leader lacks entries that this member knows to be committed. This member's
+                // files may hold the only copy, so it stops and leaves them unchanged.
                 Effect::CommittedConflict { leader, first, last } => {
                     self.shared.raft.set_diverged();
                     let membership = self.shared.summary.membership();
@@ -374,20 +435,28 @@ impl Raft {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
         self.waiters.write_began(number, (LogIndex(first.index), LogIndex(last.index)));
         self.slow_log.began(number, LogIndex(last.index), self.shared.clock.now());
+
+        // A faster follower may acknowledge a lease grant or revocation before the leader has
+        // applied it. The leader records these entries so that it does not contradict the follower.
         if self.shared.raft.view().is_leader {
             self.shared.raft.leases.appended(entries);
         }
     }
 
     fn role_changed(&mut self, view: RaftView, lost_leader: bool) {
-        let (local, RaftView { term, leader, .. }) = (self.shared.local, view);
+        let local = self.shared.local;
+        let RaftView { term, leader, .. } = view;
         let now = self.shared.clock.now();
         let before = self.shared.raft.replace_view(view, now).leader;
+
+        // The records of pending lease changes and checkpoints belong to one term of leadership.
         self.shared.raft.leases.clear();
         self.lease_keeper = view.led_term().map(|term| LeaseKeeper::new(term, now));
+
         if lost_leader || leader != before {
             self.leader_changed_at = Some(now);
         }
+
         if leader == before {
             return;
         }
@@ -405,6 +474,7 @@ impl Raft {
         if !self.release_filter.allows_snapshot(&self.shared, to) {
             return host.send(Input::SnapshotUnavailable.into());
         }
+
         tracing::info!(%to, "preparing snapshot for follower");
         self.log_keeper.wanted(to, self.shared.clock.now());
         host.send(CaptureFor::Follower.into());
@@ -413,6 +483,7 @@ impl Raft {
     fn send_snapshot(&mut self, mut message: raftpb::Message, host: &dyn Host) {
         let to = NodeId(message.to);
         self.log_keeper.sending(to, self.shared.clock.now());
+
         let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
         let is_allowed = self.release_filter.allows_snapshot(&self.shared, to);
         match &self.offered {
@@ -422,6 +493,8 @@ impl Raft {
                 tracing::info!(%to, index, bytes = view.image_len(), "sending snapshot");
                 host.send(Message::Peers(ToPeers::Snapshot(Box::new(message), Arc::clone(view))));
             }
+            // The database of this snapshot is gone, or the follower's release must not get it.
+            // Raft waits for the end of the transfer, so report a failure.
             _ => host.send(Input::SnapshotSent { to, ok: false }.into()),
         }
     }

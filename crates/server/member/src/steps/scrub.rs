@@ -17,6 +17,8 @@ use crate::steps::handles::ScrubHandles;
 
 /// Limit for the bytes that are read without a pause.
 const PART_BYTES_MAX: u64 = 1 << 20;
+/// The bytes of one second are read in at least this many parts, which spreads the load evenly.
+const PARTS_PER_SECOND: u64 = 10;
 
 /// Reads the log, the database and the newest `.snap` file at a limited rate.
 pub struct Scrub {
@@ -61,6 +63,8 @@ impl Scrub {
                 return Ok(None);
             }
         };
+
+        // This stage has read its last part, but the pass goes on with the next stage.
         if bytes.is_none() {
             self.stage = next;
         }
@@ -68,11 +72,15 @@ impl Scrub {
     }
 
     fn end_pass(&mut self, finding: Option<ScrubError>, host: &dyn Host) {
-        (self.stage, self.due) = (Stage::Pause, next_pass(&self.shared));
+        self.stage = Stage::Pause;
+        self.due = next_pass(&self.shared);
         self.shared.stats.scrub_passes.add(1);
         self.shared.stats.damaged.set(u64::from(finding.is_some()));
+
         let Some(finding) = finding else { return };
         tracing::error!(error = with_causes(&finding), "scrub found a corrupt or unreadable file");
+
+        // A restart repairs corruption. Any other read error is only logged.
         let is_damage = match finding {
             ScrubError::Wal(error) => error.is_damage(),
             ScrubError::Database(error) => error.is_damage(),
@@ -87,7 +95,8 @@ impl Step for Scrub {
     type Message = ToScrub;
 
     fn receive(&mut self, log: ToScrub) {
-        (self.stage, self.due) = (Stage::Log(log), Some(self.shared.clock.now()));
+        self.stage = Stage::Log(log);
+        self.due = Some(self.shared.clock.now());
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
@@ -95,14 +104,18 @@ impl Step for Scrub {
         if self.due.take_if(|due| *due <= now).is_none() {
             return Ok(self.due.map_or(Next::Idle, Next::At));
         }
+
+        // A pass begins with the log, and only `Log` knows which records are completely written.
         if let Stage::Pause = self.stage {
             host.send(Message::Log(ToLog::Scrub));
             return Ok(Next::Idle);
         }
+
         let rate = self.shared.options.policies.scrub_bytes_per_second.max(1);
-        match self.advance((rate / 10).clamp(1, PART_BYTES_MAX)) {
+        match self.advance((rate / PARTS_PER_SECOND).clamp(1, PART_BYTES_MAX)) {
             Ok(Some(bytes)) => {
                 self.shared.stats.scrubbed_bytes.add(bytes);
+                // Wait for as long as these bytes take at the configured rate.
                 self.due = Some(now + Duration::from_micros(bytes * 1_000_000 / rate));
             }
             ended => self.end_pass(ended.err(), host),

@@ -20,9 +20,11 @@ pub(crate) fn save(
     let encoded_at = clock.now();
     snaps.save_encoded(metadata, &encoded)?;
     let ended = clock.now();
+
     stats.snap_encodings.observe(encoded_at - began);
     stats.snap_syncs.observe(ended - encoded_at);
     stats.snap_saves.observe(ended - began);
+
     let conf_state = Some(metadata.conf_state.clone());
     Ok(WalSnapshot { index: metadata.index, term: metadata.term, conf_state })
 }

@@ -47,22 +47,29 @@ impl Snapshots {
     }
 
     fn save(&mut self, frozen: &Frozen, host: &dyn Host) -> Result<(), WalError> {
+        // An equally new snapshot exists, for example because the leader's was installed meanwhile.
+        // `Apply` still needs a response, or it would never begin another snapshot.
         if frozen.index <= self.newest {
             host.send(Message::Apply(ToApply::SnapshotSaved(self.newest, self.saved.1)));
             return Ok(());
         }
+
         let snapshot = raft_snapshot(frozen);
         let SnapshotsHandles { clock, stats, .. } = &self.shared;
         let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
         self.saved = (frozen.index, snapshot.data.len() as u64);
+
+        // The file counts only with its record in the log. The record goes through `Raft`, because
+        // startup ignores a record above the commit index in the log.
         host.send(Message::Raft(ToRaft::SnapshotRecord(Box::new(record))));
         Ok(())
     }
 
     /// Returns the options with `--max-wals` raised to the segments that followers may still need.
     fn purge_options(&self) -> Options {
-        let (mut options, first) =
-            (Options::clone(&self.shared.options), self.shared.raft.first_index());
+        let mut options = Options::clone(&self.shared.options);
+        let first = self.shared.raft.first_index();
+
         if options.max_wals > 0 {
             // If the directory cannot be listed, the purge reports that.
             let needed = wal::segments_from(options.disk.as_ref(), &options.paths.wal, first);
@@ -71,16 +78,20 @@ impl Snapshots {
         options
     }
 
-    /// Releases the entries and files that the checkpoint replaces.
+    /// Releases the entries and files that the saved snapshot replaces.
     fn release(&mut self, host: &dyn Host) -> Result<(), WalError> {
         let (LogIndex(index), bytes) = self.saved;
         tracing::info!(index, bytes, "saved snapshot to disk");
         let previous = self.newest.0;
         self.newest = self.newest.max(LogIndex(index));
+
         host.send(Message::Log(ToLog::Release(LogIndex(index))));
+
+        // Some entries before the snapshot stay, so that a lagging follower can still use the log.
         let kept = self.shared.options.catchup_entries;
         host.send(Input::Compact(LogIndex(index.saturating_sub(kept))).into());
         host.send(Message::Apply(ToApply::SnapshotSaved(self.newest, bytes)));
+
         let options = &self.shared.options;
         wal::drop_cached(
             options.disk.as_ref(),
@@ -105,9 +116,12 @@ impl Step for Snapshots {
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let fatal = FatalError::during("save snapshot");
         let job = self.jobs.pop_front();
+
+        // A newer snapshot may make older files obsolete.
         if matches!(job, Some(ToSnapshots::Recorded | ToSnapshots::Installed(_))) {
             self.purge.plan(self.shared.clock.now());
         }
+
         match job {
             None => {}
             Some(ToSnapshots::Save(frozen)) => self.save(&frozen, host).map_err(fatal)?,
@@ -123,6 +137,7 @@ impl Step for Snapshots {
             }
             Some(ToSnapshots::Installed(index)) => self.newest = self.newest.max(index),
         }
+
         let purge_at = self.purge.run(&self.purge_options(), self.newest, self.shared.clock.now());
         Ok(if self.jobs.is_empty() { purge_at.map_or(Next::Idle, Next::At) } else { Next::Again })
     }

@@ -49,16 +49,24 @@ impl Step for V2Search {
 
     fn run(&mut self, _: &dyn Host) -> Result<Next, FatalError> {
         let Self { shared, waiting, running, next } = self;
+
+        // A search joins the current pass unless the pass is already beyond its first event.
         for (search, reply) in waiting.extract_if(.., |(search, _)| search.from >= *next) {
             running.add(search, reply);
         }
+
+        // The pass has left these searches' ranges without a match, or their clients are gone.
         for (_, reply) in running.take(|search, reply| search.until < *next || reply.is_closed()) {
             drop(reply.send(Ok(None)));
         }
+
+        // The pass is over. The searches that came too late for it begin the next pass.
         let Some(lowest) = running.lowest() else {
-            (*running, *next) = (Searches::default(), 0);
+            *running = Searches::default();
+            *next = 0;
             return Ok(if waiting.is_empty() { Next::Idle } else { Next::Again });
         };
+
         let read = read_chunk(shared, running, lowest.max(*next));
         *next = read.map_err(FatalError::during("read v2 history"))?;
         Ok(Next::Again)
@@ -78,12 +86,14 @@ fn read_chunk(
         let end = bounds.end.min(from + limits::V2_HISTORY_CHUNK_EVENTS);
         (EventRows::pin(&published.overlay, shared.state.view(), from..end), end)
     };
+
     let next = rows.search(searches, |reply, notice| {
         drop(reply.send(Ok(Some(Arc::clone(notice)))));
     })?;
     if next >= end {
         return Ok(if from < end { next } else { u64::MAX });
     }
+
     // A row is missing, so events that the searches still need may have been deleted. The searches
     // that need them fail.
     let (oldest, index) = {

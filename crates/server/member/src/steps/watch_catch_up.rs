@@ -37,16 +37,22 @@ impl CatchUp {
     }
 
     fn begin(&mut self, host: &dyn Host) -> Result<Next, HistoryError> {
-        let (state, hub) = (&*self.shared.state, &self.shared.watch);
+        let state = &*self.shared.state;
+        let hub = &self.shared.watch;
         let compacted = state.read().machine.store().compacted_revision();
         let mut table = hub.lock_table();
         let Table { watchers, queues, ended } = &mut *table;
+
+        // A closed stream may have many watchers. They are removed in parts, so that others get the
+        // table's lock in between.
         if let Some(stream) = ended.last() {
             if watchers.remove_some(*stream, REMOVED_AT_ONCE) {
                 ended.pop();
             }
             return Ok(Next::Yield);
         }
+
+        // Watchers that are only a little behind are served without reading the database.
         let bytes_max = hub.chunk_bytes(&|| host.free_memory());
         if watchers.catch_up_recent(
             compacted,
@@ -55,6 +61,8 @@ impl CatchUp {
         ) {
             return Ok(Next::Yield);
         }
+
+        // The database may be slow, so the table is unlocked before the read.
         let Some(backlog) = watchers.plan_backlog() else { return Ok(Next::Idle) };
         drop(table);
         self.stage = Some(Stage::AddPrevious(history::read_chunk(state, backlog, bytes_max)?));

@@ -10,12 +10,14 @@ use crate::host::Host;
 use crate::message::{Message, ToFlush};
 use crate::shared::state::Urgency;
 
-/// Only a commit measures how much quota the rows use, so one is requested when the pending rows
-/// reach the remaining space divided by this number.
+/// Only a commit measures how much quota the rows use, so a commit is requested when the pending
+/// rows reach the remaining space divided by this number.
 const QUOTA_ROOM_PARTS: i64 = 8;
+/// Apply waits for `Flush` once the pending rows would fill this many commits.
+const OVERLAY_COMMITS_MAX: usize = 2;
 
 impl Apply {
-    /// Asks `Flush` for a commit, unless an equally or more urgent one is already requested.
+    /// Asks `Flush` for a commit, unless an equally or more urgent commit is already requested.
     pub(super) fn ask_for_commit(&self, at_once: bool, host: &dyn Host) {
         let shared = &self.shared;
         let urgency = {
@@ -31,6 +33,7 @@ impl Apply {
                 Urgency::Later
             }
         };
+
         if shared.state.raise_urgency(urgency) {
             host.send(Message::Flush(ToFlush::Changed));
         }
@@ -38,7 +41,7 @@ impl Apply {
 
     /// Whether nothing more may be applied until a commit has taken the rows.
     pub(super) fn is_overlay_full(&self) -> bool {
-        self.fills_commits(self.shared.state.read().overlay.active(), 2)
+        self.fills_commits(self.shared.state.read().overlay.active(), OVERLAY_COMMITS_MAX)
     }
 
     /// Whether the pending rows would fill `commits` database commits. Always false during a large

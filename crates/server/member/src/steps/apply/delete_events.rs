@@ -28,11 +28,12 @@ impl DeleteEvents {
         deferred: usize,
         watched: Option<Arc<RangeSet>>,
     ) -> Self {
-        let (total, immediate) = (immediate.len() + deferred, immediate.into_iter());
+        let total = immediate.len() + deferred;
+        let immediate = immediate.into_iter();
         Self { watched, kept: Vec::new(), next: 0, total, early: BTreeMap::new(), immediate }
     }
 
-    /// Adds the events of a step before which no position is left to later steps.
+    /// Adds the events of a step that ran in order: no later step has an earlier position.
     pub(super) fn add_next(&mut self, position: usize, events: Vec<Event>) {
         self.fill_until(position);
         events.into_iter().for_each(|event| self.push(event));

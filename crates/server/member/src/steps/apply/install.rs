@@ -32,6 +32,8 @@ impl Apply {
         let (index, term) = (snapshot.metadata.index, snapshot.metadata.term);
         tracing::info!(index, term, "installing snapshot");
         self.shared.stats.snapshot_installs.set(1);
+
+        // `Flush` owns the database file. No further job runs until it has replaced the file.
         host.send(Message::Flush(ToFlush::Replace(receipt.up_to(LogIndex(index)).index())));
         self.waiting = Some(Waiting::Database(snapshot, receipt, None));
     }
@@ -50,29 +52,45 @@ impl Apply {
         let source = ViewSource { view: view.as_ref(), threads: self.shared.options.start_threads };
         let (machine, mut restored) = Machine::restore(&source, self.settings.clone(), base)?;
         host.observe(Observed::Installed(&machine, &restored.notes));
+
         // These rows must describe this member, not the sender.
         restored.ops.push(boot::adoption_op(self.is_adopted));
         self.shared.releases.database_replaced();
+
         let members = machine.membership().members.values();
         let peers = members.filter(|member| ![self.shared.local, NodeId(0)].contains(&member.id));
         let peers = peers.map(|member| (member.id, member.peer_urls.clone())).collect();
+
         self.replace_state(Published::new(machine, restored.ops, receipt), view)?;
         host.send(Message::Publish);
+
+        // Local snapshots of the old state are obsolete.
         self.snapshots.advance(index);
         host.send(Message::Snapshots(ToSnapshots::Installed(index)));
+
+        // `Flush` has committed nothing meanwhile, because the old state would have ended up in the
+        // new file.
         host.send(Message::Flush(ToFlush::Resume));
+
+        // Compaction jobs that were made for the old database must not run on the new database.
         self.generation.0 += 1;
         host.send(Message::Compact(ToCompact::Replaced(self.generation)));
         if let Some(revision) = restored.resume_compaction {
             // The sender had not finished this compaction.
             host.send(Message::Compact(ToCompact::Resume(revision)));
         }
+
+        // The skipped entries may have changed the membership.
         host.send(Message::Peers(ToPeers::Replace(peers)));
+
+        // Reads that wait for this index can go on. The snapshot holds no results of the skipped
+        // entries, so the outcome of every waiting proposal is unknown.
         self.shared.state.set_applied(index);
         self.reported = index;
         self.waiters.applied(index, Vec::new());
         self.waiters.overtaken();
         self.shared.changes.note();
+
         host.send(Input::SnapshotInstalled(snapshot.metadata).into());
         self.shared.stats.snapshot_installs.set(0);
         Ok(())
@@ -83,7 +101,10 @@ impl Apply {
         new: Published,
         view: Arc<dyn View>,
     ) -> Result<(), apply::FatalError> {
-        let (shared, state) = (&self.shared, &self.shared.state);
+        let shared = &self.shared;
+        let state = &self.shared.state;
+
+        // The view and all copies of the state change under the same lock as the state itself.
         let old = {
             let mut published = state.write();
             state.set_view(Arc::clone(&view));
@@ -96,6 +117,9 @@ impl Apply {
             }
             std::mem::replace(&mut *published, new)
         };
+
+        // The entries that the snapshot skips have produced no events here, so the watchers must
+        // be told of the gap.
         let new = state.read();
         self.v2_watchers.jumped((old.machine.v2(), new.machine.v2()), &new.overlay, view)?;
         shared.watch.skip_to(new.machine.store().current_revision());

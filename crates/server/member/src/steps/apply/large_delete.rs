@@ -24,6 +24,8 @@ const PAUSE: Duration = Duration::from_micros(200);
 /// Nothing is committed to the database during the delete. So other entries wait for it to finish
 /// once they have accumulated this many commits' worth of rows.
 const HELD_COMMITS_MAX: usize = 10;
+/// Entries also wait once their rows take this many times the memory limit of the overlay.
+const HELD_OVERLAYS_MAX: usize = 2;
 /// Entries also wait while this many deletes are unfinished, because each can slow down a lookup.
 const DELETES_MAX: usize = 256;
 
@@ -57,9 +59,11 @@ impl Apply {
 
     /// Writes the next tombstones of the oldest delete, if there is one and its pause is over.
     pub(super) fn continue_delete(&mut self, host: &dyn Host) {
-        if self.large_deletes.as_ref().is_none_or(|it| it.step_at > self.shared.clock.now()) {
+        let Some(deletes) = &self.large_deletes else { return };
+        if deletes.step_at > self.shared.clock.now() {
             return;
         }
+
         // Puts cut a delete into short steps. With a pause after each, they would slow it down.
         let mut keys = 0;
         while keys < self.settings.store.keys_at_once.max(1)
@@ -88,12 +92,15 @@ impl Apply {
     fn delete_step(&mut self, key: Option<&Bytes>, host: &dyn Host) -> Option<usize> {
         let shared = &self.shared;
         let deletes = self.large_deletes.as_mut()?;
+
         let (is_unfinished, Continued { applied, position }) = {
             let Published { machine, overlay, .. } = &mut *shared.state.write();
             let step = machine.delete_step(key)?;
             overlay.add_tombstones(&step.applied.ops);
             (machine.store().is_unfinished(step.applied.revision), step)
         };
+
+        // A step for one key runs ahead of the others, because a put needs that key's tombstone.
         let Applied { revision, events, .. } = applied;
         let deleted = Some(events.len());
         let mut all = deletes.events.remove(&revision).expect("the delete was scheduled");
@@ -107,14 +114,20 @@ impl Apply {
             deletes.events.insert(revision, all);
             return deleted;
         }
+
+        // `Flush` commits nothing while a delete is unfinished, and relies on this request.
         if deletes.events.is_empty() {
             self.large_deletes = None;
             host.send(Message::Flush(ToFlush::Hurry));
         }
+
+        // Watchers get revisions in order, so the delete goes before the later revisions that have
+        // waited for it.
         let position = self.events.partition_point(|(other, _)| *other < revision);
         self.events.insert(position, (revision, all.finish()));
         self.publish_events(host);
-        // Also without streams, because the watcher table remembers a narrowed revision until then.
+        // Wake `Publish` even if there are no streams, because the watcher table remembers a
+        // narrowed revision until it is published.
         host.send(Message::Publish);
         deleted
     }
@@ -122,9 +135,12 @@ impl Apply {
     /// Whether the next job must wait for more steps of the large deletes.
     pub(super) fn must_wait_for_delete(&mut self) -> bool {
         let Some(deletes) = &mut self.large_deletes else { return false };
+
+        // No commit empties the overlay during a delete, so other writes must not fill it forever.
         let (rows, bytes) = self.shared.state.read().overlay.active().without_tombstones();
         let is_full = rows >= HELD_COMMITS_MAX * self.shared.tuning.flush_rows
-            || bytes >= 2 * self.shared.tuning.memory.overlay_bytes;
+            || bytes >= HELD_OVERLAYS_MAX * self.shared.tuning.memory.overlay_bytes;
+
         deletes.blocks_jobs = match self.jobs.front() {
             Some(ApplyJob::Entries(..)) => is_full || deletes.events.len() >= DELETES_MAX,
             Some(ApplyJob::CompactRows(..)) => is_full,

@@ -16,14 +16,19 @@ use crate::waiters::Outcome;
 
 /// Writes that are applied above the quota propose the alarm at most this often.
 const ALARM_INTERVAL: Duration = Duration::from_millis(100);
+/// Raft is woken after this many applied entries. Raft passes on at most `APPLIED_LAG_MAX` entries
+/// beyond the applied index that it knows, so it must hear of the progress before apply runs dry.
+const UNREPORTED_ENTRIES_MAX: u64 = limits::APPLIED_LAG_MAX / 2;
 
 impl Apply {
     /// Passes on the results of entries. If `urgent`, raft waits for them.
     pub(super) fn pass_on_results(&mut self, results: Vec<Applied>, urgent: bool, host: &dyn Host) {
         let Some(last) = results.last().map(|applied| applied.index) else { return };
         self.shared.state.set_applied(last);
+
         let mut outcomes = Vec::with_capacity(results.len());
-        let (mut is_removed, mut changes_cluster) = (false, false);
+        let mut is_removed = false;
+        let mut changes_cluster = false;
         for applied in results {
             let Applied { request_id, revision, term, .. } = applied;
             for local in applied.local {
@@ -37,22 +42,25 @@ impl Apply {
                 changes_cluster |= concerns_cluster(&local);
                 self.act_on(local, term, host);
             }
-            if applied
+
+            let changes_v2_auth = applied
                 .v2_events
                 .iter()
-                .any(|event| event.node.key.starts_with(v2auth::paths::SPACE))
-            {
+                .any(|event| event.node.key.starts_with(v2auth::paths::SPACE));
+            if changes_v2_auth {
                 // The client may rely on auth checks as soon as it has the reply.
                 let state = &self.shared.state;
                 state.copy_flags(self.shared.local, &state.read().machine);
                 self.shared.logins.notify();
             }
+
             self.v2_watchers.notify(applied.v2_events.into_iter().zip(&applied.v2_removed));
             if applied.deferred_keys > 0 {
                 self.begin_delete(revision, applied.deferred_keys, applied.events);
             } else if !applied.events.is_empty() {
                 self.events.push((revision, applied.events));
             }
+
             if request_id.0 != 0
                 && let Some(reply) = applied.reply
             {
@@ -61,11 +69,15 @@ impl Apply {
                 outcomes.push((request_id, outcome));
             }
         }
+
         self.publish_events(host);
         self.waiters.applied(last, outcomes);
+
+        // The removal stops this member, so the client that requested it gets its reply first.
         if is_removed {
             host.send(Message::Removed);
         }
+
         self.report(last, urgent, host);
         self.shared.changes.note();
         self.ask_for_commit(changes_cluster, host);
@@ -74,9 +86,9 @@ impl Apply {
         }
     }
 
-    /// Keeps compactions from deleting the rows that a reply has yet to read. This comes in time,
-    /// because no compaction of a later entry is scheduled yet. If no client waits on this member, the
-    /// outcome is dropped at once, and the protection with it.
+    /// Keeps compactions from deleting the rows that a reply has yet to read. The protection comes
+    /// in time, because no compaction of a later entry is scheduled yet. If no client waits on this
+    /// member, the outcome is dropped at once, and the protection with it.
     #[inline]
     fn protect_unread(&self, reply: &Reply) -> Option<Box<OpenRevision>> {
         let Reply::V3(Ok(Response::Unread(unread))) = reply else { return None };
@@ -86,19 +98,21 @@ impl Apply {
     /// Publishes the pending events, stopping before an unfinished large delete.
     pub(super) fn publish_events(&mut self, host: &dyn Host) {
         let unfinished = self.large_deletes.as_ref().and_then(LargeDeletes::oldest);
-        let ready = unfinished.map_or(self.events.len(), |unfinished| {
-            self.events.partition_point(|(revision, _)| *revision < unfinished)
-        });
+        let ready = match unfinished {
+            Some(unfinished) => self.events.partition_point(|(revision, _)| *revision < unfinished),
+            None => self.events.len(),
+        };
+
         if ready > 0 && self.shared.watch.add(self.events.drain(..ready)) {
             host.send(Message::Publish);
         }
     }
 
-    /// Reports the applied index to raft. Wakes raft if `urgent`, or if half of `APPLIED_LAG_MAX`
+    /// Reports the applied index to raft. Wakes raft if `urgent`, or if `UNREPORTED_ENTRIES_MAX`
     /// entries were applied since the last wake-up.
     fn report(&mut self, index: LogIndex, urgent: bool, host: &dyn Host) {
-        let urgent =
-            urgent || index.0.saturating_sub(self.reported.0) >= limits::APPLIED_LAG_MAX / 2;
+        let unreported = index.0.saturating_sub(self.reported.0);
+        let urgent = urgent || unreported >= UNREPORTED_ENTRIES_MAX;
         if urgent {
             self.reported = index;
         }
@@ -108,6 +122,7 @@ impl Apply {
     fn act_on(&mut self, local: Local, term: Term, host: &dyn Host) {
         let own = self.shared.local;
         match local {
+            // The transport has no connection to this member itself.
             Local::MemberAdded(member) | Local::MemberUpdated(member) if member.id == own => {}
             Local::MemberRemoved(id) if id == own => {}
             Local::MemberAdded(member) => {
@@ -144,11 +159,14 @@ impl Apply {
 
     /// Nothing waits for the outcome: if the proposal fails, a later write proposes it again.
     fn propose_alarm(&mut self, host: &dyn Host) {
-        let (shared, now) = (&self.shared, self.shared.clock.now());
+        let shared = &self.shared;
+        let now = self.shared.clock.now();
+
         // A member that catches up applies writes faster than it compacts them.
         if shared.options.policies.compacts_before_quota && !shared.quota.gate.is_lifted() {
             return;
         }
+
         if self.alarm_proposed_at.is_none_or(|at| now - at >= ALARM_INTERVAL) {
             self.alarm_proposed_at = Some(now);
             let id = shared.ids.next();

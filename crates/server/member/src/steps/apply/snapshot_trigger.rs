@@ -35,13 +35,21 @@ impl SnapshotTrigger {
         let since = applied.0.saturating_sub(self.last.0);
         let is_due = since > self.every
             && is_worth_it(self.last_bytes, log_bytes, since / self.every.max(1));
+
+        // Truncation shrinks the log, so only its increases are added up.
         self.grown_bytes += log_bytes.saturating_sub(self.log_bytes);
         self.log_bytes = log_bytes;
-        let (least, most) = (self.log_bytes_max / LOG_PARTS, self.log_bytes_max);
+
+        // A snapshot writes the whole v2 tree, so a larger tree waits for more growth.
+        let least = self.log_bytes_max / LOG_PARTS;
+        let most = self.log_bytes_max;
         let is_large = self.grown_bytes > (LOG_PER_TREE * self.last_bytes).clamp(least, most);
+
         let begins = (is_due || is_large || self.is_demanded) && !self.is_running;
         if begins {
-            (self.is_running, self.is_demanded, self.grown_bytes) = (true, false, 0);
+            self.is_running = true;
+            self.is_demanded = false;
+            self.grown_bytes = 0;
         }
         begins
     }
@@ -52,7 +60,8 @@ impl SnapshotTrigger {
     }
 
     pub(super) fn ended(&mut self, index: LogIndex, bytes: u64) {
-        (self.is_running, self.last_bytes) = (false, bytes);
+        self.is_running = false;
+        self.last_bytes = bytes;
         self.advance(index);
     }
 

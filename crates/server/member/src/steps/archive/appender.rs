@@ -14,7 +14,7 @@ use super::log::{Goal, Log};
 use crate::options::archive::ArchiveOptions;
 use crate::shared::archiving::{Archiving, Work};
 
-/// Limit for the empty entries that wait for one with data. Each election adds one.
+/// Limit for the empty entries that wait for an entry with data. Each election adds an empty entry.
 const EMPTY_ENTRIES_MAX: usize = 10_000;
 
 /// The result of one step towards a goal.
@@ -71,6 +71,8 @@ impl Appender {
     /// Writes at most one object. After an error, the same step can be repeated.
     pub(super) fn step(&mut self, log: &mut Log, goal: &Goal) -> Result<Appended, StoreError> {
         if self.in_doubt.is_some() {
+            // The last attempt failed, but may have reached the store. A name stands for one
+            // content, so the same bytes are sent again.
             self.store_segment()
         } else if let Some(count) = self.segment_len() {
             self.in_doubt = Some(self.seal(count, log, goal)?);
@@ -86,6 +88,7 @@ impl Appender {
     /// Goes back to the entry with this index and link, to rewrite everything after it.
     pub(super) fn rewind(&mut self, index: LogIndex, link: u64) {
         assert!(index < self.end.index && self.in_doubt.is_none(), "rewinds between rounds");
+
         self.end = Mark { index, ..Mark::default() };
         self.link = link;
         self.entries.clear();
@@ -117,10 +120,13 @@ impl Appender {
 
     /// Returns how many of the waiting entries make the next segment, if any do.
     fn segment_len(&self) -> Option<usize> {
-        let with_data = self.entries.iter().rposition(|entry| !entry.data.is_empty());
-        with_data
-            .map(|last| last + 1)
-            .or(Some(self.entries.len()).filter(|it| *it > EMPTY_ENTRIES_MAX))
+        // A segment ends with an entry that has data, because only such an entry identifies a log.
+        if let Some(last) = self.entries.iter().rposition(|entry| !entry.data.is_empty()) {
+            return Some(last + 1);
+        }
+
+        let count = self.entries.len();
+        (count > EMPTY_ENTRIES_MAX).then_some(count)
     }
 
     fn seal(
@@ -132,13 +138,16 @@ impl Appender {
         let first = self.end.index.next();
         let index = LogIndex(self.end.index.0 + count as u64);
         let (seen, revision) = log.times(first..=index);
+
         // Only the segment that reaches the goal may name the goal's time.
         let end = if self.taken() == goal.index {
-            let until_ms = goal.confirmed.map_or(self.end.until_ms, |it| it.unix_ms);
+            let until_ms = goal.confirmed.map_or(self.end.until_ms, |time| time.unix_ms);
             Mark { index, until_ms, revision: goal.revision }
         } else {
             Mark { index, revision: revision.unwrap_or(self.end.revision), ..self.end }
         };
+
+        // A full group is closed, and this segment begins the next group.
         let group = self.group + u64::from(self.group_len >= self.options.pace.group_segments);
         let id = SegmentId { first, end, link: self.entries[count - 1].link(index), group };
         let segment =
@@ -150,6 +159,8 @@ impl Appender {
         let (object, id) = self.in_doubt.clone().expect("a segment is sealed");
         assert_eq!(id.first, self.end.index.next(), "segments are consecutive");
         self.put(&object.name, object.content, id.end)?;
+
+        // Nothing changes until the store has the segment, so a failed put can be retried.
         let count = self.segment_len().expect("its entries wait until it is stored");
         let bytes: usize = self.entries.drain(..count).map(|entry| entry.data.len()).sum();
         self.group_len = if id.group == self.group { self.group_len + 1 } else { 1 };
@@ -162,11 +173,15 @@ impl Appender {
     /// Stores a mark with the goal's time, unless that time is already recorded, and deletes the
     /// earlier marks.
     fn store_mark(&mut self, goal: &Goal) -> Result<(), StoreError> {
-        let Some(time) = goal.confirmed.filter(|it| it.unix_ms != self.end.until_ms) else {
+        // Without a quorum, this member cannot promise that the archive is complete up to any time.
+        let Some(time) = goal.confirmed else { return Ok(()) };
+        if time.unix_ms == self.end.until_ms {
             return Ok(());
-        };
+        }
+
         let mark = Mark { until_ms: time.unix_ms, revision: goal.revision, ..self.end };
         self.put(&self.history.mark(&mark), Bytes::new(), mark)?;
+
         let old =
             std::mem::replace(&mut self.marks, vec![mark]).into_iter().filter(|it| *it != mark);
         // A store may forbid deletes. Retention then reports that, and old marks do no harm.
@@ -177,6 +192,7 @@ impl Appender {
     fn put(&mut self, name: &str, content: Bytes, end: Mark) -> Result<(), StoreError> {
         let bytes = content.len();
         self.options.store.put(name, content)?;
+
         self.end = end;
         self.archiving.report(Work::Entries, None);
         self.archiving.note_stored(bytes);

@@ -59,13 +59,16 @@ pub(super) struct Chooser {
 impl Chooser {
     pub(super) fn new(shared: &ArchiveHandles, options: &ArchiveOptions) -> Self {
         let cluster = shared.state.read().machine.settings().cluster_id;
+
+        // After `--force-new-cluster`, the bookmarked history belongs to the old cluster.
+        let stored = bookmark::read(&shared.options);
+        let bookmark = if shared.options.force_new_cluster { None } else { stored };
         Self {
             shared: shared.clone(),
             options: options.clone(),
             cluster,
             own: None,
-            // After `--force-new-cluster`, the bookmarked history belongs to the old cluster.
-            bookmark: bookmark::read(&shared.options).filter(|_| !shared.options.force_new_cluster),
+            bookmark,
             lost_index: LogIndex(0),
             forced_at: None,
             random: 0,
@@ -86,6 +89,8 @@ impl Chooser {
         let source = self.origin().map(|origin| ClusterId(origin.source));
         let mut ids = archive::histories(store)?;
         ids.retain(|id| id.cluster == self.cluster || Some(id.cluster) == source);
+
+        // The number of candidates is limited, so the histories most likely to be ours go first.
         ids.sort_by_key(|id| (self.is_known(*id), id.cluster == self.cluster));
         let list =
             |id| Ok(Candidate { id, tail: Tail::of(store, &id)?, labels: Labels::of(store, &id)? });
@@ -102,26 +107,42 @@ impl Chooser {
         if self.shared.options.force_new_cluster {
             self.forced_at.get_or_insert(goal.index);
         }
+
+        // Only a history whose last entry is in this log can be continued.
         let owners: Vec<_> =
             candidates.iter().map(|it| (it, self.owner_of(it, log, goal))).collect();
-        let ours = owners.iter().filter(|(_, owner)| *owner == Owner::Ours).map(|it| it.0);
+        let ours = owners
+            .iter()
+            .filter(|(_, owner)| *owner == Owner::Ours)
+            .map(|(candidate, _)| *candidate);
+
+        // A cluster at other addresses may be a copy, such as a restore drill. It must not continue
+        // the history of the original.
         let addresses = self.addresses();
         let elsewhere = candidates.iter().filter(|it| !self.is_here(it, &addresses, candidates));
-        let elsewhere: Vec<HistoryId> = elsewhere.map(|it| it.id).collect();
-        let is_here = |it: &Candidate| !elsewhere.contains(&it.id);
+        let elsewhere: Vec<HistoryId> = elsewhere.map(|candidate| candidate.id).collect();
+        let is_here = |candidate: &Candidate| !elsewhere.contains(&candidate.id);
         let furthest =
             ours.max_by_key(|it| (it.last_index(), is_here(it), self.has_same_keys(it), it.id));
+
+        // A forgotten flag must not put plaintext into an archive that was encrypted.
         let predecessor = furthest.or(candidates.first());
         if !self.options.sealer.encrypts() && predecessor.is_some_and(|it| !self.has_same_keys(it))
         {
             return Err(StoreError(NEEDS_RECIPIENT.to_owned()));
         }
-        let mut choice = match furthest.filter(|it| {
-            is_here(it) && self.has_same_keys(it) && it.last_index() >= self.lost_index
-        }) {
-            Some(candidate) => self.resume(candidate, goal),
-            None => self.begin(log, goal),
+
+        let can_continue = |candidate: &Candidate| {
+            is_here(candidate)
+                && self.has_same_keys(candidate)
+                && candidate.last_index() >= self.lost_index
         };
+        let mut choice = match furthest {
+            Some(candidate) if can_continue(candidate) => self.resume(candidate, goal),
+            _ => self.begin(log, goal),
+        };
+
+        // The labels tell restores and retention how this history relates to the others.
         if furthest.is_none() && self.is_restored_again(&owners) {
             choice.add(Label::RestoredAgain);
         }
@@ -137,6 +158,7 @@ impl Chooser {
                 && !choice.was_forced_from(end)
             {
                 choice.add(Label::Follows(id, goal.index));
+
                 // The operator's choice must outlive the retention of that history.
                 let followed = candidates.iter().find(|it| it.id == id);
                 if let Some((_, label)) = followed.and_then(|it| it.labels.last_choice())
@@ -147,6 +169,7 @@ impl Chooser {
                 }
             }
         }
+
         let interval = self.options.pace.idle_interval();
         if interval > ArchivePace::default().idle_interval() {
             choice.add(Label::Interval(millis(interval)));
@@ -157,8 +180,10 @@ impl Chooser {
 
     /// Labels the current history with the addresses of members that have joined or left.
     pub(super) fn store_addresses(&mut self, store: &dyn Store) -> Result<(), StoreError> {
-        let new = self.own.as_ref().map(|(_, labels)| labels.address_changes(&self.addresses()));
-        let Some(((id, labels), new)) = self.own.as_mut().zip(new) else { return Ok(()) };
+        let Some((_, labels)) = &self.own else { return Ok(()) };
+        let new = labels.address_changes(&self.addresses());
+
+        let Some((id, labels)) = &mut self.own else { return Ok(()) };
         for label in new {
             store.put(&id.label(&label), Bytes::new())?;
             labels.0.push(label);
@@ -175,6 +200,7 @@ impl Chooser {
                 own.peer_urls.clone_from(&self.options.peer_urls);
             }
         }
+
         members
             .values()
             .flat_map(|it| it.peer_urls.iter().map(|url| Label::address(url, &it.client_urls)))
@@ -186,8 +212,9 @@ impl Chooser {
         let has_address = |it: &Candidate| it.labels.addresses().any(|it| addresses.contains(&it));
         if candidate.labels.0.iter().any(|it| matches!(it, Label::Address(..))) {
             return has_address(candidate)
-                || self.own.as_ref().is_some_and(|it| it.0 == candidate.id);
+                || self.own.as_ref().is_some_and(|(own, _)| *own == candidate.id);
         }
+
         // etch 0.4 recorded no addresses. After the first start elsewhere, only a label shows the move.
         let moved = Label::Recovered(self.cluster, candidate.tail.index());
         let is_alone = self.shared.state.read().machine.membership().members.len() == 1;
@@ -204,11 +231,13 @@ impl Chooser {
         if candidate.id.cluster != self.cluster || (is_left && !self.is_known(candidate.id)) {
             return Owner::Foreign;
         }
+
         // A copy of a data directory has the same log at first, and so continues the same history.
         let mut overlapping = candidate.tail.overlapping.iter().rev().take(OVERLAPS_MAX);
         if overlapping.any(|segment| log.owner_of(segment, goal) == Owner::Foreign) {
             return Owner::Foreign;
         }
+
         candidate.tail.last.map_or(Owner::Unknown, |last| log.owner_of(&last, goal))
     }
 
@@ -231,8 +260,10 @@ impl Chooser {
             Owner::Unknown => self.is_known(it.id),
             Owner::Foreign => false,
         });
+
         // A missing history may reappear when its file system is mounted again.
         let vanished = self.known().filter(|id| owners.iter().all(|(it, _)| it.id != *id));
+
         listed
             .map(|(it, _)| (it.id, it.tail.index()))
             .chain(vanished.map(|id| (id, LogIndex(0))))
@@ -264,6 +295,7 @@ impl Chooser {
             labels: labels.clone(),
             new_labels: Vec::new(),
         };
+
         match &self.own {
             // Restore missing labels: they may have been written to a directory that a mount now
             // hides.
@@ -272,6 +304,7 @@ impl Chooser {
             }
             _ => tracing::info!(history = %id, index = end.index.0, "continuing the archive"),
         }
+
         if choice.labels.keys().is_none() {
             // etch 0.3 did not record its encryption keys, so only a new base is known to be
             // decryptable.
@@ -290,15 +323,18 @@ impl Chooser {
             random: self.random,
         };
         tracing::info!(history = %id, index = goal.index.0, "beginning a new history in the archive");
+
         // Start just before the newest request, so that the history has a segment right away.
         // Another member needs one to continue this history.
         let index = log.newest_request(goal).map_or(goal.index, |first| LogIndex(first.0 - 1));
+
         let forced = self.forced_at.map(|index| Label::Recovered(self.cluster, index));
         let mut labels = vec![
             Label::Began(goal.revision),
             Label::Keys(self.options.sealer.fingerprint(), LogIndex(0)),
         ];
         labels.extend(self.origin().as_ref().map(Origin::label).into_iter().chain(forced));
+
         Choice {
             id,
             tail: Tail::default(),
@@ -337,7 +373,12 @@ impl Choice {
 
     /// Whether a history that ends at this index belongs to the cluster before `--force-new-cluster`.
     fn was_forced_from(&self, end: LogIndex) -> bool {
-        let is_later = |label: &Label| matches!(*label, Label::Recovered(cluster, index) if cluster == self.id.cluster && (LogIndex(1)..index).contains(&end));
+        let is_later = |label: &Label| match *label {
+            Label::Recovered(cluster, index) => {
+                cluster == self.id.cluster && (LogIndex(1)..index).contains(&end)
+            }
+            _ => false,
+        };
         self.labels.0.iter().any(is_later)
     }
 }

@@ -22,9 +22,9 @@ pub(super) struct Clocks {
     poll: Option<Round<PeerArchive>>,
     /// The median of the clocks at an instant.
     median: Option<(u64, Instant)>,
-    /// By how much this member's clock was behind then.
+    /// By how much this member's clock was behind the median at that instant.
     behind_ms: i64,
-    /// The same for each member that was asked last.
+    /// By how much each member of the last poll was behind the median.
     peers: BTreeMap<NodeId, i64>,
     /// See [`Seen::doubt_ms`].
     doubt_ms: i64,
@@ -37,13 +37,16 @@ impl Clocks {
         if let Some(responses) = self.poll.as_mut().and_then(Round::take_responses) {
             self.poll = None;
             let times = Vec::from_iter(
-                responses.iter().filter_map(|(id, it)| Some((*id, (*it)?.unix_ms?))),
+                responses.iter().filter_map(|(id, response)| Some((*id, (*response)?.unix_ms?))),
             );
+
             // A response that has waited, as during a slow upload, says little about its clock.
-            if !times.is_empty() && self.polled_at.is_some_and(|at| now < at + 2 * pace.backoff) {
+            let age_max = 2 * pace.backoff;
+            if !times.is_empty() && self.polled_at.is_some_and(|at| now < at + age_max) {
                 self.compare(&times, shared.clock.unix_ms(), now);
             }
         }
+
         let is_due = self.polled_at.is_none_or(|at| at + pace.poll_interval <= now);
         // The releases of the other members may not have been known at the last poll.
         if self.poll.is_none() && (is_due || self.peers.len() < 2) {
@@ -51,6 +54,7 @@ impl Clocks {
             peers.retain(|id, _| {
                 *id != shared.local && shared.releases.of(*id).is_some_and(|it| it.archives())
             });
+
             if peers.is_empty() {
                 *self = Self::default();
             } else if is_due || peers.len() > self.peers.len() {
@@ -58,8 +62,8 @@ impl Clocks {
                     .keys()
                     .map(|id| (*id, self.peers.get(id).copied().unwrap_or(0)))
                     .collect();
-                self.poll =
-                    Some(asker.ask_each(peers.into_values(), pace.backoff / 2, Query::Archive));
+                let timeout = pace.backoff / 2;
+                self.poll = Some(asker.ask_each(peers.into_values(), timeout, Query::Archive));
                 self.polled_at = Some(now);
             }
         }
@@ -69,15 +73,21 @@ impl Clocks {
         // Each clock was read at some point during the poll. Assume the smallest difference.
         let asked_ms = unix_ms.saturating_sub(millis(now - self.polled_at.unwrap_or(now)));
         let ahead = |time: u64| time.wrapping_sub(time.clamp(asked_ms, unix_ms)).cast_signed();
-        let mut votes = Vec::from_iter(times.iter().map(|it| ahead(it.1)).chain([0]));
+
+        // Each member votes with the lead of its clock over this member's clock, which votes 0.
+        let mut votes = Vec::from_iter(times.iter().map(|(_, time)| ahead(*time)).chain([0]));
         if votes.len() % 2 == 0 && self.doubt_ms == 0 {
             // The last majority breaks a tie.
             votes.extend(self.behind_median(unix_ms, now));
         }
+
+        // An even number of votes has two medians. The median nearer to this member's clock is
+        // used, and the distance to the other is recorded as doubt.
         votes.sort_unstable();
         let mut middle = [votes[(votes.len() - 1) / 2], votes[votes.len() / 2]];
         middle.sort_by_key(|it| it.unsigned_abs());
         let [median, other] = middle;
+
         self.median = Some((unix_ms.saturating_add_signed(median), now));
         self.behind_ms = median;
         self.doubt_ms = significant(other.saturating_sub(median));
@@ -96,6 +106,8 @@ impl Clocks {
         // A jump forward may be real: the monotonic clock stops while a machine is suspended.
         let behind_ms =
             self.behind_median(unix_ms, now).map(|it| significant(it.max(self.behind_ms.min(0))));
+
+        // A stamp names its member only by the low 16 bits of the ID.
         let all =
             self.peers.iter().map(|(id, ms)| (*id, *ms)).chain(behind_ms.map(|ms| (local, ms)));
         let all = all.map(|(id, behind_ms)| Skew { member: id.0 & 0xffff, behind_ms });
@@ -104,6 +116,7 @@ impl Clocks {
         // Two members may share those bits. Their stamps then get only a warning.
         let skews = all.clone().filter(|it| it.behind_ms != 0);
         let skews = skews.map(|it| if is_unique(&it) { it } else { Skew { behind_ms: 0, ..it } });
+
         Seen { index: index.0, unix_ms, behind_ms, doubt_ms: self.doubt_ms, skews: skews.collect() }
     }
 }

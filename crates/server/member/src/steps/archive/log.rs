@@ -78,10 +78,13 @@ impl Log {
         let machine = &self.shared.state.read().machine;
         let index = machine.consistent_index();
         let revision = machine.store().current_revision().0.cast_unsigned();
-        if self.seen.len() < SEEN_MAX && self.seen.back().is_none_or(|it| it.0.index < index.0) {
+
+        let is_new = self.seen.back().is_none_or(|(seen, _)| seen.index < index.0);
+        if is_new && self.seen.len() < SEEN_MAX {
             self.seen.push_back((self.seen_now(index), revision));
             self.seen_at = self.shared.clock.now();
         }
+
         Goal { index, term: machine.applied_term(), revision, confirmed }
     }
 
@@ -91,22 +94,27 @@ impl Log {
         let (first, last) = indexes.into_inner();
         self.seen.drain(..self.seen.partition_point(|(seen, _)| seen.index < first.0));
         let within = self.seen.partition_point(|(seen, _)| seen.index <= last.0);
+
         // Include the first timestamp after the range, which covers the range's last entries.
         let mut times: Vec<Seen> =
-            self.seen.iter().take(within + 1).map(|it| it.0.clone()).collect();
+            self.seen.iter().take(within + 1).map(|(seen, _)| seen.clone()).collect();
         if times.last().is_none_or(|seen| seen.index < last.0) {
             times.push(self.seen_now(last));
         }
+
         // A new writer sees its first entries before the other members have told their times.
         for seen in times.iter_mut().filter(|seen| seen.behind_ms.is_none()) {
             *seen = Seen { unix_ms: seen.unix_ms, ..self.seen_now(LogIndex(seen.index)) };
         }
+
         (times, self.seen.range(..within).next_back().map(|(_, revision)| *revision))
     }
 
     /// Takes entries from `first` on, up to the goal or until they fill an object.
     pub(super) fn take(&mut self, first: LogIndex, goal: &Goal) -> Result<Vec<Entry>, WalError> {
         assert!(first <= goal.index, "entry {first} is after the goal {}", goal.index);
+
+        // Recent entries wait in memory. Older entries are read from the log's files.
         let queued = self.shared.archiving.queue.take(first, goal.index);
         queued.or_else(|last| self.read(first..=last, goal))
     }
@@ -115,10 +123,13 @@ impl Log {
     /// so that a segment of this cluster cannot be ahead of the goal.
     pub(super) fn owner_of(&mut self, segment: &SegmentId, goal: &Goal) -> Owner {
         assert!(goal.confirmed.is_some(), "without a quorum, this log may be behind");
+
         let index = segment.end.index;
+        // A confirmed goal covers everything that this cluster had committed at the listing.
         if index > goal.index {
             return Owner::Foreign;
         }
+
         match self.entry(index, goal).map(ArchivedEntry::of) {
             Some(own) if own.link(index) != segment.link => Owner::Foreign,
             // Only an entry with data has a request ID, which makes it unique.

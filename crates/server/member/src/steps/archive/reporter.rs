@@ -33,7 +33,9 @@ impl Reporter {
 
     pub(super) fn opened(&mut self, history: HistoryId, end: LogIndex) {
         self.appended(end, 0);
-        let base = self.chain.base.filter(|_| self.chain.history == Some(history));
+
+        // A base belongs to one history, so it is kept only if the same history is opened again.
+        let base = if self.chain.history == Some(history) { self.chain.base } else { None };
         self.publish(ChainReport { history: Some(history), base, ..ChainReport::default() });
     }
 

@@ -37,33 +37,45 @@ impl Role {
         let now = shared.clock.now();
         // Without a leader, the last writer still saves what it has applied.
         let Some(leader) = shared.raft.view().leader else { return now + pace.poll_interval };
-        let archives = |id| shared.releases.of(id).is_some_and(|it| it.archives());
+        let archives = |id| shared.releases.of(id).is_some_and(|release| release.archives());
+
+        // The leader ranks first, so it has nobody to ask.
         if leader == shared.local {
             *self = Self { is_writer: true, leader: Some(leader), ..Self::default() };
             return now + pace.poll_interval;
         }
+
+        // The last poll says nothing about a new leader. If that leader has an archive, it writes.
         if self.leader.replace(leader) != Some(leader) {
             self.needs_deputy = !archives(leader);
             self.is_writer &= self.needs_deputy;
             self.polled_at = None;
             self.poll = None;
         }
+
         if let Some(responses) = self.poll.as_mut().and_then(Round::take_responses) {
             self.poll = None;
             self.evaluate(leader, &responses);
         }
+
+        // While the leader does not write, a failure of its deputy must be noticed soon.
         let interval = if self.needs_deputy { pace.backoff } else { pace.poll_interval };
-        if let Some(due) = self.polled_at.map(|at| at + interval).filter(|due| now < *due) {
-            return due;
+        if let Some(polled_at) = self.polled_at
+            && now < polled_at + interval
+        {
+            return polled_at + interval;
         }
+
         if self.poll.is_none() {
             let members = shared.state.read().machine.membership().members.clone();
             if !members.contains_key(&leader) {
                 // A joining member has no peers to ask, and would assume that it ranks first.
                 return now + pace.backoff;
             }
-            let ranks_before =
-                |it: &Member| archives(it.id) && (it.id == leader || it.id < shared.local);
+
+            let ranks_before = |member: &Member| {
+                archives(member.id) && (member.id == leader || member.id < shared.local)
+            };
             let peers = members.into_values().filter(ranks_before);
             self.poll = Some(asker.ask_each(peers, pace.backoff, Query::Archive));
             self.polled_at = Some(now);
@@ -73,14 +85,21 @@ impl Role {
 
     fn evaluate(&mut self, leader: NodeId, responses: &[(NodeId, Option<PeerArchive>)]) {
         // Raft replaces a leader that is gone, so its silence is no reason to take over.
-        let able = responses
-            .iter()
-            .filter(|(id, response)| response.map_or(*id == leader, |it| !it.is_failing));
+        let able = responses.iter().filter(|(id, response)| match response {
+            Some(status) => !status.is_failing,
+            None => *id == leader,
+        });
         self.needs_deputy = able.clone().all(|(id, _)| *id != leader);
         let was_writer = std::mem::replace(&mut self.is_writer, able.count() == 0);
+
+        // A member that goes on writing knows its own history. Any other member notes the history
+        // of the current writer, in case it takes over.
         let writers = responses.iter().filter_map(|(_, response)| *response);
-        let best = writers.filter(|it| it.history.is_some()).min_by_key(|it| it.is_failing);
+        let best = writers
+            .filter(|status| status.history.is_some())
+            .min_by_key(|status| status.is_failing);
+        let stays_writer = was_writer && self.is_writer;
         self.seen_history =
-            best.and_then(|it| it.history).filter(|_| !self.is_writer || !was_writer);
+            if stays_writer { None } else { best.and_then(|status| status.history) };
     }
 }

@@ -113,10 +113,13 @@ impl Writer {
     pub(super) fn write(&mut self, goal: &Goal) -> Result<Then, StoreError> {
         let store = self.options.store.as_ref();
         match &mut self.state {
+            // Without a quorum this log may be behind, and its own history would look foreign.
             State::Surveying | State::Choosing(_) if goal.confirmed.is_none() => {
                 self.state = State::Surveying;
                 return Ok(Then::Rest);
             }
+            // The histories must be listed before the goal is confirmed, so that no segment of this
+            // cluster is ahead of the goal. The choice therefore needs a new round.
             State::Surveying => {
                 self.state = State::Choosing(self.chooser.survey(store)?);
                 return Ok(Then::NewRound);
@@ -126,11 +129,13 @@ impl Writer {
                     State::Labelling(self.chooser.choose(candidates, &mut self.log, goal)?.into());
             }
             State::Labelling(choice) => {
+                // A label leaves the list only once it is stored, so a retry continues here.
                 while let Some(label) = choice.new_labels.last() {
                     let stored = store.put(&choice.id.label(label), Bytes::new());
                     stored.inspect_err(|_| self.reporter.cannot_open(choice.continued()))?;
                     choice.new_labels.pop();
                 }
+
                 self.chooser.remember(choice.id);
                 self.chooser.own = Some((choice.id, choice.labels.clone()));
                 self.reporter.opened(choice.id, choice.end.index);
@@ -148,6 +153,7 @@ impl Writer {
                     open.claim_safe(&self.shared, goal);
                     return Ok(Then::Rest);
                 }
+                // The history would have a gap, so the next survey must not continue it.
                 Appended::Lost(index) => {
                     self.chooser.lost_index = index;
                     return Ok(self.start_over());
@@ -176,14 +182,18 @@ impl Writer {
         let next_check = now + self.options.pace.idle_interval();
         let end = (open.appender.end.index, open.appender.group);
         let bases_written = self.reporter.bases_written;
+
+        // A new base or rewritten entries change the chain, so it is scanned again.
         if open.bases_written < bases_written || matches!(open.chain, ChainState::Refilling) {
             open.bases_written = bases_written;
             open.chain =
                 ChainState::Scanning(Scan::new(open.appender.history, open.base_index_min, end));
         }
+
         match &mut open.chain {
             ChainState::Scanning(scan) => match scan.step(store)? {
                 Scanned::Pending => {}
+                // Only a round with an intact chain can call the state safe, so start one at once.
                 Scanned::Intact(chain) => {
                     self.reporter.intact(chain.base);
                     open.chain = ChainState::Intact { chain, check_at: next_check };
@@ -200,11 +210,12 @@ impl Writer {
             ChainState::Intact { chain, check_at } => match chain.check(store, end)? {
                 Ok(group_len) => {
                     *check_at = next_check;
+
+                    // The group has more segments than this member has written.
                     let has_other_writer = group_len > open.appender.group_len;
                     // Without a segment, a survey would not recognise this history.
-                    if has_other_writer
-                        || (group_len > 0 && open.survey_at.is_some_and(|at| at <= now))
-                    {
+                    let is_survey_due = group_len > 0 && open.survey_at.is_some_and(|at| at <= now);
+                    if has_other_writer || is_survey_due {
                         return Ok(self.start_over());
                     }
                 }
@@ -229,19 +240,17 @@ impl Open {
     ) -> Self {
         assert!(choice.new_labels.is_empty(), "labels are stored first");
         let (_, base_index_min) = choice.labels.keys().expect("each choice names its keys");
+
         let appender = Appender::new(&shared.archiving, options, choice);
         let scan = Scan::new(choice.id, base_index_min, (choice.end.index, appender.group));
+        let is_new = choice.tail.last.is_none();
         Self {
             appender,
             chain: ChainState::Scanning(scan),
             base_index_min,
             has_refilled: false,
             bases_written,
-            survey_at: choice
-                .tail
-                .last
-                .is_none()
-                .then(|| shared.clock.now() + options.pace.poll_interval),
+            survey_at: is_new.then(|| shared.clock.now() + options.pace.poll_interval),
         }
     }
 
@@ -253,9 +262,16 @@ impl Open {
 
     /// Starts to repair a break from the log, which leaves no gap. Returns whether it can.
     fn refill(&mut self, log: &mut Log, why: &Break) -> bool {
-        let (Break::Missing(index), false) = (why, self.has_refilled) else { return false };
+        let Break::Missing(index) = why else { return false };
+        // If rewritten entries vanish again, a new base is written instead.
+        if self.has_refilled {
+            return false;
+        }
+
+        // The next segment must link to the entry before the gap, so the log must have that entry.
         let before = LogIndex(index.0 - 1);
         let Some(link) = log.link(before) else { return false };
+
         self.appender.rewind(before, link);
         self.chain = ChainState::Refilling;
         self.has_refilled = true;
@@ -264,10 +280,12 @@ impl Open {
 
     fn ask_for_base(&mut self, reporter: &mut Reporter, why: Break) {
         self.chain = ChainState::NeedsBase;
+
         // A missing base is not a break if the history is new, or if its encryption keys were only
         // just recorded.
         let is_first = self.survey_at.is_some() || self.base_index_min > LogIndex(0);
-        if why != Break::NoBase || !is_first || reporter.has_base() {
+        let is_expected = why == Break::NoBase && is_first && !reporter.has_base();
+        if !is_expected {
             reporter.broken(why);
         }
         reporter.request_base();

@@ -7,8 +7,8 @@ use archive::{HistoryId, StoreError};
 use crate::options::archive::ArchiveOptions;
 use crate::shared::archiving::{Archiving, Work};
 
-/// The schedule of that check. Comparing histories takes several requests for each, so it is done
-/// at every interval only while something is changing.
+/// The schedule of the check for rival histories. Comparing takes several requests per history, so
+/// it is done at every interval only while something is changing.
 pub(super) struct RivalCheck {
     own: HistoryId,
     pub(super) due: Instant,
@@ -28,8 +28,9 @@ impl RivalCheck {
     pub(super) fn run(&mut self, archiving: &Archiving, options: &ArchiveOptions, now: Instant) {
         if self.due <= now {
             let error = self.compare(archiving, options, now).err();
-            self.due = now
-                + if error.is_some() { options.pace.backoff } else { options.pace.idle_interval() };
+            let interval =
+                if error.is_some() { options.pace.backoff } else { options.pace.idle_interval() };
+            self.due = now + interval;
             archiving.report(Work::Rivals, error);
         }
     }
@@ -46,8 +47,11 @@ impl RivalCheck {
             self.listed = listed;
             self.changed_at = now;
         }
+
         let period = options.pace.lag_max();
-        if now < self.changed_at + period || self.compared_at + period <= now {
+        let has_changed_recently = now < self.changed_at + period;
+        let is_outdated = self.compared_at + period <= now;
+        if has_changed_recently || is_outdated {
             let rivals =
                 if self.listed.len() > 1 { archive::rivals(store, self.own)? } else { Vec::new() };
             archiving.note_rivals(self.own, rivals);

@@ -15,7 +15,10 @@ use crate::steps::handles::BasesHandles;
 
 /// A base is abandoned after this many failures in a row, so that its view is released.
 const FAILURES_MAX: u32 = 3;
-/// It is also abandoned when the database file has grown by half, and by at least this many bytes.
+/// The database cannot reuse the pages of the view, so its file grows during an upload. A base is
+/// abandoned once the file has grown by its size divided by this number.
+const GROWTH_DIVISOR: u64 = 2;
+/// A small file may grow by this many bytes in any case.
 const GROWTH_MIN_BYTES: u64 = 256 << 20;
 /// Per-row overhead, excluding the key and value.
 const ROW_BYTES: usize = 128;
@@ -53,10 +56,12 @@ impl Upload {
         content: Content,
     ) -> Self {
         let settings = shared.state.read().machine.settings().clone();
-        let (index, revision) = (frozen.index, frozen.revision.0.cast_unsigned());
+        let index = frozen.index;
+        let revision = frozen.revision.0.cast_unsigned();
         let file_bytes = shared.state.sizes().total_bytes;
         let [scheduled, finished] = [&b"scheduledCompactRev"[..], b"finishedCompactRev"]
             .map(|key| view.get(Bucket::Meta, key).ok());
+
         Self {
             content,
             history,
@@ -80,7 +85,7 @@ impl Upload {
             parts: 0,
             in_doubt: None,
             failures: 0,
-            file_bytes_max: file_bytes + GROWTH_MIN_BYTES.max(file_bytes / 2),
+            file_bytes_max: file_bytes + GROWTH_MIN_BYTES.max(file_bytes / GROWTH_DIVISOR),
         }
     }
 
@@ -108,25 +113,32 @@ impl Upload {
         shared: &BasesHandles,
         options: &ArchiveOptions,
     ) -> Result<Option<(BaseId, Content)>, StoreError> {
+        // The attempt counts as failed until it has succeeded, which covers every early return.
         self.failures += 1;
+
         if shared.state.sizes().total_bytes > self.file_bytes_max {
             self.failures = FAILURES_MAX;
             let text = "abandoned a base snapshot because the database grows faster than it can \
                 be uploaded";
             return Err(StoreError(text.to_owned()));
         }
+
+        // After a failed put, the same object is sent again.
         if self.in_doubt.is_none() {
-            // A second attempt would skip the rows that were read.
+            // A failure here is final, because a second attempt would skip the rows already read.
             self.in_doubt =
                 self.next_object(options).inspect_err(|_| self.failures = FAILURES_MAX)?;
         }
+
         if let Some(object) = &self.in_doubt {
             options.store.put(&object.name, object.content.clone())?;
             shared.archiving.note_stored(object.content.len());
         }
+
         self.in_doubt = None;
         self.failures = 0;
-        Ok((self.digest.is_none() && self.head.is_none()).then_some((self.id, self.content)))
+        let is_complete = self.digest.is_none() && self.head.is_none();
+        Ok(is_complete.then_some((self.id, self.content)))
     }
 
     fn next_object(&mut self, options: &ArchiveOptions) -> Result<Option<Object>, StoreError> {
@@ -136,9 +148,14 @@ impl Upload {
             self.parts += 1;
             return options.sealer.part(name, self.parts - 1, &part).map(Some);
         }
-        if self.position.0 < Bucket::ALL.len() {
+
+        // An upload of only the digest stores no rows, but must still hash the remaining buckets.
+        let (bucket_index, _) = self.position;
+        if bucket_index < Bucket::ALL.len() {
             return Ok(None);
         }
+
+        // The head makes the base complete, so it follows all parts.
         if let Some(head) = self.head.take() {
             return options.sealer.head(name, self.parts, &head).map(Some);
         }
@@ -150,16 +167,20 @@ impl Upload {
 
     /// Hashes the rows of one part, and returns them if they are to be stored.
     fn read_part(&mut self, options: &ArchiveOptions) -> Result<Part, StoreError> {
-        let (mut part, mut bytes) = (Part::default(), 0);
-        while bytes < options.pace.object_bytes
-            && let Some(&bucket) = Bucket::ALL.get(self.position.0)
-        {
-            let mut next = (self.position.0 + 1, Vec::new());
-            let scanned = self.view.scan(bucket, &self.position.1, &mut |key, value| {
+        let mut part = Part::default();
+        let mut bytes = 0;
+        while bytes < options.pace.object_bytes {
+            let (bucket_index, from_key) = &self.position;
+            let Some(&bucket) = Bucket::ALL.get(*bucket_index) else { break };
+
+            // Continue with the next bucket, unless the part fills up within this bucket.
+            let mut next = (bucket_index + 1, Vec::new());
+            let scanned = self.view.scan(bucket, from_key, &mut |key, value| {
                 if bytes >= options.pace.object_bytes {
-                    next = (self.position.0, key.to_vec());
+                    next = (*bucket_index, key.to_vec());
                     return ControlFlow::Break(());
                 }
+
                 bytes += ROW_BYTES + key.len() + value.len();
                 if let Some(digest) = &mut self.digest {
                     digest.add(bucket, key, value);
@@ -167,13 +188,16 @@ impl Upload {
                 if self.content == Content::DigestOnly {
                     return ControlFlow::Continue(());
                 }
-                let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+
+                let key = Bytes::copy_from_slice(key);
+                let value = Bytes::copy_from_slice(value);
                 part.rows.push(Row { bucket: Bytes::from_static(bucket.name()), key, value });
                 ControlFlow::Continue(())
             });
             scanned.map_err(|error| {
                 StoreError(format!("read the database: {}", with_causes(&error)))
             })?;
+
             self.position = next;
         }
         Ok(part)

@@ -49,10 +49,15 @@ impl AutoCompaction {
     /// Returns the time of the next check; `None` while waiting for a proposal or a state change.
     pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         let now = shared.clock.now();
+
         if let Some(Proposed { revision, at, pending }) = &mut self.proposed {
-            let (result, revision, retention) = (pending.result()?, *revision, self.retention);
+            let result = pending.result()?;
+            let revision = *revision;
+            let retention = self.retention;
+
             self.check_at = now + CHECK_INTERVAL;
             match result {
+                // If somebody else has already compacted this far, the goal is reached too.
                 Ok(()) | Err(EtcdError::Compacted) => {
                     tracing::info!(
                         revision = revision.0,
@@ -68,14 +73,22 @@ impl AutoCompaction {
                     self.check_at += RETRY_BACKOFF;
                 }
             }
-            (self.proposed, self.wanted_at) = (None, Some(Duration::ZERO));
+
+            self.proposed = None;
+            self.wanted_at = Some(Duration::ZERO);
         }
+
         if now >= self.check_at {
             self.check_at = now + CHECK_INTERVAL;
             self.proposed = self.propose_if_due(shared, proposer, now - self.origin);
             self.wanted_at = self.schedule.next_change(now - self.origin);
         }
-        let wanted_at = self.wanted_at.filter(|_| self.proposed.is_none())?;
+
+        // The outcome of a proposal wakes the step, so no timer is needed until then.
+        if self.proposed.is_some() {
+            return None;
+        }
+        let wanted_at = self.wanted_at?;
         Some(self.check_at.max(self.origin + wanted_at))
     }
 
@@ -90,12 +103,15 @@ impl AutoCompaction {
             let store = published.machine.store();
             (store.current_revision(), store.compacted_revision())
         };
+
+        // Followers keep the schedule too, so that a new leader can continue it.
         let revision = self.schedule.due(at, current)?;
-        (revision > compacted && shared.raft.view().is_leader).then(|| {
-            let compaction = Some(CompactionRequest { revision: revision.0, physical: false });
-            let pending =
-                proposer.propose(InternalRaftRequest { compaction, ..Default::default() });
-            Proposed { revision, at, pending }
-        })
+        if revision <= compacted || !shared.raft.view().is_leader {
+            return None;
+        }
+
+        let compaction = Some(CompactionRequest { revision: revision.0, physical: false });
+        let pending = proposer.propose(InternalRaftRequest { compaction, ..Default::default() });
+        Some(Proposed { revision, at, pending })
     }
 }

@@ -54,6 +54,8 @@ impl AutoPromotion {
         loop {
             self.stage = match &mut self.stage {
                 Stage::Rest if !leads_learners(shared) => return None,
+                // A learner has caught up if it reaches this commit index within an election
+                // timeout. Under load, it would never match the latest index.
                 Stage::Rest => {
                     self.timer.restart(now);
                     self.committed = shared.raft.committed();
@@ -84,7 +86,8 @@ impl AutoPromotion {
                     Poll::Ready(_) => Stage::Next,
                 },
                 Stage::Connected(id, round) => {
-                    let (id, responses) = (*id, round.take_responses()?);
+                    let id = *id;
+                    let responses = round.take_responses()?;
                     if self.should_vote(shared, id, &responses) {
                         propose(shared, proposer, id)
                     } else {
@@ -102,17 +105,25 @@ impl AutoPromotion {
         id: NodeId,
         responses: &[(NodeId, Option<Presence>)],
     ) -> bool {
-        let of = |id| responses.iter().find(|it| it.0 == id)?.1.as_ref();
+        let of = |id| {
+            let (_, presence) = responses.iter().find(|(member, _)| *member == id)?;
+            presence.as_ref()
+        };
         let Some((learner, own)) = of(id).zip(of(shared.local)) else { return false };
+
         let is_wanted = learner.is_automatic || shared.options.policies.promotes_learners;
         if !is_wanted || learner.is_standby || learner.is_stopping {
             return false;
         }
-        // Its vote may raise the quorum, and would be missing once this leader fails.
+
+        // The learner's vote may raise the quorum. If the learner cannot reach the other voters,
+        // that vote would be missing once this leader fails.
         let membership = shared.summary.membership();
         let unreached =
-            membership.voters().find(|it| own.reaches(it.id) && !learner.reaches(it.id));
+            membership.voters().find(|voter| own.reaches(voter.id) && !learner.reaches(voter.id));
         let Some(voter) = unreached else { return true };
+
+        // The check repeats every election timeout, so each learner is logged only once.
         self.reported.retain(|id| membership.members.contains_key(id));
         if !self.reported.contains(&id) {
             self.reported.push(id);
@@ -132,8 +143,8 @@ fn learners_with(shared: &DutiesHandles, index: LogIndex) -> Vec<NodeId> {
     let progress = shared.raft.status().map(|status| status.progress).unwrap_or_default();
     progress
         .iter()
-        .filter(|row| row.1.matched >= index)
-        .map(|row| row.0)
+        .filter(|(_, progress)| progress.matched >= index)
+        .map(|(id, _)| *id)
         .filter(|id| promotion::check_learner(&shared.summary, *id).is_ok())
         .collect()
 }

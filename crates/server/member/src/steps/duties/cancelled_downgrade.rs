@@ -21,11 +21,17 @@ impl CancelledDowngrade {
         if let Some(Err(error)) = take_result(&mut self.proposal) {
             tracing::warn!(%error, "failed to restore the cluster version; run `etcdctl upgrade`");
         }
+
+        // There is work only if a downgrade has ended since the last run.
         let running = shared.state.read().machine.downgrade_target();
-        let (Some(ended), None) = (std::mem::replace(&mut self.target, running), running) else {
+        let previous = std::mem::replace(&mut self.target, running);
+        if running.is_some() {
             return;
-        };
-        // A downgrade ends by itself only when all members have reached its target.
+        }
+        let Some(ended) = previous else { return };
+
+        // A downgrade ends by itself only when all members have reached its target. If the Go
+        // members are all still newer, it was cancelled.
         let versions = shared.releases.versions(&shared.summary.membership());
         if versions.cluster == Some(ended) && versions.oldest_go > Some(ended) {
             let cluster_version_set =

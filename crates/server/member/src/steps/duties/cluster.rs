@@ -65,16 +65,26 @@ impl ClusterDuties {
         proposer: &Proposer,
         asker: &Asker,
     ) -> Option<Instant> {
-        let (now, led_term) = (shared.clock.now(), shared.raft.view().led_term());
+        let now = shared.clock.now();
+        let led_term = shared.raft.view().led_term();
         let mut inputs = Vec::new();
+
+        // The proposals in flight are valid only in the term in which they were made.
         if std::mem::replace(&mut self.led_term, led_term) != led_term {
             // As in etcd, a new leader sets the version of a new cluster before clients connect.
-            (self.tick_at, self.version_entry, self.sync_entry) = (now, None, None);
-            inputs
-                .push(led_term.map_or(Input::LostLeadership, |term| Input::BecameLeader { term }));
+            self.tick_at = now;
+            self.version_entry = None;
+            self.sync_entry = None;
+            inputs.push(match led_term {
+                Some(term) => Input::BecameLeader { term },
+                None => Input::LostLeadership,
+            });
         }
+
         take_result(&mut self.version_entry).inspect(warn_of_failure);
         if let Some(result) = take_result(&mut self.sync_entry).inspect(warn_of_failure) {
+            // A full batch has left expired nodes behind. The next batch follows after a short
+            // pause, in which event streams can read the events.
             let was_full = self.sync_is_full && result.is_ok();
             if was_full {
                 let nodes = u32::try_from(self.schedule.v2_batch_size()).unwrap_or(u32::MAX);
@@ -82,30 +92,40 @@ impl ClusterDuties {
             }
             inputs.push(Input::V2Synced { was_full });
         }
+
         inputs.push(Input::Versions(shared.releases.versions(&shared.summary.membership())));
         inputs.extend(self.take_versions(shared).map(Input::ClusterVersionsSeen));
-        let (is_tick, now_ms) = (now >= self.tick_at, millis(now - self.origin));
+
+        let is_tick = now >= self.tick_at;
+        let now_ms = millis(now - self.origin);
         if is_tick {
-            (self.ticked_at, self.tick_at) = (now, now + TICK);
+            self.ticked_at = now;
+            self.tick_at = now + TICK;
             inputs.push(Input::Downgrade(shared.state.read().machine.downgrade_target()));
             inputs.push(Input::Tick { now_ms });
         }
+
         for input in inputs {
-            self.step(input, |it| &mut it.version_entry, (shared, proposer, asker));
+            self.step(input, |duties| &mut duties.version_entry, (shared, proposer, asker));
         }
+
+        // Only one SYNC entry is in flight at a time, so that other writes wait only briefly.
         if is_tick && led_term.is_some() && self.sync_entry.is_none() {
             let input = self.v2_clock(shared, now_ms);
-            self.step(input, |it| &mut it.sync_entry, (shared, proposer, asker));
+            self.step(input, |duties| &mut duties.sync_entry, (shared, proposer, asker));
         }
+
+        // Tick early for a v2 node that expires before the next regular tick.
         if led_term.is_some()
             && self.sync_entry.is_none()
             && let Some(at) = self.next_expiry(shared, now)
         {
             self.tick_at = self.tick_at.min(at.max(self.ticked_at + TICK_MIN));
         }
+
         let published = shared.state.read();
-        let (machine, has_ttl) =
-            (&published.machine, published.machine.v2().next_deadline().is_some());
+        let machine = &published.machine;
+        let has_ttl = machine.v2().next_deadline().is_some();
         self.schedule
             .needs_ticks(machine.downgrade_target().is_some(), has_ttl)
             .then_some(self.tick_at)
@@ -137,6 +157,7 @@ impl ClusterDuties {
     fn take_versions(&mut self, shared: &DutiesHandles) -> Option<Vec<Option<String>>> {
         let responses = self.versions.as_mut()?.take_responses()?;
         self.versions = None;
+
         let others = responses.into_iter().map(|(_, version)| version);
         let cluster = shared.summary.membership().version;
         let own = membership::announced_version(&shared.options.server_version, cluster);
@@ -154,13 +175,18 @@ impl ClusterDuties {
 
     /// Finds the time up to which the next SYNC entry removes nodes.
     fn v2_clock(&mut self, shared: &DutiesHandles, now_ms: u64) -> Input {
-        let (now_ns, batch_size) = (shared.clock.unix_ns(), self.schedule.v2_batch_size());
+        let now_ns = shared.clock.unix_ns();
+        let batch_size = self.schedule.v2_batch_size();
         let published = shared.state.read();
         let time = published.machine.v2().sync_time(now_ns, batch_size);
         let has_expired = published.machine.v2().next_deadline().is_some_and(|at| at <= now_ns);
+
+        // If more nodes have expired than fit into a batch, the entry gets an earlier time.
         self.sync_is_full = time.is_some_and(|time| time != now_ns);
         self.swept_ns = now_ns;
-        let (unix_ns, has_ttl) = (time.unwrap_or(now_ns), time.is_some());
+
+        let unix_ns = time.unwrap_or(now_ns);
+        let has_ttl = time.is_some();
         Input::V2Clock { now_ms, unix_ns, has_ttl, has_expired }
     }
 }

@@ -60,25 +60,33 @@ impl HashChecks {
         proposer: &Proposer,
         asker: &Asker,
     ) -> Result<Option<Instant>, FatalError> {
-        if let Some(result) = self.initial.as_mut().and_then(|it| it.0.advance(shared, asker))
+        if let Some((comparison, _)) = &mut self.initial
+            && let Some(result) = comparison.advance(shared, asker)
             && let Some((_, passed)) = self.initial.take()
         {
             check_initial(shared, result)?;
             let _ = passed.send(());
         }
-        let repeated = self.repeated.iter_mut().filter_map(|it| it.run(shared, proposer, asker));
-        Ok(repeated.chain(self.initial.as_ref().and_then(|it| it.0.paused_until())).min())
+
+        let repeated =
+            self.repeated.iter_mut().filter_map(|check| check.run(shared, proposer, asker));
+        let initial = self.initial.as_ref().and_then(|(comparison, _)| comparison.paused_until());
+        Ok(repeated.chain(initial).min())
     }
 }
 
 fn check_initial(shared: &DutiesHandles, result: Compared) -> Result<(), FatalError> {
     let (_, hashes) =
         result.map_err(|error| FatalError(format!("initial corruption check: {error}")))?;
-    let (local, suspects) = (shared.local, hashes.suspects());
+
+    // If a majority agrees with this member, the mismatch is another member's problem.
+    let local = shared.local;
+    let suspects = hashes.suspects();
     if !suspects.contains(&local) && !suspects.contains(&UNKNOWN) {
         tracing::info!("initial corruption checking passed; no corruption");
         return Ok(());
     }
+
     let replace = how_to_replace(&shared.options, shared.state.read().machine.membership(), local);
     Err(FatalError(format!(
         "{local} found data inconsistency with peers; to take their data, {replace}"
@@ -108,7 +116,12 @@ impl Repeated {
         proposer: &Proposer,
         asker: &Asker,
     ) -> Option<Instant> {
-        self.alarms.retain_mut(|alarm| alarm.result().map(warn_of_failed_alarm).is_none());
+        self.alarms.retain_mut(|alarm| {
+            let Some(result) = alarm.result() else { return true };
+            warn_of_failed_alarm(result);
+            false
+        });
+
         if let Some(result) = self.check.as_mut().and_then(|check| check.advance(shared, asker)) {
             self.check = None;
             self.timer.restart(shared.clock.now());
@@ -119,6 +132,7 @@ impl Repeated {
                 }
             }
         }
+
         if self.check.is_none()
             && self.timer.fires(shared.clock.now())
             && self.alarms.is_empty()
@@ -126,7 +140,11 @@ impl Repeated {
         {
             self.begin(shared, asker);
         }
-        self.check.as_ref().map_or(Some(self.timer.ends()), Comparison::paused_until)
+
+        match &self.check {
+            Some(check) => check.paused_until(),
+            None => Some(self.timer.ends()),
+        }
     }
 
     fn begin(&mut self, shared: &DutiesHandles, asker: &Asker) {
@@ -155,21 +173,26 @@ impl Repeated {
                 "members have different data; replace the suspect (0: no majority agrees), then \
                  run `etcdctl alarm disarm`"
             );
-            let (action, alarm) = (AlarmAction::Activate.into(), AlarmType::Corrupt.into());
+
+            let action = AlarmAction::Activate.into();
+            let alarm = AlarmType::Corrupt.into();
             let alarm = Some(AlarmRequest { action, member_id: suspect.0, alarm });
             self.alarms.push(proposer.propose(InternalRaftRequest { alarm, ..Default::default() }));
         }
-        self.go_on(shared, !suspects.is_empty() || hashes.known.len() == hashes.members);
+
+        // If a member had no comparable hash, the hash of an older compaction may still cover it.
+        let is_complete = !suspects.is_empty() || hashes.known.len() == hashes.members;
+        self.go_on(shared, is_complete);
     }
 
     /// Compares the next hash, unless the result is final or no hash is left.
     fn go_on(&mut self, shared: &DutiesHandles, is_complete: bool) {
-        match (self.older.pop().filter(|_| !is_complete), &self.subject) {
-            (Some(own), _) => self.check = Some(Comparison::of(own, shared)),
-            (None, Subject::Everything) => {
+        match (self.older.pop(), &self.subject) {
+            (Some(own), _) if !is_complete => self.check = Some(Comparison::of(own, shared)),
+            (_, Subject::Everything) => {
                 tracing::info!(is_complete, "finished peer corruption check");
             }
-            (None, Subject::Compactions) => {
+            (_, Subject::Compactions) => {
                 tracing::info!(is_complete, "finished compaction hash check");
             }
         }
@@ -236,23 +259,40 @@ impl Hashes {
     fn of((local, own): (NodeId, HashReply), peers: Vec<(NodeId, Option<HashReply>)>) -> Self {
         let members = peers.len() + 1;
         let comparable = |(peer, theirs): (NodeId, Option<HashReply>)| {
-            if theirs.is_none() {
+            let Some(theirs) = theirs else {
                 tracing::info!(%peer, revision = own.hash_revision.0, "peer has no hash to compare");
+                return None;
+            };
+
+            // A hash covers the history since the last compaction, so different compacted revisions
+            // give different hashes for the same data.
+            if theirs.compact_revision != own.compact_revision {
+                return None;
             }
-            theirs
-                .filter(|it| it.compact_revision == own.compact_revision)
-                .filter(|it| !(it.may_be_ambiguous && own.may_be_ambiguous))
-                .map(|it| (peer, it.hash))
+
+            // A healthy Go member may compute another hash from the same history (decision 0007).
+            if theirs.may_be_ambiguous && own.may_be_ambiguous {
+                return None;
+            }
+            Some((peer, theirs.hash))
         };
+
         let known = peers.into_iter().filter_map(comparable).chain([(local, own.hash)]).collect();
         Self { members, known }
     }
 
+    /// Returns the members whose hash differs from that of a majority of the whole cluster. If the
+    /// hashes differ and there is no such majority, returns [`UNKNOWN`].
     fn suspects(&self) -> Vec<NodeId> {
-        let others = |hash| self.known.iter().filter(move |it| it.1 != hash).map(|it| it.0);
-        let mut dissenters = self.known.iter().map(|it| others(it.1).collect::<Vec<_>>());
-        let is_settled =
-            |ids: &Vec<_>| ids.is_empty() || 2 * (self.known.len() - ids.len()) > self.members;
+        let others = |hash| {
+            self.known.iter().filter(move |(_, other)| *other != hash).map(|(member, _)| *member)
+        };
+        let mut dissenters = self.known.iter().map(|(_, hash)| others(*hash).collect::<Vec<_>>());
+
+        let is_settled = |dissenting: &Vec<_>| {
+            let agreeing = self.known.len() - dissenting.len();
+            dissenting.is_empty() || 2 * agreeing > self.members
+        };
         dissenters.find(is_settled).unwrap_or_else(|| vec![UNKNOWN])
     }
 }

@@ -41,16 +41,21 @@ impl Joins {
                 if membership.members.contains_key(&applicant.identity.id) {
                     return Some(Self::Idle);
                 }
+
+                // The decision depends on who listens at the URLs of the members and the applicant.
                 let all =
                     membership.members.values().cloned().chain([applicant.identity.to_member()]);
                 let round = asker.ask_presence(shared, all);
                 Self::Asking(applicant, membership, round)
             }
             Self::Asking(applicant, membership, round) => {
+                let responses = round.take_responses()?;
                 let present: Vec<_> =
-                    round.take_responses()?.into_iter().filter_map(|it| it.1).collect();
-                let pending = attempt(shared, proposer, applicant, membership, &present);
-                pending.map_or(Self::Idle, |pending| Self::Proposed(applicant.identity.id, pending))
+                    responses.into_iter().filter_map(|(_, presence)| presence).collect();
+                match attempt(shared, proposer, applicant, membership, &present) {
+                    Some(pending) => Self::Proposed(applicant.identity.id, pending),
+                    None => Self::Idle,
+                }
             }
             Self::Proposed(id, pending) => {
                 let failure = pending
@@ -71,8 +76,11 @@ fn attempt(
     membership: &Membership,
     present: &[Presence],
 ) -> Option<Pending> {
-    let (term, now, name) = (shared.raft.view().led_term()?, shared.clock.now(), &identity.name);
+    let term = shared.raft.view().led_term()?;
+    let now = shared.clock.now();
+    let name = &identity.name;
     let since = silent_since.unwrap_or(now);
+
     match admission::next_change(membership, identity, present, now - since) {
         Ok(Change::Remove(old)) => {
             tracing::warn!(name, %old, new = %identity.id, "replacing a member that has lost its data");
@@ -91,6 +99,8 @@ fn attempt(
             Some(proposer.propose_change(term, ConfChangeType::AddNode, voter.id, context))
         }
         Err(obstacle) => {
+            // Some obstacles end once they have lasted long enough, so their start is kept for the
+            // next attempt.
             let since = obstacle.is_timed().then_some(since);
             shared.applicants.report(identity.id, Some(obstacle.to_string()), since);
             None

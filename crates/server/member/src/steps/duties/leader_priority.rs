@@ -50,22 +50,28 @@ impl LeaderPriority {
         asker: &Asker,
         host: &dyn Host,
     ) -> Option<Instant> {
+        // Checks against one leader say nothing about the next leader.
         let view = shared.raft.view();
         let leadership = (view.term, view.leader);
         if std::mem::replace(&mut self.leadership, leadership) != leadership {
-            (self.checks, self.round) = (0, None);
+            self.checks = 0;
+            self.round = None;
         }
+
         if let Some(round) = &mut self.round {
             let voters = round.take_responses()?;
             self.round = None;
             self.check(shared, &voters, host);
         }
+
         if self.timer.fires(shared.clock.now()) {
             if !view.is_leader {
                 let voters: Vec<_> = shared.summary.membership().voters().cloned().collect();
                 self.round = Some(asker.ask_presence(shared, voters));
                 return None;
             }
+
+            // A member that has kept the leadership for long no longer needs to back off.
             self.checks = self.checks.saturating_add(1);
             if self.checks >= CHECKS_MAX {
                 self.required = CHECKS_MIN;
@@ -80,16 +86,21 @@ impl LeaderPriority {
         voters: &[(NodeId, Option<Presence>)],
         host: &dyn Host,
     ) {
-        let of = |id| voters.iter().find(|it| it.0 == id)?.1.as_ref();
+        let of = |id| {
+            let (_, presence) = voters.iter().find(|(voter, _)| *voter == id)?;
+            presence.as_ref()
+        };
         let was_slow = shared.raft.take_disk_lagged();
         let Some((own, leader)) = of(shared.local).zip(shared.raft.view().leader.and_then(of))
         else {
             self.checks = 0;
             return;
         };
+
         // A leader that runs Go's etcd reports no commit index.
         let committed = leader.committed.max(own.committed);
         let keeps_up = shared.state.applied() >= std::mem::replace(&mut self.committed, committed);
+
         let is_good = own.priority > leader.priority
             && keeps_up
             && !was_slow
@@ -98,16 +109,24 @@ impl LeaderPriority {
             // This member may be the corrupt one, and a leader's snapshots replace the others' data.
             && !shared.state.read().machine.alarms().iter().any(|it| it.alarm() == AlarmType::Corrupt);
         self.checks = if is_good { self.checks + 1 } else { 0 };
+
         // Members with an even higher priority get their chance first.
-        let is_outranked = voters.iter().flat_map(|it| &it.1).any(|it| it.priority > own.priority);
-        if self.checks >= self.required * if is_outranked { 2 } else { 1 } {
+        let is_outranked = voters
+            .iter()
+            .flat_map(|(_, presence)| presence)
+            .any(|other| other.priority > own.priority);
+        let factor = if is_outranked { 2 } else { 1 };
+        if self.checks >= self.required * factor {
             tracing::info!(
                 priority = own.priority,
                 "leader-priority" = leader.priority,
                 "requesting leadership"
             );
             host.send(Input::TransferLeader(shared.local).into());
-            (self.checks, self.required) = (0, CHECKS_MAX.min(2 * self.required));
+
+            // Back off, in case this member cannot keep the leadership.
+            self.checks = 0;
+            self.required = CHECKS_MAX.min(2 * self.required);
         }
     }
 }
@@ -115,7 +134,9 @@ impl LeaderPriority {
 /// Whether this member reaches a majority, and would cut off no member that the leader serves.
 fn is_well_connected(shared: &DutiesHandles, own: &Presence, leader: &Presence) -> bool {
     let membership = shared.summary.membership();
-    let reached = membership.voters().filter(|it| own.reaches(it.id)).count();
+    let reached = membership.voters().filter(|voter| own.reaches(voter.id)).count();
+    let has_majority = 2 * reached > membership.voters().count();
+
     let mut served = leader.connected.iter().filter(|id| membership.members.contains_key(id));
-    2 * reached > membership.voters().count() && served.all(|id| own.reaches(*id))
+    has_majority && served.all(|id| own.reaches(*id))
 }

@@ -25,13 +25,19 @@ impl LeaseExpiry {
     /// Returns the time of the next check, if a lease has a deadline.
     pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         self.revokes.retain_mut(|(id, pending)| {
-            pending.result().map(|result| revoke_ended(shared, *id, result)).is_none()
+            let Some(result) = pending.result() else { return true };
+            revoke_ended(shared, *id, result);
+            false
         });
+
         let now = shared.clock.now();
         if now >= self.check_at {
             self.check_at = now + Duration::from_millis(lease::CHECK_INTERVAL_MS);
             shared.leasing.check();
         }
+
+        // A revocation is valid only in the term in which the lease expired, and is never
+        // forwarded: a later leader may have renewed the lease.
         while let Some((term, lease)) = shared.leasing.next_revoke() {
             let lease_revoke = Some(LeaseRevokeRequest { id: lease.0 });
             let request = InternalRaftRequest { lease_revoke, ..InternalRaftRequest::default() };
@@ -44,6 +50,7 @@ impl LeaseExpiry {
             });
             self.revokes.push((lease, pending));
         }
+
         shared.leasing.until_check().map(|wait| self.check_at.max(now + wait))
     }
 }

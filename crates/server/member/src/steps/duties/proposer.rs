@@ -81,16 +81,21 @@ impl Proposer {
 
     /// Like [`Proposer::propose`], for an entry of any kind.
     pub(super) fn propose_encoded(&self, encode: impl FnOnce(RequestId) -> Bytes) -> Pending {
-        let (id, (sender, outcome)) = (self.shared.ids.next(), self.asker.channel());
+        let id = self.shared.ids.next();
+        let (sender, outcome) = self.asker.channel();
         let leader = self.shared.raft.view().leader;
         let proposal = Proposal { id, leader, data: encode(id), sender };
+
+        // The waiter is registered before raft gets the proposal, so that no outcome is missed.
         let accepted = register(&self.shared.raft, &self.shared.waiters, std::iter::once(proposal));
         self.host.send(Input::Propose(accepted).into());
         self.pending(id, outcome, true)
     }
 
     fn as_leader(&self, term: Term, input: impl FnOnce(RequestId) -> Input) -> Pending {
-        let (id, (sender, outcome)) = (self.shared.ids.next(), self.asker.channel());
+        let id = self.shared.ids.next();
+        let (sender, outcome) = self.asker.channel();
+
         self.shared.waiters.propose(self.shared.local, term, [(id, sender)]);
         self.host.send(input(id).into());
         self.pending(id, outcome, false)

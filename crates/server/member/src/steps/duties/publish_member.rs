@@ -65,6 +65,8 @@ impl PublishMember {
                 // The entry's format depends on the peers' releases. Once there is a leader, at
                 // least its release is known, and it gets the entry first.
                 Stage::Due(_) if shared.raft.view().leader.is_none() => return None,
+                // After a start, the member may have a long backlog to apply. A proposal is applied
+                // only after that backlog, and could time out meanwhile.
                 Stage::Due(_) if lag(shared) > limits::APPLIED_LAG_MAX => replay(shared, asker),
                 Stage::Due(_) => self.propose(shared, proposer, now),
                 Stage::Replaying(applied) => match applied.poll() {
@@ -87,17 +89,18 @@ impl PublishMember {
     fn propose(&self, shared: &DutiesHandles, proposer: &Proposer, now: Instant) -> Stage {
         let known = shared.state.read().machine.membership().members.get(&shared.local).cloned();
         let Some(known) = known else { return Stage::Due(now + RETRY_BACKOFF) };
+
         let Attributes { name, client_urls } = &self.attributes;
         let member = Member { name: name.clone(), client_urls: client_urls.clone(), ..known };
-        Stage::Proposed(
-            match duties::publish_attributes(
-                &member,
-                shared.releases.versions(&shared.summary.membership()),
-            ) {
-                Proposal::V3(request) => proposer.propose(*request),
-                v2 @ Proposal::V2(_) => proposer.propose_encoded(|id| proposer::encode(id, v2)),
-            },
-        )
+
+        let proposal = duties::publish_attributes(
+            &member,
+            shared.releases.versions(&shared.summary.membership()),
+        );
+        Stage::Proposed(match proposal {
+            Proposal::V3(request) => proposer.propose(*request),
+            v2 @ Proposal::V2(_) => proposer.propose_encoded(|id| proposer::encode(id, v2)),
+        })
     }
 
     fn succeed(&self, shared: &DutiesHandles) -> Stage {

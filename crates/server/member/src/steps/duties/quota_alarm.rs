@@ -30,14 +30,18 @@ pub(super) struct QuotaAlarm {
 impl QuotaAlarm {
     /// Returns the time of the next check, if there is an alarm to disarm.
     pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
-        let (space, now) = (&shared.quota, shared.clock.now());
-        let (size, quota) = (space.used_bytes(), shared.options.quota_bytes);
+        let space = &shared.quota;
+        let now = shared.clock.now();
+        let size = space.used_bytes();
+        let quota = shared.options.quota_bytes;
+
         let timer = self.timer.get_or_insert_with(|| {
             // Assume that an alarm from before startup was raised by the quota, so that it is
             // disarmed if the quota has been increased.
             space.replace_refused(0, i64::from(space.has_alarm(&shared.state.read().machine)));
             Timer::start(CHECK_INTERVAL, now)
         });
+
         if let Some((pending, cost)) = &mut self.disarming
             && let Some(result) = pending.result()
         {
@@ -47,12 +51,16 @@ impl QuotaAlarm {
             }
             self.disarming = None;
         }
+
         warn_if_near(shared);
+
+        // Without a refused write, any alarm was raised by an operator, and must stay.
         let cost = space.refused_bytes();
         if !shared.options.policies.clears_quota_alarm || cost <= 0 {
             timer.restart(now);
             return None;
         }
+
         if timer.fires(now) && self.disarming.is_none() && has_space(shared, cost) {
             let request = space.alarm_request(AlarmAction::Deactivate);
             self.disarming = Some((proposer.propose(request), cost));
@@ -67,14 +75,18 @@ fn has_space(shared: &DutiesHandles, cost: i64) -> bool {
     let published = shared.state.read();
     let store = published.machine.store();
     let has_history = store.compacted_revision() < store.current_revision();
-    shared.quota.is_below(DISARM_PERCENT, cost)
-        || (shared.options.policies.compacts_before_quota
-            && !has_history
-            && shared.quota.is_below(100, 0))
+    if shared.quota.is_below(DISARM_PERCENT, cost) {
+        return true;
+    }
+
+    shared.options.policies.compacts_before_quota && !has_history && shared.quota.is_below(100, 0)
 }
 
 fn warn_if_near(shared: &DutiesHandles) {
-    let (is_near, warning) = (!shared.quota.is_below(WARN_PERCENT, 0), &shared.stats.quota_warning);
+    let is_near = !shared.quota.is_below(WARN_PERCENT, 0);
+    let warning = &shared.stats.quota_warning;
+
+    // The gauge holds the previous result, so the warning is logged once per crossing.
     if is_near && warning.value() == 0 {
         tracing::warn!(
             size = shared.quota.used_bytes(),

@@ -88,9 +88,12 @@ impl QuotaCompaction {
         if needs_commit && shared.state.raise_urgency(Urgency::Soon) {
             host.send(Message::Flush(ToFlush::Changed));
         }
+
         if self.packing.poll_end() {
             // The last survey has counted the gaps as live data.
-            (self.live_bytes, self.full_at, self.not_before) = (0, None, shared.clock.now());
+            self.live_bytes = 0;
+            self.full_at = None;
+            self.not_before = shared.clock.now();
             self.round.take_if(|round| round.proposed.is_none());
         }
 
@@ -117,14 +120,19 @@ impl QuotaCompaction {
 
     fn begin_if_due(&mut self, shared: &DutiesHandles, reading: Reading) -> Option<Instant> {
         let is_due = match self.budget(reading) {
+            // A follower starts later, so that it compacts only if the leader has not.
             Some(budget) if shared.raft.view().is_leader => reading.size > budget.start_bytes,
             Some(budget) => reading.size > budget.follower_start_bytes(),
+            // Live data fills the quota. Another survey helps only after something has changed.
             None if self.packing.is_running() => false,
             None => self.full_at != Some((reading.current, reading.size)),
         };
+
+        // During a compaction, the size still includes rows that are about to be deleted.
         if !is_due || reading.is_compacting {
             return None;
         }
+
         let now = shared.clock.now();
         if now >= self.not_before {
             let survey = Survey::new(reading.size.max(reading.space.quota_bytes));
@@ -142,17 +150,22 @@ impl QuotaCompaction {
         reading: Reading,
         host: &dyn Host,
     ) -> Result<Option<Instant>, HistoryError> {
+        // The survey reads one batch per run, so that the other duties stay on time.
         if round.took.is_none() && round.survey.advance(&shared.state)? {
             let sizes = (shared.quota.used_bytes(), round.survey.row_bytes());
             self.packing.begin_if_sparse(sizes, reading.compacted, host);
             round.took = Some(shared.clock.now() - round.began);
             self.live_bytes = reading.size.saturating_sub(round.survey.history_bytes());
         }
+
         let now = shared.clock.now();
         let Some(took) = round.took else {
             self.round = Some(round);
             return Ok(Some(now));
         };
+
+        // Without a budget, live data fills the quota, and no compaction can help. Packing may
+        // still free the gaps that the survey has counted as live data.
         let Some(budget) = self.budget(reading) else {
             if self.packing.is_running() {
                 return Ok(None);
@@ -168,10 +181,13 @@ impl QuotaCompaction {
             self.back_off(now, took);
             return Ok(Some(now));
         };
+
         self.full_at = None;
         let excess = budget.excess_bytes(reading.size);
         let revision = excess.and_then(|bytes| round.survey.revision_freeing(bytes));
         let Some(revision) = revision else { return Ok(None) };
+
+        // The compaction would cancel watchers that are behind, so they get a moment to catch up.
         let is_awaited = now < round.began + took + WATCHERS_TIMEOUT
             && shared.watch.lock_table().watchers.any_behind_in(reading.compacted..revision);
         if !is_awaited {
@@ -180,6 +196,7 @@ impl QuotaCompaction {
             let request = InternalRaftRequest { compaction, ..Default::default() };
             round.proposed = Some((proposer.propose(request), revision, loss));
         }
+
         self.round = Some(round);
         Ok(is_awaited.then(|| now + WATCHERS_POLL))
     }
@@ -211,14 +228,20 @@ impl QuotaCompaction {
 
 impl Reading {
     fn take(shared: &DutiesHandles) -> Self {
-        let (published, quota) = (shared.state.read(), &shared.quota);
-        let (machine, store) = (&published.machine, published.machine.store());
+        let published = shared.state.read();
+        let quota = &shared.quota;
+        let machine = &published.machine;
+        let store = machine.store();
+
+        // With an alarm, it is not enough to get under the quota: the refused write must fit below
+        // the level at which the alarm is disarmed.
         let quota_bytes = shared.options.quota_bytes.unsigned_abs();
         let (ceiling_bytes, refused_bytes) = if quota.has_alarm(machine) {
             (quota_bytes / 100 * DISARM_PERCENT.unsigned_abs(), quota.refused_bytes())
         } else {
             (quota_bytes, 0)
         };
+
         let has_go_member = shared.releases.versions(machine.membership()).oldest_go.is_some();
         Self {
             space: Space { quota_bytes, ceiling_bytes, has_go_member },
@@ -237,17 +260,20 @@ fn report(shared: &DutiesHandles, from: Revision, to: Revision, loss: &Loss) {
         None => "unknown".to_owned(),
     };
     let now_ms = u64::try_from(shared.clock.since_epoch().as_millis()).ok();
+
     shared.stats.quota_compactions.add(1);
     shared.stats.quota_compacted_seconds.set(loss.to_ms.unwrap_or(0) / 1000);
     shared.stats.quota_compacted_revision.set(to.0.unsigned_abs());
+
+    let (top_writer, top_writer_percent) = &loss.top_writer;
     tracing::warn!(
         from_revision = from.0.max(1),
         revision = to.0,
         dropped_bytes = loss.bytes,
         dropped_time = between(loss.from_ms, loss.to_ms),
         kept_time = between(loss.to_ms, now_ms),
-        top_writer = loss.top_writer.0,
-        top_writer_percent = loss.top_writer.1,
+        top_writer,
+        top_writer_percent,
         "compacted the history to stay under the quota"
     );
 }

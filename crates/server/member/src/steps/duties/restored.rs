@@ -32,15 +32,17 @@ pub(super) enum Admission {
 impl Admission {
     /// Makes `driver` passive if the member has peers, and has not run since it was restored.
     pub(super) fn begin(shared: &DutiesHandles, driver: &mut Driver) -> Option<Self> {
-        (driver.has_peers() && is_newly_restored(&driver.status())).then(|| {
-            driver.become_passive();
-            tracing::info!(
-                local = %shared.local,
-                "this member starts from a restored snapshot; it stays passive until a peer \
-                 confirms that it has never run in the cluster"
+        if !driver.has_peers() || !is_newly_restored(&driver.status()) {
+            return None;
+        }
+
+        driver.become_passive();
+        tracing::info!(
+        local = %shared.local,
+        "this member starts from a restored snapshot; it stays passive until a peer \
+         confirms that it has never run in the cluster"
             );
-            Self::Due(shared.clock.now())
-        })
+        Some(Self::Due(shared.clock.now()))
     }
 
     /// Returns when the peers are asked again, unless they are being asked.
@@ -62,10 +64,14 @@ impl Admission {
             Self::Asking(round) => {
                 let Some(lists) = round.take_responses() else { return Ok(None) };
                 let members = lists.iter().filter_map(|(_, list)| list.as_ref()).flatten();
-                let listed: Vec<_> = members.filter(|it| it.id == shared.local).collect();
+                let listed: Vec<_> = members.filter(|member| member.id == shared.local).collect();
+
+                // A member publishes its client URLs when it starts, so they prove an earlier run.
                 if listed.iter().any(|member| !member.client_urls.is_empty()) {
                     return Err(has_run_before(shared));
                 }
+
+                // If there are peers to ask and none has listed this member, nothing is proved yet.
                 *self = if listed.is_empty() && !lists.is_empty() {
                     Self::Due(now + LIST_INTERVAL)
                 } else {
@@ -75,6 +81,7 @@ impl Admission {
             }
             Self::Due(_) | Self::Admitted => {}
         }
+
         Ok(if let Self::Due(at) = self { Some(*at) } else { None })
     }
 }

@@ -50,6 +50,8 @@ impl Jobs {
         let request = self.requested.get_or_insert_default();
         request.clients.retain(|client| !client.is_closed());
         request.clients.push(client);
+
+        // The new client expects the space of all compactions up to its own request.
         request.compacted = None;
     }
 

@@ -21,8 +21,8 @@ pub(super) struct Schedule {
 impl Schedule {
     /// The first commit comes soon, because it creates the buckets and measures the database.
     pub(super) fn new(tuning: &Tuning, now: Instant) -> Self {
-        let (interval, pause) = (tuning.flush_interval, tuning.flush_pause);
-        let pause = pause.min(interval);
+        let interval = tuning.flush_interval;
+        let pause = tuning.flush_pause.min(interval);
         Self { interval, pause, began: now, ended: now, due: now.checked_add(pause) }
     }
 

@@ -65,17 +65,23 @@ impl LeaseKeeper {
         now: Instant,
     ) -> Option<Input> {
         self.track_progress(driver, now);
+
         let is_committed =
-            |batch: &mut Batch| batch.index.is_some_and(|it| it <= driver.committed());
+            |batch: &mut Batch| batch.index.is_some_and(|index| index <= driver.committed());
         let committed = self.uncommitted.take_if(is_committed);
-        // An early review shares the wake-up of a tick.
-        if committed.is_some() || now >= self.reviewed_at + REVIEW_INTERVAL / 2 {
+
+        // A review may come half an interval early, so that it shares the wake-up of a tick. A
+        // committed batch is reported at once, because renewals may be waiting for it.
+        let earliest_review = self.reviewed_at + REVIEW_INTERVAL / 2;
+        if committed.is_some() || now >= earliest_review {
             let is_stalled = self.waiting_since.is_some_and(|since| now >= since + STALL_TIMEOUT);
             let committed = committed.map(|batch| batch.checkpoints).unwrap_or_default();
             self.may_have_leases = shared.leasing.review(is_stalled, &committed);
             self.reviewed_at = now;
             self.is_batch_wanted = self.may_have_leases;
         }
+
+        // Only one batch may be uncommitted. A request for another batch stays pending until then.
         if self.uncommitted.is_some() || !std::mem::take(&mut self.is_batch_wanted) {
             return None;
         }
@@ -101,8 +107,10 @@ impl LeaseKeeper {
         if self.applied != driver.applied_index() {
             self.applied = driver.applied_index();
             self.waiting_since = None;
+            // The applied entries may have granted a lease.
             self.may_have_leases = true;
         }
+
         if self.applied < driver.last_index() {
             self.waiting_since.get_or_insert(now);
         }
@@ -115,12 +123,14 @@ impl LeaseKeeper {
         });
         let are_wanted = shared.options.policies.checkpoints_leases && is_all_etch;
         let mut checkpoints = shared.leasing.next_checkpoints(are_wanted);
+
         // After its revocation, the ID may belong to a new lease.
         let is_revoked = |id| shared.raft.leases.is_pending(LeaseChange::Revoke(id), self.applied);
         checkpoints.retain(|(id, remaining)| *remaining == 0 || !is_revoked(*id));
         if checkpoints.is_empty() {
             return None;
         }
+
         let request = shared.ids.next();
         let data = shared.logins.encode_own(request, entry(&checkpoints));
         self.uncommitted = Some(Batch { request, checkpoints, index: None });

@@ -18,7 +18,8 @@ const TRANSFER_MAX: Duration = Duration::from_secs(900);
 /// The log is kept for a follower that is behind while a snapshot would be this many times larger.
 /// Otherwise, with a large database, a restart or an installation would outlast the log.
 const SNAPSHOT_TO_LOG: u64 = 16;
-/// A shorter log counts as this long: a snapshot of up to 256 MiB is quick, so the flags alone decide.
+/// A shorter log counts as this long. A snapshot of up to 256 MiB is quick to send, so for such a
+/// database the flags alone decide.
 const SMALL_LOG_BYTES: u64 = 16 << 20;
 
 /// How much of the log is kept.
@@ -105,14 +106,21 @@ impl LogKeeper {
         snapshot_bytes: impl FnOnce(LogIndex) -> u64,
     ) -> Option<LogIndex> {
         let index = self.put_off?;
+
         if log_bytes <= limits::RAFT_LOG_KEPT_MAX_BYTES {
+            // A follower that gets a snapshot needs the entries after it. Without them it would
+            // need another snapshot, and under steady load it would never catch up.
             self.needed.retain(|_, until| *until > now);
-            if !self.needed.is_empty()
-                || snapshot_bytes(index) > SNAPSHOT_TO_LOG * log_bytes.max(SMALL_LOG_BYTES)
-            {
+            if !self.needed.is_empty() {
+                return None;
+            }
+
+            // For a lagging follower, the log would be much cheaper to send than the database.
+            if snapshot_bytes(index) > SNAPSHOT_TO_LOG * log_bytes.max(SMALL_LOG_BYTES) {
                 return None;
             }
         }
+
         self.put_off.take()
     }
 }

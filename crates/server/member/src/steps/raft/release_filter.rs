@@ -28,13 +28,19 @@ impl ReleaseFilter {
         if !shared.releases.any_limited() {
             return;
         }
+
         messages.retain(|message| {
             let is_append = message.message_type == MessageType::App;
             let has_log_entries = is_append || message.message_type == MessageType::Prop;
-            let release = shared.releases.of(NodeId(message.to)).filter(|_| has_log_entries);
-            let Some(release) = release else { return true };
+            if !has_log_entries {
+                return true;
+            }
+            let Some(release) = shared.releases.of(NodeId(message.to)) else { return true };
+
+            // Raft would resend a dropped append forever, so the follower must get past the entry
+            // with a snapshot. A forwarded proposal is not in the log, and is simply lost.
             let harmful = message.entries.iter().rfind(|entry| !release.can_apply(entry));
-            if let Some(entry) = harmful.filter(|_| is_append) {
+            if is_append && let Some(entry) = harmful {
                 self.withheld = self.withheld.max(Some(LogIndex(entry.index)));
             }
             harmful.is_none()
@@ -47,13 +53,15 @@ impl ReleaseFilter {
         self.withheld.take()
     }
 
-    /// Whether a follower may get a snapshot. Go etcd 3.6 stops at one with v2 data. Later releases
-    /// drop that data, and then so would each member that gets a snapshot from them.
+    /// Whether a follower may get a snapshot. Go etcd 3.6 stops when it receives a snapshot with v2
+    /// data. Later releases drop that data, and so would each member that gets a snapshot
+    /// from them.
     pub(super) fn allows_snapshot(&mut self, shared: &RaftHandles, to: NodeId) -> bool {
         let Some(release) = shared.releases.of(to).filter(|it| !it.has_v2()) else { return true };
         if !shared.summary.has_v2_data() {
             return true;
         }
+
         let now = shared.clock.now();
         if self.complained_at.is_none_or(|at| now - at >= LOG_INTERVAL) {
             self.complained_at = Some(now);
@@ -78,6 +86,7 @@ pub(super) fn drop_forwarded_v2_writes(shared: &RaftHandles, message: &mut Messa
     if !is_restricted {
         return true;
     }
+
     // The v2 requests about members must pass, or a 3.5 member could never publish itself.
     message.entries.retain(|entry| !membership::is_v2_write(entry));
     !message.entries.is_empty()

@@ -79,7 +79,8 @@ impl SlowLog {
         let count = self.pending.partition_point(|write| write.number <= number);
         if count > 0 {
             self.lagged = self.lag(now);
-            (self.began, self.ended) = (self.pending[0].began, now);
+            self.began = self.pending[0].began;
+            self.ended = now;
             self.pending.drain(..count);
         }
     }
@@ -88,7 +89,7 @@ impl SlowLog {
     /// lagging on a leader.
     pub(super) fn may_lag(&self, now: Instant) -> bool {
         let pending = self.pending.front().map_or(Duration::ZERO, |write| now - write.began);
-        pending.max(self.ended - self.began) >= self.timeout / 2
+        pending.max(self.ended - self.began) >= self.lag_min()
     }
 
     /// Whether a leader should transfer its leadership.
@@ -101,18 +102,28 @@ impl SlowLog {
         self.next_attempt = now + RETRY_TIMEOUTS * self.timeout;
     }
 
+    /// Returns the time below which a write never counts as lagging.
+    fn lag_min(&self) -> Duration {
+        self.timeout / 2
+    }
+
+    /// Returns the time spent on a pending write, without the part that overlaps earlier writes.
     fn waited(&self, write: &Write, now: Instant) -> Duration {
         now - write.began.max(self.ended)
     }
 
-    /// Returns the time spent on lagging writes in a row, if a pending write lags. That need not be
-    /// the oldest one, which may be from a time when all disks were slow.
+    /// Returns the time spent on lagging writes in a row, if a pending write lags. That write need
+    /// not be the oldest, which may date from a time when all disks were slow.
     fn lag(&self, now: Instant) -> Duration {
-        let long = self.pending.iter().take_while(|write| now - write.began >= self.timeout / 2);
+        // Only a write that the followers have committed can be compared with their disks.
+        let long = self.pending.iter().take_while(|write| now - write.began >= self.lag_min());
         let mut committed = long.map_while(|write| Some((write, write.commit_time?)));
+
         let limit = |time: Duration| (LAG_FACTOR * time).min(time + STUCK_TIMEOUTS * self.timeout);
-        let lagging = committed.find(|(write, time)| now - write.began >= limit(*time));
-        lagging.map_or(Duration::ZERO, |(write, _)| self.lagged + self.waited(write, now))
+        match committed.find(|(write, time)| now - write.began >= limit(*time)) {
+            Some((write, _)) => self.lagged + self.waited(write, now),
+            None => Duration::ZERO,
+        }
     }
 }
 

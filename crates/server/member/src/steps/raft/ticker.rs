@@ -22,8 +22,9 @@ impl Ticker {
         Self { length, next: now + length, asleep_for: 0 }
     }
 
-    /// Returns the time of the first tick to wake for, if the next `quiet` ones need not be on time.
+    /// Returns the time of the first tick to wake for, if the next `quiet` ticks may be deferred.
     pub(super) fn plan_wake_up(&mut self, quiet: usize) -> Instant {
+        // Leave room for late ticks, so that slept and late ticks together never start an election.
         self.asleep_for = u32::try_from(quiet).unwrap_or(0).saturating_sub(LATE_TICKS_MAX);
         self.next + self.asleep_for * self.length
     }

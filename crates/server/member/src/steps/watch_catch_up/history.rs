@@ -28,9 +28,11 @@ pub(super) fn read_chunk(
         // committed to disk), so that no row is missing in both.
         (overlay.flushing().cloned(), active, state.view(), machine.store().horizon())
     };
+
     // One revision can have a million rows, so these are copied without the lock.
     let older = flushing.map(|rows| rows_between(&rows, (from, to))).unwrap_or_default();
     let (rows, last) = join(older, active);
+
     let pinned = Pinned { rows, view, to: last.unwrap_or(to) };
     backlog.to = pinned.to;
     Chunk::read(&pinned, backlog, horizon, bytes_max)
@@ -40,6 +42,7 @@ pub(super) fn read_chunk(
 type Copied = (BTreeMap<RevKey, (bool, Bytes)>, Option<Revision>);
 
 fn join((mut rows, last): Copied, (mut newer, newer_last): Copied) -> Copied {
+    // If older rows were left out, the newer rows would follow a gap.
     if last.is_none() {
         rows.append(&mut newer);
     }
@@ -50,17 +53,21 @@ fn join((mut rows, last): Copied, (mut newer, newer_last): Copied) -> Copied {
 fn rows_between(changes: &Rows, (from, to): (Revision, Revision)) -> Copied {
     let from = RevKey::new(from, 0).to_live();
     let mut rows = BTreeMap::new();
-    let (mut bytes, mut last) = (0, None);
+    let mut bytes = 0;
+    let mut last = None;
     for (key, row) in changes.range(Bucket::Key, &from) {
         let (Some((revision, tombstone)), Some(row)) = (RevKey::parse(&key), row) else { continue };
         if revision.main > to {
             break;
         }
+
+        // Watchers get whole revisions, so the copy ends only between two revisions.
         let is_full =
             rows.len() > limits::WATCH_CATCH_UP_REVISIONS || bytes > limits::WATCH_CATCH_UP_BYTES;
         if is_full && last.is_some_and(|last| last != revision.main) {
             return (rows, last);
         }
+
         last = Some(revision.main);
         bytes += row.len();
         rows.insert(revision, (tombstone, row));
@@ -95,6 +102,7 @@ impl History for Pinned {
         let mut last = None;
         let mut flow = ControlFlow::Continue(());
         let mut malformed = None;
+
         self.view
             .scan(Bucket::Key, &from.to_live(), &mut |key, row| {
                 let Some((revision, tombstone)) = RevKey::parse(key) else {
@@ -109,6 +117,8 @@ impl History for Pinned {
         if let Some(text) = malformed {
             return Err(HistoryError(text));
         }
+
+        // A commit that has just ended leaves its rows in both places. Each row is visited once.
         let newer = self.rows.range(from..).filter(|(revision, _)| Some(**revision) > last);
         for (revision, (tombstone, row)) in newer {
             if flow.is_break() {

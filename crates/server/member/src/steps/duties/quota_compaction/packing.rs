@@ -32,7 +32,8 @@ impl Packing {
         if is_sparse && self.began_at != Some(compacted) && !self.is_running() {
             let (done, running) = oneshot::channel();
             host.send(Message::Flush(ToFlush::Pack(done)));
-            (self.began_at, self.running) = (Some(compacted), Some(running));
+            self.began_at = Some(compacted);
+            self.running = Some(running);
         }
     }
 

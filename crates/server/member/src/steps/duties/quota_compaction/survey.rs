@@ -34,7 +34,7 @@ pub(super) struct Survey {
 struct Sample {
     written_at: Revision,
     freed_at: Revision,
-    /// The size of the rows that this one stands for.
+    /// The size of the rows that this sample stands for.
     bytes: u64,
 }
 
@@ -58,7 +58,8 @@ impl Survey {
     /// Reads the next batch, and returns whether the pass has ended.
     pub(super) fn advance(&mut self, state: &State) -> Result<bool, HistoryError> {
         let end = self.read_bytes + BATCH_BYTES;
-        let (mut rows, mut has_ended) = (Vec::new(), true);
+        let mut rows = Vec::new();
+        let mut has_ended = true;
         let scanned = state.view().scan(Bucket::Key, &self.next.to_live(), &mut |key, value| {
             let Some((revision, _)) = RevKey::parse(key) else { return ControlFlow::Continue(()) };
             if self.read_bytes >= end {
@@ -66,6 +67,7 @@ impl Survey {
                 has_ended = false;
                 return ControlFlow::Break(());
             }
+
             let bytes = self.weigh(ROW_HEADER_BYTES + key.len() + value.len());
             if bytes > 0
                 && let Ok(pair) = KvView::parse(value)
@@ -75,10 +77,13 @@ impl Survey {
             ControlFlow::Continue(())
         });
         scanned.map_err(|error| read_error(&error))?;
+
+        // The index knows which compaction would delete each sampled row. Live rows are left out.
         self.samples.extend(rows.into_iter().filter_map(|(key, revision, bytes)| {
             let freed_at = state.read().machine.store().freed_at(&key, revision)?;
             Some(Sample { written_at: revision.main, freed_at, bytes })
         }));
+
         if has_ended {
             self.samples.sort_by_key(|sample| sample.freed_at);
         }
@@ -88,7 +93,9 @@ impl Survey {
     /// Counts a row, and returns the bytes that it stands for; 0 if it is not sampled.
     fn weigh(&mut self, row_bytes: usize) -> u64 {
         self.read_bytes += row_bytes as u64;
-        let (first, stride) = (self.strides, self.stride_bytes);
+        let first = self.strides;
+        let stride = self.stride_bytes;
+
         // The offset varies, or a periodic workload could hide one kind of row.
         let offset = |number: u64| (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % stride;
         while self.strides * stride + offset(self.strides) < self.read_bytes {
@@ -126,14 +133,19 @@ impl Survey {
         let rows = StampRows(&ViewSource { view, threads: 1 });
         let mut stamps = Reader::new(&rows, Series::V3);
         let mut author_of = |at: Revision| stamps.stamp(at.0.cast_unsigned()).map(Authorship::from);
+
+        // The tombstones of revision `to` stay until a later compaction.
         let mut writers = BTreeMap::<String, u64>::new();
-        // The tombstones of that revision stay for now.
-        for sample in self.samples.iter().filter(|it| it.freed_at <= to && it.written_at < to) {
+        let freed = |sample: &&Sample| sample.freed_at <= to && sample.written_at < to;
+        for sample in self.samples.iter().filter(freed) {
             *writers.entry(name(author_of(sample.written_at)?)).or_default() += sample.bytes;
         }
         let bytes: u64 = writers.values().sum();
-        let (writer, most) = writers.into_iter().max_by_key(|it| it.1).unwrap_or_default();
-        let time = |it: Authorship| (it.unix_ms > 0).then_some(it.unix_ms.cast_unsigned());
+        let (writer, most) =
+            writers.into_iter().max_by_key(|(_, bytes)| *bytes).unwrap_or_default();
+
+        let time =
+            |author: Authorship| (author.unix_ms > 0).then_some(author.unix_ms.cast_unsigned());
         Ok(Loss {
             bytes,
             // The first write has revision 2.
