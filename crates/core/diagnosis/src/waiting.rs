@@ -53,6 +53,7 @@ impl Peer {
 
     fn state(&self) -> MemberState {
         let participation = match self.failure.as_str() {
+            // An unconnected member has answered a status request, so it is not down.
             "" | Self::UNCONNECTED => Participation::Leaderless,
             Self::FOREIGN => Participation::Foreign,
             _ => Participation::Down,

@@ -211,6 +211,7 @@ impl Duties {
     /// Whether the cluster and all members have reached a downgrade's target version. Go etcd of
     /// that version refuses to join until the downgrade is marked as finished.
     fn is_downgraded(&self, seen: &[Option<String>]) -> bool {
+        // The entry that ends a downgrade exists only since etcd 3.5.
         let target = self.downgrade_target;
         target >= Some(ClusterVersion::V3_5)
             && self.versions.cluster == target

@@ -225,6 +225,8 @@ impl Newcomer {
         });
 
         offered.chain(self.plan.clone()).min_by_key(|plan| match plan.source {
+            // With the plan of a new, empty cluster, this member writes the first entries itself,
+            // and needs no leader to learn the membership.
             Source::Nothing => 0,
             // Prefer the leader: if a member starts late, retention may already have deleted the
             // restore point from the archive.

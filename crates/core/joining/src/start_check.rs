@@ -215,6 +215,8 @@ impl StartCheck {
     /// Returns this member's entry in the lists of the active members of its cluster, if they can
     /// help it to a quorum.
     fn confirmations<'a>(&self, round: &'a Round) -> Vec<&'a Identity> {
+        // A learner cannot help to a quorum. But if it lists this member as the only voter, this
+        // member is a quorum by itself, and there is no other voter that could confirm it.
         let helping_state = |reply: &'a Reply| {
             reply.active().filter(|state| state.has_voter(reply.from.id) || state.voters.len() == 1)
         };

@@ -88,6 +88,7 @@ fn check_ops(request: &TxnRequest, ops_max: usize, levels: usize) -> Result<(), 
             Some(Request::RequestPut(put)) => check_put(put)?,
             Some(Request::RequestDeleteRange(delete)) => check_delete(delete)?,
             Some(Request::RequestTxn(txn)) => check_ops(txn, left, levels)?,
+            // Go's etcd returns this error for an empty operation.
             None => return Err(EtcdError::KeyNotFound),
         }
     }

@@ -86,6 +86,7 @@ fn holds(compare: &Compare, pair: &KvView<'_>) -> bool {
         Ok(CompareResult::NotEqual) => ordering.is_ne(),
         Ok(CompareResult::Greater) => ordering.is_gt(),
         Ok(CompareResult::Less) => ordering.is_lt(),
+        // Go's etcd treats a compare with an unknown operator as true.
         Err(_) => true,
     }
 }

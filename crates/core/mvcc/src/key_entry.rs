@@ -278,6 +278,9 @@ impl KeyEntry {
 
     /// The revision of this key that a compaction at `at` keeps, if any: the newest one at or
     /// before `at`, unless that is a tombstone from before `at`.
+    ///
+    /// A watch may still start at `at`, and would miss a delete at that revision without its
+    /// tombstone. Go's etcd keeps that tombstone too, since 3.4.34 and 3.5.16.
     pub(crate) fn kept_by_compaction(&self, at: Revision) -> Option<RevKey> {
         let change = self.change(self.newest_at(at)?);
         (!change.is_tombstone() || change.main == at).then(|| change.revision())

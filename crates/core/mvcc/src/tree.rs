@@ -247,7 +247,8 @@ fn insert_child<E: Entry, const MAX: usize>(
         return None;
     }
 
-    // As with leaves, an insert at the end leaves the old node nearly full.
+    // As with leaves, an insert at the end leaves the old node nearly full. The cut must be below
+    // `at`, or the code below would put the child into the full node and leave the new node empty.
     let cut = if at == MAX { MAX - 1 } else { MAX / 2 };
     let mut right = split(children, cut);
     if at > cut {

@@ -169,6 +169,7 @@ impl UserRequest {
             return Ok(UserChange { user, is_new: false, is_created: false });
         }
 
+        // Go's etcd checks the password first, so that error wins even if the user exists.
         let hash = hash.ok_or_else(|| AuthError::EmptyPassword(self.name.clone()))?;
         if old.is_some() {
             return Err(AuthError::UserExists(self.name.clone()));

@@ -88,6 +88,8 @@ impl<'a> Lookup<'a> {
         let is_own = |path: &[u8]| match path.strip_prefix(&*own) {
             // A key under the name.
             Some([b'/', label @ ..]) => {
+                // A label of a reverse name has up to three decimal digits for IPv4, and one
+                // hexadecimal digit for IPv6.
                 let is_address = label.len() <= 3 && label.iter().all(u8::is_ascii_hexdigit);
                 !is_address && label != b"*" && !label.contains(&b'/')
             }

@@ -12,7 +12,8 @@ use crate::{Client, Demand, Grant, Limit, Memory, Resource};
 
 /// A load of up to a quarter of a pool's capacity is light, and passes even if the pool is full.
 const LIGHT_LOAD_DIVISOR: usize = 4;
-/// While memory is free, a queue may hold this many times [`Limit::queue_bytes`].
+/// While memory is free, a queue may hold this many times [`Limit::queue_bytes`]. A longer queue
+/// rejects fewer requests of a burst, but the waiting requests take memory themselves.
 const QUEUE_GROWTH: usize = 2;
 
 pub(crate) struct Pool {

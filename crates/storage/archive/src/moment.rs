@@ -63,7 +63,8 @@ pub(crate) fn find(
     let around = |at: usize, margin: usize| at.saturating_sub(margin)..chain.len().min(at + margin);
     let join = |a: Range<usize>, b: Range<usize>| a.start.min(b.start)..a.end.max(b.end);
 
-    // Guess from the times in the names. If they allow two results, the window covers both.
+    // Guess from the times in the names. If they allow two results, the window covers both. With
+    // twice the margin, a guess may be off by `MARGIN` segments without causing a second read.
     let mut names = TimeSearch::new(unix_ms);
     let ends = chain.iter().map(|(id, _)| id.end).filter(|end| end.until_ms > 0);
     ends.for_each(|end| names.add(end.index.0, end.until_ms));
@@ -80,7 +81,8 @@ pub(crate) fn find(
             return Err(Error::NotCovered);
         }
 
-        // The last mark may be the only sign that the clock has jumped back.
+        // The last mark may be the only sign that the clock has jumped back. It is not an entry and
+        // must not become the result, so it is given a time after the target time.
         if range.end == chain.len() && history.marks.iter().any(|it| it.index == span.end.index) {
             let until_ms = span.end.until_ms.saturating_add_signed(window.behind_last_ms.max(0));
             window.search.add(span.end.index.next().0, until_ms.max(unix_ms + 1));

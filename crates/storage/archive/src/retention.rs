@@ -131,7 +131,8 @@ impl Retention {
         let elapsed_ms = last.map(|last| self.elapsed_since(last, now_ms));
         let running_ms = last.map_or(0, |last| last.running_ms) + elapsed_ms.unwrap_or(0);
 
-        // A tick is due if there is none yet, or if the last is older than half an interval.
+        // The caller waits one interval between calls, but the interval may have grown meanwhile.
+        // Requiring a whole interval would then skip the tick, so half an interval is enough.
         let is_tick_due =
             elapsed_ms.is_none_or(|elapsed_ms| elapsed_ms > self.interval_ms(now_ms) / 2);
         let mut saved = Ok(());

@@ -127,6 +127,8 @@ fn empty_image(page_size: usize) -> Vec<u8> {
         image.resize(image.len().next_multiple_of(page_size), 0);
     }
 
+    // The pages are laid out as in a new file of bbolt, which has its freelist here. This engine
+    // stores no freelist, so the page is simply free.
     let freelist = Header { id: FIRST_PAGE, flags: FLAG_FREELIST, count: 0, overflow: 0 };
     image.extend_from_slice(&freelist.encode());
     image.resize(image.len().next_multiple_of(page_size), 0);

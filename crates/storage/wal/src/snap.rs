@@ -246,6 +246,8 @@ fn decode_file(bytes: &Bytes) -> Result<Snapshot, (u64, String, String)> {
     let wrong = |expected: &str, found: String| (0, expected.to_owned(), found);
     let (crc, data) =
         decode_parts(bytes).map_err(|error| wrong("checksum and snapshot", error.to_string()))?;
+
+    // Go's etcd also rejects a file whose checksum is 0, as an empty snapshot.
     if data.is_empty() || crc == 0 {
         return Err(wrong("checksum and snapshot", format!("{} bytes", bytes.len())));
     }

@@ -285,7 +285,8 @@ impl Driver {
 
         let mut state = self.node.hard_state();
         // For a sole voter, this write itself commits the entries. The hard state is written after
-        // them, so it can already record the commit.
+        // them, so it can already record the commit. But a pending configuration change may add a
+        // voter before the write finishes, and the entries would then need that voter too.
         if let Some(last) = entries.last()
             && self.sole_term().is_some()
             && !self.node.has_pending_conf_change()

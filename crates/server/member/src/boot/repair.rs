@@ -100,7 +100,8 @@ impl Damaged {
             Promises::read(options, FETCHING)?.filter(|earlier| earlier.identity == self.identity);
 
         // The newest readable hard state may be older than the last entry. The member has been in
-        // that entry's term, so it must not go back to an earlier one.
+        // that entry's term, so it must not go back to an earlier one. The term is at least 1,
+        // because a log with an empty hard state counts as never bootstrapped.
         let recorded_vote = (Term(term), NodeId(vote));
         let lowest_vote = (last_term.max(Term(1)), NodeId(0));
 

@@ -253,8 +253,8 @@ impl Step for Flush {
         }
 
         self.take_rows();
-        // Apply need not wait for the commit, which can be long. It is always notified, because its
-        // request for room may be in flight.
+        // Taking the rows makes room, so `Apply` need not wait for the commit, which can be long.
+        // It is notified even if it has not asked, because its request for room may be in flight.
         if self.taken.is_some() {
             host.send(Message::Apply(ToApply::RoomMade));
         }

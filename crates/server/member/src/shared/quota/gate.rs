@@ -116,6 +116,7 @@ impl Turn<'_> {
             return None;
         }
 
+        // The other members may admit similar writes at the same time, so leave room for them.
         let limit = quota_bytes.saturating_sub(self.bytes * IN_FLIGHT_FACTOR);
         let reservation = self.gate.reserve(self.bytes, sizes, limit)?;
 

@@ -170,6 +170,7 @@ impl Chooser {
             }
         }
 
+        // Readers of the archive assume the default interval, so only a longer one needs a label.
         let interval = self.options.pace.idle_interval();
         if interval > ArchivePace::default().idle_interval() {
             choice.add(Label::Interval(millis(interval)));

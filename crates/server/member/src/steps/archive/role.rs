@@ -58,7 +58,7 @@ impl Role {
             self.evaluate(leader, &responses);
         }
 
-        // While the leader does not write, a failure of its deputy must be noticed soon.
+        // Raft replaces a leader that is gone, but only a poll shows that its deputy is gone.
         let interval = if self.needs_deputy { pace.backoff } else { pace.poll_interval };
         if let Some(polled_at) = self.polled_at
             && now < polled_at + interval

@@ -76,6 +76,9 @@ impl PublishMember {
                 },
                 Stage::Proposed(pending) => match pending.result()? {
                     Ok(()) => self.succeed(shared),
+                    // Raft also limits the backlog in bytes, which a few large entries can exceed.
+                    // Retry as soon as they are applied. Without a lag, there is nothing to wait
+                    // for, and the retry needs the backoff.
                     Err(EtcdError::RequestTooManyRequests) if lag(shared) > 0 => {
                         replay(shared, asker)
                     }
