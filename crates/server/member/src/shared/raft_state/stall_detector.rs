@@ -55,9 +55,12 @@ impl StallDetector {
     /// Returns `None` when this member can trust its role. Otherwise other members must confirm the
     /// role first. After that, pass the returned value to [`StallDetector::confirm`].
     pub(crate) fn unconfirmed_stalls(&self, now: Instant, tick: Duration) -> Option<u64> {
-        let stalls = self.stalls.load(Ordering::Acquire);
-        // A delay is counted only at the next tick, so one that still lasts is detected here.
+        // A delay is counted only at the next tick, so a delay that still lasts is detected here.
         let is_silent = is_late(self.last_ms.load(Ordering::Acquire), self.millis(now), tick);
+
+        // Read in the opposite order of `record_tick`. A thread that sees the time of a late tick
+        // then also sees that its delay was counted.
+        let stalls = self.stalls.load(Ordering::Acquire);
         let is_confirmed = self.confirmed.load(Ordering::Acquire) >= stalls;
         (is_silent || !is_confirmed).then_some(stalls)
     }
@@ -81,6 +84,8 @@ fn is_late(before_ms: u64, now_ms: u64, tick: Duration) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::AtomicUsize;
+
     use super::*;
 
     const TICK: Duration = Duration::from_millis(100);
@@ -105,5 +110,26 @@ mod tests {
         assert_eq!(stall_detector.unconfirmed_stalls(at(1_000), TICK), None);
         assert!(stall_detector.record_tick(at(1_500), TICK));
         assert_eq!(stall_detector.unconfirmed_stalls(at(1_500), TICK), Some(2));
+    }
+
+    /// Neither thread waits for the other. The reader follows the writer through the detectors.
+    #[test]
+    fn a_stall_is_seen_while_the_late_tick_is_being_recorded() {
+        let origin = Instant::now();
+        let late = origin + 100 * TICK;
+        let detectors: Vec<_> = (0..1_000_000).map(|_| StallDetector::new(origin)).collect();
+        let current = AtomicUsize::new(0);
+
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                for detector in &detectors {
+                    detector.record_tick(late, TICK);
+                    current.fetch_add(1, Ordering::Relaxed);
+                }
+            });
+            while let Some(detector) = detectors.get(current.load(Ordering::Relaxed)) {
+                assert!(detector.unconfirmed_stalls(late, TICK).is_some(), "the role is trusted");
+            }
+        });
     }
 }
