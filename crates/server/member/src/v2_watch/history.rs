@@ -39,21 +39,7 @@ pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes,
         (rows, (start > kept.start).then_some(start))
     };
 
-    let mut changes = Vec::new();
-    rows.visit(|index, row| {
-        let head = EventHead::parse(row)?;
-        let is_below = || path.strip_prefix(head.path).is_some_and(|rest| rest.starts_with('/'));
-        if head.removes_directory && is_below() {
-            // The key has no event of its own when a directory above it is removed.
-            changes.push((index, true));
-        } else if head.path == path && !head.refresh {
-            changes.push((index, event_rows::decode(index, row)?.node.value.is_none()));
-        }
-        Some(())
-    })?;
-
-    changes.reverse();
-    Ok(V2Changes { changes, next })
+    Ok(V2Changes { changes: rows.changes_of(path)?, next })
 }
 
 /// The rows of some v2 events, as they were at one moment.
@@ -118,6 +104,33 @@ impl EventRows {
             Some(message) => Err(HistoryError(message)),
             None => Ok(start),
         }
+    }
+
+    /// Returns the index of each change of the key at `path`, and whether that change has removed
+    /// the key, newest first.
+    fn changes_of(&self, path: &str) -> Result<Vec<(u64, bool)>, HistoryError> {
+        let mut changes = Vec::new();
+        self.visit(|index, row| {
+            let head = EventHead::parse(row)?;
+            let is_below =
+                || path.strip_prefix(head.path).is_some_and(|rest| rest.starts_with('/'));
+            if head.removes_directory && is_below() {
+                // The key has no event of its own when a directory above it is removed.
+                changes.push((index, true));
+            } else if head.path == path && !head.refresh {
+                // A directory can have had the key's name. That concerns the key only if the
+                // directory has replaced it.
+                let event = event_rows::decode(index, row)?;
+                let was_key = event.prev_node.is_some_and(|previous| !previous.dir);
+                if !event.node.dir || was_key {
+                    changes.push((index, event.node.value.is_none()));
+                }
+            }
+            Some(())
+        })?;
+
+        changes.reverse();
+        Ok(changes)
     }
 
     /// Passes the events to `searches`. Returns the same as [`EventRows::visit`].
