@@ -117,11 +117,11 @@ pub(crate) struct SetBuilder {
 }
 
 impl SetBuilder {
-    /// Adds data, unless the set has it already.
+    /// Adds data, unless the set has it already. The TTL of a duplicate counts too, so that the
+    /// result does not depend on the order of the keys.
     pub(crate) fn add(&mut self, data: Data, ttl: u32) {
-        if self.data.insert(data) {
-            self.ttl = Some(self.ttl.map_or(ttl, |shortest| shortest.min(ttl)));
-        }
+        self.data.insert(data);
+        self.ttl = Some(self.ttl.map_or(ttl, |shortest| shortest.min(ttl)));
     }
 
     /// Returns the set, unless it is empty.
