@@ -92,7 +92,8 @@ impl Machine {
 
         // Go members that issue JWTs write logins without a token.
         if !login.simple_token.is_empty() {
-            let (user, secret) = (login.name.clone(), login.simple_token.clone());
+            let user = login.name.clone();
+            let secret = login.simple_token.clone();
             applied.local.push(Local::LoggedIn { user, secret });
         }
 

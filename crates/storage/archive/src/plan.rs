@@ -266,7 +266,8 @@ impl<'a> Plan<'a> {
     }
 
     fn segments(&self) -> impl Iterator<Item = &(SegmentId, Seal)> {
-        let (first, last) = (self.base.id.index, self.last);
+        let first = self.base.id.index;
+        let last = self.last;
         self.history.after(first).take_while(move |(id, _)| first < last && id.first <= last)
     }
 }

@@ -55,7 +55,8 @@ pub fn verify(
         // Earlier objects may be encrypted to keys that were replaced. So a wrong key is an error
         // only for the objects that a restore of the newest state needs.
         let newest_base = history.bases.iter().rfind(|base| base.is_complete());
-        let needed = newest_base.filter(|_| tips.iter().any(|tip| tip.id == history.id));
+        let is_tip = tips.iter().any(|tip| tip.id == history.id);
+        let needed = if is_tip { newest_base } else { None };
         let is_needed = |kind| {
             needed.is_some_and(|base| match kind {
                 Kind::Head(id) | Kind::Part(id) => id == base.id,
@@ -146,7 +147,8 @@ fn find_missing(history: &History, findings: &mut Findings) {
     let mut reached = oldest.id.index;
     for (first, last) in segments.chain(marked) {
         if first > reached.next() {
-            let (from, to) = (reached.0 + 1, first.0 - 1);
+            let from = reached.0 + 1;
+            let to = first.0 - 1;
             findings
                 .problems
                 .push(format!("{id}/entries/*/{from:012}-* is missing: entries {from} to {to}"));

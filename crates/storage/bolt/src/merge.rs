@@ -470,7 +470,8 @@ fn child_at(page: &Page, index: usize) -> Result<Child, PageError> {
 
 /// Returns the elements of neighbouring nodes. Neighbours are all leaves or all branches.
 fn elements(nodes: impl IntoIterator<Item = Node>) -> (Vec<Item>, Vec<Child>) {
-    let (mut items, mut children) = (Vec::new(), Vec::new());
+    let mut items = Vec::new();
+    let mut children = Vec::new();
     for node in nodes {
         match node.body {
             Body::Leaf(more) => items.extend(more),

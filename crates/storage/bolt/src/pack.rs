@@ -68,7 +68,8 @@ impl Survey {
 impl Surveyor<'_> {
     /// Returns whether a leaf below the branch is to be packed.
     fn branch(&mut self, branch: &Page, depth: usize) -> Result<bool, BoltError> {
-        let (store, id) = (self.store, branch.header.id);
+        let store = self.store;
+        let id = branch.header.id;
         if depth >= DEPTH_MAX {
             return Err(store.too_deep(id));
         }

@@ -141,7 +141,8 @@ impl WalError {
         expected: impl Into<String>,
         found: impl Into<String>,
     ) -> Self {
-        let (expected, found) = (expected.into(), found.into());
+        let expected = expected.into();
+        let found = found.into();
         Self::Corrupt { file: file.to_path_buf(), offset, expected, found }
     }
 }

@@ -20,11 +20,11 @@ impl Watchers {
             assert!(of_stream.is_some_and(|stream| stream.ids.contains(&key.id)), "{key:?}");
             match watcher.state {
                 State::Behind { served } => {
-                    assert!(watcher.next <= self.published, "{key:?} is blocked but not behind");
+                    assert!(watcher.next <= self.published, "{key:?} is not behind");
                     waiting.insert((served, *key));
                 }
                 State::Blocked => {
-                    assert!(watcher.next <= self.published, "{key:?} is not behind");
+                    assert!(watcher.next <= self.published, "{key:?} is blocked but not behind");
                     assert!(of_stream.is_some_and(|stream| stream.blocked.contains(&key.id)));
                 }
                 State::Synced | State::Ended => {}

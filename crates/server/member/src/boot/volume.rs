@@ -205,7 +205,8 @@ impl Volume {
 
     /// Installs the staged data as the member's data, if it is complete.
     pub fn install_staged(&self) -> io::Result<()> {
-        let (staged, member) = (self.staging().join("member"), self.root.join("member"));
+        let staged = self.staging().join("member");
+        let member = self.root.join("member");
         if !self.disk.exists(&staged)? {
             return Ok(());
         }

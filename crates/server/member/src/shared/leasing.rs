@@ -206,7 +206,10 @@ impl Leasing {
     fn as_leader<R>(&self, act: impl FnOnce(&mut Leading, u64) -> R) -> Option<R> {
         // Deadlines belong to one term. Another leader may have renewed the leases since then.
         let mut leading = self.leading.lock();
-        leading.take_if(|leading| !self.leads(leading.term));
+        if leading.as_ref().is_some_and(|leading| !self.leads(leading.term)) {
+            *leading = None;
+        }
+
         let leading = leading.as_mut()?;
 
         leading.clock.advance(self.stopwatch.now_ms(), leading.is_log_stalled);

@@ -128,7 +128,9 @@ impl Compact {
         }
 
         // A snapshot may have replaced the database in the meantime.
-        self.hash.take_if(|hash| hash.reply().compact_revision != previous);
+        if self.hash.as_ref().is_some_and(|hash| hash.reply().compact_revision != previous) {
+            self.hash = None;
+        }
 
         // In a large store, most rows are kept. So each row is hashed where it lies in its page, and
         // apply, which holds up writes, gets only the rows that it must delete.

@@ -371,7 +371,7 @@ impl Raft {
                     self.write_began(number, &entries);
                     self.unrecorded_since = None;
 
-                    let received = snapshot.and_then(|_| received.take());
+                    let received = if snapshot.is_some() { received.take() } else { None };
                     let write = LogWrite { number, entries, hard_state, received, must_sync, then };
                     host.send(Message::Log(ToLog::Write(write)));
                 }

@@ -62,7 +62,9 @@ impl Items {
     /// A watcher that `item` ends needs no memory any more, and its ID may get a new owner.
     #[inline]
     fn forget_oversize_of(&mut self, item: &WatchItem) {
-        self.oversize.take_if(|large| item.ended_watcher() == Some(large.id));
+        if self.oversize.as_ref().is_some_and(|large| item.ended_watcher() == Some(large.id)) {
+            self.oversize = None;
+        }
     }
 
     fn remove(&mut self, position: usize) -> Option<WatchItem> {
@@ -404,7 +406,10 @@ impl Sink for Queues<'_> {
 
         // Watchers that get the same events one after the other share one copy and one encoding.
         let last = &mut self.last[usize::from(prev_kv)];
-        last.take_if(|last| !last.are_copies_of(events));
+        if last.as_ref().is_some_and(|last| !last.are_copies_of(events)) {
+            *last = None;
+        }
+
         let item = WatchItem::Events {
             id: watcher.id,
             revision: header_revision,

@@ -29,7 +29,8 @@ impl Apply {
         receipt: Receipt,
         host: &dyn Host,
     ) {
-        let (index, term) = (snapshot.metadata.index, snapshot.metadata.term);
+        let index = snapshot.metadata.index;
+        let term = snapshot.metadata.term;
         tracing::info!(index, term, "installing snapshot");
         self.shared.stats.snapshot_installs.set(1);
 

@@ -94,7 +94,9 @@ impl QuotaCompaction {
             self.live_bytes = 0;
             self.full_at = None;
             self.not_before = shared.clock.now();
-            self.round.take_if(|round| round.proposed.is_none());
+            if self.round.as_ref().is_some_and(|round| round.proposed.is_none()) {
+                self.round = None;
+            }
         }
 
         let reading = Reading::take(shared);

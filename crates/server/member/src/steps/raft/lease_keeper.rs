@@ -95,7 +95,9 @@ impl LeaseKeeper {
 
     /// Records proposals that raft has not appended. The next review chooses another batch.
     pub(super) fn rejected(&mut self, requests: &[RequestId]) {
-        self.uncommitted.take_if(|batch| requests.contains(&batch.request));
+        if self.uncommitted.as_ref().is_some_and(|batch| requests.contains(&batch.request)) {
+            self.uncommitted = None;
+        }
     }
 
     /// Returns when [`LeaseKeeper::run`] must be called again.
