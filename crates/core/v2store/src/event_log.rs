@@ -163,7 +163,7 @@ impl EventLog {
 
     /// Sets a mark at the event `index`, if the last mark is far enough behind.
     fn mark(&mut self, index: u64) {
-        let (events, bytes) = self.part();
+        let (events, bytes) = self.mark_spacing();
         let is_due = |mark: &Mark| index - mark.index >= events || self.total - mark.total >= bytes;
         if self.marks.back().is_none_or(is_due) {
             self.marks.push_back(Mark { index, total: self.total });
@@ -171,7 +171,7 @@ impl EventLog {
     }
 
     /// The number of events and the number of bytes after which a new mark is set.
-    fn part(&self) -> (u64, u64) {
+    fn mark_spacing(&self) -> (u64, u64) {
         let events = self.limits.events.max(CAPACITY as u64);
         (events.div_ceil(PARTS), self.limits.bytes.div_ceil(PARTS).max(1))
     }
@@ -190,7 +190,8 @@ impl EventLog {
         while let [Some(oldest), Some(second)] = [self.marks.front(), self.marks.get(1)] {
             let is_too_large =
                 self.total - oldest.total > self.limits.bytes && second.index <= always_kept_from;
-            if !is_too_large && second.index > self.first {
+            let is_expired = second.index <= self.first;
+            if !is_too_large && !is_expired {
                 break;
             }
 
@@ -218,6 +219,8 @@ impl EventLog {
 
     /// Removes rows from `leftover` that new events have overwritten.
     fn shorten_leftover(&mut self) {
+        // Leftover rows that end before `next` are older than this history, so no new row has
+        // overwritten them.
         if self.leftover.end >= self.next {
             self.leftover.start = self.leftover.start.max(self.next);
         }
@@ -295,7 +298,7 @@ impl EventLog {
         end: Mark,
         total_at: &mut impl FnMut(u64) -> Result<Option<u64>, E>,
     ) -> Result<bool, E> {
-        let (events, bytes) = self.part();
+        let (events, bytes) = self.mark_spacing();
 
         // Reading every row would be slow for a long history. So halve the interval until each part
         // is small enough, which reads only the rows that get a mark. `ends` is a stack with the

@@ -216,6 +216,9 @@ fn push_node(
     }
 }
 
+/// Decodes a node that [`push_node`] wrote. `modified_index` is passed for the node after the
+/// event, which does not store it. `same_as` is passed for the node before the event, and is the
+/// value after the event.
 fn read_node(
     reader: &mut Reader<'_>,
     key: &Arc<str>,

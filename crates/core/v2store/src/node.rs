@@ -115,8 +115,9 @@ impl Node {
         Some(node)
     }
 
-    /// Inserts `child` at `target` and creates missing parent directories; returns the paths of the
-    /// created directories, or `None` if a file is in the way.
+    /// Inserts `child` at `target` and creates missing parent directories, which get `index` as
+    /// their created and modified index. Returns the paths of the created directories, or `None` if
+    /// a file is in the way.
     pub(crate) fn insert(
         root: &mut Arc<Self>,
         target: &str,

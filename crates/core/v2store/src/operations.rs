@@ -241,7 +241,8 @@ impl Store {
         Done { event, changes, removed }
     }
 
-    /// Checks the value and the index of a file, if they are given.
+    /// Checks the value and the modified index of a file. An empty `prev_value` and a `prev_index`
+    /// of 0 match anything.
     fn compare(&self, path: &str, prev_value: &str, prev_index: u64) -> Result<(), V2Error> {
         let node = self.find(path)?;
         if node.is_directory() {

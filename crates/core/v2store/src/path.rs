@@ -108,11 +108,12 @@ pub fn is_read_only(path: &str) -> bool {
     matches!(path, "/" | CLUSTER | KEYS)
 }
 
-/// Refuses a path that is too long or has too many elements.
+/// Refuses a path that is too long or has too many elements. `store_index` only appears in the
+/// error.
 ///
 /// # Errors
 /// Code 210, with the limit in the field `cause`.
-pub fn check_limits(path: &str, index: u64) -> Result<(), V2Error> {
+pub fn check_limits(path: &str, store_index: u64) -> Result<(), V2Error> {
     let cause = if path.len() > BYTES_MAX {
         format!("key is longer than {BYTES_MAX} bytes")
     } else if elements(path).count() > DEPTH_MAX {
@@ -120,7 +121,7 @@ pub fn check_limits(path: &str, index: u64) -> Result<(), V2Error> {
     } else {
         return Ok(());
     };
-    Err(V2Error::new(V2Code::InvalidForm, cause, index))
+    Err(V2Error::new(V2Code::InvalidForm, cause, store_index))
 }
 
 #[cfg(test)]

@@ -89,6 +89,7 @@ fn insert_row(
     if path::clean(path) != path {
         return Err("a clean path");
     }
+    // The error is replaced, so the index that it would report does not matter.
     path::check_limits(path, 0).map_err(|_| "a path within the limits")?;
 
     let node = decode(row).ok_or("a node")?;
@@ -109,6 +110,7 @@ fn insert_row(
     if !root.find(parent).is_ok_and(Node::is_directory) {
         return Err("its parent directory before it");
     }
+    // The last argument is the index for missing parents, and no parent is missing.
     Node::insert(root, path, node, 0).map(|_| ()).ok_or("a directory as its parent")
 }
 

@@ -208,9 +208,11 @@ struct NodeJson {
 }
 
 impl NodeJson {
-    fn into_node(self, here: &str, index: u64) -> Result<Node, SnapshotError> {
+    /// Converts the node at the path `here`, with everything below it.
+    fn into_node(self, here: &str, store_index: u64) -> Result<Node, SnapshotError> {
+        // The error is replaced, so the index that it would report does not matter.
         path::check_limits(here, 0).map_err(|_| corrupt(here, "a path within the limits"))?;
-        if self.created_index > self.modified_index || self.modified_index > index {
+        if self.created_index > self.modified_index || self.modified_index > store_index {
             return Err(corrupt(here, "indexes no higher than the store's"));
         }
 
@@ -224,7 +226,7 @@ impl NodeJson {
                         return Err(corrupt(here, "children with valid names"));
                     }
 
-                    let child = child.into_node(&path::join(here, &name), index)?;
+                    let child = child.into_node(&path::join(here, &name), store_index)?;
                     nodes.insert(name.into(), Arc::new(child));
                 }
                 Content::Directory(nodes)
@@ -292,7 +294,7 @@ struct EventNodeJson {
 }
 
 impl HistoryJson {
-    fn into_history(self, index: u64) -> Result<History, SnapshotError> {
+    fn into_history(self, store_index: u64) -> Result<History, SnapshotError> {
         let queue = self.queue.unwrap_or_default();
         let mut slots = queue.events.unwrap_or_default();
         let capacity = slots.len();
@@ -308,14 +310,14 @@ impl HistoryJson {
         // `History::scan` uses a binary search, which needs the events in order.
         let ordered = events.is_sorted_by_key(|event| event.node.modified_index);
         let newest = events.last().map_or(0, |event| event.node.modified_index);
-        if !ordered || newest > index {
+        if !ordered || newest > store_index {
             return Err(corrupt("EventHistory", "events in order, up to the index of the store"));
         }
 
         // The positions in the ring buffer are meaningless if the snapshot comes from a ring buffer
         // of another size.
         let front = if capacity == CAPACITY { queue.front } else { 0 };
-        Ok(History::restored(events, front, index))
+        Ok(History::restored(events, front, store_index))
     }
 }
 

@@ -1,5 +1,8 @@
 //! The store: applies requests and returns events and changed rows.
 //!
+//! Besides the HTTP methods, a request can be `QGET`, a read that goes through the raft log, or
+//! `SYNC`, which carries a time and removes the nodes that have expired by then.
+//!
 //! Owns:       [`Store`].
 //! Uses:       `operations` for each kind of request, `node`, `history`, `stats`.
 //! Never:      decides whether a request is permitted; it has already been validated and
@@ -460,6 +463,7 @@ impl Store {
         }
     }
 
+    /// Adds an event to the history.
     fn remember(&mut self, event: Event) -> Arc<Event> {
         let event = Arc::new(event);
         Arc::make_mut(&mut self.history).push(Arc::clone(&event));

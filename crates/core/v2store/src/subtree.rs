@@ -64,6 +64,7 @@ impl Subtree {
     /// The memory that the response needs, including its values.
     #[must_use]
     pub fn response_bytes(&self) -> usize {
+        // The size is what the listing uses up of an unlimited budget.
         usize::MAX - bytes_left(&self.node, self.path.len(), self.depth, usize::MAX).unwrap_or(0)
     }
 

@@ -120,7 +120,8 @@ impl Hub {
         // The first requested events are only in the database, which this crate cannot read. The
         // watcher is registered before the caller searches them, so that it misses no event that
         // happens during the search.
-        if (oldest..store.history().start_index()).contains(&since) {
+        let starts_in_database = (oldest..store.history().start_index()).contains(&since);
+        if starts_in_database {
             let recursive = watch.recursive;
             let search = Search { key: key.clone(), recursive, from: since, until: index };
             return Ok(Registered::Older(self.insert(key, watch, since), search));
@@ -197,7 +198,8 @@ impl Hub {
         deliveries
     }
 
-    /// Adds the deliveries for the watchers of one path.
+    /// Adds the deliveries for the watchers of one path, and removes the one-shot watchers that get
+    /// a delivery.
     fn tell(&mut self, path: &str, event: &Event, pass: Pass, deliveries: &mut Vec<Delivery>) {
         let Some(watchers) = self.by_path.get_mut(path) else { return };
 
