@@ -1,5 +1,7 @@
 //! Watchers of the v2 tree: passes events from the `Apply` step to the client connections.
 //!
+//! A watcher's *line* is the channel that carries events to its connection.
+//!
 //! Owns:       [`V2Watchers`], which holds the senders to the client connections, and the hub that
 //!             selects the watchers of an event.
 //! Uses:       `line` to send events to a connection; `v2store::Hub`; `v2_history` for events that
@@ -188,10 +190,12 @@ impl V2Watchers {
         oldest: u64,
         watch: &Watch,
     ) -> Result<V2Registered, V2Error> {
+        // This watcher counts on a counter of its own, not in the member's statistics.
         let slot = Slot(Arc::new(AtomicUsize::new(1)));
         self.register_in(store, oldest, watch, slot)
     }
 
+    /// Like [`V2Watchers::register`], but sends the result to the client that asked.
     pub(crate) fn serve(&mut self, store: &Store, oldest: u64, order: V2Registration) {
         let V2Registration { watch, slot, reply } = order;
         let registered = self.register_in(store, oldest, &watch, slot);
@@ -326,7 +330,7 @@ impl V2Watchers {
             let mut shape = Shape::of(earlier);
             let mut position = 0;
             let mut batch = Batch::default();
-            let seen = EventRows::pin(overlay, view, missed).visit(|index, row| {
+            let stopped_at = EventRows::pin(overlay, view, missed).visit(|index, row| {
                 let event = event_rows::decode(index, row)?;
                 let removed = shape.follow(&event);
                 self.deliver(Arc::new(event), &removed, position, &mut batch);
@@ -337,7 +341,7 @@ impl V2Watchers {
 
             // The history may not reach back to the first skipped event. Then the visit has
             // stopped before `end`.
-            if seen? == end {
+            if stopped_at? == end {
                 return Ok(());
             }
         }

@@ -1,4 +1,5 @@
-//! Lists the changes of v2 keys with their times and authors.
+//! Lists the changes of v2 keys with their times and authors. The time and author of an event are
+//! its *stamp*.
 
 use std::collections::VecDeque;
 
@@ -28,6 +29,7 @@ pub fn list(
     request: &ChangesRequest,
     may_read: &dyn Fn(&[u8]) -> bool,
 ) -> Result<ChangesResponse, HistoryError> {
+    // A limit of 0, or any other limit out of range, asks for as many changes as possible.
     let limit = usize::try_from(request.limit).ok().filter(|limit| (1..LISTED_MAX).contains(limit));
     let limit = limit.unwrap_or(LISTED_MAX);
     let stamps = shared.state.stamps();
@@ -40,8 +42,9 @@ pub fn list(
         None => kept.end,
     };
 
-    // The newest changes come first, so go backwards. Each chunk gets its own view, because the
-    // database cannot reuse the pages of a view while it is being read.
+    // The newest changes come first, so go backwards. `first..end` remains to be searched. Each
+    // chunk gets its own view, because the database cannot reuse the pages of a view while it is
+    // being read.
     let mut end = before;
     let mut changes = Vec::new();
     let mut stamps = Reader::new(&stamps, Series::V2);
@@ -77,11 +80,14 @@ pub fn list(
             let exists =
                 !matches!(event.action, Action::Delete | Action::CompareAndDelete | Action::Expire);
             let value = event.node.value.as_deref().unwrap_or_default().as_bytes();
-            let value = exists.then_some((value, event.prev_node.is_none()));
+            let is_created = event.prev_node.is_none();
+            let value = exists.then_some((value, is_created));
             changes.push(authors::change(key, index, value, stamps.stamp(index)?));
         }
     }
 
+    // A full response or `SEARCHED_MAX` may have ended the search early. `sub` orders the changes
+    // within one v3 revision; a v2 index has only one event.
     let next = (first < end).then(|| Place { revision: end.cast_signed(), sub: 0 });
     Ok(ChangesResponse {
         changes,

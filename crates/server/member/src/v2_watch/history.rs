@@ -116,14 +116,16 @@ impl EventRows {
                 || path.strip_prefix(head.path).is_some_and(|rest| rest.starts_with('/'));
             if head.removes_directory && is_below() {
                 // The key has no event of its own when a directory above it is removed.
-                changes.push((index, true));
+                let is_removed = true;
+                changes.push((index, is_removed));
             } else if head.path == path && !head.refresh {
                 // A directory can have had the key's name. That concerns the key only if the
                 // directory has replaced it.
                 let event = event_rows::decode(index, row)?;
                 let was_key = event.prev_node.is_some_and(|previous| !previous.dir);
                 if !event.node.dir || was_key {
-                    changes.push((index, event.node.value.is_none()));
+                    let is_removed = event.node.value.is_none();
+                    changes.push((index, is_removed));
                 }
             }
             Some(())

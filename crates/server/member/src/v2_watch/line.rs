@@ -45,7 +45,8 @@ impl EventSender {
         // etcd queues 100 events of any size, so the size limit applies only beyond that number.
         let is_within_size = events < limits::V2_WATCHER_EVENTS_SURE + position
             || bytes < limits::V2_WATCHER_BYTES_MAX;
-        is_within_size && events < (limits::V2_WATCHER_EVENTS_MAX + position).min(EVENTS_MAX)
+        let is_within_count = events < (limits::V2_WATCHER_EVENTS_MAX + position).min(EVENTS_MAX);
+        is_within_size && is_within_count
     }
 }
 
