@@ -1,4 +1,5 @@
-//! Pages of a folder's children, and of the keys that match a pattern.
+//! Pages of a folder's children, and of the keys that match a pattern. A page is read in *steps*:
+//! each step is one scan of a limited number of keys, and the store may change between steps.
 
 use std::ops::Range;
 
@@ -156,7 +157,7 @@ impl<S: Source> View<'_, S> {
 
         let mut page = Page::default();
         let mut rest = span.clone();
-        let mut bytes = 0;
+        let mut bytes_since_check = 0;
         let needs_values =
             size.with_values || pattern.is_some_and(|pattern| pattern.searches_values);
         let mut rows = Vec::with_capacity(STEP_KEYS);
@@ -171,13 +172,15 @@ impl<S: Source> View<'_, S> {
                 let Some(row) = row else { continue };
                 let fields = row.fields();
 
-                if page.is_full(size) || (bytes >= CHECK_BYTES && !has_time()) {
+                let is_check_due = bytes_since_check >= CHECK_BYTES;
+                if page.is_full(size) || (is_check_due && !has_time()) {
                     return Page { next: Some(fields.key.to_vec()), ..page };
                 }
-                if bytes >= CHECK_BYTES {
-                    bytes = 0;
+                if is_check_due {
+                    bytes_since_check = 0;
                 }
-                bytes += fields.key.len() + if needs_values { fields.value.size() } else { 0 };
+                bytes_since_check +=
+                    fields.key.len() + if needs_values { fields.value.size() } else { 0 };
 
                 page.searched += u64::from(!fields.is_directory);
                 let matched = match pattern {
