@@ -26,6 +26,7 @@ pub(crate) struct Cache {
 }
 
 impl Cache {
+    /// Returns a cached answer. Empties the cache first if its answers are from another second.
     pub(crate) fn find(
         &mut self,
         question: &(Name, Kind),
@@ -38,8 +39,8 @@ impl Cache {
         self.answers.get(question).map(|(answer, _)| Arc::clone(answer))
     }
 
-    /// Keeps an answer if it was costly to build. `visits` is the number of keys that were read for
-    /// it, and `scope` the common prefix of their paths.
+    /// Keeps an answer if it was costly to build. `visits` is the number of keys and paths that
+    /// were looked at for it, and `scope` is the common prefix of these paths.
     pub(crate) fn offer(
         &mut self,
         question: (Name, Kind),

@@ -133,6 +133,7 @@ pub(crate) fn index_key(path: &[u8]) -> Cow<'_, [u8]> {
 
 /// Returns the first part of an [`index_key`]. Both parts have the same length.
 fn name_path(key: &[u8]) -> &[u8] {
+    // So the zero byte between them is exactly in the middle. A key without one is a plain path.
     let (first, second) = key.split_at(key.len() / 2);
     if second.first() == Some(&0) { first } else { key }
 }

@@ -1,4 +1,5 @@
-//! Builds the answer for each query type from the records.
+//! Builds the answer for each query type from the records. The *apex* of a zone is the zone's own
+//! name, such as `shop.lan`.
 
 mod aliases;
 mod targets;
@@ -42,8 +43,8 @@ impl<'a> Lookup<'a> {
             _ if self.is_incomplete || self.selector.visits >= VISITS_MAX => {
                 return Answer { code: Code::Failure, ..Answer::default() };
             }
-            // After NXDOMAIN for a name, resolvers assume it for all names under it (RFC 8020).
-            // The zone and its name server always exist.
+            // The zone and its name server always exist. So do the names between them, because
+            // resolvers apply NXDOMAIN for a name to all names under it (RFC 8020).
             None if !zone.server.is_within(name) => Code::NoSuchName,
             _ => Code::NoError,
         };
@@ -144,7 +145,7 @@ impl<'a> Lookup<'a> {
             _ => selector.matching(name, &zone.name)?,
         };
 
-        // A record without a host, such as a broken record, can contribute only a text.
+        // A record without a host can contribute only a text.
         found.retain(|(_, record)| {
             record.host.is_some() || (kind == Kind::Txt && record.text.is_some())
         });
@@ -152,7 +153,8 @@ impl<'a> Lookup<'a> {
         Some(found)
     }
 
-    /// Returns the seconds for which resolvers may cache a record. A TTL or lease of 0 means none.
+    /// Returns the seconds for which resolvers may cache a record. In the record, a TTL of 0 means
+    /// that none is set, and a lease of 0 that the key has no lease.
     fn ttl(&self, record: &Parsed) -> u32 {
         match (record.ttl, record.lease) {
             (0, 0) => TTL_DEFAULT_SECONDS,

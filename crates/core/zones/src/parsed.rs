@@ -144,9 +144,10 @@ impl Host {
             return Some(Self::Address(address.to_canonical()));
         }
 
-        // A mistyped address or a URL would become a CNAME that never resolves.
-        // Delegated reverse zones have a slash in their names (RFC 2317).
         let name = Name::parse(text)?;
+
+        // A mistyped address or a URL would become a CNAME that never resolves. A slash is allowed,
+        // because delegated reverse zones have one in their names (RFC 2317).
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.*/".contains(&byte);
         if !text.bytes().all(is_plain) {
             return None;

@@ -109,6 +109,8 @@ impl<'a> Selector<'a> {
     /// Returns the path of the wildcard that would cover a missing name: the `*` under its closest
     /// existing ancestor (RFC 4592).
     fn stored_wildcard(&mut self, mut path: &[u8], zone: &Name) -> Option<Vec<u8>> {
+        // The zone's path is one byte shorter than its name, so this holds while `path` is under
+        // the apex. The apex is thus the last ancestor that is tried.
         while path.len() >= zone.as_bytes().len() {
             path = &path[..path.iter().rposition(|byte| *byte == b'/')?];
             if self.exists(path) {

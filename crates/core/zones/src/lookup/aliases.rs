@@ -48,8 +48,10 @@ impl<'a> Lookup<'a> {
         let is_service = targets.any(|target| target.port != 0 || target.takes_mail);
         let mut last_resort = None;
 
-        // In a reverse zone, host names are the data of PTR records.
-        if !name.is_reverse() && (is_alias || kind != Kind::Txt) {
+        // In a reverse zone, host names are the data of PTR records. Elsewhere, a host can become
+        // the target of a CNAME or lend its addresses to the name, but it does not lend its texts.
+        let follows_hosts = !name.is_reverse() && (is_alias || kind != Kind::Txt);
+        if follows_hosts {
             for (target, record) in self.host_names(&found) {
                 chain.push(name.clone());
                 let sets = self.after_cname(target, zone, kind, chain);
@@ -59,6 +61,7 @@ impl<'a> Lookup<'a> {
                 let ttl = self.ttl(record);
                 let cname_ttl = if is_service { 0 } else { ttl };
                 sets.insert(0, Set::of_one(name, cname_ttl, Data::Cname(target.clone())));
+                // The last set is where the chain of CNAMEs ends.
                 let last = &sets[sets.len() - 1];
                 match &last.data[0] {
                     // A name has only one CNAME, so the first host that leads somewhere wins.
