@@ -1,4 +1,7 @@
 //! What a client adds to the members' findings: it has several endpoints, and reaches client ports.
+//!
+//! A *view* is one observer's description of the cluster. A member makes the *inside* view over the
+//! peer ports; the client makes the *outside* view over the client ports.
 
 use std::cmp::Reverse;
 
@@ -20,7 +23,8 @@ pub type EndpointCheck = (String, Result<bool, String>);
 /// members, or may be on the minority side of a partition.
 #[must_use]
 pub fn is_partial(cluster: &MembersResponse) -> bool {
-    cluster.quorum.is_none() || cluster.leader == 0 || unchecked(cluster) > 0
+    let knows_no_leader = cluster.leader == 0;
+    cluster.quorum.is_none() || knows_no_leader || unchecked(cluster) > 0
 }
 
 /// Chooses between a member's view and the view from the client ports. The view with more active

@@ -1,4 +1,5 @@
-//! Tells lasting problems from passing states, by looking at a cluster several times.
+//! Tells lasting problems from passing states, by looking at a cluster several times. Each look is
+//! a *round*: the caller collects the members' reports and passes them to [`Examination::assess`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -46,7 +46,7 @@ pub struct Report {
     pub connected: Option<Vec<u64>>,
     /// The members that send it messages over connections of their own, for want of a stream.
     pub inbound: Vec<u64>,
-    /// A leader's view of replication.
+    /// A leader's view of replication, with an entry for the leader itself.
     pub followers: Vec<Follower>,
     /// The mean duration of its recent log syncs, if there were enough of them.
     pub sync_ms: Option<u64>,

@@ -127,8 +127,8 @@ fn certificates<'a>(members: &[&'a MemberState], now_ms: i64) -> Vec<Problem<'a>
 
 fn archive<'a>(members: &[&'a MemberState], roster: &Roster<'a>) -> Option<Problem<'a>> {
     let writers = members.iter().filter_map(|member| Some((*member, member.archive.as_ref()?)));
-    // While the store rejects the leader, another member writes too. So prefer a writer without an
-    // error.
+    // If the leader cannot write the archive, another member takes over, so there can be several
+    // writers. Prefer a writer without an error.
     let Some((writer, progress)) = writers.min_by_key(|(_, progress)| !progress.error.is_empty())
     else {
         // A cluster without a leader takes no writes, so it needs no writer.

@@ -1,4 +1,5 @@
-//! Which members take part in the cluster, and how many of them may fail.
+//! Which members take part in the cluster, and how many of them may fail. Progress is measured
+//! against the [`Baseline`], the positions that earlier looks at the cluster have recorded.
 
 use std::collections::BTreeMap;
 
@@ -101,6 +102,7 @@ pub(crate) struct Roster<'a> {
 }
 
 impl<'a> Roster<'a> {
+    /// Classifies the members, and records in `baseline` what later rounds are measured against.
     pub(crate) fn new(
         cluster: &'a MembersResponse,
         observed: &'a BTreeMap<u64, Observation>,
@@ -159,10 +161,14 @@ impl<'a> Roster<'a> {
     /// A member that the observer cannot reach may still work with the others. It is given the
     /// benefit of the doubt if nobody reports connections.
     fn runs(&self, seat: &Seat<'_>) -> bool {
+        let sends_to_others = || self.reports().any(|it| it.inbound.contains(&seat.member.id));
+        let connections_are_unknown = || self.reports().all(|it| it.connected.is_none());
+        let is_reached_by_others =
+            || self.seats.iter().any(|other| other.is_connected_to(seat) == Some(true));
         seat.observation.is_some()
-            || self.reports().any(|it| it.inbound.contains(&seat.member.id))
-            || self.reports().all(|it| it.connected.is_none())
-            || self.seats.iter().any(|other| other.is_connected_to(seat) == Some(true))
+            || sends_to_others()
+            || connections_are_unknown()
+            || is_reached_by_others()
     }
 
     /// Returns the last index that a member has both acknowledged and applied, as far as is known.
@@ -190,8 +196,8 @@ impl<'a> Roster<'a> {
             return if seat.report().is_some() { Leaderless } else { Unchecked };
         };
 
-        // A link can fail in one direction only. The member then still follows the leader, but the
-        // leader receives no responses from it.
+        // A link may be broken in just one direction. The member then still follows the leader, but
+        // the leader receives no responses from it.
         let id = seat.member.id;
         let is_unheard =
             id != leader && self.matched(seat).is_some() && !baseline.heard.contains(&id);
@@ -253,6 +259,7 @@ impl<'a> Roster<'a> {
         }
 
         // A majority of two voters is both, so such a cluster survives no failure.
+        // While a member does not run, that member's own finding is reported instead.
         if self.voters().count() == 2 && self.seats.iter().all(|seat| self.runs(seat)) {
             let learner =
                 self.seats.iter().map(|seat| seat.member).find(|member| member.is_learner);

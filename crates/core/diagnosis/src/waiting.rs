@@ -138,7 +138,8 @@ pub fn waiting_cluster(endpoints: &[(String, Waiting)]) -> MembersResponse {
 /// findings that only say that the endpoint or its member gives no useful response.
 pub fn add_waiting(cluster: &mut MembersResponse, endpoint: &str, waiting: &Waiting) {
     let owner = crate::endpoints::owner_of(cluster, endpoint);
-    // Any other failure, such as that of a TLS handshake, is the reason why the member waits.
+    // The `down` finding is replaced only if its failure is `other`, which names no cause. A
+    // specific failure, such as that of a TLS handshake, is the reason why the member waits.
     let rejecting = owner.filter(|member| member.failure == "other").map(|member| member.id);
     let owner = owner.map(|member| member.id);
 
