@@ -122,7 +122,7 @@ impl Touched {
 
         for op in ops {
             if let Some(Request::RequestPut(put)) = &op.request {
-                touched.add_put(put.key.clone(), false)?;
+                touched.add_put(put.key.clone(), /* again_is_fine */ false)?;
             }
         }
 
@@ -133,7 +133,7 @@ impl Touched {
     /// executed, so both may put the same key.
     fn add_nested(&mut self, success: Self, failure: Self) -> Result<(), EtcdError> {
         for key in &success.puts {
-            self.add_put(key.clone(), false)?;
+            self.add_put(key.clone(), /* again_is_fine */ false)?;
         }
         for key in failure.puts {
             let put_by_success = success.puts.contains(&key);

@@ -38,7 +38,7 @@ impl Store {
         }
 
         self.compacted_revision = revision;
-        Ok(vec![mark(SCHEDULED, revision)])
+        Ok(vec![put_marker(SCHEDULED, revision)])
     }
 
     /// The revision of the compaction that has not deleted all its rows yet, if there is one.
@@ -63,13 +63,15 @@ impl Store {
         due.filter_map(|(revision, tombstone, key)| {
             let mut is_kept = false;
             if key.is_empty() && !tombstone {
-                // A revision bump has no key, so it is in `raises` instead of the index.
+                // A restore with `--bump-revision` writes a row without a key, which is listed in
+                // `raises` instead of the index. As with a key, only the newest such row stays.
                 is_kept = self.raise_at(at) == Some(*revision);
                 self.raises.retain(|raise| is_kept || raise != revision);
             } else {
                 self.index.retain(key, |entry| {
                     is_kept = entry.kept_by_compaction(at) == Some(*revision);
-                    // The key leaves the index together with its last row.
+                    // `forget` returns false for the key's last row, which removes the key from the
+                    // index.
                     is_kept || entry.forget(*revision)
                 });
             }
@@ -126,7 +128,7 @@ impl Store {
     /// overwritten.
     pub fn compact_finish(&mut self, at: Revision) -> Vec<Op> {
         self.finished_compaction = self.finished_compaction.max(at.min(self.compacted_revision));
-        vec![mark(FINISHED, self.finished_compaction)]
+        vec![put_marker(FINISHED, self.finished_compaction)]
     }
 }
 
@@ -135,6 +137,7 @@ fn row_key(revision: RevKey, tombstone: bool) -> Vec<u8> {
     if tombstone { revision.to_tombstone().to_vec() } else { revision.to_live().to_vec() }
 }
 
-fn mark(name: &'static [u8], revision: Revision) -> Op {
+/// The operation that stores the revision of a scheduled or finished compaction under `name`.
+fn put_marker(name: &'static [u8], revision: Revision) -> Op {
     Op::put(Bucket::Meta, name, RevKey::new(revision, 0).to_live().to_vec())
 }

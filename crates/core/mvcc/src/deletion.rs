@@ -4,6 +4,11 @@
 //! the store shows the keys as deleted. Their tombstones, rows and events follow
 //! step by step. Meanwhile other requests can write, and start further deletes.
 //!
+//! The keys that wait for their tombstones are kept in *parts*, each with consecutive reserved sub
+//! revisions. A part is either a *span*, which stands for the live keys of a range, or a *list* of
+//! a lease's keys. A key is *taken early* if it gets its tombstone out of turn, so that a put of
+//! that key need not wait for the steps.
+//!
 //! Owns:       the keys that still lack their tombstones.
 //! Uses:       `store`, `writer`.
 //! Invariants: together, the steps return the same rows and events as a single-step delete.
@@ -222,6 +227,7 @@ impl Store {
                 let live = entries.into_iter().filter(|entry| entry.latest().is_some());
                 let keys = live.map(copy_key).collect();
                 span.start = rest;
+                // A span has no keys to skip, because taking a key early splits the span.
                 (0, keys)
             }
         };

@@ -1,5 +1,8 @@
 //! The hash over the `key` bucket with which members compare their data.
 //!
+//! A hash is *ambiguous* if the store was compacted and no key exists at the hashed revision. Go's
+//! etcd then hashes whichever old rows it has not deleted yet, so healthy members can differ.
+//!
 //! Owns:       nothing.
 //! Uses:       `store`, `kv`, `crc32c`; rows through `History`.
 //! Never:      includes rows that another member may already have deleted.
@@ -85,14 +88,17 @@ impl Store {
         let raise = self.raise_at(revision);
 
         // The index only has to tell which compacted rows count. If nothing is compacted, every row
-        // counts, and the plan needs no steps. Otherwise the hash is ambiguous until a row is found
-        // that a compaction would keep (decision 0007).
+        // counts, and the plan needs no steps. Neither does a negative revision, which has no rows.
         let is_compacted = compacted > Revision::ZERO;
+        let needs_steps = is_compacted && revision > Revision::ZERO;
+
         Ok(HashPlan {
             revision,
             compacted,
             keep: Vec::from_iter(raise),
-            next: (is_compacted && revision > Revision::ZERO).then(Vec::new),
+            // The steps begin at the empty key, which sorts first.
+            next: needs_steps.then(Vec::new),
+            // The hash is ambiguous until a row is found that a compaction would keep.
             may_be_ambiguous: is_compacted && raise.is_none(),
         })
     }
@@ -146,6 +152,7 @@ impl CompactionHash {
     }
 }
 
+/// The hash before the first row, which covers the name of the bucket.
 fn first_hash() -> u32 {
     crc32c::crc32c(b"key")
 }
@@ -178,7 +185,8 @@ impl HashPlan {
         for entry in entries.by_ref().take(keys_max) {
             let Some(position) = entry.visible_at(self.revision) else { continue };
 
-            // Newer Go releases overlook a key that this very revision deletes and puts again.
+            // A key that exists at the revision makes the hash unambiguous. The exception is a key
+            // that this very revision deletes and puts again, because Go's etcd 3.7 overlooks it.
             let is_recreated = position > 0 && entry.change(position - 1).main == self.revision;
             self.may_be_ambiguous &= is_recreated;
 

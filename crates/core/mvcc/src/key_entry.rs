@@ -197,7 +197,9 @@ impl KeyEntry {
     /// The create revision and the version of the put at `position`.
     pub(crate) fn origin(&self, position: usize) -> Origin {
         // If the key was not deleted after `position`, the version of its latest pair has counted
-        // the later puts. Subtracting them saves a walk through the changes.
+        // the later puts. Subtracting them saves a walk through the changes. A create revision
+        // before the put proves that; an equal one does not, because one transaction can put a key,
+        // delete it and put it again.
         let later_puts = self.len() - 1 - position;
         if let Some(view) = self.latest().map(Latest::without_value)
             && (later_puts == 0 || view.create_revision < self.change(position).main)
@@ -207,6 +209,7 @@ impl KeyEntry {
         }
 
         match self {
+            // Not reached: the only put of a `Single` is its latest pair.
             Self::Single(_) => Origin::default(),
             Self::Chain(chain) => chain.counted_origin(position),
         }

@@ -183,8 +183,8 @@ impl Store {
 
         let skipped = match (order, limit) {
             (Order::Sorted { target: SortTarget::Key, .. }, Some(limit)) if !filters.any() => {
-                // A sort by key is always descending, so only the last keys of the range can be
-                // returned. One key beyond the limit is needed to set `more`.
+                // Ascending key order is `Order::Natural`, so this sort is descending, and returns
+                // only the last keys of the range. One key beyond the limit is needed for `more`.
                 self.skip_to_last(&range, read_revision, limit.saturating_add(1))
             }
             _ => None,
@@ -313,11 +313,12 @@ impl RangeCursor {
         let wanted = Wanted::LiveAt(whole);
         let mut entries = store.entries(&range, after.as_deref(), wanted);
 
-        // While a transaction makes its changes, the index is already one revision ahead of
-        // `current_revision` of the store.
+        // If the range sees every change in the index, the latest pair of each key is the answer.
+        // While a transaction makes its changes, the index is at `header_revision`, one revision
+        // ahead of `current_revision` of the store.
         let is_newest = whole >= store.current_revision.max(self.header_revision);
         let sees_delete = store.unfinished_delete().is_some_and(|at| at <= self.read_revision);
-        let takes_pairs = self.shape == Shape::Full
+        let is_plain_list = self.shape == Shape::Full
             && matches!(self.order, Order::Natural)
             && !self.filters.any();
 
@@ -327,14 +328,14 @@ impl RangeCursor {
             && let Some(mut entry) = entries.next()
         {
             if sees_delete && store.pending_tombstone(entry).is_some_and(|at| at < end) {
-                // The key is deleted; its tombstone is just not written yet. The same is true for
-                // the rest of its span, so the iteration jumps to the end of that span.
+                // The key is deleted; its tombstone is just not written yet. If the delete covers a
+                // range of keys, the same is true for the rest of that range, which is skipped.
                 if let Some(last) = store.end_of_pending(entry.key(), end) {
                     entry = last;
                     entries = store.entries(&range, Some(last.key()), wanted);
                 }
             } else if is_newest {
-                self.visit_newest(entry, takes_pairs);
+                self.visit_newest(entry, is_plain_list);
             } else if let Some(position) = entry.visible_before(end) {
                 self.visit(entry, position);
             }
@@ -454,11 +455,11 @@ impl RangeCursor {
 
     /// Visits a key at the current revision, where only the latest pair matters.
     #[inline]
-    fn visit_newest(&mut self, entry: &KeyEntry, takes_pairs: bool) {
+    fn visit_newest(&mut self, entry: &KeyEntry, is_plain_list: bool) {
         let Some(latest) = entry.latest() else { return };
 
         // A plain list has no filter or sort, so a pair in memory goes straight into the reply.
-        if takes_pairs && let Some(pair) = latest.whole() {
+        if is_plain_list && let Some(pair) = latest.whole() {
             self.count += 1;
             self.items.push(Item { pair: PairRef::InMemory(pair.clone()), rank: 0 });
         } else {
@@ -466,6 +467,7 @@ impl RangeCursor {
         }
     }
 
+    /// Counts the put at `position` of a key, and collects its pair if the reply may need it.
     fn visit(&mut self, entry: &KeyEntry, position: usize) {
         // The count of the reply ignores the limit and the filters.
         self.count += 1;
@@ -658,6 +660,7 @@ fn sort(items: &mut [Item], target: SortTarget, descending: bool) {
 }
 
 impl Item {
+    /// Whether the pair has yet to be read from the database.
     fn is_stored(&self) -> bool {
         self.pair.in_memory().is_none()
     }

@@ -6,6 +6,9 @@
 //!     several runs may be made at a time                                    /
 //! ```
 //!
+//! A *run* is a stretch of consecutive rows, and a *chunk* is the part of a run that is sorted at
+//! one time.
+//!
 //! Owns:       the store while it is being built.
 //! Uses:       `store`, `tree`, `key_entry`, `kv`.
 //! Never:      trusts the rows: a malformed row causes a fault, not a panic. It starts no threads,
@@ -247,7 +250,9 @@ impl Run {
     /// Sorts all entries. [`Restorer::finish`] also does this, but if several threads fill runs,
     /// each thread should sort its own run.
     pub fn sort(&mut self) {
-        if !std::mem::replace(&mut self.is_sorted, true) {
+        let was_sorted = std::mem::replace(&mut self.is_sorted, true);
+        if !was_sorted {
+            // With no item counted as sorted, the whole run is one chunk.
             self.sorted = 0;
             self.sort_chunk();
         }
@@ -267,7 +272,8 @@ impl Run {
         merge(&mut chunk);
         self.held_bytes += held_bytes(&chunk);
 
-        // The sort has mixed the chunk's items with and without values.
+        // The sort has mixed the chunk's items with and without values, so dropping values must
+        // resume no later than at the start of the chunk.
         self.without_values = self.without_values.min(self.sorted);
 
         if self.items.is_empty() {

@@ -57,6 +57,7 @@ impl Store {
             let Some(newest) = entry.newest_at(before.main) else { continue };
             let oldest = self.oldest_kept(entry);
             let changes = (oldest..=newest).rev().map(|position| entry.change(position));
+            // `all` only serves to stop at the first change for which `visit` returns false.
             changes
                 .take_while(|change| change.main > since)
                 .filter(|change| change.revision() < before)

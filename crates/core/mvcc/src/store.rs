@@ -1,4 +1,4 @@
-//! The store: the key index, the revisions, and the two basic changes, put and delete.
+//! The store: the key index, the revisions, and lookups and counts of the current keys.
 //!
 //! Owns:       the index, the current and the compacted revision.
 //! Uses:       `tree`, `key_entry`, `kv`, `types`.
@@ -39,7 +39,9 @@ pub struct Store {
     /// of their revision may be missing.
     pub(crate) trimmed_revision: Revision,
     pub(crate) limits: Limits,
+    /// The memory that the latest pairs of all keys take.
     pub(crate) held_bytes: usize,
+    /// The keys that large deletes have removed, but whose tombstones are not written yet.
     pub(crate) deletions: Deletions,
 }
 

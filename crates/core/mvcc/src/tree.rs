@@ -225,6 +225,7 @@ fn insert_entry<E: Entry, const MAX: usize>(
     // inserted in ascending order therefore fill all leaves.
     let cut = if at == MAX { MAX } else { MAX / 2 };
     let mut right = split(entries, cut);
+    // After a cut at the end, `at` equals `cut`, but the old leaf is still full.
     if at > cut || right.is_empty() {
         insert_exact::<E, MAX>(&mut right, at - cut, entry);
     } else {
@@ -247,8 +248,8 @@ fn insert_child<E: Entry, const MAX: usize>(
         return None;
     }
 
-    // As with leaves, an insert at the end leaves the old node nearly full. The cut must be below
-    // `at`, or the code below would put the child into the full node and leave the new node empty.
+    // As with leaves, an insert at the end leaves the old node nearly full. In that case the cut
+    // must be below `at`, or the child would go into the full node and leave the new node empty.
     let cut = if at == MAX { MAX - 1 } else { MAX / 2 };
     let mut right = split(children, cut);
     if at > cut {
@@ -408,6 +409,7 @@ impl Counts {
         Self { all: self.all + other.all, live: self.live + other.live, stable_since, changed_at }
     }
 
+    /// Subtracts the entries that a split has moved away. The revisions remain valid upper bounds.
     fn take(&mut self, other: Self) {
         self.all -= other.all;
         self.live -= other.live;

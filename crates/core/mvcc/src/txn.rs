@@ -149,7 +149,9 @@ impl Store {
     /// Applies a delete of a range.
     pub fn delete_range(&mut self, request: &DeleteRangeRequest) -> Outcome<DeleteReply> {
         let mut writer = Writer::new(self);
-        let reply = writer.delete_range(request, &|_| false);
+        // A delete outside a transaction has no puts beside it.
+        let has_put = |_: &KeyRange| false;
+        let reply = writer.delete_range(request, &has_put);
         writer.commit(reply)
     }
 

@@ -10,6 +10,10 @@
 //!                                                                                     ended
 //! ```
 //!
+//! A revision is *published* once its events were offered to the synced watchers, which happens
+//! some time after it is applied. A watcher that is behind is *blocked* while its stream has no
+//! room. A revision is *narrowed* if it comes with the events of only some keys.
+//!
 //! Owns:       all watchers of a member, the last published revision, and the newest revisions in
 //!             memory.
 //! Uses:       `index` to find watchers by key; `catch_up` and `chunk` for events from history.
@@ -52,6 +56,7 @@ enum State {
     /// Needs past events and waits for its turn. The watcher that was served longest ago comes
     /// first.
     Behind {
+        /// The value of `Watchers::round` when the watcher joined the queue.
         served: u64,
     },
     /// Needs past events, but its stream has no room for them.
@@ -187,7 +192,8 @@ impl Watchers {
     /// The delay is short, because the watcher either gets its events or its stream fills up.
     #[must_use]
     pub fn hold_back(&self, at: Revision) -> bool {
-        // Synced watchers fall back on the rows if the unpublished revisions are skipped.
+        // The revisions up to `at` are not all published. If `skip_to` drops their events, the
+        // synced watchers will need the rows.
         if self.published < at && !self.is_empty() {
             return true;
         }
@@ -391,6 +397,7 @@ impl Watchers {
     pub fn progress_of(&self, stream: u64) -> Option<Revision> {
         let Stream { ids, synced, ahead, .. } = self.streams.get(&stream)?;
         let are_synced = !ids.is_empty() && *synced == ids.len();
+        // A client that resumed after `published` would get events from before a future start.
         let have_begun = ahead.last().is_none_or(|(next, _)| *next <= self.published + 1);
         (are_synced && have_begun).then_some(self.published)
     }
@@ -455,7 +462,9 @@ impl Watchers {
         if revision < watcher.next {
             return;
         }
-        if events.first().is_none_or(|event| !watcher.spec.wants(event.kind)) {
+        // Several events are already filtered, but a single event is not.
+        let is_wanted = events.first().is_some_and(|event| watcher.spec.wants(event.kind));
+        if !is_wanted {
             return;
         }
 
@@ -479,7 +488,8 @@ impl Watchers {
             // With these records, `progress_of` need not visit every watcher of the stream.
             let of_stream = self.streams.entry(key.stream).or_default();
             of_stream.synced += 1;
-            if watcher.next > self.published + 1 {
+            let starts_in_future = watcher.next > self.published + 1;
+            if starts_in_future {
                 of_stream.ahead.insert((watcher.next, key.id));
             }
 

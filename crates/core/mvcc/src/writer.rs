@@ -1,5 +1,8 @@
 //! Makes the changes of one revision in the index, and collects their rows and events.
 //!
+//! A revision has a *main* number, which the request gets, and a *sub* number for each of its
+//! changes. A part of the reply is *unread* if a cursor fetches it after the commit.
+//!
 //! Owns:       the changes of one request until they are committed or undone.
 //! Uses:       `store`, `range`, `key_entry`, `latest`, `deletion`, `unread`; `History` for a value
 //!             that a put keeps.
@@ -24,6 +27,8 @@ use crate::store::Store;
 use crate::txn::{DeleteReply, Event, EventKind, Outcome, PutReply};
 use crate::unread::Unread;
 
+/// The lease ID of a key that has no lease.
+const NO_LEASE: i64 = 0;
 /// Why a request ends before its changes are complete.
 pub(crate) enum Abort {
     Result(EtcdError),
@@ -86,7 +91,8 @@ impl<'a> Writer<'a> {
     /// The revision that this request reads. Once the request has changed something, this is the
     /// revision that it creates.
     pub(crate) fn revision(&self) -> Revision {
-        if self.replaced.is_empty() && self.other_changes == 0 { self.main - 1 } else { self.main }
+        let has_changes = !self.replaced.is_empty() || self.other_changes != 0;
+        if has_changes { self.main } else { self.main - 1 }
     }
 
     /// Commits the changes if there is a reply, and undoes them otherwise.
@@ -236,6 +242,7 @@ impl<'a> Writer<'a> {
         has_put: &dyn Fn(&KeyRange) -> bool,
     ) -> DeleteReply {
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
+        // The cursor must be made before the keys are deleted, or it would not see their pairs.
         let before =
             request.prev_kv.then(|| self.cursor_for_previous(&request.key, &request.range_end));
 
@@ -312,7 +319,8 @@ impl<'a> Writer<'a> {
         let row = KvView { key, ..KvView::default() }.encode();
         let kv = KvView { key, mod_revision: self.main, ..KvView::default() }.encode_pair();
         self.ops.push(Op::put(Bucket::Key, revision.to_tombstone().to_vec(), row));
-        self.record(EventKind::Delete, key.clone(), kv, Some(previous.clone()), (old_lease, 0));
+        let leases = (old_lease, NO_LEASE);
+        self.record(EventKind::Delete, key.clone(), kv, Some(previous.clone()), leases);
         Some(previous)
     }
 

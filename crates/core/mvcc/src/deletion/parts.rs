@@ -1,5 +1,7 @@
 //! The keys that unfinished deletes have not reached, by revision and by key.
 //!
+//! The parent module defines the terms *part*, *span*, *list* and *taken early*.
+//!
 //! Invariants: every part has a key. Spans do not overlap, and no key is in two lists. A listed key
 //!             can lie in a span; the list is then older, and the key belongs to it.
 
@@ -183,6 +185,7 @@ impl List {
     /// Removes the first keys that still need tombstones. Also returns the number of keys before
     /// them that were taken early.
     pub(super) fn take_first(&mut self, keys_max: usize) -> (usize, Vec<Bytes>) {
+        // The keys at the front that were taken early leave both `taken` and `keys`.
         let skipped = self.keys.iter().take_while(|key| self.taken.remove(*key)).count();
         self.keys.drain(..skipped);
 

@@ -43,7 +43,8 @@ impl Store {
             }
         }
 
-        // The step covers the keys up to the last visited key, or else the rest of the range.
+        // The step covers the keys up to the last visited key. If no entry is left to visit, it
+        // covers the rest of the range instead, which `None` stands for.
         if last.is_some() && entries.next().is_none() {
             last = None;
         }
@@ -61,7 +62,8 @@ impl Store {
         revision: Revision,
         keep: usize,
     ) -> Option<(&[u8], usize)> {
-        // Ranks count the keys that have no tombstone now. These must be the keys at `revision`.
+        // The rank of a key is the number of keys before it that have no tombstone now. Ranks help
+        // only if exactly those keys existed at `revision`.
         if self.index.stable_since() > revision || self.unfinished_delete().is_some() {
             return None;
         }

@@ -102,6 +102,7 @@ impl Loader<'_> {
         let mut room = self.memory.reserve(sizes.filter(|size| *size > 0).map(allocated).sum());
 
         for (revision, position) in rows {
+            // A size of 0 means unknown. Such a pair is missing from the reservation above.
             let is_counted = items[position].pair.size() > 0;
             match room {
                 Room::Never => break,

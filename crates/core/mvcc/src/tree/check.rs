@@ -14,7 +14,8 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     ///
     /// If an invariant does not hold.
     pub(crate) fn check_invariants(&self) {
-        let (counts, _) = check_node::<E, MAX>(&self.root, (&[], None), true);
+        let all_keys: Bounds<'_> = (&[], None);
+        let (counts, _) = check_node::<E, MAX>(&self.root, all_keys, /* is_root */ true);
         assert_eq!(
             (counts.all, counts.live),
             (self.counts.all, self.counts.live),

@@ -1,5 +1,9 @@
 //! Serves the watchers that are behind, in groups that share one read of the history.
 //!
+//! A *backlog* is such a group, with the revisions that it needs. A *chunk* holds the events of the
+//! first of those revisions, about as many as fit into one response. A *round* is one call of
+//! `serve`; the watchers wait in the order of the round in which they joined the queue.
+//!
 //! Invariants: a watcher gets the events of a chunk only if the chunk was read for it.
 //! Source:     docs/decisions/0019-watch-delivery.md.
 
@@ -25,8 +29,8 @@ impl Watchers {
     /// Chooses the watchers for the next chunk of history, or returns `None` if none needs any.
     /// Call [`Watchers::catch_up_recent`] first.
     pub fn plan_backlog(&mut self) -> Option<Backlog> {
-        // A read from the oldest revision passes the positions of all other watchers, and serves
-        // them too. But it may be long, so every second read is for the watcher that has waited
+        // A read from the oldest revision can serve the watchers at later revisions too. But it may
+        // take many chunks to reach them, so every second read is for the watcher that has waited
         // longest.
         self.backlogs += 1;
         let first = if self.backlogs.is_multiple_of(2) {
@@ -143,14 +147,17 @@ impl Watchers {
         /// Moving a watcher takes about as long as copying this many events.
         const WATCHER_COST: usize = 32;
 
+        // With a new round, the watchers that are served here queue up behind those that are not.
         self.round += 1;
+
         let mut work = 0;
         while work < limits::WATCH_CATCH_UP_EVENTS
             && let Some(lagging) = backlog.watchers.pop_front()
         {
-            // A size limit may have ended the chunk before the watcher's next revision. A skipped
-            // watcher keeps its state, and joins a later backlog if it is still waiting.
-            if lagging.next > backlog.to || !self.is_unchanged(&lagging, backlog.has_kept_up) {
+            // A size limit may have ended the chunk before the watcher's next revision. Such a
+            // watcher stays in the queue, and joins a later backlog.
+            let starts_after_chunk = lagging.next > backlog.to;
+            if starts_after_chunk || !self.is_unchanged(&lagging, backlog.has_kept_up) {
                 continue;
             }
 
@@ -158,8 +165,13 @@ impl Watchers {
             let wanted = events.select(&spec, next);
             work += WATCHER_COST + wanted.len();
 
-            // Some clients resume after the header's revision, so it must not be ahead of the chunk.
-            if !wanted.is_empty() && !sink.events(key, spec.prev_kv, backlog.to, &wanted) {
+            // Some clients resume after the header's revision, so it must not be past the chunk.
+            let header_revision = backlog.to;
+            let is_stream_full =
+                !wanted.is_empty() && !sink.events(key, spec.prev_kv, header_revision, &wanted);
+            if is_stream_full {
+                // The stream has taken none of the events, so the watcher stays at `next`. It
+                // leaves the queue until `unblock`, because reading history for it would be wasted.
                 self.block(key, next);
                 continue;
             }
@@ -168,6 +180,7 @@ impl Watchers {
             // Otherwise it goes to the back of the queue.
             self.detach(key);
             if let Some(watcher) = self.watchers.get_mut(&key) {
+                // A watcher that has received events needs no periodic progress notification.
                 watcher.is_quiet &= wanted.is_empty();
                 watcher.next = backlog.to + 1;
             }

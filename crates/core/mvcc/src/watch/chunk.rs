@@ -49,7 +49,7 @@ pub struct FetchedChunk {
     pub(super) events: EventList<Event>,
 }
 
-/// The size of a chunk. It is full when another revision would exceed a limit.
+/// The size of a chunk. It is full once it has reached a limit, so its last revision may exceed it.
 pub(super) struct ChunkSize {
     events: usize,
     bytes: usize,
@@ -103,7 +103,9 @@ impl Chunk {
             let is_full = size.is_full()
                 || scanned_rows >= SCANNED_ROWS_MAX
                 || scanned_bytes >= SCANNED_BYTES_MAX;
-            if main > chunk.backlog.to || (is_full && main > last) {
+            let is_new_revision = main > last;
+            if main > chunk.backlog.to || (is_full && is_new_revision) {
+                // The backlog shrinks to what was read, because its watchers continue after `to`.
                 chunk.backlog.to = chunk.backlog.to.min(main - 1);
                 return ControlFlow::Break(());
             }
