@@ -1,6 +1,10 @@
 //! Chooses the leases whose remaining time the leader writes to the log, so that the next leader
 //! does not restart their TTLs.
 //!
+//! Such a record is a *checkpoint*. It would shorten a lease that is renewed, so a renewal is
+//! confirmed only after another entry has *cleared* the checkpoint. A checkpoint is *forgotten* if
+//! this member may have lost it in a restart: below cluster version 3.6, the database omits it.
+//!
 //! Invariants: a lease that was renewed in this term gets no checkpoint. So at most one of its
 //!             renewals per term needs a log entry, and delayed renewals cause no further entries.
 //! Source:     etcd's v3 API; docs/decisions/0010-lease-expiry.md.
@@ -12,6 +16,8 @@ use types::LeaseId;
 use crate::deadlines::Deadlines;
 use crate::table::Table;
 
+/// The remaining seconds with which a log entry clears a checkpoint.
+const CLEARED_SECONDS: i64 = 0;
 /// Maximum number of leases in one log entry.
 const BATCH_LEASES: usize = 1_024;
 /// Shortest interval between batches that no renewal waits for, in milliseconds.
@@ -107,14 +113,16 @@ impl Checkpoints {
     ) -> Vec<(LeaseId, i64)> {
         // Clients are waiting for this entry, so the interval between batches does not apply.
         if !self.awaited.is_empty() {
-            // A client that renews its leases one at a time would wait for a log sync for each. So
-            // during a burst, the entry also clears the checkpoints of other leases.
+            // A client that renews its leases one at a time would wait for a log sync for each.
+            // Such a client causes a burst of entries that renewals wait for.
             if now_ms >= self.burst_until_ms {
                 self.burst_entries = 0;
             }
             self.burst_entries = self.burst_entries.saturating_add(1);
             let is_burst = self.burst_entries >= BURST_ENTRIES_MIN;
 
+            // The rest of the entry clears forgotten checkpoints, which must go anyway. During a
+            // burst it also clears the known ones, so that the next renewals need not wait.
             let recorded_max = if is_burst { usize::MAX } else { 0 };
             let recorded = self.recorded.iter().take(recorded_max);
             let others =
@@ -135,13 +143,14 @@ impl Checkpoints {
 
         match deadlines {
             Some(deadlines) => self.take_due(now_ms, deadlines),
+            // Checkpoints are switched off, or the cluster may have a Go member.
             None => clearing(self.recorded.iter()),
         }
     }
 
     /// Records that a batch is committed, so that every later leader will apply it.
     pub fn committed(&mut self, now_ms: u64, batch: &[(LeaseId, i64)]) {
-        for (id, _) in batch.iter().filter(|(_, remaining)| *remaining == 0) {
+        for (id, _) in batch.iter().filter(|(_, remaining)| *remaining == CLEARED_SECONDS) {
             if self.awaited.contains(id) {
                 // Only entries that a renewal has waited for extend a burst.
                 self.burst_until_ms = now_ms + BURST_GAP_MS;
@@ -171,6 +180,7 @@ impl Checkpoints {
         batch
     }
 
+    /// Schedules the next checkpoint of a lease after its TTL divided by `divisor`, within limits.
     fn schedule(&mut self, now_ms: u64, id: LeaseId, ttl_seconds: i64, divisor: i64) {
         self.unschedule(id);
 
@@ -195,5 +205,5 @@ impl Checkpoints {
 
 /// Returns a batch that clears the checkpoints of the first [`BATCH_LEASES`] leases.
 fn clearing<'a>(leases: impl Iterator<Item = &'a LeaseId>) -> Vec<(LeaseId, i64)> {
-    leases.take(BATCH_LEASES).map(|id| (*id, 0)).collect()
+    leases.take(BATCH_LEASES).map(|id| (*id, CLEARED_SECONDS)).collect()
 }

@@ -1,5 +1,8 @@
 //! The expiry times of leases. Only the leader has them, and every new leader computes them again.
 //!
+//! The *grace* is the time at the start of a term during which the previous leader may still
+//! confirm renewals.
+//!
 //! Owns:       the deadlines during one term of leadership, and which expired leases were returned
 //!             for revocation.
 //! Uses:       [`Table`] at the start of a term.
@@ -109,7 +112,8 @@ impl Deadlines {
             return Renewal::Undecided;
         }
 
-        // The lease keeps its grace, because the previous leader may confirm a later renewal.
+        // During the grace, the previous leader may confirm a later renewal, which promises the
+        // client a full TTL. So this renewal must not take away the grace that the lease has.
         let earliest_ms = expires_ms.min(after(self.grace_ms, ttl_seconds));
         self.put(id, Deadline::new(ttl_seconds, after(now_ms, ttl_seconds).max(earliest_ms)));
         Renewal::Renewed(ttl_seconds)

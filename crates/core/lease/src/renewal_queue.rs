@@ -1,5 +1,8 @@
 //! The renewals of one keep-alive stream, from their arrival to their response.
 //!
+//! An *attempt* passes renewals to the leader. A renewal is *undecided* until an attempt yields its
+//! response, and *overdue* once it has been undecided for [`ORDER_TIMEOUT_MS`].
+//!
 //! Invariants: each attempt includes all undecided renewals. So no renewal waits for another before
 //!             it extends its lease, and the responses for one lease keep their order.
 
@@ -76,6 +79,7 @@ impl RenewalQueue {
         for (queued, result) in undecided.zip(results) {
             queued.response = match result {
                 Renewal::Renewed(ttl_seconds) => Some((*ttl_seconds, revision)),
+                // The API reports a missing lease with a TTL of 0, not with an error.
                 Renewal::NotFound => Some((0, revision)),
                 Renewal::Undecided => None,
             };
@@ -98,6 +102,7 @@ impl RenewalQueue {
 
         self.0.retain_mut(|queued| {
             if queued.response.is_none() {
+                // The first renewal of a lease takes the whole count, and the others get 0.
                 queued.count = counts.remove(&queued.id).unwrap_or(0);
             }
             queued.count > 0

@@ -1,4 +1,7 @@
 //! The table of leases.
+//!
+//! A large delete detaches its keys from their leases in steps. Until then the keys are *hidden*:
+//! still attached, but not listed as keys of their leases.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -71,7 +74,8 @@ impl Table {
         }
 
         let ttl_seconds = ttl_seconds.max(ttl_min_seconds);
-        self.restore(id, ttl_seconds, 0);
+        let no_checkpoint = 0;
+        self.restore(id, ttl_seconds, no_checkpoint);
         Ok(ttl_seconds)
     }
 
