@@ -161,6 +161,7 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
     }
 
     // A repair that has begun replaces the files, so it must finish that before any is opened.
+    // Its promises are the term, the vote and the last log position from the corrupt files.
     let promises = Promises::resume(options)?;
 
     let snaps = SnapStore::new(Arc::clone(&disk), &options.paths.snap);
@@ -173,7 +174,8 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
         // Entries are durable in the log before they are applied. So a database with applied
         // entries means that the log was lost or is elsewhere, and not that this is a first start.
         let end = consistent_index(database.view().as_ref())?;
-        if end > LogIndex(0) {
+        let has_applied_entries = end > LogIndex(0);
+        if has_applied_entries {
             return Err(mismatch(options, ContradictionError::NoLog { database: end }));
         }
 
@@ -204,6 +206,7 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
     }
     .check()?;
 
+    // A repair is over once the new log has caught up with the old one.
     let promises = match promises {
         Some(promises) => promises.unless_kept(options, &replay)?,
         None => None,
@@ -221,7 +224,7 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
         let consistent = consistent_index(database.view().as_ref())?;
         force_new_cluster(options, &mut wal, &mut replay, &conf_state, consistent)?;
     }
-    if let Some(bootstrap) = bootstrap.filter(|bootstrap| lacks(bootstrap, &replay)) {
+    if let Some(bootstrap) = bootstrap.filter(|bootstrap| lacks_first_entries(bootstrap, &replay)) {
         append_bootstrap_entries(&mut wal, &mut replay, bootstrap)?;
     }
 
@@ -308,7 +311,7 @@ fn is_unbootstrapped(replay: &Replay) -> bool {
 
 /// Whether the log was created for the member described by `bootstrap`, and still lacks the first
 /// entries.
-fn lacks(bootstrap: &BootstrapData, replay: &Replay) -> bool {
+fn lacks_first_entries(bootstrap: &BootstrapData, replay: &Replay) -> bool {
     let Metadata { node_id, cluster_id } = replay.metadata;
     let is_same_member = node_id == bootstrap.local && cluster_id == bootstrap.cluster_id;
     is_unbootstrapped(replay) && is_same_member

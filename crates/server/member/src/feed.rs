@@ -86,12 +86,12 @@ impl Feed {
         for (start, end) in &self.changed.prefixes {
             let mut next = Some(start.clone());
             while let Some(from) = next {
-                let keep = |latest: &mvcc::Latest| chunk.push(latest.clone());
+                let add_to_chunk = |latest: &mvcc::Latest| chunk.push(latest.clone());
                 next = state.blocking_read().machine.store().scan_latest(
                     &from,
                     end.as_deref(),
                     CHUNK_KEYS,
-                    keep,
+                    add_to_chunk,
                 );
 
                 // The lock is released here, so loading values does not delay apply.

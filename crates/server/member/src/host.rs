@@ -12,8 +12,8 @@ pub trait Host: Send + Sync {
     /// Queues a message without waiting. Each step receives its messages in the order of sending.
     fn send(&self, message: Message);
 
-    /// Returns the bytes that queued watch events may still take. At 0, queued events are dropped,
-    /// and their watchers read them from history later.
+    /// Returns the free memory in bytes, which limits the queues of watch streams. At 0, long
+    /// queues drop events, and their watchers read them from history later.
     fn free_memory(&self) -> usize {
         usize::MAX
     }

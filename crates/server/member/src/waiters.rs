@@ -3,6 +3,8 @@
 //!
 //! The tables have three handles, called ends. Requests come and go through [`Waiters`]. Only the
 //! `Raft` and `Apply` steps report outcomes, each through an end that it owns exclusively.
+//!
+//! A read is *parked* when raft has confirmed its commit index and it waits only for apply.
 
 mod apply_end;
 mod delivery;

@@ -1,4 +1,5 @@
-//! Detects and records whether another etcd implementation created a data directory.
+//! Detects and records whether another etcd implementation created a data directory. Such a
+//! directory is called *adopted*.
 
 use backend::View;
 use types::{Bucket, Op};

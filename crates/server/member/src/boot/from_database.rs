@@ -16,25 +16,31 @@ use super::{BootError, catch_up_database, consistent_index, settings_of, wal_opt
 use crate::options::Options;
 use crate::shared::history::ViewSource;
 
-/// Returns the newest snapshot record if its file has no v2 tree, or if it has no file and the
-/// database is from 3.6 or later. Earlier releases keep the correct membership only in that file.
-/// `newest` is the newest snapshot that has a file.
+/// The row of the bucket `meta` that etcd writes since 3.6.
+const STORAGE_VERSION: &[u8] = b"storageVersion";
+
+/// Returns the newest snapshot record of the log, if it lacks a file with a v2 tree and the
+/// database can supply the members instead. `newest` is the newest snapshot that has a file.
 pub(super) fn record_without_tree(
     options: &Options,
     database: &UncheckedEngine,
     newest: Option<&Snapshot>,
 ) -> Result<Option<WalSnapshot>, BootError> {
-    let with_tree =
-        newest.filter(|snapshot| !snapshot.data.is_empty()).map(|snapshot| snapshot.metadata.index);
-    let has_exact_members = database.view().get(Bucket::Meta, b"storageVersion")?.is_some()
-        || (newest.is_some() && with_tree.is_none());
+    // Before 3.6, the member rows of the database can be wrong, and only the v2 tree is reliable.
+    // A snapshot file without a tree shows that a later release has sent the database.
+    let is_from_3_6_or_later = database.view().get(Bucket::Meta, STORAGE_VERSION)?.is_some();
+    let has_file_without_tree = newest.is_some_and(|snapshot| snapshot.data.is_empty());
+    let has_exact_members = is_from_3_6_or_later || has_file_without_tree;
     if !has_exact_members {
         return Ok(None);
     }
 
+    // If the newest file has a tree, only later records matter. Otherwise all records do.
+    let usable_file = newest.filter(|snapshot| !snapshot.data.is_empty());
+    let from = usable_file.map_or(0, |snapshot| snapshot.metadata.index);
+
     let disk = options.disk.as_ref();
     let dir = &options.paths.wal;
-    let from = with_tree.unwrap_or(0);
     let mut records = Wal::valid_snapshots_from(disk, dir, LogIndex(from))?;
     // The result is empty if no segment covers `from`. Then the whole log is searched.
     if records.is_empty() {
@@ -72,7 +78,7 @@ pub(super) fn supply_snapshot(
     snaps.save(&Snapshot { data: machine.v2().to_json().into(), metadata })?;
 
     // Startup uses a snapshot file only if the log has its record, and ignores a record above the
-    // commit index. So the commit index is raised first.
+    // commit index. A snapshot after `record` therefore needs a new record and a new commit index.
     if index > record.index {
         let commit = log.hard_state.commit.max(index);
         wal.append(&[], Some(&HardState { commit, ..log.hard_state }))?;

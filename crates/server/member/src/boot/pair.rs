@@ -87,8 +87,9 @@ impl Pair<'_> {
         }
 
         // The keys may come from entries before the snapshot, or from an entry that is in the log.
+        let starts_at_snapshot = self.log.snapshot.index > 0;
         let mut applied = self.log.entries.iter().take_while(|entry| entry.index <= self.end.0);
-        if self.log.snapshot.index > 0 || applied.any(may_write_keys) {
+        if starts_at_snapshot || applied.any(may_write_keys) {
             return Ok(false);
         }
 
@@ -154,9 +155,9 @@ impl Pair<'_> {
         // An entry that was not committed may have been replaced later, so a difference in such an
         // entry proves nothing.
         let is_committed = self.end <= LogIndex(other.hard_state.commit);
-        let here = self.last_entry(self.log);
-        let there = self.last_entry(other);
-        is_committed && here.is_some() && here != there
+        let in_own_log = self.last_entry(self.log);
+        let in_other_log = self.last_entry(other);
+        is_committed && in_own_log.is_some() && in_own_log != in_other_log
     }
 
     /// Logs a warning if the log in use may be older than the restored database. Two cases cannot

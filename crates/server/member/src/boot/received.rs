@@ -75,7 +75,8 @@ fn store_password_revisions(
     }
 
     // Without the adoption row, the password rows would mark the directory as created by etch.
-    rows.push(adoption_op(!matches!(Adoption::look(old), Ok(Adoption::Ours))));
+    let is_adopted = !matches!(Adoption::look(old), Ok(Adoption::Ours));
+    rows.push(adoption_op(is_adopted));
     database.commit_and_close(&rows.to_batch())
 }
 

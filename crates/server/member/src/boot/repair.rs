@@ -5,6 +5,9 @@
 //! write repair.begun --> rename files to *.damaged --> create log --> rename to repair.fetching
 //! ```
 //!
+//! Both marker files hold the member's *promises*: its term, its vote and the position of its last
+//! entry. Other members rely on these, so they must outlive the corrupt log.
+//!
 //! Invariants: nothing is changed until peers have confirmed that they can help. The member keeps
 //!             its term, its vote and the position of its last entry, even across a crash.
 //! Source:     docs/decisions/0047-self-repair.md.
@@ -102,8 +105,10 @@ impl Damaged {
         // The newest readable hard state may be older than the last entry. The member has been in
         // that entry's term, so it must not go back to an earlier one. The term is at least 1,
         // because a log with an empty hard state counts as never bootstrapped.
+        let first_term = Term(1);
+        let nobody = NodeId(0);
         let recorded_vote = (Term(term), NodeId(vote));
-        let lowest_vote = (last_term.max(Term(1)), NodeId(0));
+        let lowest_vote = (last_term.max(first_term), nobody);
 
         let promises = Promises {
             identity: self.identity,
@@ -188,7 +193,8 @@ impl Promises {
         Ok(Some(promises))
     }
 
-    /// Drops the promises if the log already satisfies them.
+    /// Ends the repair and deletes its marker file, if the log has caught up with the promises or
+    /// belongs to another member. Otherwise returns the promises, which still bind this member.
     pub(super) fn unless_kept(
         self,
         options: &Options,

@@ -1,4 +1,8 @@
 //! The settings of the archive.
+//!
+//! The archive consists of *bases*, which are copies of the database's rows, and *segments*, which
+//! hold the entries after them. A base and its segments form a *chain*. In each *round*, the writer
+//! saves the new entries with a *mark*: the time up to which a quorum has confirmed them complete.
 
 use std::sync::Arc;
 use std::time::Duration;

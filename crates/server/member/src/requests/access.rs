@@ -119,6 +119,8 @@ impl Checks {
     ) -> Verdict {
         let Some(revision) = context.auth_revision() else { return Ok(()) };
 
+        // The user of the last check still counts if no auth change has happened since, or if the
+        // user exists and has the password from before that check.
         let is_unchanged = |user: &&User| {
             self.checked_at == Some(revision)
                 || context

@@ -1,4 +1,5 @@
-//! What a running member tells its peers about itself and its cluster.
+//! What a running member tells its peers about itself and its cluster. A *hello* is the request
+//! with which a peer introduces itself and asks for that.
 
 use joining::{Conflict, Ending, Hello, Identity, Presence, Reservation, Running, Verdict};
 use types::{ClusterId, NodeId};
@@ -16,8 +17,8 @@ pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
     let member = membership.members.get(&from.id);
     let reservation = Reservation::find(&membership, hello);
 
-    // An old copy of a volume may hold an ID that has been used since, or that was added for other
-    // URLs.
+    // An empty sender may come from an old copy of a volume. Its ID is spent if a member has
+    // started with it, which the published client URLs show, or if it was added for other URLs.
     let is_spent = member
         .is_some_and(|member| !member.client_urls.is_empty() || member.peer_urls != from.peer_urls);
     let verdict = if membership.removed.contains(&from.id) || (*is_empty && is_spent) {
@@ -62,7 +63,8 @@ pub fn divergence(shared: &Shared) -> Option<Ending> {
     let membership = shared.summary.membership();
     let others = membership.voters().filter(|voter| voter.id != shared.local);
     let rivals = others.map(|voter| (voter.name.clone(), voter.peer_urls.clone())).collect();
-    shared.raft.has_diverged().then_some(Ending::Conflict(Conflict::new(rivals, true)))
+    let has_diverged = shared.raft.has_diverged();
+    has_diverged.then_some(Ending::Conflict(Conflict::new(rivals, has_diverged)))
 }
 
 /// Describes a member whose transport is connected to these members.

@@ -50,7 +50,9 @@ pub fn prepare(
 
     // A voter that is far behind would count towards the quorum without being able to help it.
     strict::check_learner_ready(matched(id).unwrap_or(0), own)?;
-    Ok(json::conf_change_context(&Member { id, ..Member::default() }, true))
+
+    let is_promote = true;
+    Ok(json::conf_change_context(&Member { id, ..Member::default() }, is_promote))
 }
 
 /// Counts a finished attempt, successful or not.

@@ -25,8 +25,8 @@ pub async fn renew(shared: &Shared, host: &dyn Host, ids: &[LeaseId]) -> Option<
     }
 
     // If raft was delayed, for example because the process was suspended, the other members
-    // may have elected a new leader. A missing lease is always confirmed: the client gives the
-    // lease up, although a new leader may have granted it.
+    // may have elected a new leader. "Not found" needs a quorum even without a delay: it makes the
+    // client give up its lease, which a new leader may have granted.
     let detector = &shared.raft.stall_detector;
     let stalls = detector.unconfirmed_stalls(shared.clock.now(), shared.options.timing.tick);
     let needs_quorum = stalls.is_some() || attempt.results.contains(&Renewal::NotFound);
@@ -51,8 +51,9 @@ fn try_renew(shared: &Shared, ids: &[LeaseId]) -> Option<Attempt> {
     // A faster follower may already have acknowledged a grant or a revocation that this leader has
     // not applied. A result that such an entry would contradict is withheld.
     let mut attempt = shared.leasing.renew(ids)?;
-    for (result, [is_granted, is_revoked]) in attempt.results.iter_mut().zip(pending) {
-        let may_be_outdated = if *result == Renewal::NotFound { is_granted } else { is_revoked };
+    for (result, [grant_pending, revoke_pending]) in attempt.results.iter_mut().zip(pending) {
+        let may_be_outdated =
+            if *result == Renewal::NotFound { grant_pending } else { revoke_pending };
         if may_be_outdated {
             *result = Renewal::Undecided;
         }

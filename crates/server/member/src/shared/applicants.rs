@@ -20,7 +20,8 @@ pub(crate) struct Applicants(Mutex<VecDeque<Applicant>>);
 #[derive(Clone)]
 pub(crate) struct Applicant {
     pub(crate) identity: Identity,
-    /// Start of the period in which every attempt met a timed obstacle.
+    /// Start of the period in which every attempt met an obstacle that ends once it has lasted long
+    /// enough.
     pub(crate) silent_since: Option<Instant>,
     obstacle: Option<String>,
     asked: Instant,
@@ -54,7 +55,7 @@ impl Applicants {
         obstacle.unwrap_or_else(|| "the leader is adding this member".to_owned())
     }
 
-    /// Returns the applicant whose turn it is.
+    /// Returns the applicant whose turn it is. It gets no further turn until it asks again.
     pub(crate) fn next(&self) -> Option<Applicant> {
         let mut all = self.0.lock();
         let position = all.iter().position(|applicant| applicant.is_due)?;

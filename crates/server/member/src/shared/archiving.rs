@@ -1,5 +1,10 @@
 //! The archive's status, and the bounded queues through which its steps get entries and requests.
 //!
+//! The *writer* is the member that writes the archive. A *base* is a copy of the database's rows,
+//! and the *chain* is a base with the entries after it. A *history* is the archived part of one
+//! log; its *rivals* are other histories that keep a restore from choosing it. A [`Mark`] says up
+//! to which time the archive has all acknowledged writes.
+//!
 //! Never:      carries data between `Archive` and `Bases`; they exchange messages.
 
 mod queue;
@@ -140,8 +145,11 @@ impl Archiving {
 
         // A request to the store that never returns reports no error. So a writer that has been
         // silent for half of the permitted lag counts as failing too.
-        let [entries_error, bases_error, _] = &status.errors;
         let hangs = status.worked_at.is_some_and(|at| now - at > self.pace.lag_max() / 2);
+
+        // A failed base does not make the writer fail while the chain can do without a new base.
+        let [entries_error, bases_error, _] = &status.errors;
+        let lacks_needed_base = bases_error.is_some() && status.needs_base;
 
         let broken = status.broken.iter().map(|why| {
             format!("the archive cannot restore the newest state, because {why}; repairing it")
@@ -154,10 +162,7 @@ impl Archiving {
             // After a crash, this member always reports itself as a failing writer. If it becomes the
             // leader, the other members take over the archive only when they see that report.
             is_writer: status.worked_at.is_some() || status.has_crashed,
-            is_failing: hangs
-                || status.has_crashed
-                || entries_error.is_some()
-                || (bases_error.is_some() && status.needs_base),
+            is_failing: hangs || status.has_crashed || entries_error.is_some() || lacks_needed_base,
             is_broken: status.broken.is_some() || !status.rivals.is_empty(),
             history: status.history,
             base: status.base,

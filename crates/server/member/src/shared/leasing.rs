@@ -1,5 +1,8 @@
 //! The lease deadlines and checkpoints that this member keeps while it is the leader.
 //!
+//! A *checkpoint* is a log entry's record of the remaining time of a lease. The next leader
+//! continues from it, instead of granting the full TTL again.
+//!
 //! Owns:       the state of the crate `lease` for one term.
 //! Uses:       the role that raft has published.
 //! Never:      proposes a request; waits.

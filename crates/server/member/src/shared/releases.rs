@@ -128,9 +128,9 @@ impl Releases {
         // An unknown ID may be that of a member whose addition is not applied yet. It is kept as
         // long as the table has room.
         let count = known.peers.len();
+        let has_room = count < PEERS_MAX;
         known.peers.retain(|id, _| {
-            membership.members.contains_key(id)
-                || (count < PEERS_MAX && !membership.removed.contains(id))
+            membership.members.contains_key(id) || (has_room && !membership.removed.contains(id))
         });
         if known.peers.len() < count {
             self.changed(&mut known);

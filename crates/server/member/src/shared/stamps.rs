@@ -1,4 +1,4 @@
-//! A point-in-time view of the rows that record the time and author of each change.
+//! A point-in-time view of the *stamps*: the rows that record the time and author of each change.
 
 use std::sync::Arc;
 

@@ -1,6 +1,9 @@
 //! The replicated state and the newest view of the database. Only the `Apply` and `Flush` steps
 //! change them.
 //!
+//! The *overlay* holds the rows that are applied but not committed to the database yet. A *view* is
+//! a read-only snapshot of the database after a commit.
+//!
 //! Invariants: each row is in the overlay or in the view. A reader takes the view while or after it
 //!             looks at the overlay, and a commit publishes its view before the overlay drops rows.
 //!             One entry can hold the lock for seconds, so no connection's task blocks its thread

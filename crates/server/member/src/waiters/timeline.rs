@@ -109,8 +109,8 @@ impl Timeline {
         let (committed, log_write) = match self.commits.front() {
             Some(commit) => (commit.at, commit.log_write),
             None => {
-                // Nothing committed is waiting, so the proposal is still in the log or waits for
-                // the quorum.
+                // No committed batch waits for apply, so the time went into this member's
+                // unfinished log write, if there is one, and otherwise into waiting for the quorum.
                 let open = self.writes.iter().find(|write| write.ended.is_none());
                 (now, open.map_or(Duration::ZERO, |write| now - write.began))
             }

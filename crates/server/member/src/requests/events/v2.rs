@@ -68,7 +68,8 @@ fn add(batch: &mut Batch, index: u64, row: &[u8], is_wanted: Filter<'_>) -> Opti
         let is_delete =
             matches!(event.action, Action::Delete | Action::CompareAndDelete | Action::Expire);
         let value = event.node.value.as_deref().unwrap_or_default().as_bytes();
-        batch.push(index.cast_signed(), &key, (!is_delete).then_some(value), 0);
+        let no_lease = 0;
+        batch.push(index.cast_signed(), &key, (!is_delete).then_some(value), no_lease);
     }
     Some(())
 }

@@ -1,4 +1,8 @@
 //! Applied entries that wait in memory for the archive.
+//!
+//! The archive is written in *rounds*, each of which saves the entries so far in *objects*, the
+//! files of the store. An entry is *urgent* if it justifies a new round, which every entry does
+//! except a v2 SYNC that expires no key.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -59,6 +63,7 @@ impl Queue {
 
         let becomes_urgent = !waiting.is_urgent && is_urgent();
         waiting.is_urgent |= becomes_urgent;
+        // Only the push that crosses the size of an object notifies, not each push after it.
         let fills_object = (before + 1..=waiting.bytes).contains(&self.pace.object_bytes);
         becomes_urgent || fills_object
     }
@@ -83,13 +88,18 @@ impl Queue {
         let mut taken = Vec::new();
         let mut bytes = 0;
 
-        // The result must be consecutive, so the loop stops at a gap. Entries before `first` are
-        // not needed any more, and are dropped.
         while bytes < self.pace.object_bytes
             && let Some(index) = waiting.entries.front().map(|entry| LogIndex(entry.index))
-            && index <= last.min(LogIndex(first.0 + taken.len() as u64))
-            && let Some(entry) = waiting.entries.pop_front()
         {
+            // The queue may lack entries, but the result must be consecutive.
+            let next_wanted = LogIndex(first.0 + taken.len() as u64);
+            let follows_gap = index > next_wanted;
+            if follows_gap || index > last {
+                break;
+            }
+
+            // Entries before `first` are not needed any more, and are dropped.
+            let Some(entry) = waiting.entries.pop_front() else { break };
             waiting.bytes -= size(&entry);
             if index >= first {
                 bytes += size(&entry);
@@ -97,9 +107,10 @@ impl Queue {
             }
         }
 
-        let missing =
+        // If nothing was taken, the files must supply all entries before the oldest one in memory.
+        let last_missing =
             waiting.entries.front().map_or(last, |entry| last.min(LogIndex(entry.index - 1)));
-        if taken.is_empty() { Err(missing) } else { Ok(taken) }
+        if taken.is_empty() { Err(last_missing) } else { Ok(taken) }
     }
 }
 

@@ -1,5 +1,9 @@
 //! Slows writes down while a compaction makes room for them.
 //!
+//! Writes wait once the database reaches `hold_bytes`. The space from there up to the quota is *the
+//! reserve*, which waiting writes may use at a limited rate. A [`Reservation`] is something else:
+//! it counts any admitted write as in flight.
+//!
 //! Source:     docs/decisions/0077-compact-before-quota.md.
 
 use std::sync::Arc;
