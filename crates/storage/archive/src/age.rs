@@ -156,7 +156,7 @@ impl Identities {
             let key = wrapping_key(&secret, &share, &salt).ok()?;
 
             let mut body = BASE64.decode(body).ok()?;
-            let file_key = key.open_in_place(chunk_nonce(0, 0), Aad::empty(), &mut body).ok()?;
+            let file_key = key.open_in_place(zero_nonce(), Aad::empty(), &mut body).ok()?;
             FileKey::try_from(&*file_key).ok()
         })
     }
@@ -176,7 +176,7 @@ pub(crate) fn encrypt(recipients: &[Recipient], plain: &[u8]) -> Result<Vec<u8>,
         let share = secret.compute_public_key()?;
         let mut body = file_key.to_vec();
         let key = wrapping_key(&secret, recipient, &[share.as_ref(), recipient].concat())?;
-        key.seal_in_place_append_tag(chunk_nonce(0, 0), Aad::empty(), &mut body)?;
+        key.seal_in_place_append_tag(zero_nonce(), Aad::empty(), &mut body)?;
         header += &format!("-> X25519 {}\n{}\n", BASE64.encode(share), BASE64.encode(body));
     }
 
@@ -225,8 +225,12 @@ fn derive(secret: &[u8], salt: &[u8], purpose: &str) -> Result<Key, Unspecified>
     Ok(key)
 }
 
+/// Returns the nonce with which a stanza encrypts the file key.
+fn zero_nonce() -> Nonce {
+    Nonce::assume_unique_for_key([0; 12])
+}
 /// Returns a nonce with the number of the chunk, and whether it is the last of `count`. So a file
-/// whose chunks were reordered or cut off fails authentication. A `count` of 0 sets no flag.
+/// whose chunks were reordered or cut off fails authentication.
 fn chunk_nonce(number: usize, count: usize) -> Nonce {
     let mut nonce = [0; 12];
     nonce[3..11].copy_from_slice(&(number as u64).to_be_bytes());

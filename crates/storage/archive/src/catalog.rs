@@ -1,4 +1,8 @@
 //! The contents of an archive, as derived from its object names.
+//!
+//! A base is stored as numbered *parts* and a *head*, which is written last. Segments are stored in
+//! directories called *groups*. A *span* is a [`RestorableRange`]. The crate's header defines
+//! *history*, *base*, *segment* and *mark*.
 
 use types::LogIndex;
 

@@ -1,5 +1,7 @@
 //! The writer's check that segments lead from a complete base to the newest entry without a gap.
 //!
+//! A *group* is a directory of consecutive segments. The *open* group is the one being filled.
+//!
 //! A [`Scan`] lists the whole chain once. Each later check of the [`Chain`] takes three or four
 //! listings: the base, the newest segments, and one older group in rotation.
 //!
@@ -95,7 +97,7 @@ impl Scan {
             return Ok(Scanned::Pending);
         };
 
-        // A gap may only mean that its group is not listed yet. It is a break once all groups are.
+        // A gap may lie in a group that is not listed yet. It is a break once all are listed.
         Ok(match (chain.find_break(end), unlisted.last()) {
             (None, _) => Scanned::Intact(chain.clone()),
             (Some(found), None) => Scanned::Broken(found),

@@ -1,4 +1,6 @@
 //! The messages in objects.
+//!
+//! A *stamp* is a field in a log entry with the time and the author of its request.
 
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;

@@ -1,5 +1,10 @@
 //! Decides which histories succeed which, and so whether "the newest state" is unambiguous.
 //!
+//! A history *follows* another if a label says that it continues the other's log. A *tip* is a
+//! history that may have the newest state. A *drill* is a trial restore, which runs at other
+//! addresses and must not take the place of the real cluster. The crate's header defines *history*,
+//! *base*, *mark* and *label*.
+//!
 //! Invariants: a history *succeeds* another only if it began with all of the other's data. It
 //!             *replaces* another only if it was restored at the other's address after that one
 //!             had ended. In all other cases, the operator must choose between them. Only
@@ -30,7 +35,8 @@ pub fn tips(histories: &[History]) -> Vec<&History> {
     // history that ends later goes first, and a removed history removes no others.
     tips.sort_by_key(|history| history.end);
     for history in tips.clone().into_iter().rev() {
-        if tips.iter().any(|it| it.id == history.id) {
+        let is_still_tip = tips.iter().any(|tip| tip.id == history.id);
+        if is_still_tip {
             let mut ancestors = superseded(history, histories);
 
             // The previous writer may have finished a base that the new writer has not reached
@@ -122,7 +128,9 @@ pub fn is_rejected(history: &History, histories: &[History]) -> bool {
         // No choice has covered this history. It counts as a drill if it has another log and other
         // addresses, and the chosen history was still written well after it began.
         None => histories.iter().filter(|it| is_chosen(it)).any(|chosen| {
-            chosen.end.until_ms.saturating_sub(CLOCK_SKEW_MS) > history.id.unix_ms
+            let ran_side_by_side =
+                chosen.end.until_ms.saturating_sub(CLOCK_SKEW_MS) > history.id.unix_ms;
+            ran_side_by_side
                 && !shares_address(history, chosen)
                 && !has_same_log(history, chosen, histories)
         }),
@@ -148,6 +156,7 @@ fn candidates(histories: &[History]) -> impl Iterator<Item = &History> {
         .filter(|it| histories.len() == 1 || is_chosen(it) || it.labels.last_choice().is_none())
 }
 
+/// Returns the histories whose place `history` has taken, directly or not.
 fn superseded<'a>(history: &'a History, histories: &'a [History]) -> Vec<&'a History> {
     closure(history, histories, |later, earlier| {
         // A cluster at other addresses may be a drill, so having all the data is not enough to take
@@ -180,6 +189,7 @@ pub fn began_beside_another(history: &History, histories: &[History]) -> bool {
     })
 }
 
+/// Returns the index of the newest state that can be restored; 0 if there is none.
 fn restorable_index(history: &History) -> LogIndex {
     history.spans().last().map_or(LogIndex(0), |span| span.end.index)
 }
@@ -221,7 +231,8 @@ fn succeeds(later: &History, earlier: &History) -> bool {
     }
 
     let labels = &later.labels.0;
-    if !labels.iter().any(|label| matches!(label, Label::Began(_))) {
+    let has_origin = labels.iter().any(|label| matches!(label, Label::Began(_)));
+    if !has_origin {
         // etch 0.3 recorded no origin. A cluster that has lost data restarts at a lower index or
         // revision.
         let first = later.bases.first().map(|base| (base.id.revision, base.id.index));
@@ -262,8 +273,9 @@ fn next_mark_deadline_ms(history: &History) -> u64 {
 pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
     let [tip] = *tips(histories) else { return None };
 
-    // There is nothing to wait for if the operator has chosen, or if a shared address or log shows
-    // that the two histories are not separate running clusters.
+    // There is nothing to wait for if the operator has chosen, if the earlier history has no
+    // addresses to compare, or if a shared address or log shows that the two histories are not
+    // separate running clusters.
     let may_be_original = |earlier: &&History| {
         !is_chosen(tip)
             && earlier.labels.addresses().next().is_some()

@@ -4,6 +4,9 @@
 //! segments to read. The entries' stamps decide the result. The window grows until the result is
 //! far enough from both of its ends.
 //!
+//! A *stamp* is the time that the proposing member put into an entry. A *span* is a
+//! [`RestorableRange`]. A *mark* records up to which time the archive is known to be complete.
+//!
 //! Source:     docs/decisions/0068-authors.md.
 
 use std::ops::{ControlFlow, Range};
@@ -75,9 +78,10 @@ pub(crate) fn find(
         let start = chain[..range.start].last().map_or(span.base.index, |(id, _)| id.end.index);
         let mut window = Window::read(reader, history, &chain[range.clone()], start, unix_ms)?;
 
-        // The names do not reach the target time. Only a writer whose clock was behind could still
-        // have covered it.
-        if window.behind_last_ms <= 0 && !may_reach(history, span, unix_ms) {
+        // If the times in the names do not cover the target time, only a writer whose clock was
+        // behind could still have covered it.
+        let was_clock_behind = window.behind_last_ms > 0;
+        if !was_clock_behind && !may_reach(history, span, unix_ms) {
             return Err(Error::NotCovered);
         }
 
@@ -91,7 +95,8 @@ pub(crate) fn find(
         // Near an end of the window, stamps that were not read could change the result. Unless the
         // window has a margin on both sides, widen it and search again.
         let at = position(window.best());
-        if join(range.clone(), around(at, MARGIN)) == range {
+        let has_margins = join(range.clone(), around(at, MARGIN)) == range;
+        if has_margins {
             return window.decide(span, names.contradictions());
         }
         range = join(around(at, range.len()), range);

@@ -169,13 +169,14 @@ impl Object {
         let plain = zstd::bulk::decompress(&compressed, size);
         let plain = Bytes::from(plain.map_err(|error| Error::corrupt(name, error))?);
 
-        // The checksum does not cover the name, so only the name inside reveals a renamed object.
         let Some(rest) = plain.strip_prefix(FORMAT_LINE.as_bytes()) else {
             return Err(Error::corrupt(
                 name,
                 "its format is unknown, possibly from a newer version of etch",
             ));
         };
+
+        // The checksum does not cover the name, so only the name inside reveals a renamed object.
         let body = rest.strip_prefix(stem.as_bytes()).and_then(|rest| rest.strip_prefix(b"\n"));
         let body = body.ok_or_else(|| Error::corrupt(name, "it was written under another name"))?;
 

@@ -1,4 +1,6 @@
 //! Chooses the base and the entries that lead to a state, and reads them.
+//!
+//! A *span* is a [`RestorableRange`]: a base, and the entries that follow it without a gap.
 
 use std::borrow::Cow;
 use std::ops::ControlFlow;
@@ -80,7 +82,9 @@ impl Target {
             return Err(Error::Ambiguous);
         }
 
-        // Consecutive spans share a time only if a clock was wrong.
+        // Consecutive spans share a time only if a clock was wrong, and the time may then mean a
+        // state in either span. Another span counts as earlier if writes lie between its end and
+        // this span's base, or if other entries do and the times overlap by more than normal skew.
         let is_earlier = |end: Mark| {
             end.revision < span.base.revision
                 || (end.index < span.base.index && end.until_ms > span.base.unix_ms + CLOCK_SKEW_MS)
@@ -249,8 +253,11 @@ impl<'a> Plan<'a> {
             let object = object?;
             let segment = self.reader.segment(&object, &id)?;
 
-            // Matching indexes do not prove that two segments belong to one log. The link does.
-            if before.replace(id).is_some_and(|before| !segment.follows(id.first, &before)) {
+            // Matching indexes do not prove that two segments belong to one log. The link, which is
+            // a hash of the earlier segment's last entry, does.
+            let is_forked =
+                before.replace(id).is_some_and(|before| !segment.follows(id.first, &before));
+            if is_forked {
                 return Err(Error::corrupt(&object.name, FORKED).into());
             }
             assert!(id.first <= reached.next(), "segment {id} leaves a gap after entry {reached}");

@@ -43,7 +43,7 @@ impl Reader {
         Ok(Object { content: self.store.get(&name, OBJECT_MAX_BYTES)?, name })
     }
 
-    /// Passes objects to `visit` in the order of their names, until it returns
+    /// Passes objects to `visit` in the order in which `names` yields them, until it returns
     /// `ControlFlow::Break`. Each name comes with a value for the caller.
     pub(crate) fn fetch_all<T, E>(
         &self,

@@ -111,7 +111,8 @@ impl Retention {
         // other writer has not counted the time in `unsaved`. Keeping that time would make the new
         // tick look older than it is, and expire its predecessors' bases early.
         let last_stored = stored.clone().max();
-        if last_stored > self.last_stored {
+        let has_new_tick = last_stored > self.last_stored;
+        if has_new_tick {
             self.unsaved = None;
         }
         self.last_stored = last_stored;
@@ -128,7 +129,7 @@ impl Retention {
 
         // The time is read after the listings, so that the base is not newer than its tick.
         let now_ms = now_ms();
-        let elapsed_ms = last.map(|last| self.elapsed_since(last, now_ms));
+        let elapsed_ms = last.map(|last| self.observe_tick(last, now_ms));
         let running_ms = last.map_or(0, |last| last.running_ms) + elapsed_ms.unwrap_or(0);
 
         // The caller waits one interval between calls, but the interval may have grown meanwhile.
@@ -137,7 +138,8 @@ impl Retention {
             elapsed_ms.is_none_or(|elapsed_ms| elapsed_ms > self.interval_ms(now_ms) / 2);
         let mut saved = Ok(());
         if is_tick_due {
-            saved = self.save(store, &family[0].ticks, Tick { running_ms, base_index }, now_ms);
+            let own_ticks = &family[0].ticks;
+            saved = self.save(store, own_ticks, Tick { running_ms, base_index }, now_ms);
         }
 
         // A rejected tick must not stop the deletion, because only that makes room on a full
@@ -145,9 +147,9 @@ impl Retention {
         self.delete_expired(store, &family, ticks, running_ms).and(saved)
     }
 
-    /// Returns the age of the last tick. The age of another writer's tick is unknown, so it counts
-    /// from the moment at which this writer first sees it.
-    fn elapsed_since(&mut self, last: Tick, now_ms: u64) -> u64 {
+    /// Returns the age of the last tick. The age of another writer's tick is unknown, so this
+    /// records in `anchor` when it first sees the tick, and counts from that moment.
+    fn observe_tick(&mut self, last: Tick, now_ms: u64) -> u64 {
         match self.anchor {
             Some((known, seen_ms)) if known == last => now_ms.saturating_sub(seen_ms),
             _ => {
@@ -206,8 +208,9 @@ impl Retention {
         let mut covered_from = None;
         let mut obsolete = Vec::new();
         for relative in family {
-            // A later history keeps a base at or after this history's end, so all of it can go.
-            if covered_from >= Some(relative.tail.index()) {
+            // If a later history keeps a base at or after this history's end, all of it can go.
+            let is_covered = covered_from >= Some(relative.tail.index());
+            if is_covered {
                 assert_ne!(relative.id, self.history, "the current history is never obsolete");
                 obsolete.push(relative);
                 continue;

@@ -1,4 +1,7 @@
 //! Reads all objects of a history, and names those that are missing or corrupt.
+//!
+//! A *link* is the hash of a segment's last entry. It shows whether the next segment continues the
+//! same log. A *tip* is a history that may have the newest state.
 
 use std::ops::ControlFlow;
 
