@@ -1,5 +1,5 @@
-//! Makes a snapshot file from an archive: writes the rows of a base, and applies the entries after
-//! it.
+//! Makes a snapshot file from an archive: writes the rows of a *base*, which is an archived copy of
+//! the database, and applies the log entries after it.
 //!
 //! Owns:       the file that it writes.
 //! Uses:       `archive` for the objects; `apply`, with the same rules as a member.
@@ -130,7 +130,7 @@ fn replay(
     let head = plan.head()?;
     let total = plan.objects();
     let mut done = 0;
-    let mut count = || {
+    let mut report_object = || {
         done += 1;
         observe(Event::Progress(done, total));
     };
@@ -139,7 +139,7 @@ fn replay(
     let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
     let mut file = Bolt::create_or_open(disk, path, options)?;
     plan.parts(|part| {
-        count();
+        report_object();
         let ops = part.rows.into_iter().map(row_op).collect::<Result<_, _>>()?;
         Ok::<_, BackupError>(file.commit(&database::batch(ops))?)
     })?;
@@ -152,7 +152,7 @@ fn replay(
     let (settings, base) = start(plan, head);
     let mut replay = Replay::begin(file, settings, base, plan.revision, compacted)?;
     plan.entries(|entries| {
-        count();
+        report_object();
         replay.apply_all(entries)
     })?;
     replay.finish()

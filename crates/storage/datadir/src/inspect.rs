@@ -48,9 +48,11 @@ pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Inspection, Ba
 
     let storage_version = storage_version::row(&rows)?;
     let stored = membership_of(&rows)?;
+    // Only the databases of 3.6 and later have a storage version.
+    let is_before_3_6 = storage_version.is_none();
     let (membership, has_v2_data, entries) = match source.read(None) {
-        Ok(past) if storage_version.is_none() || past.has_v2_tree() => replay(past, &stored)?,
-        Err(error) if storage_version.is_none() => return Err(error),
+        Ok(past) if is_before_3_6 || past.has_v2_tree() => replay(past, &stored)?,
+        Err(error) if is_before_3_6 => return Err(error),
         // etcd 3.8 has no v2 tree and no `.snap` files.
         Ok(_) | Err(_) => (stored, false, source.entries_after_last_record()?),
     };

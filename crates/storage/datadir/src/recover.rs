@@ -87,8 +87,8 @@ impl Found {
     /// # Errors
     /// As [`Found::read`].
     pub fn salvage(disk: &Arc<dyn Disk>, path: &Path) -> Result<Self, BackupError> {
-        // The commit index is at least the database's index, so a log that ends before the commit
-        // index is older than the database.
+        // `commit_index` is at least the index of the database's last entry. A log that ends before
+        // it lacks committed entries, so the database is read alone.
         let whole = Self::read(disk, path, None).ok();
         match whole.filter(|found| found.last_index >= found.commit_index) {
             Some(found) => Ok(found),
@@ -110,7 +110,8 @@ impl Found {
 
         // A snapshot that is newer than the database would hide entries that the database lacks.
         let past = source.read(Some(index))?;
-        if past.last_index() == LogIndex(0) {
+        let is_log_empty = past.last_index() == LogIndex(0);
+        if is_log_empty {
             return Err(BackupError::NothingLogged { path: source.wal });
         }
 
@@ -219,7 +220,8 @@ impl Recovery {
                 cluster,
                 keeps_whole_log: true,
             };
-            return backup.make(&source, true, &mut |_| {}).map(drop);
+            let with_v3 = true;
+            return backup.make(&source, with_v3, &mut |_| {}).map(drop);
         }
 
         // A saved database is restored. It may be a plain copy of `member/snap/db`, which has no

@@ -1,5 +1,8 @@
 //! Applies log entries without a server, whether they come from a WAL or from an archive.
 //!
+//! The *base* is the state with which a replay begins. A *sweep* deletes the rows that replayed
+//! compactions have made obsolete. A *stamp* records the time and the author of a revision.
+//!
 //! Uses:       `apply`, with the same rules as a member.
 //! Invariants: memory use grows with the store's keys and revisions, not with the number of
 //!             entries.
@@ -127,10 +130,11 @@ impl Replay {
         // Several entries can share the last revision, and only applying an entry shows whether
         // it raises the revision. The machine cannot undo an entry, so record the state before it,
         // and drop the entry's changes if it goes too far.
-        let may_end = Some(self.machine.store().current_revision()) == self.last_revision;
-        let before = may_end.then(|| (self.machine.meta_ops(), self.outcome()));
+        let is_at_last_revision =
+            Some(self.machine.store().current_revision()) == self.last_revision;
+        let before = is_at_last_revision.then(|| (self.machine.meta_ops(), self.outcome()));
         let applied = apply_entry(&mut self.machine, entry, &self.changes)?;
-        if may_end && Some(applied.revision) > self.last_revision {
+        if is_at_last_revision && Some(applied.revision) > self.last_revision {
             self.end = before;
             return Ok(ControlFlow::Break(()));
         }
@@ -193,7 +197,8 @@ impl Replay {
         }
         let Some(at) = self.machine.store().pending_compaction() else { return Ok(()) };
         let mut pruner = Pruner::default();
-        let mut from = Some(RevKey::default());
+        let first_row = RevKey::default();
+        let mut from = Some(first_row);
         while let Some(start) = from.take() {
             // Read one batch of rows, to bound memory use. `from` is set again only if more rows
             // remain up to the compacted revision.

@@ -6,6 +6,9 @@
 //! members        -> a log that adds them          -> member/wal
 //! ```
 //!
+//! To *raise* the revision is to skip many revisions and to mark all earlier ones as compacted. The
+//! *origin* is a row that records which cluster and log position the data came from.
+//!
 //! Owns:       the new data directory.
 //! Never:      reads the saved database twice to check it: the checksum is computed while copying.
 //! Invariants: those of the module `staging`: a server never starts from an incomplete directory.
@@ -172,7 +175,6 @@ pub(crate) fn restore(
     database.erase_unused()?;
     drop(database);
 
-    // The `.snap` file goes first, so that the log never names a snapshot that does not exist.
     let data = Bytes::from(tree.to_json());
     let snapshot = Snapshot { data, metadata };
     SnapStore::new(Arc::clone(disk), &paths.snap).save(&snapshot)?;
@@ -223,8 +225,10 @@ pub fn raise_past(revision: Revision, seen: u64) -> i64 {
     RAISE_DEFAULT + rounded_gap
 }
 
+/// Describes the cluster that wrote a saved database. The caller fills in the new cluster's fields.
 fn origin(rows: &Rows) -> Result<Origin, BackupError> {
     let (LogIndex(index), Term(term)) = rows.position()?;
+    // Only etch records the cluster ID in its database. The ID 0 stands for Go's etcd.
     let source = rows.v2_position()?.map_or(ClusterId(0), |position| position.cluster_id);
     Ok(Origin {
         source: source.0,
@@ -252,7 +256,8 @@ fn position(metadata: &SnapshotMetadata) -> Vec<Op> {
 /// or client URLs there.
 fn with_members(mut tree: Store, members: &[Member]) -> Store {
     let file = |member: &Member| {
-        let attributes = json::raft_attributes_to_json(&member.peer_urls, false);
+        let is_learner = false;
+        let attributes = json::raft_attributes_to_json(&member.peer_urls, is_learner);
         (v2_tree::raft_attributes_path(member.id), attributes)
     };
     tree.replace(v2_tree::MEMBERS_PATH, &members.iter().map(file).collect::<Vec<_>>());
@@ -322,11 +327,12 @@ pub(crate) fn has_hash(len: u64) -> bool {
 /// A file and its path, which is needed for error messages.
 type Named<'a> = (&'a Arc<dyn BlockFile>, &'a Path);
 
+/// Copies the first `len` bytes of a file, and passes each chunk to `on_chunk`.
 fn copy_chunks(
     (from, from_path): Named<'_>,
     (to, to_path): Named<'_>,
     len: u64,
-    also: &mut dyn FnMut(&Bytes),
+    on_chunk: &mut dyn FnMut(&Bytes),
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<(), BackupError> {
     let file = Arc::clone(to);
@@ -338,7 +344,7 @@ fn copy_chunks(
         let mut chunk = vec![0; size];
         from.read_exact_at(done, &mut chunk).map_err(BackupError::io("read", from_path))?;
         let chunk = Bytes::from(chunk);
-        also(&chunk);
+        on_chunk(&chunk);
 
         let written = to.write_at(done, &chunk).and_then(|()| write_back.wrote(size));
         written.map_err(BackupError::io("write", to_path))?;

@@ -121,6 +121,7 @@ impl Rows {
             Op::put(Bucket::Meta, SCHEDULED_COMPACT, key),
         ];
 
+        // A stamp records the time and the author of a revision. The raise has no author.
         let stamps = authors::Log::restore(
             &StampRows(self),
             revision.0.cast_unsigned(),
@@ -135,9 +136,9 @@ impl Rows {
     }
 
     /// Returns a hash of the `raised` revision, the lease IDs, the alarms, the auth settings and
-    /// the v2 `tree`, which is never 0. Members compare it to notice that they were restored from
-    /// different snapshots. Snapshots that several members take of an idle cluster have the same
-    /// one.
+    /// the v2 `tree`. The hash is never 0, which stands for "no fingerprint". Members compare it to
+    /// notice that they were restored from different snapshots. Snapshots that several members take
+    /// of an idle cluster have the same hash.
     pub(crate) fn fingerprint(
         &self,
         raised: Revision,
@@ -162,7 +163,8 @@ impl Rows {
         for (path, row) in tree.rows().iter().filter(|(path, _)| !path.starts_with("/0")) {
             hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, path.as_bytes()), row);
         }
-        if tree.has_children("/1") {
+        let has_v2_keys = tree.has_children("/1");
+        if has_v2_keys {
             hash = crc32c::crc32c_append(hash, &tree.index().to_be_bytes());
         }
 
@@ -193,7 +195,8 @@ impl Rows {
     pub(crate) fn store(&self) -> Result<Store, BackupError> {
         let finished = self.compacted(FINISHED_COMPACT)?;
         let mut restorer = Restorer::new(finished, self.compacted(SCHEDULED_COMPACT)?);
-        restorer.add(apply::read_run(self, 0)?).map_err(FatalError::from)?;
+        let value_bytes_max = 0;
+        restorer.add(apply::read_run(self, value_bytes_max)?).map_err(FatalError::from)?;
         Ok(restorer.finish().map_err(FatalError::from)?.store)
     }
 }

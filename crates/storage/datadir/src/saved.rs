@@ -81,8 +81,13 @@ impl Saved {
     pub fn moment(&self, unix_ms: u64) -> Result<MomentResponse, BackupError> {
         let [oldest, newest] = [self.store.compacted_revision(), self.revision()]
             .map(|revision| revision.0.max(0).cast_unsigned());
-        let found =
-            authors::find_moment(&StampRows(&self.rows), Series::V3, (oldest..=newest, 1), unix_ms);
+        let empty_revision = 1;
+        let found = authors::find_moment(
+            &StampRows(&self.rows),
+            Series::V3,
+            (oldest..=newest, empty_revision),
+            unix_ms,
+        );
         Ok(found.map_err(FatalError::from)?)
     }
 }

@@ -1,5 +1,8 @@
 //! Creates the data directory of a member so that it appears only when it is complete.
 //!
+//! Files are *staged*: written into a temporary directory, and then renamed. Each such directory is
+//! a *part*. There are several if the log is outside `member`, or if `member` exists already.
+//!
 //! Owns:       the directories whose names end with `unfinished`.
 //! Never:      changes data that existed before; renames or removes a directory that existed
 //!             before, because it may be a mount point.
@@ -162,7 +165,9 @@ impl StagedDirectory {
             let Paths { snap, wal } = &self.finished;
             let is_needed = snap.starts_with(&path) || wal.starts_with(&path);
             let is_left_over = self.parts.iter().any(|part| part.unfinished == path);
-            !(name == LOST_AND_FOUND || is_left_over || is_needed && self.is_empty(&path))
+            let is_ignored =
+                name == LOST_AND_FOUND || is_left_over || (is_needed && self.is_empty(&path));
+            !is_ignored
         });
         Ok(names)
     }
@@ -186,6 +191,7 @@ impl StagedDirectory {
         finished
     }
 
+    /// Gives a part its final name. Adds each renamed path to `named`, so that it can be removed.
     fn finish_part(&self, part: &Part, named: &mut Vec<PathBuf>) -> Result<(), BackupError> {
         let disk = self.disk.as_ref();
         let Part { finished, unfinished, exists } = part;
@@ -194,8 +200,8 @@ impl StagedDirectory {
             named.push(to.to_path_buf());
             // The new directory entries in newly created parent directories have to be durable,
             // too.
-            disk::sync_names_above(disk, to, 1 + self.missing.len())
-                .map_err(BackupError::io("fsync", to))
+            let levels = 1 + self.missing.len();
+            disk::sync_names_above(disk, to, levels).map_err(BackupError::io("fsync", to))
         };
 
         // The files must be durable in their directory before it gets its final name.

@@ -135,12 +135,13 @@ fn detect(rows: &Rows) -> Result<ClusterVersion, BackupError> {
     }
 }
 
+/// Fails if either format is too new, or if a downgrade leaves entries that `target` cannot read.
 fn check(past: &Past, current: ClusterVersion, target: ClusterVersion) -> Result<(), BackupError> {
     if let Some(unknown) = [target, current].into_iter().find(|version| *version > NEWEST) {
         return Err(MigrationError::Unsupported(unknown).into());
     }
 
-    // Only a downgrade can meet entries that are newer than the target release.
+    // The log is checked only for a downgrade.
     if target >= current {
         return Ok(());
     }
@@ -161,7 +162,9 @@ fn hide_harmful_entries(
     target: ClusterVersion,
 ) -> Result<(), BackupError> {
     let release = Release::Go([target.major, target.minor, 0]);
-    if past.has_v2_tree() && !release.has_v2() && apply::has_v2_data(&tree::end_state(&past)?.v2) {
+    let would_lose_v2_data =
+        past.has_v2_tree() && !release.has_v2() && apply::has_v2_data(&tree::end_state(&past)?.v2);
+    if would_lose_v2_data {
         return Err(MigrationError::V2Data.into());
     }
 

@@ -156,6 +156,7 @@ pub(crate) fn settings(local: NodeId, cluster_id: ClusterId) -> Settings {
     }
 }
 
+/// Returns the state from which the log is replayed: that of the snapshot, or an empty state.
 pub(crate) fn base(past: &Past) -> Result<SnapshotBase, BackupError> {
     let Some(snapshot) = &past.snapshot else { return Ok(SnapshotBase::default()) };
     let index = snapshot.metadata.index;

@@ -173,7 +173,8 @@ pub(crate) struct Backup<'a> {
     pub(crate) disk: &'a Arc<dyn Disk>,
     pub(crate) paths: &'a Paths,
     pub(crate) cluster: NewCluster,
-    /// Whether to keep even the entries that `--force-new-cluster` drops after a clean stop.
+    /// Whether to keep even the entries that `--force-new-cluster` drops after a clean stop. This
+    /// is true for `recover`, whose copy also gets an origin row and may keep the v2 events.
     pub(crate) keeps_whole_log: bool,
 }
 
@@ -186,7 +187,7 @@ impl Backup<'_> {
         note: &mut dyn FnMut(&Note),
     ) -> Result<LogIndex, BackupError> {
         let db = self.paths.db();
-        let mut copied = None;
+        let mut database_index = None;
         if with_v3 {
             let disk = self.disk.as_ref();
             let from = source.snap.join("db");
@@ -200,17 +201,17 @@ impl Backup<'_> {
             // The log is read after the database, so that the log cannot be behind the database.
             let (index, _) =
                 if is_there { Rows::open(disk, &db)?.position()? } else { Default::default() };
-            copied = Some(index);
+            database_index = Some(index);
         }
 
         // A snapshot that is newer than the copied database would hide entries that the copy lacks.
-        let mut past = source.read(copied)?;
+        let mut past = source.read(database_index)?;
 
         // The backup marks its whole log as committed. So leave out the last entries if a clean
         // stop proves that they were never acknowledged. Entries in the database are committed,
         // even if the log's commit index lags behind.
         if !self.keeps_whole_log {
-            let commit = past.commit.max(copied.unwrap_or_default());
+            let commit = past.commit.max(database_index.unwrap_or_default());
             CleanStop::split_off_unacknowledged(
                 &**self.disk,
                 &source.wal,
@@ -218,7 +219,8 @@ impl Backup<'_> {
                 commit,
             );
         }
-        if past.last_index() == LogIndex(0) {
+        let is_log_empty = past.last_index() == LogIndex(0);
+        if is_log_empty {
             return Err(BackupError::NothingLogged { path: source.wal.clone() });
         }
 
@@ -226,10 +228,10 @@ impl Backup<'_> {
             note(&ignored);
         }
 
-        // Without a database no v3 request is kept, and the v2 tree already contains all other
-        // entries, so the backup begins at the end of the log.
-        let start = match copied {
+        let start = match database_index {
             Some(index) => start_after(&past, index)?,
+            // Without `with_v3` no v3 request is kept, and the v2 tree already contains all other
+            // entries, so the backup begins at the end of the log.
             None => (past.last_index(), past.last_term()),
         };
         let state = tree::end_state(&past)?;
@@ -258,13 +260,14 @@ impl Backup<'_> {
 
         database::assign_to_new_cluster(self.disk.as_ref(), db, start, |old| {
             let cluster = self.cluster.identity.cluster_id;
-            if self.keeps_whole_log {
+            let is_recovery = self.keeps_whole_log;
+            if is_recovery {
                 rows.push(origin(cluster, past, old, start_index)?.to_op());
             }
 
             // A recovery keeps the v2 events and the authors, which the server would drop if it had
             // to rebuild the tree. That is possible only if etch wrote the database last.
-            if self.keeps_whole_log && old.v2_position()?.is_some() {
+            if is_recovery && old.v2_position()?.is_some() {
                 rows.extend(tree::history_rows(old, past)?);
                 rows.extend(tree::adopt(old, &state.v2, cluster, start)?);
             } else {
@@ -424,6 +427,9 @@ impl NewCluster {
             PLACEHOLDER_NAME.to_owned(),
             vec![PLACEHOLDER_URL.to_owned()],
         );
+
+        // The log gets another ID than the placeholder, so the directory belongs to no member. That
+        // is how `V2State::owner` recognizes a backup.
         cluster.identity.node_id = draw_id();
         cluster
     }
@@ -451,7 +457,8 @@ impl NewCluster {
     /// cluster instead of the old ones.
     fn snapshot(&self, (index, term): (LogIndex, Term), tree: &mut Store) -> Snapshot {
         let Member { id, peer_urls, name, client_urls, .. } = &self.member;
-        let attributes = json::raft_attributes_to_json(peer_urls, false);
+        let is_learner = false;
+        let attributes = json::raft_attributes_to_json(peer_urls, is_learner);
         let published = json::attributes_to_json(name, client_urls);
         let files = [
             (v2_tree::raft_attributes_path(*id), attributes),
