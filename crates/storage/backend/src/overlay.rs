@@ -1,4 +1,7 @@
 //! The overlay: applied changes that are not committed to the database file yet.
+//!
+//! A *tombstone* is a row of the bucket `key` that records the deletion of a client's key. It has a
+//! value, unlike a change that deletes a row. The tombstones of large deletes are stored packed.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
