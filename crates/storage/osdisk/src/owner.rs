@@ -54,7 +54,7 @@ fn open_unless_link(path: &Path) -> io::Result<File> {
 }
 
 /// Gives the file at `path` the owner and mode of the file that it is to replace.
-fn succeed(path: &Path, old: &fs::Metadata) -> io::Result<()> {
+fn inherit_owner_and_mode(path: &Path, old: &fs::Metadata) -> io::Result<()> {
     let file = open_unless_link(path)?;
 
     // The server could not open a file that belongs to another user, so this failure is an error.
@@ -110,7 +110,7 @@ impl Disk for OwnerDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         if let Some(old) = fs::metadata(to).ok().filter(fs::Metadata::is_file) {
-            succeed(from, &old)?;
+            inherit_owner_and_mode(from, &old)?;
         }
         OsDisk.rename(from, to)
     }
