@@ -58,10 +58,11 @@ fn content_is_sane(local: &Local, message: &Message) -> bool {
         MessageType::Prop => !message.entries.is_empty(),
         // The only entry holds the context that identifies the read.
         MessageType::ReadIndex => message.entries.len() == 1,
-        // Only a leader accepts this message. A follower would forward it with the term set, which
-        // makes raft-rs panic.
+        // Only a leader accepts this message. A follower would forward it, and raft-rs panics if it
+        // forwards one that has a term.
         MessageType::TransferLeader => local.leads,
-        // raft-rs takes a message with term 0 for a local one, and skips its term checks.
+        // All remaining types need a term: raft-rs takes a message with term 0 for a local one, and
+        // skips its term checks.
         MessageType::ReadIndexResp => message.term > 0 && message.entries.len() == 1,
         MessageType::App => message.term > 0 && entries_follow(message),
         MessageType::AppResp => message.term > 0 && acknowledges_known(local, message),
@@ -97,8 +98,8 @@ fn entries_follow(message: &Message) -> bool {
 /// Whether an append response is harmless: it must not make this leader count an entry beyond the
 /// end of its own log as replicated.
 fn acknowledges_known(local: &Local, message: &Message) -> bool {
-    let stale = Term(message.term) != local.term || !local.leads;
-    stale || message.reject || LogIndex(message.index) <= local.last_index
+    let is_for_this_leader = Term(message.term) == local.term && local.leads;
+    !is_for_this_leader || message.reject || LogIndex(message.index) <= local.last_index
 }
 
 /// Returns whether a heartbeat proves that this member has lost entries: the commit index that a

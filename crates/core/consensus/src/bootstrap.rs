@@ -58,10 +58,11 @@ pub fn force_new_cluster(
     consistent_index: LogIndex,
 ) -> ForcedCluster {
     // Decide which entries count as committed, and drop the rest.
-    let known = hard_state.commit.max(consistent_index.0);
+    let known_commit = hard_state.commit.max(consistent_index.0);
     let may_be_committed = |entry: &&Entry| entry.entry_type == EntryType::Normal;
-    let unknown = entries.iter().filter(|entry| entry.index > known).take_while(may_be_committed);
-    let commit = unknown.last().map_or(known, |entry| entry.index);
+    let maybe_committed =
+        entries.iter().filter(|entry| entry.index > known_commit).take_while(may_be_committed);
+    let commit = maybe_committed.last().map_or(known_commit, |entry| entry.index);
     entries.retain(|entry| entry.index <= commit);
 
     // A torn write can leave entries whose term is not recorded. The recorded vote then belongs

@@ -235,7 +235,8 @@ impl Driver {
         self.remember_acknowledgements();
 
         // A tick may start an election. While the log check forbids an election, the timer still
-        // runs, so that this member forgets a silent leader and can vote for another member.
+        // runs, so that this member forgets a silent leader and can vote for another member. If
+        // only a snapshot or a pending write is the obstacle, the timer stands still.
         if self.node.leads() || self.may_campaign() {
             self.node.tick();
         } else if !self.may_become_candidate() {

@@ -52,12 +52,13 @@ pub(crate) struct MemoryLog {
     last_evicted: LogIndex,
     /// Evicted entries that were read from the files, while raft sends them.
     lent: Vec<Entry>,
-    /// Whether raft has asked for other evicted entries.
+    /// Whether raft has asked for evicted entries that were not in `lent`.
     has_missed: Cell<bool>,
     entries: VecDeque<Entry>,
-    /// The byte offset of each entry, followed by the end of the last one. Offsets count from
-    /// process startup.
+    /// The byte offset at which each of `entries` begins, as if all entries since the start of the
+    /// process were stored back to back. The difference of two offsets is a size.
     offsets: VecDeque<u64>,
+    /// The offset at which the last entry ends.
     end_offset: u64,
     /// Followers for which raft requested a snapshot. A `RefCell`, because `Storage` has only
     /// `&self`.
@@ -154,7 +155,8 @@ impl MemoryLog {
             return;
         }
 
-        // Evict first, so that the term of the new base is always found in `evicted`.
+        // Evict first, so that the term of the new base is always found in `evicted`. The sizes of
+        // compacted entries are not needed, hence the maximum spacing.
         self.evict(index, u64::MAX);
         self.base = LogEnd { term: self.evicted.term(index), index };
 

@@ -1,5 +1,8 @@
 //! Reads that wait until raft confirms an index at which they are linearizable.
 //!
+//! A *round* is a batch of reads that share one read index request. A *context* is the eight bytes
+//! that identify such a request and come back with its response; a retry gets a new context.
+//!
 //! Owns:       the pending reads and the contexts of their rounds.
 //! Uses:       `types`.
 //! Never:      calls raft; the driver sends the contexts issued here.

@@ -3,8 +3,9 @@
 //!
 //! Owns:       the last committed entry that each member has acknowledged.
 //! Uses:       raft's progress.
-//! Never:      keeps what a member acknowledged before its restart, once that member has sent its
-//!             query (`driver::log_check`).
+//! Never:      lowers what it has recorded for a member. When a member restarts, only raft's
+//!             progress is reset; the record tells that member what it has lost
+//!             (`driver::log_check`).
 //! Invariants: an entry reported to a member as acknowledged was acknowledged by that member.
 //! Source:     docs/decisions/0039.
 
@@ -38,9 +39,11 @@ impl Driver {
         }
     }
 
-    /// Handles the restart of a member whose log ends at `index`: a leader stops counting on the
-    /// member's earlier acknowledgements. Returns the last committed entry that the member had
-    /// acknowledged.
+    /// Handles the query of a restarted member whose log ends at `index`. If this member leads,
+    /// raft forgets how far that member's log matched, and probes it again.
+    ///
+    /// The record in `self.acknowledged` is kept. Returns that record: the last committed entry
+    /// that the member had acknowledged, or index 0 if none is known.
     pub(super) fn forget_acknowledgements(
         &mut self,
         id: NodeId,

@@ -9,6 +9,7 @@ use types::limits;
 pub(super) struct ApplyQueue {
     entries: VecDeque<Entry>,
     applied: LogIndex,
+    /// Index of the last entry that was passed to the caller for applying.
     released: LogIndex,
     /// Indexes of the configuration changes that were passed to the caller for applying, and that
     /// the caller has not accepted or refused yet.

@@ -1,5 +1,7 @@
 //! Evicts applied entries from memory, and fetches them from disk for lagging followers.
 //!
+//! The *tail* is the newest applied entries, which stay in memory up to `ByteLimits::tail_bytes`.
+//!
 //! Owns:       which followers wait for such a read.
 //! Invariants: only entries that are applied and durable are evicted, so none is overwritten; an
 //!             entry from the files is sent only if it has the term that the log remembers.

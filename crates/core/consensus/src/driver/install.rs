@@ -183,11 +183,16 @@ impl Driver {
     /// the snapshot.
     fn is_useful(&self, metadata: &SnapshotMetadata, to: NodeId) -> bool {
         let members = &metadata.conf_state;
+        let index = LogIndex(metadata.index);
+        let includes_receiver = members.voters.contains(&to.0) || members.learners.contains(&to.0);
+        // The log may have been compacted beyond the snapshot while the snapshot was created.
+        let log_continues_it = || index.next() >= self.node.log().first();
+
         self.node.has_member(to)
             && admit::metadata_is_sane(metadata)
-            && (members.voters.contains(&to.0) || members.learners.contains(&to.0))
-            && LogIndex(metadata.index).next() >= self.node.log().first()
-            && LogIndex(metadata.index) <= self.committed()
+            && includes_receiver
+            && log_continues_it()
+            && index <= self.committed()
     }
 
     pub(super) fn snapshot_unavailable(&mut self) {

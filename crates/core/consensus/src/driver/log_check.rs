@@ -46,6 +46,9 @@ const SKIPPED_TERMS_MAX: u64 = 10_000;
 /// Election timeouts of silence after which another member's log no longer counts.
 const SILENT_TIMEOUTS_MAX: usize = 2;
 
+/// The term of a new or restored log, before its first election.
+const BOOTSTRAP_TERM: Term = Term(1);
+
 /// The progress of the log check. It is computed each time, because learning of another voter can
 /// take the check back to the first phase.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -181,8 +184,9 @@ impl Driver {
     /// Raises the term of a member that has just started by a random amount. If a majority with old
     /// data reused a term, raft could not tell the new entries of that term from the original ones.
     pub fn skip_terms(&mut self) {
-        // Term 1 marks a restored member that its peers have not admitted yet.
-        if self.node.term() > Term(1) || !self.has_peers() {
+        // The bootstrap term marks a restored member that its peers have not admitted yet. Such a
+        // member keeps that term until it is admitted.
+        if self.node.term() > BOOTSTRAP_TERM || !self.has_peers() {
             self.raise_term();
         } else {
             self.log_check.skips_terms_when_admitted = true;
@@ -209,8 +213,9 @@ impl Driver {
             && self.node.term() >= self.log_check.last_term()
     }
 
-    /// Makes this member ignore all messages and send none until [`Input::Admitted`]. Its data may
-    /// come from another cluster history, which the log alone does not show.
+    /// Makes this member ignore all messages except those of the log check, and start no election,
+    /// until [`Input::Admitted`]. Its data may come from another cluster history, which the log
+    /// alone does not show.
     pub fn become_passive(&mut self) {
         self.log_check.is_passive = true;
     }

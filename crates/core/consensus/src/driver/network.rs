@@ -110,6 +110,7 @@ impl Driver {
 
         let RoleState::Follower { acknowledged } = &mut self.role else { return };
         let Some(index) = self.node.acknowledged_since(mark) else { return };
+        // Only a response that acknowledges nothing new may be dropped.
         if index > *acknowledged {
             *acknowledged = index;
         } else if is_empty && self.node.committed() > commit {
@@ -148,13 +149,15 @@ impl Driver {
 
         // Compare only up to the commit index. A leader may overwrite any later entry.
         let differs = |theirs: &LogEnd| match node.term_at(theirs.index) {
-            // A compacted entry has no later term than the entries after it.
+            // Term 0 means that the entry is compacted, so its term is unknown. But that term
+            // cannot be later than the term of the last entry.
             Term(0) => theirs.term > node.log_end().term,
             own => own != theirs.term,
         };
         let mut committed =
             std::iter::once(anchor).chain(entries).take_while(|theirs| theirs.index <= last);
-        // A snapshot beyond the commit index shows a difference only through its term jumps.
+        // A snapshot beyond the commit index shows a difference only through its term jumps: the
+        // positions at which the leader's log skips terms, which the message lists.
         let is_excluded = snapshot.is_some()
             && types::TermJumps::decode(&message.context).excludes(last, node.term_at(last));
         let first = committed.find(differs).map(|theirs| theirs.index);

@@ -21,6 +21,7 @@ pub(super) struct ReadQuorum {
     requests: VecDeque<Request>,
     /// Number of the last round that was sent; the first has number 1.
     last_round: u64,
+    /// The number of the last round that each member has responded to.
     responded: BTreeMap<NodeId, u64>,
 }
 
@@ -59,9 +60,11 @@ impl Driver {
         let context = message.entries[0].data.clone();
         let request = Request { from, context, index, round: leader.reads.last_round + 1 };
 
-        if is_quorum && index == committed {
-            // A follower that has moved to a later term drops the response. So a follower that uses
-            // it implicitly confirms the leader's term, though only for this request.
+        // The leader and the sender need no round if they are a quorum. A follower that has moved
+        // to a later term drops the response. So a follower that uses it implicitly confirms the
+        // leader's term, though only for this request.
+        let can_respond_at_once = is_quorum && index == committed;
+        if can_respond_at_once {
             self.respond_to_read(request);
         } else if leader.reads.requests.len() < REQUESTS_MAX {
             // The request waits for the next round of heartbeats, and for its index to commit.
@@ -81,13 +84,16 @@ impl Driver {
     /// Counts a response to a numbered round of this term. Any other response goes to raft.
     pub(super) fn receive_heartbeat_response(&mut self, response: eraftpb::Message) {
         let from = NodeId(response.from);
+
+        // Ordinary heartbeats have no context, so the responses to them have no round number.
         if let RoleState::Leader(Leader { reads, .. }) = &mut self.role
             && Term(response.term) == self.node.term()
             && let Ok(round) = response.context[..].try_into().map(u64::from_be_bytes)
             && round <= reads.last_round
             && self.node.has_member(from)
         {
-            // Keep the response from raft, which would send an append for each one.
+            // Raft does not get this response, because it would send an append for each one. It
+            // must still learn that the member is alive, or the leader could step down.
             self.node.mark_active(from);
 
             // Responses may arrive out of order.

@@ -1,5 +1,8 @@
 //! Converts a `Ready` of raft-rs to effects, in the order that keeps the log safe.
 //!
+//! A `Ready` is one numbered batch of raft's work: entries to write, messages to send and entries
+//! to apply. A write has the number of its `Ready`. The *ballot* is this member's term and vote.
+//!
 //! Owns:       the writes that are not durable yet.
 //! Uses:       raft-rs's asynchronous ready path.
 //! Invariants: entries are in the in-memory log before raft-rs drops them; acknowledgements and
@@ -228,14 +231,14 @@ impl Driver {
     fn send_early(&mut self, ready: &mut Ready) -> Vec<Message> {
         // A leader may replicate entries while it writes them (raft thesis 10.2.1), but only
         // once a crash cannot make it forget its term.
-        let leads = self.node.leads() && self.writes.is_ballot_durable();
+        let may_send_all = self.node.leads() && self.writes.is_ballot_durable();
         let mut messages = ready.take_messages();
         messages.append(&mut ready.take_persisted_messages());
 
         let mut early = flow::Outbox::default();
         let mut late = Vec::new();
         for message in messages.into_iter().filter_map(translate::message_out) {
-            if leads || self.writes.may_precede(message.message_type) {
+            if may_send_all || self.writes.may_precede(message.message_type) {
                 early.push(message);
             } else if message.message_type != MessageType::Snap {
                 late.push(message);

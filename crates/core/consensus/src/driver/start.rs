@@ -106,8 +106,8 @@ fn effective_hard_state(recovered: &Recovered) -> Result<HardState, StartError> 
     // can lose that commit index, and a member that is two changes behind could win an election
     // with a quorum that does not overlap the current one.
     let mut changes = entries.iter().filter(|entry| entry.entry_type != raftpb::EntryType::Normal);
-    let proven = changes.nth_back(1).map_or(snapshot.index, |entry| entry.index);
-    let commit = hard_state.commit.max(consistent_index.0).max(proven);
+    let second_last_change = changes.nth_back(1).map_or(snapshot.index, |entry| entry.index);
+    let commit = hard_state.commit.max(consistent_index.0).max(second_last_change);
     if last < commit {
         return Err(StartError::LogEndsBelowCommit {
             last: LogIndex(last),

@@ -19,7 +19,8 @@ pub(super) struct Missing {
 
 impl Driver {
     /// Records that this member had acknowledged the committed entry at `end`, if its log no longer
-    /// contains that entry.
+    /// contains that entry. `shown_in` is the leader's term if the evidence is a heartbeat, and
+    /// `None` if it is a reply to this member's query.
     pub(in crate::driver) fn record_missing(
         &mut self,
         from: NodeId,

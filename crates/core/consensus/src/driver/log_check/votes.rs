@@ -7,9 +7,10 @@ use super::*;
 enum Verdict {
     /// Let raft decide.
     LetRaftDecide,
-    /// Keep the request until all members have replied to the query about logs.
+    /// Keep the request until all voters have replied to the query about logs, or the wait ends.
     Wait,
-    /// Refuse the request, because another member has a better log.
+    /// Refuse the request: the candidate may lack committed entries, or this member may already
+    /// have voted in that term.
     Refuse,
 }
 
