@@ -1,4 +1,5 @@
-//! Compares the addresses in a member's settings with those in its data.
+//! Compares the addresses in a member's settings with those in its data. If the data is a copy, the
+//! *original* is the process that runs on the data from which it was copied.
 
 use membership::{Member, Membership};
 use types::NodeId;

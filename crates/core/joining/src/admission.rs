@@ -1,4 +1,5 @@
-//! The leader's decision about an empty member that wants to join.
+//! The leader's decision about an empty member that wants to join, the *newcomer*. Its
+//! *predecessor* is an existing member with the same name or peer URL.
 
 use std::time::Duration;
 
@@ -80,7 +81,7 @@ pub fn next_change(
         .find(|presence| presence.id == newcomer.id)
         .ok_or(AdmissionError::Unreachable)?;
 
-    // A member with the newcomer's URL or name is its predecessor, and must be removed first.
+    // The newcomer is added only when no member has its URL or name.
     let members = || membership.members.values();
     let at_address = members().find(|member| newcomer.has_url_in(&member.peer_urls));
     let Some(old) = at_address.or(members().find(|member| member.name == newcomer.name)) else {
@@ -120,6 +121,7 @@ fn check_direct_vote(
     let voters = membership.voters().count();
     // The quorum stays the same, so even a voter that never starts does no harm. This is the usual
     // case after the removal of a predecessor.
+    // Four voters need a quorum of three, for example, and so do five.
     if newcomer.wants_vote && voters.is_multiple_of(2) {
         return Ok(());
     }

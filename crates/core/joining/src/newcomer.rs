@@ -1,4 +1,5 @@
-//! A member without data. It sends rounds of hello messages to the others until it has a plan.
+//! A member without data. It sends rounds of hello messages to the others until it has a [`Plan`]:
+//! the cluster to start or join, and the source of its first data.
 
 use std::collections::BTreeMap;
 
@@ -224,9 +225,8 @@ impl Newcomer {
                 && self.plan.as_ref().is_none_or(|own| own.cluster == plan.cluster)
         });
 
+        // Of several plans, the one with the lowest rank wins.
         offered.chain(self.plan.clone()).min_by_key(|plan| match plan.source {
-            // With the plan of a new, empty cluster, this member writes the first entries itself,
-            // and needs no leader to learn the membership.
             Source::Nothing => 0,
             // Prefer the leader: if a member starts late, retention may already have deleted the
             // restore point from the archive.

@@ -3,6 +3,7 @@
 use membership::Membership;
 use types::{LogIndex, Term};
 
+use crate::history::BOOTSTRAP_TERM;
 use crate::protocol::{Reply, Running};
 use crate::survey::Survey;
 
@@ -11,7 +12,7 @@ use crate::survey::Survey;
 pub struct Precautions {
     /// A committed entry, which any leader must have.
     pub committed: (Term, LogIndex),
-    /// Whether the next election may use a term that another member has already seen.
+    /// Whether raft must skip terms, because the next election could otherwise reuse a term.
     pub skips_terms: bool,
 }
 
@@ -38,7 +39,7 @@ pub(crate) fn precautions(survey: &Survey<'_>, membership: &Membership) -> Preca
         id == own.id
             || peers().any(|(reply, state)| reply.from.id == id && position(state) <= committed)
     };
-    let may_have_grown = local.voters.len() == 1 && local.committed_term > Term(1);
+    let may_have_grown = local.voters.len() == 1 && local.committed_term > BOOTSTRAP_TERM;
     // The same snapshot may have been restored before, and that cluster has used the first terms.
     let may_be_old = may_have_grown
         || local.is_newly_restored()

@@ -332,7 +332,8 @@ pub struct RestorePoint {
     pub index: LogIndex,
     /// The highest revision in the archive.
     pub revision_seen: u64,
-    /// The timestamp for the restore's revision bump, in milliseconds since the Unix epoch.
+    /// The time that is recorded for the raised revision, in milliseconds since the Unix epoch. It
+    /// does not select the state to restore.
     pub unix_ms: u64,
 }
 
@@ -366,6 +367,7 @@ impl Presence {
     /// does not report its connections.
     #[must_use]
     pub fn reaches(&self, id: NodeId) -> bool {
-        self.id == NodeId(0) || self.id == id || self.connected.contains(&id)
+        let is_unidentified = self.id == NodeId(0);
+        is_unidentified || self.id == id || self.connected.contains(&id)
     }
 }

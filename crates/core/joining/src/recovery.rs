@@ -57,17 +57,20 @@ impl Survivors {
             replies.iter().filter_map(|reply| reply.running()).map(Running::last_write);
         let last_terms = last_writes.map(|(term, _)| term);
         let highest_term = last_terms.max().unwrap_or_default();
-        let ends = |reply: &Reply| match &reply.state {
+        let last_write_and_commit = |reply: &Reply| match &reply.state {
             State::Empty { salvageable, .. } => {
                 salvageable.map(|index| ((highest_term, index), index))
             }
             State::Running(running) => Some((running.last_write(), running.committed)),
         };
 
-        let mut ranked: Vec<_> =
-            replies.iter().filter_map(|reply| Some((ends(reply)?, &reply.from))).collect();
+        let mut ranked: Vec<_> = replies
+            .iter()
+            .filter_map(|reply| Some((last_write_and_commit(reply)?, &reply.from)))
+            .collect();
+        // A member without a committed entry has nothing to recover from.
         ranked.retain(|((_, committed), _)| committed.0 > 0);
-        ranked.sort_by_key(|(ends, member)| Reverse((*ends, member.id)));
+        ranked.sort_by_key(|(rank, member)| Reverse((*rank, member.id)));
         let members = ranked
             .into_iter()
             .map(|((_, committed), member)| (committed, member.clone()))
@@ -127,7 +130,8 @@ impl LostMajority {
         };
         let empty: Vec<_> = voters.iter().filter_map(loss).collect();
 
-        // The remaining voters can still form a quorum if fewer than half are lost.
+        // The remaining voters can still form a quorum if fewer than half are lost. An empty list
+        // of voters proves no loss either.
         if 2 * empty.len() < voters.len().max(1) {
             return None;
         }

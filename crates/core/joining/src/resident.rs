@@ -175,11 +175,12 @@ impl Resident {
         if must_stop || has_forked {
             let rivals = survey.rivals(has_forked);
             assert!(!rivals.is_empty(), "a conflict without rivals would not fence the next start");
-            return Action::End(Ending::Conflict(Conflict::new(rivals, false)));
+            let has_diverged = false;
+            return Action::End(Ending::Conflict(Conflict::new(rivals, has_diverged)));
         }
 
         if standing == Standing::Tied {
-            return Action::Wait(survey.choice(&survey.rivals(false)));
+            return Action::Wait(survey.choice(&survey.rivals(has_forked)));
         }
 
         if let Some(lost) = LostMajority::find(&Reply::of(&self.own, local), round) {

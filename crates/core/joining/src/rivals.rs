@@ -1,6 +1,9 @@
 //! Compares a member's history with those of the others. A *rival* has another
 //! [history](crate::history), or a later state of this one that this member's side has left out.
 //!
+//! A *side* is all members that share one history. A side has *forked* if it has continued from an
+//! old state of its cluster. A *fenced* member stays out of its cluster; see [`Fence`].
+//!
 //! Invariants: starting and running members use the same comparison, and it is antisymmetric. So of
 //!             two sides that see each other, at most one prevails.
 //! Source:     docs/guides/volumes.md, "Two histories".
@@ -61,7 +64,9 @@ impl<'a> Survey<'a> {
         let mut rivals = recorded.rivals.clone();
         rivals.retain(|name, _| self.is_still_rival(name));
 
-        let has_forked = recorded.has_diverged || self.has_forked(false);
+        // No quorum can confirm the membership of a member that has not started raft.
+        let is_current = false;
+        let has_forked = recorded.has_diverged || self.has_forked(is_current);
         if has_forked || self.standing() == Standing::Yields {
             rivals.extend(self.rivals(has_forked));
         }
@@ -71,7 +76,7 @@ impl<'a> Survey<'a> {
     /// Whether the side of `member` has a leader, or has the running members to elect one.
     pub(crate) fn is_serving(&self, member: &Running) -> bool {
         // Take the voters from the most advanced member. A member that is being repaired may
-        // have an empty list of voters.
+        // have an empty list of voters, which says nothing about the quorum.
         let newest = self.side(member).map(|(_, state)| state).max_by_key(|state| state.committed);
         let newest = newest.unwrap_or(member);
         let running_voters: BTreeSet<_> = self
@@ -102,16 +107,19 @@ impl<'a> Survey<'a> {
         // Without a fork, whoever has committed in a later term has all earlier membership changes,
         // and no committed entry has a term that the other log has skipped.
         let contradicts = |other: &Running| {
-            let is_later = (1..local.committed_term.0).contains(&other.committed_term.0);
+            // A committed term of 0 means unknown, and proves nothing.
+            let is_local_later = (1..local.committed_term.0).contains(&other.committed_term.0);
             let jumps = TermJumps::decode(&other.term_jumps);
-            (local.is_applied && is_later) || jumps.excludes(local.committed, local.committed_term)
+            (local.is_applied && is_local_later)
+                || jumps.excludes(local.committed, local.committed_term)
         };
 
         // If each side has changes of its own, the one with most listed members continues.
         let is_majority = self.is_majority(|state| !self.is_rival(state));
-        self.ahead().any(|(_, other)| {
-            (is_certain || contradicts(other)) && !(is_majority && local.is_ahead_of(other))
-        })
+        let continues_despite = |other: &Running| is_majority && local.is_ahead_of(other);
+
+        self.ahead()
+            .any(|(_, other)| (is_certain || contradicts(other)) && !continues_despite(other))
     }
 
     /// Returns the members of other clusters, and after a fork the rivals in this one.
@@ -248,6 +256,8 @@ impl<'a> Survey<'a> {
             return false;
         }
 
+        // Prevailing settles only a conflict with another history. A rival with this member's own
+        // history, as after a fork, stays a rival.
         let has_prevailed = self.standing() == Standing::Prevails
             && self.active().any(|(_, ally)| self.is_own(ally));
         self.is_rival(state) && (self.is_own(state) || !has_prevailed)

@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use membership::Membership;
-use types::Term;
 
 use crate::address::{Address, Occupant, place_of};
 use crate::conflict::Conflict;
+use crate::history::BOOTSTRAP_TERM;
 use crate::precautions::precautions;
 use crate::protocol::{Fence, Identity, Listed, Reply, Running};
 use crate::recovery::Survivors;
@@ -97,7 +97,8 @@ impl Situation {
             return Self::Conflict(conflict.rivals.clone());
         }
         if survey.standing() == Standing::Tied {
-            return Self::Conflict(survey.rivals(false));
+            let has_forked = false;
+            return Self::Conflict(survey.rivals(has_forked));
         }
 
         match address {
@@ -146,7 +147,7 @@ fn is_just_restored(Findings { survey, is_planned, .. }: &Findings<'_>) -> bool 
         && survey.local.is_newly_restored()
         && survey
             .others()
-            .all(|(_, state)| !survey.is_rival(state) && state.committed_term <= Term(1))
+            .all(|(_, state)| !survey.is_rival(state) && state.committed_term <= BOOTSTRAP_TERM)
 }
 
 /// Whether a quorum of this member's cluster responds, and its data knows none of them as a voter.
@@ -173,7 +174,7 @@ fn listening(Findings { survey, members, waited, .. }: &Findings<'_>) -> Option<
         _ => members.iter().all(|member| member.name != **name && !member.has_url_in(urls)),
     };
 
-    // A leader that counts this member as a voter shows that there is no need to wait.
+    // There is no need to wait if a responder has a leader, and counts this member as a voter.
     let is_led =
         survey.active().any(|(_, state)| state.leader.is_some() && state.has_voter(own.id));
     if !is_led

@@ -1,5 +1,7 @@
 //! The rounds of a member that has opened its data, before it sends any raft message: whom it asks,
 //! and what it remembers between rounds. `situation` has the decision itself.
+//!
+//! The data may be a copy. Its *original* is then another process with this member's ID.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
