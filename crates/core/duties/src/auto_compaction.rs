@@ -73,8 +73,9 @@ impl AutoCompaction {
             return (due_at > now).then_some(due_at);
         };
 
-        // Take the earliest of these times: the next sample is due, one of the two oldest samples
-        // becomes a period old, or the interval since the last compaction ends.
+        // Take the earliest of these times: the next sample is due, a sample becomes a period old
+        // and so becomes the target, or the interval since the last compaction ends. The oldest
+        // sample may be the target already, so the second one counts too.
         let interval = period.min(PERIOD_INTERVAL_MAX);
         let sample =
             self.samples.back().map_or(now, |(at, _)| *at) + interval / SAMPLES_PER_INTERVAL;

@@ -1,5 +1,8 @@
 //! How much history fits under the quota, for `--compact-before-quota`.
 //!
+//! *Live data* is what no compaction can free. The *room* is the rest of the space, which history
+//! may use. A *survey* is the scan of the database that estimates the live data.
+//!
 //! Invariants: `live <= target <= start <= hold <= quota`, so a write waits only while a compaction
 //!             is due or other writes are in flight.
 //! Source:     docs/decisions/0077-compact-before-quota.md.
@@ -52,7 +55,6 @@ impl HistoryBudget {
             return None;
         }
 
-        // The room is the space that history may use.
         let room = ceiling - live_bytes;
         let (start_bytes, hold_bytes) = if space.has_go_member {
             let start = live_bytes + room / GO_START_DIVISOR;
