@@ -1,5 +1,8 @@
 //! The only step that changes the replicated state.
 //!
+//! Applied rows wait in the overlay, in memory, until `Flush` commits them to the database. Entries
+//! arrive with a receipt, which states how far the local log is durable.
+//!
 //! Invariants: jobs are done in order. While one waits for another step, so do all later ones.
 
 mod commits;
@@ -55,6 +58,7 @@ pub struct Apply {
     /// them for long.
     events: Vec<(Revision, Vec<Event>)>,
     snapshots: SnapshotTrigger,
+    /// Counts the installed snapshots, to recognize compaction jobs for a replaced database.
     generation: Generation,
     v2_watchers: V2Watchers,
     /// The last applied index for which raft was woken.
@@ -65,8 +69,11 @@ pub struct Apply {
 
 /// What the step waits for. The `Option` fields hold the response once it has arrived.
 enum Waiting {
+    /// `Flush` must take the rows of the full overlay.
     Room,
+    /// `Raft` must report the configuration that results from this entry.
     ConfState(Entry, Receipt, Box<ConfDecision>, Option<Box<ConfState>>),
+    /// `Flush` must replace the database file with that of this snapshot.
     Database(Box<Snapshot>, Receipt, Option<Arc<dyn View>>),
 }
 
@@ -189,7 +196,8 @@ impl Apply {
             }
             ApplyJob::CompactRows(rows, stamps, at, _) => {
                 self.compact_rows(&rows, stamps, at);
-                self.ask_for_commit(false, host);
+                let at_once = false;
+                self.ask_for_commit(at_once, host);
                 host.send(Message::Compact(ToCompact::Continue));
             }
             ApplyJob::CompactFinish(at, _) => {
@@ -354,7 +362,8 @@ impl Apply {
         };
 
         // Raft accepts the next configuration change only when it knows that this one is applied.
-        self.pass_on_results(vec![applied], true, host);
+        let urgent = true;
+        self.pass_on_results(vec![applied], urgent, host);
         Ok(())
     }
 

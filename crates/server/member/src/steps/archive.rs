@@ -4,6 +4,9 @@
 //! that was acknowledged by then, and writes the entries up to there. The last object records that
 //! time. Between rounds, it checks that the store still has what a restore needs.
 //!
+//! A history is an unbroken stretch of one log in the store. It consists of bases (copies of the
+//! database), segments of entries, and marks (the time up to which it is known to be complete).
+//!
 //! Never:      delays another step, or keeps a file of the log from being purged. If entries are
 //!             gone before the store has them, a new history begins.
 //! Source:     docs/decisions/0069-archive.md.
@@ -149,7 +152,8 @@ impl Archive {
         // The only member of a cluster needs no quorum: nobody else can have acknowledged a write.
         let is_up_to_date = self.shared.raft.sole_member.is_up_to_date(self.shared.state.applied());
         if is_up_to_date {
-            return self.set_goal(time, true);
+            let has_quorum = true;
+            return self.set_goal(time, has_quorum);
         }
 
         // A linearizable read completes once this member has applied everything that was

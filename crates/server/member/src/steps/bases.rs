@@ -1,5 +1,8 @@
 //! The step that writes bases and digests to the archive, and deletes what is past the retention.
 //!
+//! A base is a copy of the database, from which a restore replays the later entries. A digest is a
+//! hash of the rows at one index. Both belong to a history: an unbroken stretch of one log.
+//!
 //! Never:      spools a base on the member's disk. It reads one view of the database, whose pages
 //!             cannot be reused meanwhile, and so gives up if the store is too slow.
 //! Source:     docs/decisions/0069-archive.md.
@@ -166,6 +169,7 @@ impl Bases {
         }
 
         // A recent base keeps the replay of a restore short. Without new entries it would not help.
+        // Without a base in the chain, nothing is due until the writer finds or requests a base.
         let base = schedule.own_base.into_iter().fold(self.chain.base?, BaseId::max);
         let period =
             self.options.retention.into_iter().fold(self.options.pace.base_period, Duration::min);
@@ -216,7 +220,7 @@ impl Bases {
         self.requests.drain(..).for_each(|request| drop(request.send(result.clone())));
     }
 
-    /// Deletes what is due. Returns when to look for work again.
+    /// Deletes what is past the retention. Returns when to look for work again.
     fn expire(&mut self, schedule: &Schedule) -> Result<Next, StoreError> {
         let poll_at = self.shared.clock.now() + self.options.pace.poll_interval;
         let next_at = poll_at.min(schedule.rivals.due);

@@ -1,5 +1,8 @@
 //! The step that deletes old revisions from the database after a compaction.
 //!
+//! A stamp records the time and the author of a revision. Stamps have rows of their own, which are
+//! pruned along with the revisions.
+//!
 //! Invariants: no row is deleted before the compaction itself is durable, or while a read needs it.
 
 use std::collections::VecDeque;
@@ -120,11 +123,15 @@ impl Compact {
         let view = self.shared.state.view();
         let previous = finished_compaction(view.as_ref()).map_err(|it| read_error(&it))?;
 
-        // If this compaction has already finished in this database, its rows are gone and cannot be
-        // hashed.
-        if from == RevKey::default() {
+        // The scan of each compaction starts at the lowest possible key.
+        let is_first_batch = from == RevKey::default();
+        if is_first_batch {
             self.pruner = Pruner::default();
-            self.hash = (previous < at).then(|| CompactionHash::new(at, previous));
+
+            // If this compaction has already finished in this database, its rows are gone and
+            // cannot be hashed.
+            let is_unfinished = previous < at;
+            self.hash = is_unfinished.then(|| CompactionHash::new(at, previous));
         }
 
         // A snapshot may have replaced the database in the meantime.
@@ -164,6 +171,8 @@ impl Compact {
 
         let then = batch.next.map_or(Stage::RecordEnd, |next| Stage::Pause { next });
         Ok(if batch.rows == 0 {
+            // An empty batch needs no job. Dropping `stamps` at worst leaves obsolete stamps until
+            // the next compaction, which prunes from the first revision again.
             then
         } else {
             self.ask(host, ApplyJob::CompactRows(obsolete, stamps, at, self.generation), then)

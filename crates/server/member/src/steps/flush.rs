@@ -1,5 +1,8 @@
 //! The step that owns the database file.
 //!
+//! Applied rows wait in the overlay, in memory, until a commit takes them. A capture is a request
+//! for the state and a view of the database at the same index, as a snapshot or a backup needs.
+//!
 //! Invariants: the rows of an entry and its index are committed together, and only when the entry
 //!             is synced in the local log. So the file never gets ahead of the log.
 
@@ -97,14 +100,15 @@ impl Flush {
         }
 
         // Without rows, a commit is still needed to record a new index or to serve a capture.
-        let is_wanted = !self.captures.is_empty() && !published.machine.is_replaying();
-        if published.overlay.active().ops() == 0 && self.flushed == Some(index) && !is_wanted {
+        let serves_captures = !self.captures.is_empty() && !published.machine.is_replaying();
+        let is_unchanged = published.overlay.active().ops() == 0 && self.flushed == Some(index);
+        if is_unchanged && !serves_captures {
             return;
         }
 
         // The index is committed with the rows, so that a restart applies no entry twice.
         published.overlay.extend(published.machine.meta_ops());
-        let frozen = if is_wanted { published.machine.freeze() } else { None };
+        let frozen = if serves_captures { published.machine.freeze() } else { None };
         let captured = frozen.map(|frozen| (frozen, std::mem::take(&mut self.captures)));
         let rows = published.overlay.begin_flush();
 
@@ -209,6 +213,8 @@ impl Step for Flush {
     type Message = ToFlush;
 
     fn receive(&mut self, message: ToFlush) {
+        // `Changed` leaves the time of the commit to the urgency in the shared state. Every other
+        // message asks for a commit at once.
         self.is_hurried |= !matches!(message, ToFlush::Changed);
         match message {
             ToFlush::Hurry | ToFlush::Changed => {}
@@ -284,7 +290,8 @@ fn measure(
     sizes: Sizes,
 ) {
     shared.state.set_sizes(sizes);
-    // In this order, a write that looks for space misses none of the committed rows.
+    // `count_waiting` stores the new, smaller size of the uncommitted rows. It comes after the
+    // quota's measurement, so that a write that looks for space misses none of the committed rows.
     shared.quota.measure(machine, sizes);
     shared.state.count_waiting(overlay);
     shared.changes.note();

@@ -92,7 +92,8 @@ impl Log {
 
         // Only write here. The next run syncs the group.
         let began = self.shared.clock.now();
-        self.wal.flush(false)?;
+        let sync = false;
+        self.wal.flush(sync)?;
         self.shared.stats.wal_writes.observe(self.shared.clock.now() - began);
         Ok((group, began))
     }

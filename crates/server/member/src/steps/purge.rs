@@ -52,15 +52,17 @@ impl Purge {
     ) -> Option<Instant> {
         if self.due.take_if(|due| *due <= now).is_some() {
             let before = self.deleted.len();
-            let keep = |file: Arc<dyn BlockFile>| {
-                // Another link to the file is somebody's backup.
+            let truncate_later = |file: Arc<dyn BlockFile>| {
+                // Truncating a file that still has another link would destroy somebody's backup.
                 if self.deleted.len() < DELETED_MAX && !file.has_name() {
                     self.deleted.push_back((file, now + READERS_GRACE));
                 }
             };
 
-            if let Err(error) = purge_files(options, recorded, keep) {
+            if let Err(error) = purge_files(options, recorded, truncate_later) {
                 tracing::warn!(error = with_causes(&error), "failed to purge files");
+                // The deletions may not be durable. A crash could bring these segments back, so
+                // their contents must stay intact.
                 self.deleted.truncate(before);
                 self.due = Some(now + RETRY_BACKOFF);
             }
@@ -90,17 +92,18 @@ impl Purge {
     }
 }
 
+/// Deletes the obsolete files. `on_deleted` gets each deleted log segment, still open.
 fn purge_files(
     options: &Options,
     recorded: LogIndex,
-    keep: impl FnMut(Arc<dyn BlockFile>),
+    on_deleted: impl FnMut(Arc<dyn BlockFile>),
 ) -> Result<(), wal::WalError> {
     let disk: &dyn Disk = options.disk.as_ref();
     let limit = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
 
     // A limit of 0 keeps all files.
     if options.max_wals > 0 {
-        log_names(&wal::purge(disk, &options.paths.wal, limit(options.max_wals), keep)?);
+        log_names(&wal::purge(disk, &options.paths.wal, limit(options.max_wals), on_deleted)?);
     }
 
     let snaps = SnapStore::new(options.disk.clone(), &options.paths.snap);
@@ -111,7 +114,8 @@ fn purge_files(
         log_names(&wal::purge_snaps(disk, &options.paths.snap, ".snap", max)?);
     }
 
-    // Keep all later databases, because raft may have accepted any of them.
+    // Delete the received databases that are older than `recorded`. The later databases must stay,
+    // because raft may have accepted any of them.
     log_names(&snaps.release_snap_dbs(recorded)?);
     Ok(())
 }

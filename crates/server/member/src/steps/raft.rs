@@ -103,6 +103,8 @@ impl Step for Raft {
             }
         };
 
+        // Ignore a peer's message if it comes from a stranger, or if nothing is left of it once the
+        // v2 writes that some member cannot apply are removed.
         if let Input::Message(message) = &mut input
             && (self.is_stranger(NodeId(message.from))
                 || !drop_forwarded_v2_writes(&self.shared, message))
@@ -157,6 +159,7 @@ impl Step for Raft {
     fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         self.driver.step(Input::RecordCommit);
         let result = self.work(host);
+        // A stopped member does not count as the sole leader. Without a term, the index is unused.
         self.shared.raft.sole_member.set_sole_term(None, LogIndex(0));
         result
     }
@@ -239,6 +242,7 @@ impl Raft {
     }
 
     fn truncate_log(&mut self, now: Instant) {
+        // Truncating up to `index` costs a snapshot only if a follower lacks that entry.
         let snapshot_bytes = |index| {
             let is_lacked =
                 self.driver.status().progress.iter().any(|(_, progress)| progress.matched < index);
@@ -347,8 +351,11 @@ impl Raft {
         let (_, own_progress) = status.progress.iter().find(|(id, _)| *id == self.shared.local)?;
         let own = own_progress.matched;
 
+        let is_committed_without_leader = own < status.commit;
         let others = status.progress.iter().filter(|(id, progress)| {
-            voters.contains(&id.0) && own < status.commit && progress.matched >= status.commit
+            voters.contains(&id.0)
+                && is_committed_without_leader
+                && progress.matched >= status.commit
         });
         others
             .max_by_key(|(_, progress)| (progress.recent_active, progress.matched))

@@ -50,7 +50,8 @@ impl Snapshots {
         // An equally new snapshot exists, for example because the leader's was installed meanwhile.
         // `Apply` still needs a response, or it would never begin another snapshot.
         if frozen.index <= self.newest {
-            host.send(Message::Apply(ToApply::SnapshotSaved(self.newest, self.saved.1)));
+            let (_, bytes) = self.saved;
+            host.send(Message::Apply(ToApply::SnapshotSaved(self.newest, bytes)));
             return Ok(());
         }
 

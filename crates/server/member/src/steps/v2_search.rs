@@ -91,6 +91,7 @@ fn read_chunk(
         drop(reply.send(Ok(Some(Arc::clone(notice)))));
     })?;
     if next >= end {
+        // The whole chunk was read. An empty chunk means that the history has ended.
         return Ok(if from < end { next } else { u64::MAX });
     }
 

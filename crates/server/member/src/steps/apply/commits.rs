@@ -1,5 +1,8 @@
 //! Asks for commits to the database, and notices when it falls behind.
 //!
+//! The overlay holds the applied rows that the database lacks. Its active rows are those that no
+//! commit has taken yet.
+//!
 //! Source:     docs/decisions/0067-write-less.md.
 
 use apply::Local;
@@ -13,6 +16,8 @@ use crate::shared::state::Urgency;
 /// Only a commit measures how much quota the rows use, so a commit is requested when the pending
 /// rows reach the remaining space divided by this number.
 const QUOTA_ROOM_PARTS: i64 = 8;
+/// The whole quota, as the percentage that `Quota::is_below` takes.
+const WHOLE_QUOTA_PERCENT: i64 = 100;
 /// Apply waits for `Flush` once the pending rows would fill this many commits.
 const OVERLAY_COMMITS_MAX: usize = 2;
 
@@ -22,14 +27,25 @@ impl Apply {
         let shared = &self.shared;
         let urgency = {
             let overlay = &shared.state.read().overlay;
+            // This call also stores the size, which requests read without locking the state.
             let waiting = i64::try_from(shared.state.count_waiting(overlay)).unwrap_or(i64::MAX);
+            let is_near_quota = || {
+                !shared
+                    .quota
+                    .is_below(WHOLE_QUOTA_PERCENT, waiting.saturating_mul(QUOTA_ROOM_PARTS))
+            };
+
             if at_once || self.fills_commits(overlay.active(), 1) {
+                // Either the caller insists, or the rows already fill a commit. If they kept
+                // growing, apply would have to stop: see `is_overlay_full`.
                 Urgency::Now
-            } else if overlay.active().bytes() >= shared.tuning.flush_bytes
-                || !shared.quota.is_below(100, waiting.saturating_mul(QUOTA_ROOM_PARTS))
-            {
+            } else if overlay.active().bytes() >= shared.tuning.flush_bytes || is_near_quota() {
+                // The rows are worth a commit, or the quota needs a new measurement. `Soon` leaves
+                // a pause after the last commit, so that the batches grow with the load.
                 Urgency::Soon
             } else {
+                // The log already makes these changes durable. A commit can wait, but not
+                // forever, because a restart must replay what the database lacks.
                 Urgency::Later
             }
         };

@@ -126,8 +126,8 @@ impl Apply {
         let position = self.events.partition_point(|(other, _)| *other < revision);
         self.events.insert(position, (revision, all.finish()));
         self.publish_events(host);
-        // Wake `Publish` even if there are no streams, because the watcher table remembers a
-        // narrowed revision until it is published.
+        // Wake `Publish` even if there are no streams. If `begin_delete` has narrowed this revision
+        // to the watched keys, the watcher table remembers those keys until it is published.
         host.send(Message::Publish);
         deleted
     }

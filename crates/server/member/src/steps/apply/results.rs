@@ -14,6 +14,8 @@ use crate::message::{CaptureFor, Message, ToCompact, ToPeers, ToRaft};
 use crate::readers::OpenRevision;
 use crate::waiters::Outcome;
 
+/// Stands for the size of the write that raises the alarm, if that size is unknown.
+const UNKNOWN_WRITE_BYTES: i64 = 1;
 /// Writes that are applied above the quota propose the alarm at most this often.
 const ALARM_INTERVAL: Duration = Duration::from_millis(100);
 /// Raft is woken after this many applied entries. Raft passes on at most `APPLIED_LAG_MAX` entries
@@ -170,7 +172,8 @@ impl Apply {
         if self.alarm_proposed_at.is_none_or(|at| now - at >= ALARM_INTERVAL) {
             self.alarm_proposed_at = Some(now);
             let id = shared.ids.next();
-            let data = shared.logins.encode_own(id, shared.quota.alarm_for_write(1));
+            let data =
+                shared.logins.encode_own(id, shared.quota.alarm_for_write(UNKNOWN_WRITE_BYTES));
             host.send(Input::Propose(vec![(id, data)]).into());
         }
     }

@@ -29,8 +29,9 @@ impl SnapshotTrigger {
         Self { every, log_bytes_max, last, ..Self::default() }
     }
 
-    /// Returns whether a snapshot must begin: none is running, and enough entries or bytes were
-    /// added to the log. Startup reads all of them into memory.
+    /// Returns whether a snapshot must begin, and if so records it as running. A snapshot is due
+    /// when enough entries or bytes were added to the log, because startup reads all of them into
+    /// memory.
     pub(super) fn begin(&mut self, applied: LogIndex, log_bytes: u64) -> bool {
         let since = applied.0.saturating_sub(self.last.0);
         let is_due = since > self.every

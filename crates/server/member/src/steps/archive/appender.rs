@@ -1,5 +1,9 @@
 //! Appends segments and marks to one history.
 //!
+//! A segment holds consecutive entries, and a group is a directory of segments. A mark records the
+//! time up to which the history is complete. A link is the hash of an entry, which identifies the
+//! log up to that entry.
+//!
 //! Invariants: each segment begins where the last one ended. It ends with an entry that has data,
 //!             because only such an entry identifies a log.
 

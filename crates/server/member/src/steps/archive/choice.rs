@@ -1,5 +1,8 @@
 //! Chooses between continuing a history and beginning one, and labels it.
 //!
+//! A history is an unbroken stretch of one log in the store. Its labels are empty objects whose
+//! names state facts about it, such as its keys or the history that it follows.
+//!
 //! Invariants: a history is continued only if this member's log has its last entry, and only with
 //!             the same keys and at one of its addresses. An encrypted history is never followed by
 //!             plaintext.
@@ -150,7 +153,8 @@ impl Chooser {
             if elsewhere.contains(&id) {
                 // This may be a copy whose original is alive. Following the original's history
                 // would hide it from restores, and let this member's retention delete it.
-                if choice.tail.last.is_none() {
+                let is_new_history = choice.tail.last.is_none();
+                if is_new_history {
                     choice.add(Label::Recovered(self.cluster, end));
                 }
             } else if id != choice.id
@@ -159,7 +163,8 @@ impl Chooser {
             {
                 choice.add(Label::Follows(id, goal.index));
 
-                // The operator's choice must outlive the retention of that history.
+                // The operator's choice (`etcdutl archive choose`) must outlive the retention of
+                // the followed history, so the chosen history inherits that label.
                 let followed = candidates.iter().find(|it| it.id == id);
                 if let Some((_, label)) = followed.and_then(|it| it.labels.last_choice())
                     && furthest.is_none_or(|it| it.id == id)
@@ -225,11 +230,14 @@ impl Chooser {
     }
 
     fn owner_of(&self, candidate: &Candidate, log: &mut Log, goal: &Goal) -> Owner {
-        // After `--force-new-cluster`, the old cluster may still be writing its history.
-        let is_left = self.forced_at.is_some_and(|index| {
+        // After `--force-new-cluster`, the old cluster may still be writing its history under the
+        // same cluster ID. The histories that this process begins have the label `Recovered`.
+        let is_of_old_cluster = self.forced_at.is_some_and(|index| {
             !candidate.labels.0.contains(&Label::Recovered(self.cluster, index))
         });
-        if candidate.id.cluster != self.cluster || (is_left && !self.is_known(candidate.id)) {
+        if candidate.id.cluster != self.cluster
+            || (is_of_old_cluster && !self.is_known(candidate.id))
+        {
             return Owner::Foreign;
         }
 
@@ -254,7 +262,8 @@ impl Chooser {
         self.known().next().is_none() && owners.iter().any(is_earlier_restore)
     }
 
-    /// Returns the histories of this log, each with the index at which it ends.
+    /// Returns the histories of this log, each with the index at which it ends. That index is 0 for
+    /// a history that is missing from the store.
     fn relatives(&self, owners: &[(&Candidate, Owner)]) -> Vec<(HistoryId, LogIndex)> {
         let listed = owners.iter().filter(|(it, owner)| match owner {
             Owner::Ours => true,
@@ -376,6 +385,7 @@ impl Choice {
     fn was_forced_from(&self, end: LogIndex) -> bool {
         let is_later = |label: &Label| match *label {
             Label::Recovered(cluster, index) => {
+                // The range leaves out 0, which stands for an unknown end.
                 cluster == self.id.cluster && (LogIndex(1)..index).contains(&end)
             }
             _ => false,

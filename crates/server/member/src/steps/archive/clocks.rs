@@ -1,5 +1,5 @@
 //! Compares the writer's wall clock with those of the other members, so that a restore to a time
-//! can correct the stamps of a wrong clock.
+//! can correct the stamps of a wrong clock. A stamp records the time and author of a write.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -48,8 +48,10 @@ impl Clocks {
         }
 
         let is_due = self.polled_at.is_none_or(|at| at + pace.poll_interval <= now);
-        // The releases of the other members may not have been known at the last poll.
-        if self.poll.is_none() && (is_due || self.peers.len() < 2) {
+        // The releases of the other members may not have been known at the last poll. So while few
+        // peers are known, look for more without waiting for the interval.
+        let has_few_peers = self.peers.len() < 2;
+        if self.poll.is_none() && (is_due || has_few_peers) {
             let mut peers = shared.state.read().machine.membership().members.clone();
             peers.retain(|id, _| {
                 *id != shared.local && shared.releases.of(*id).is_some_and(|it| it.archives())

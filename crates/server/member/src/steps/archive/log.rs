@@ -69,6 +69,7 @@ impl Log {
     /// Notes the time of the newest entries, about once a second while the store is unavailable.
     pub(super) fn note_applied(&mut self) {
         if self.seen_at + self.pace.backoff <= self.shared.clock.now() {
+            // Making a goal records the time in `seen`. The goal itself is not needed.
             self.goal(None);
         }
     }
@@ -116,6 +117,7 @@ impl Log {
 
         // Recent entries wait in memory. Older entries are read from the log's files.
         let queued = self.shared.archiving.queue.take(first, goal.index);
+        // The queue's error is the last index that must be read from the files.
         queued.or_else(|last| self.read(first..=last, goal))
     }
 

@@ -20,7 +20,8 @@ pub(super) struct Role {
     /// The history that another member was writing at the last poll, until it is taken.
     pub(super) seen_history: Option<HistoryId>,
     leader: Option<NodeId>,
-    /// Whether the leader has no archive, or could not write it at the last poll.
+    /// Whether a follower must write in place of the leader, because the leader has no archive or
+    /// could not write it at the last poll.
     needs_deputy: bool,
     polled_at: Option<Instant>,
     poll: Option<Round<PeerArchive>>,

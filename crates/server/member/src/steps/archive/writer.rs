@@ -1,5 +1,9 @@
 //! The states of the member that writes the archive.
 //!
+//! The chain is what a restore needs: a base, which is a copy of the database, and all segments of
+//! entries after it. A round brings the archive up to a goal, and is confirmed if a quorum has
+//! vouched that the goal covers every acknowledged write.
+//!
 //! ```text
 //! Surveying --> Choosing --> Labelling --> Appending
 //!     ^                                        |

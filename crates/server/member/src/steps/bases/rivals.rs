@@ -1,4 +1,5 @@
 //! Checks, with the code of a restore, that a restore would take the history that is being written.
+//! A rival is another history that keeps a restore from taking it.
 
 use std::time::Instant;
 

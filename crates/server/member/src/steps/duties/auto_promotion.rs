@@ -29,9 +29,13 @@ pub(super) struct AutoPromotion {
 enum Stage {
     /// This member does not lead, or there is no learner.
     Rest,
+    /// The learners get an election timeout to reach `committed`.
     Pause,
+    /// The next learner in `caught_up` gets its turn.
     Next,
+    /// Waits to hear whether this member is connected to the learner.
     Asked(NodeId, Asked<bool>, Round<Presence>),
+    /// Waits for the learner and this member to report whom they reach.
     Connected(NodeId, Round<Presence>),
     Proposed(NodeId, Pending),
 }

@@ -133,6 +133,8 @@ impl Repeated {
             }
         }
 
+        // Only the leader begins a check, and only when the last check and its alarms have ended.
+        // `fires` restarts the timer on a follower too, so the returned time stays in the future.
         if self.check.is_none()
             && self.timer.fires(shared.clock.now())
             && self.alarms.is_empty()
@@ -154,7 +156,8 @@ impl Repeated {
             }
             Subject::Compactions => {
                 self.older = shared.compaction_hashes.all().into_iter().rev().collect();
-                self.go_on(shared, false);
+                let is_complete = false;
+                self.go_on(shared, is_complete);
             }
         }
     }

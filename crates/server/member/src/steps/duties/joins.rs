@@ -15,8 +15,8 @@ use crate::steps::handles::DutiesHandles;
 
 pub(super) enum Joins {
     Idle,
-    /// Holds the membership from before the round, because the round says nothing about members
-    /// added later.
+    /// Waits for a round of queries to the members and the applicant. Holds the membership from
+    /// before the round, because the round says nothing about members added later.
     Asking(Applicant, Membership, Round<Presence>),
     Proposed(NodeId, Pending),
 }
@@ -81,6 +81,7 @@ fn attempt(
     let name = &identity.name;
     let since = silent_since.unwrap_or(now);
 
+    let is_promote = false;
     match admission::next_change(membership, identity, present, now - since) {
         Ok(Change::Remove(old)) => {
             tracing::warn!(name, %old, new = %identity.id, "replacing a member that has lost its data");
@@ -88,14 +89,14 @@ fn attempt(
         }
         Ok(Change::Add(learner)) if learner.is_learner => {
             tracing::info!(name, member = %learner.id, "adding an empty member as a learner");
-            let context = json::conf_change_context(&learner, false);
+            let context = json::conf_change_context(&learner, is_promote);
             Some(proposer.propose_change(term, ConfChangeType::AddLearnerNode, learner.id, context))
         }
         // The decision rests on the number of voters, which may have changed during the round.
         Ok(Change::Add(_)) if *shared.summary.membership() != *membership => None,
         Ok(Change::Add(voter)) => {
             tracing::info!(name, member = %voter.id, "adding an empty member as a voter, because --max-learners is reached");
-            let context = json::conf_change_context(&voter, false);
+            let context = json::conf_change_context(&voter, is_promote);
             Some(proposer.propose_change(term, ConfChangeType::AddNode, voter.id, context))
         }
         Err(obstacle) => {

@@ -89,7 +89,8 @@ impl Proposer {
         // The waiter is registered before raft gets the proposal, so that no outcome is missed.
         let accepted = register(&self.shared.raft, &self.shared.waiters, std::iter::once(proposal));
         self.host.send(Input::Propose(accepted).into());
-        self.pending(id, outcome, true)
+        let is_counted = true;
+        self.pending(id, outcome, is_counted)
     }
 
     fn as_leader(&self, term: Term, input: impl FnOnce(RequestId) -> Input) -> Pending {
@@ -98,7 +99,8 @@ impl Proposer {
 
         self.shared.waiters.propose(self.shared.local, term, [(id, sender)]);
         self.host.send(input(id).into());
-        self.pending(id, outcome, false)
+        let is_counted = false;
+        self.pending(id, outcome, is_counted)
     }
 
     fn pending(&self, id: RequestId, outcome: Asked<Outcome>, is_counted: bool) -> Pending {

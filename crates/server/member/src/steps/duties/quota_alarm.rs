@@ -16,6 +16,7 @@ const WARN_PERCENT: i64 = 80;
 /// The share of the quota, in percent, below which the alarm is disarmed. The distance from 100
 /// keeps the next few writes from raising it again.
 pub(super) const DISARM_PERCENT: i64 = 90;
+const WHOLE_QUOTA_PERCENT: i64 = 100;
 /// How often the size of the database is compared with the quota while the alarm is raised.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -37,7 +38,8 @@ impl QuotaAlarm {
 
         let timer = self.timer.get_or_insert_with(|| {
             // Assume that an alarm from before startup was raised by the quota, so that it is
-            // disarmed if the quota has been increased.
+            // disarmed if the quota has been increased. A refused size of 0 means that no write was
+            // refused, and 1 stands for a write of unknown size.
             space.replace_refused(0, i64::from(space.has_alarm(&shared.state.read().machine)));
             Timer::start(CHECK_INTERVAL, now)
         });
@@ -69,8 +71,7 @@ impl QuotaAlarm {
     }
 }
 
-/// The tombstones of the last delete can be compacted only after another write. So once all other
-/// history is gone, `--compact-before-quota` lets in any write that fits.
+/// Whether the alarm can be disarmed, after a write of `cost` bytes has raised it.
 fn has_space(shared: &DutiesHandles, cost: i64) -> bool {
     let published = shared.state.read();
     let store = published.machine.store();
@@ -79,7 +80,11 @@ fn has_space(shared: &DutiesHandles, cost: i64) -> bool {
         return true;
     }
 
-    shared.options.policies.compacts_before_quota && !has_history && shared.quota.is_below(100, 0)
+    // The tombstones of the last delete can be compacted only after another write. So once all
+    // other history is gone, `--compact-before-quota` lets in any write that fits.
+    shared.options.policies.compacts_before_quota
+        && !has_history
+        && shared.quota.is_below(WHOLE_QUOTA_PERCENT, 0)
 }
 
 fn warn_if_near(shared: &DutiesHandles) {

@@ -1,6 +1,9 @@
 //! Compacts the oldest history before this member's database reaches its quota, and sets the size
 //! at which writes wait for that.
 //!
+//! A survey samples the rows to estimate what a compaction would free. Packing rewrites half-empty
+//! pages. The budget holds the sizes at which a compaction starts and at which writes wait.
+//!
 //! Invariants: each proposed compaction deletes a row, and none is proposed while another runs.
 //! Source:     docs/decisions/0077-compact-before-quota.md.
 
@@ -250,6 +253,8 @@ impl Reading {
             size: quota.used_bytes() + quota.gate.wanted_bytes().max(refused_bytes.unsigned_abs()),
             current: store.current_revision(),
             compacted: store.compacted_revision(),
+            // While the row that ends a compaction is still in the overlay, no commit has measured
+            // the space that its last deletions free.
             is_compacting: store.pending_compaction().is_some()
                 || published.overlay.get(Bucket::Meta, b"finishedCompactRev").is_some(),
         }

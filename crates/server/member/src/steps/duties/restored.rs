@@ -89,9 +89,10 @@ impl Admission {
 /// Only a log created by a restore begins with a snapshot of the first term, because no leader is
 /// ever elected in that term.
 fn is_newly_restored(status: &consensus::Status) -> bool {
-    status.term.0 <= 1
-        && status.first_index.0 > 1
-        && status.last_index.0 + 1 == status.first_index.0
+    let has_seen_no_election = status.term.0 <= 1;
+    let begins_with_snapshot = status.first_index.0 > 1;
+    let has_no_entries = status.last_index.0 + 1 == status.first_index.0;
+    has_seen_no_election && begins_with_snapshot && has_no_entries
 }
 
 fn has_run_before(shared: &DutiesHandles) -> FatalError {

@@ -56,6 +56,8 @@ impl Jobs {
     }
 
     fn begin_if_ready(&mut self, store: &mvcc::Store, begin: impl FnOnce() -> Defragmenter) {
+        // A request waits for the compactions before it, whose space it is meant to free. That
+        // revision is fixed at the first look, so later compactions cannot put it off forever.
         let is_ready = |request: &mut Request| {
             let compacted = *request.compacted.get_or_insert(store.compacted_revision());
             self.running.is_none() && store.finished_compaction() >= compacted

@@ -1,6 +1,9 @@
 //! A leader's work on leases that must go on during a long entry, and so cannot be a duty: it keeps
 //! the lease clock running, reports stalls to it, and proposes checkpoints.
 //!
+//! A checkpoint records the remaining TTL of a lease in the log, for the next leader. A review is
+//! the periodic call that advances the lease clock and reports stalls and committed checkpoints.
+//!
 //! Invariants: at most one batch of checkpoints is uncommitted.
 //! Source:     docs/decisions/0010-lease-expiry.md.
 
@@ -126,7 +129,8 @@ impl LeaseKeeper {
         let are_wanted = shared.options.policies.checkpoints_leases && is_all_etch;
         let mut checkpoints = shared.leasing.next_checkpoints(are_wanted);
 
-        // After its revocation, the ID may belong to a new lease.
+        // After its revocation, the ID may belong to a new lease, which must not inherit a TTL. A
+        // remaining TTL of 0 only clears a checkpoint, and so may pass.
         let is_revoked = |id| shared.raft.leases.is_pending(LeaseChange::Revoke(id), self.applied);
         checkpoints.retain(|(id, remaining)| *remaining == 0 || !is_revoked(*id));
         if checkpoints.is_empty() {
