@@ -1,5 +1,8 @@
 //! The members and the version of the cluster, as defined by the log.
 //!
+//! After a restart, the entries between the raft snapshot and the end of the database are
+//! *replayed*. If the member rows of the database cannot be trusted, the replay *rebuilds* them.
+//!
 //! Owns:       the membership at the consistent index (the last entry in the database), the
 //!             separate membership during a replay, the downgrade info.
 //! Uses:       `membership` for rules, rows and v2 paths; `gojson`.
@@ -156,7 +159,8 @@ impl Cluster {
         let before = self.at(stage).version;
         let mut ops = self.at_mut(stage).set_version(version);
 
-        // Go etcd refuses a database whose storage version is higher than its own version.
+        // Go etcd refuses a database whose storage version is higher than its own version. Releases
+        // before 3.6 have no storage version, so a downgrade to one of them removes the row.
         if version >= ClusterVersion::V3_6 {
             ops.push(Op::put(Bucket::Meta, STORAGE_VERSION, version.to_string()));
         } else if before >= Some(ClusterVersion::V3_6) {
@@ -206,8 +210,8 @@ impl Cluster {
         };
         let Some(rows) = distrusted_rows else { return Vec::new() };
 
-        // The row with the cluster version is always up to date, unlike the rows of members:
-        // entries that change the version are among those that the replay repeats.
+        // Only the member rows are distrusted. The version row is up to date, so the replayed
+        // version is needed only if that row is missing.
         let known_version = self.members.version;
         let version = known_version.or(members.version);
 
@@ -241,8 +245,7 @@ impl Cluster {
                 // If the member rows are trusted, this member started with their membership, and
                 // the replayed changes are outdated. But a member that was removed must stop again
                 // after a restart.
-                let is_rebuilding =
-                    self.replay.as_ref().is_some_and(|replay| replay.distrusted_rows.is_some());
+                let is_rebuilding = self.is_rebuilding();
                 let mut local = local;
                 local.retain(|effect| is_rebuilding || *effect == Local::SelfRemoved);
 

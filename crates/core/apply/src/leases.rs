@@ -36,7 +36,8 @@ impl Machine {
         let ttl =
             self.leases.write().grant(id, request.ttl, self.settings.lease_ttl_min_seconds())?;
 
-        applied.ops.push(row(id, ttl, 0));
+        let no_checkpoint = 0;
+        applied.ops.push(row(id, ttl, no_checkpoint));
         applied.local.push(Local::LeaseGranted { id, ttl_seconds: ttl });
         within_quota(over_quota, Response::LeaseGrant { id, ttl }, applied)
     }
@@ -77,7 +78,8 @@ impl Machine {
                 applied.local.push(Local::LeaseCheckpointed { id, remaining_seconds: remaining });
             }
 
-            let is_written = is_persisted || remaining == 0;
+            let clears_checkpoint = remaining == 0;
+            let is_written = is_persisted || clears_checkpoint;
             if let Some(lease) = self.leases.read().get(id)
                 && is_written
             {

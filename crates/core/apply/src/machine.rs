@@ -1,5 +1,8 @@
 //! The state machine: applies one log entry at a time and returns the results.
 //!
+//! A *stamp* is the time and author of a change (docs/format/authors.md). A *replay* passes entries
+//! that are already in the database to the state machine again, after a restart.
+//!
 //! Owns:       the replicated state, and three positions in the log: the last entry passed to the
 //!             state machine, the last one in the database, and the last one in the rows of the v2
 //!             tree.
@@ -107,11 +110,12 @@ impl Machine {
                 }
                 applied.reply = Some(Reply::V3(reply));
 
-                // A large delete leaves its tombstones to later steps (decision 0051). The
-                // unfinished delete may belong to an earlier entry, so its revision is checked too.
-                if self.kv.unfinished_delete().is_some()
-                    && self.kv.is_unfinished(revision_before + 1)
-                {
+                // A large delete leaves its tombstones to later steps (decision 0051). If this
+                // entry began such a delete, the revision that it created is unfinished. The first
+                // test is only a shortcut for the usual case, in which no delete is unfinished.
+                let began_large_delete = self.kv.unfinished_delete().is_some()
+                    && self.kv.is_unfinished(revision_before + 1);
+                if began_large_delete {
                     self.delete_began(&mut applied);
                 }
             }

@@ -1,5 +1,8 @@
 //! Restores the state machine from the rows of the database and the latest raft snapshot.
 //!
+//! The *base* is that snapshot. The database may be ahead of the base, and the log entries in
+//! between are *replayed* after the restore.
+//!
 //! Owns:       the decision which rows of the database are trusted.
 //! Uses:       the functions of other modules that restore their part of the state.
 //! Never:      writes; it returns the rows that must be rewritten.
@@ -72,8 +75,8 @@ impl Machine {
         // Go etcd does not update the v2 rows, so they may be outdated. They are checked before the
         // members are read, because trusted v2 rows also vouch for the member rows.
         let replay_from = Position { index: base.index, term: base.term };
-        let kept = v2::restore_stored_tree(source, &settings, consistent, &base, &mut restored)?;
-        let trust = Trust { consistent, v2: kept.is_some() };
+        let stored = v2::restore_stored_tree(source, &settings, consistent, &base, &mut restored)?;
+        let trust = Trust { consistent, v2: stored.is_some() };
         let mut cluster = restore_cluster(source, &settings, &base, trust, &mut restored)?;
 
         let lowered_from = read_pinned(source, LOWERED_FROM, consistent)?;
@@ -82,8 +85,8 @@ impl Machine {
 
         // Without trusted v2 rows, the tree starts from the snapshot and the replay completes it.
         let SnapshotBase { v2: base_tree, conf_state, .. } = base;
-        let StoredTree { tree: v2, events: v2_events } = match kept {
-            Some(kept) => kept,
+        let StoredTree { tree: v2, events: v2_events } = match stored {
+            Some(stored) => stored,
             None => {
                 // If the snapshot has no v2 tree, a tree that contains only the members is created,
                 // because Go etcd reads the members from the tree.
@@ -135,7 +138,8 @@ impl Machine {
         if let Some(row) = source.get(Bucket::Meta, CONF_STATE)? {
             let matches_snapshot =
                 conf_state_from_json(&row).is_ok_and(|found| found == self.conf_state);
-            if !matches_snapshot && self.consistent.index > LogIndex(0) {
+            let has_snapshot = self.consistent.index > LogIndex(0);
+            if !matches_snapshot && has_snapshot {
                 // The row with raft's configuration is outdated after a restore with Go etcd. The
                 // snapshot has the correct configuration.
                 restored.notes.push(
@@ -304,10 +308,16 @@ fn restore_cluster(
     }
 
     // etcd 3.5.0 to 3.5.19 can leave wrong member rows. The rows are correct if etch wrote the
-    // database last, or if it has a storage version, which etcd writes since 3.6.
-    let is_row_trusted = trust.v2 || source.get(Bucket::Meta, STORAGE_VERSION)?.is_some();
+    // database last, which trusted v2 rows prove, or if it has a storage version, which etcd writes
+    // since 3.6.
+    let is_from_etch = trust.v2;
+    let is_from_3_6_or_later =
+        || source.get(Bucket::Meta, STORAGE_VERSION).map(|row| row.is_some());
+    let is_row_trusted = is_from_etch || is_from_3_6_or_later()?;
+
     let downgrade = source.get(Bucket::Cluster, DOWNGRADE_KEY)?;
-    if is_row_trusted && base.index == trust.consistent.index {
+    let has_nothing_to_replay = base.index == trust.consistent.index;
+    if is_row_trusted && has_nothing_to_replay {
         return Ok(Cluster::new(members, None, downgrade));
     }
 

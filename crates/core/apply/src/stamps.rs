@@ -1,4 +1,4 @@
-//! Records the time and author of an entry's changes.
+//! Records the *stamp* of an entry's changes: their time and author.
 //!
 //! Never:      reads a clock; lets a stamp decide a result.
 //! Source:     docs/format/authors.md.

@@ -1,5 +1,8 @@
 //! Applies log entries about users, roles and logins.
 //!
+//! The *auth revision* counts the changes of users and roles. A user's *password revision* is the
+//! auth revision at which the password was set; JWTs from before that revision are rejected.
+//!
 //! Source:     internals/peer-protocol.md; etcd's v3 API.
 
 use std::collections::BTreeMap;
@@ -53,8 +56,9 @@ impl Passwords {
             let since = match before.users.get(name) {
                 // The password is unchanged, so the revision that this member knew still holds.
                 Some((old_hash, since)) if old_hash == hash => *since,
-                // The time of the change is unknown. A valid JWT that this revokes is outdated
-                // anyway: etcd would ask for a new login at its next request for a key.
+                // The password has changed, but the snapshot does not record when, so the latest
+                // possible revision is assumed. A valid JWT that this revokes is outdated anyway:
+                // etcd would ask for a new login at its next request for a key.
                 Some(_) if *stored <= before.auth_revision => self.auth_revision,
                 // The user is new, or the snapshot has recorded the change. Either way, the
                 // password was set after `before`, which gives a lower bound.
@@ -113,20 +117,20 @@ impl Machine {
             _ => None,
         };
         let hash = |store: &auth::Store| Some(store.user(user.as_ref()?).ok()?.password.clone());
-        let before = hash(&self.auth);
+        let old_hash = hash(&self.auth);
 
         applied.ops.extend(self.auth.change(change, salt.to_be_bytes())?);
 
         // JWTs from before a password change must be rejected, so the auth revision of the change
         // is recorded (decision 0045).
         if let Some(name) = &user
-            && hash(&self.auth) != before
+            && hash(&self.auth) != old_hash
         {
             applied.ops.push(self.record_password_revision(name));
         }
 
-        // A user who was just added has no tokens to invalidate.
-        applied.local.push(Local::AuthChanged { logged_out: before.and(user) });
+        // A user who was just added has no old hash, and no tokens to invalidate.
+        applied.local.push(Local::AuthChanged { logged_out: old_hash.and(user) });
         Ok(Response::Empty)
     }
 

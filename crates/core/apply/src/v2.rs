@@ -1,5 +1,8 @@
 //! Applies v2 log entries, and stores the v2 tree in database rows.
 //!
+//! The *history* is the list of past v2 events, which an `EventLog` stores in rows; it is not the
+//! raft log. The *base* is the raft snapshot from which the raft log is replayed after a restart.
+//!
 //! Owns:       the rows of the buckets `etchV2` and `etchV2Events`, and the decision whether they
 //!             are trusted.
 //! Uses:       `v2store`, `cluster` for the two kinds of v2 entries that concern members.
@@ -88,11 +91,16 @@ impl Machine {
 /// written. If it fails nevertheless, the tree stays unchanged on every member.
 pub(crate) fn write_to(tree: &mut Store, write: &V2Write) -> v2store::Applied {
     let forever = Lifetime::default();
+    let is_dir = false;
     match write {
-        V2Write::Create { path, value } => tree.create(path, false, value, forever),
-        V2Write::Set { path, value } => tree.set(path, false, value, forever),
+        V2Write::Create { path, value } => tree.create(path, is_dir, value, forever),
+        V2Write::Set { path, value } => tree.set(path, is_dir, value, forever),
         V2Write::Update { path, value } => tree.update(path, value, forever),
-        V2Write::DeleteTree { path } => tree.delete(path, true, true),
+        V2Write::DeleteTree { path } => {
+            let is_dir = true;
+            let is_recursive = true;
+            tree.delete(path, is_dir, is_recursive)
+        }
     }
 }
 
@@ -149,11 +157,13 @@ pub(crate) fn restore_stored_tree(
         return Ok(None);
     };
 
-    // Rebuilding the tree from the snapshot and the log also recovers its recent events. That needs
-    // a snapshot with a tree, or a log that starts at the first entry.
-    let log = restore_log(source, settings, position.v2_index)?;
-    let can_rebuild = base.v2.is_some() || base.index == LogIndex(0);
-    if log.is_none() && can_rebuild {
+    let stored_history = restore_history(source, settings, position.v2_index)?;
+
+    // If the history is missing, rebuilding the tree from the snapshot and the raft log recovers
+    // the recent events. That needs a snapshot with a tree, or a log that starts at entry 1.
+    let is_log_complete = base.index == LogIndex(0);
+    let can_rebuild = base.v2.is_some() || is_log_complete;
+    if stored_history.is_none() && can_rebuild {
         return Ok(None);
     }
 
@@ -164,11 +174,11 @@ pub(crate) fn restore_stored_tree(
         return Ok(None);
     }
 
-    Ok(Some(match log {
+    Ok(Some(match stored_history {
         Some((events, past, newest)) => {
             StoredTree { tree: tree.with_history(newest, past), events }
         }
-        None => write_down(source, settings, tree.without_history(), restored)?,
+        None => start_history(source, settings, tree.without_history(), restored)?,
     }))
 }
 
@@ -199,15 +209,15 @@ fn restore_tree(source: &dyn Source, position: V2Position) -> Result<Store, Fata
 }
 
 /// The range of events in the history, the saved state of the history, and the latest events.
-type Log = (EventLog, SavedHistory, Vec<Arc<Event>>);
+type StoredHistory = (EventLog, SavedHistory, Vec<Arc<Event>>);
 
 /// Reads the v2 event history from the database. Returns `None` if it does not end at `index`, the
 /// current index of the v2 tree, or if the server that wrote the database kept no history.
-fn restore_log(
+fn restore_history(
     source: &dyn Source,
     settings: &Settings,
     index: u64,
-) -> Result<Option<Log>, FatalError> {
+) -> Result<Option<StoredHistory>, FatalError> {
     let Some(state) = source.get(Bucket::V2Meta, event_log::STATE_KEY)? else { return Ok(None) };
     let total_at = |index| {
         let row = source.get(Bucket::V2Events, &row_key(index))?;
@@ -259,12 +269,12 @@ pub(crate) fn rebuild(
     }
 
     restored.ops.extend(rows.into_iter().map(|(path, row)| Op::put(Bucket::V2, path, row)));
-    write_down(source, settings, tree, restored)
+    start_history(source, settings, tree, restored)
 }
 
 /// Starts a new history in the database with the v2 events in memory. The events of an earlier
 /// history are deleted gradually.
-fn write_down(
+fn start_history(
     source: &dyn Source,
     settings: &Settings,
     tree: Store,
@@ -302,6 +312,7 @@ fn write_down(
 /// Whether clients have stored anything in a v2 tree: keys, users or roles.
 #[must_use]
 pub fn has_v2_data(tree: &Store) -> bool {
+    // The v2 API stores the keys of clients under `/1`, and its users and roles under `/2`.
     ["/1", "/2/users", "/2/roles"].iter().any(|directory| tree.has_children(directory))
 }
 
@@ -309,7 +320,8 @@ pub fn has_v2_data(tree: &Store) -> bool {
 pub(crate) fn tree_of(members: &Membership) -> Store {
     let mut tree = Store::new();
     for (path, value) in members.to_v2_leaves() {
-        let _ = tree.create(&path, false, &value, Lifetime::default());
+        let is_dir = false;
+        let _ = tree.create(&path, is_dir, &value, Lifetime::default());
     }
     tree
 }
