@@ -1,4 +1,4 @@
-//! Decides what a user may do.
+//! Decides what a user may do. As in a request, an empty `range_end` stands for a single key.
 
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest};

@@ -132,6 +132,7 @@ impl Store {
         self.roles.get(name.as_bytes()).map(Arc::as_ref).ok_or(EtcdError::RoleNotFound)
     }
 
+    /// Returns copies of the users who have this role.
     pub(crate) fn holders(&self, role: &[u8]) -> Vec<User> {
         let holds = |user: &&User| user.roles.iter().any(|held| held.as_bytes() == role);
         self.users().filter(holds).cloned().collect()
@@ -168,6 +169,7 @@ impl Store {
         Op::put(Bucket::Auth, ENABLED_KEY, vec![u8::from(is_enabled)])
     }
 
+    /// Raises the auth revision, and returns its row.
     pub(crate) fn next_revision(&mut self) -> Op {
         self.revision = self.revision.saturating_add(1);
         Op::put(Bucket::Auth, REVISION_KEY, self.revision.to_be_bytes().to_vec())
