@@ -1,4 +1,4 @@
-//! A stamp in the form in which clients see it.
+//! A stamp (the time and author of a change) in the form in which clients see it.
 
 use proto::stamp::{Author, Stamp};
 

@@ -1,6 +1,9 @@
 //! One database row, with the stamps of up to 128 consecutive numbers (revisions or v2 indexes).
 //! Each author is stored once, and each time is a delta from the previous one, so a stamp usually
 //! takes three bytes.
+//!
+//! A *stamp* is the time and author of a change. An author's *slot* is its index among the authors
+//! of the row.
 
 use std::ops::Range;
 
@@ -112,7 +115,8 @@ impl Block {
 
     /// Returns the change that stores this block, or deletes its row if it is empty.
     pub(crate) fn to_op(&self, series: Series) -> Op {
-        let value = (self.next > self.first).then(|| Bytes::copy_from_slice(&self.bytes));
+        let has_stamps = self.next > self.first;
+        let value = has_stamps.then(|| Bytes::copy_from_slice(&self.bytes));
         Op { bucket: Bucket::Authors, key: series.row_key(self.first).to_vec().into(), value }
     }
 }

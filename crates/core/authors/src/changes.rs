@@ -98,13 +98,15 @@ impl Selection {
         // A change that is older than a dropped change cannot be among the newest. Returning
         // `false` also skips the older changes of the same key.
         let mut add = |key: &[u8], at: RevKey, is_delete| {
-            Some(at) > self.dropped && may_read(key) && self.add(at, key, is_delete)
+            let is_newer_than_dropped = Some(at) > self.dropped;
+            is_newer_than_dropped && may_read(key) && self.add(at, key, is_delete)
         };
         self.reached =
             store.visit_changes(&range, (reached.as_deref(), STEP_KEYS), (since, before), &mut add);
         self.steps += 1;
 
-        self.reached.is_some() || self.begin_pass(since)
+        let has_more_keys = self.reached.is_some();
+        has_more_keys || self.begin_pass(since)
     }
 
     /// Begins a pass over the revisions up to `through`. Returns `false` if no further pass is
@@ -162,7 +164,8 @@ impl Selection {
             // A compaction may have removed the change since it was selected.
             let Some(Ok(pair)) = row.as_deref().map(KvView::parse) else { continue };
 
-            let value = (!is_delete).then_some((pair.value, pair.version == 1));
+            let is_created = pair.version == 1;
+            let value = (!is_delete).then_some((pair.value, is_created));
             let number = at.main.0.cast_unsigned();
             changes.push(change(key, number, value, stamps.stamp(number)?));
         }

@@ -1,4 +1,4 @@
-//! The time and author of each revision and v2 event, and the queries over them.
+//! The *stamp* (time and author) of each revision and v2 event, and the queries over the stamps.
 //!
 //! Owns:       the rows of the bucket `etchAuthors`.
 //! Uses:       `proto::stamp`; `mvcc` for the changes of keys.

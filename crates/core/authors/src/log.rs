@@ -1,4 +1,5 @@
-//! Adds stamps to the newest row of each series.
+//! Adds stamps (the time and author of a change) to the newest row of each series. The two *series*
+//! are numbered by v3 revision and by v2 index. The *sweep* deletes the rows of expired v2 events.
 
 use std::ops::ControlFlow;
 
@@ -72,12 +73,13 @@ impl Log {
 
         // The stamps expire with the event history. Each new row deletes a few expired rows, which
         // keeps up with the new rows and bounds the work for one event.
-        let swept = self.v2_oldest.get_or_insert(first_of(index));
+        let oldest_row = self.v2_oldest.get_or_insert(first_of(index));
         let sweeps = if is_new_row { SWEPT_ROWS_MAX } else { 0 };
         for _ in 0..sweeps {
-            if *swept < first_of(oldest.min(index)) {
-                ops.push(Op::delete(Bucket::Authors, Series::V2.row_key(*swept).to_vec()));
-                *swept += NUMBERS;
+            let is_expired = *oldest_row < first_of(oldest.min(index));
+            if is_expired {
+                ops.push(Op::delete(Bucket::Authors, Series::V2.row_key(*oldest_row).to_vec()));
+                *oldest_row += NUMBERS;
             }
         }
     }

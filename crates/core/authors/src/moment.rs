@@ -38,6 +38,8 @@ pub fn find_moment(
         ControlFlow::Continue(())
     })?;
 
+    // The revisions between the best match and the next timestamp have no time, so any of them may
+    // have been current instead.
     let next_stamped = search.after_best().unwrap_or(readable.end() + 1);
     let unknown = next_stamped.saturating_sub(search.best() + 1);
 

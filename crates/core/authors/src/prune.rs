@@ -1,4 +1,4 @@
-//! Removes the stamps of revisions that a compaction has removed.
+//! Removes the stamps (time and author) of revisions that a compaction has removed.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;

@@ -1,4 +1,4 @@
-//! Looks up stamps.
+//! Looks up stamps: the time and author of a change.
 
 use std::ops::ControlFlow;
 
