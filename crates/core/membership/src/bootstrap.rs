@@ -57,12 +57,13 @@ pub fn new_cluster(members: &[Member]) -> (Vec<Entry>, HardState) {
     let mut members: Vec<&Member> = members.iter().collect();
     members.sort_by_key(|member| member.id);
 
+    let is_promote = false;
     let entry = |(index, member): (u64, &&Member)| {
         let change = ConfChange {
             id: 0,
             change_type: ConfChangeType::AddNode,
             node_id: member.id.0,
-            context: json::conf_change_context(member, false),
+            context: json::conf_change_context(member, is_promote),
         };
         let data = change.encode();
         Entry { entry_type: EntryType::ConfChange, term: BOOTSTRAP_TERM, index, data }

@@ -11,7 +11,7 @@ use proto::entry::delimited_fields;
 use crate::{ClusterVersion, Release};
 
 /// The fields of an `InternalRaftRequest` that are not v3 requests: its ID, a v2 request, its
-/// header and its stamp.
+/// header and its stamp (the time and author).
 const OTHER_FIELDS: [u32; 4] = [1, 2, 100, proto::stamp::FIELD];
 
 /// Some fields of an `InternalRaftRequest`, with the first releases that know them.
@@ -25,7 +25,8 @@ pub struct Kind {
     is_proposed: bool,
 }
 
-/// The first row that contains a field decides, so [`UNKNOWN`] must come last.
+/// Each row has protobuf field numbers, and the first minor version of etcd 3 that knows them. The
+/// first row that contains a field decides, so [`UNKNOWN`] must come last.
 static KINDS: [Kind; 9] = [
     Kind::of_go(3..=11, 4),
     Kind::of_go(1000..=1000, 4),

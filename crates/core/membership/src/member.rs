@@ -106,6 +106,7 @@ impl Membership {
     /// The reason for refusing the change. The caller must then tell raft that the configuration
     /// does not change.
     pub fn validate(&self, change: &ConfChange) -> Result<Change, MembershipError> {
+        // The ID 0 stands for "no member".
         let id = NodeId(change.node_id);
         if id == NodeId(0) {
             return Ok(Change::None);
@@ -139,12 +140,13 @@ impl Membership {
                 let (member, _) = context_of(change, id)?;
                 self.check_urls_free(&member)?;
 
-                // Go etcd before 3.6 may also take the learner flag from the entry. While such a
-                // member can be in the cluster, all members must do the same to stay in agreement.
                 let Member { peer_urls, is_learner, .. } = member;
                 if was_learner == is_learner || self.keeps_learners_on_update() {
                     return Ok(Change::UpdatePeerUrls(id, peer_urls));
                 }
+
+                // Go etcd before 3.6 may also take the learner flag from the entry. While such a
+                // member can be in the cluster, all members must do the same to stay in agreement.
                 Ok(Change::OverwriteRaftAttributes { id, peer_urls, is_learner })
             }
         }
@@ -157,7 +159,8 @@ impl Membership {
         let is_learner = self.members.get(&id).is_some_and(|member| member.is_learner);
         let peer_urls = peer_urls.to_vec();
         let member = Member { id, peer_urls, is_learner, ..Member::default() };
-        json::conf_change_context(&member, false)
+        let is_promote = false;
+        json::conf_change_context(&member, is_promote)
     }
 
     /// Applies a validated change to the membership, and returns the resulting writes to the

@@ -107,6 +107,7 @@ impl Release {
     /// stops all releases alike.
     #[must_use]
     pub fn can_apply(self, entry: &Entry) -> bool {
+        // `go` is `None` for etch, which passes both version checks below.
         let go = self.go_minor();
         let supports = |version: &str| {
             go.zip(ClusterVersion::parse(version)).is_none_or(|(own, wanted)| wanted <= own)

@@ -71,8 +71,8 @@ impl Membership {
         // A new voter counts towards the quorum before it has started, so the started voters must
         // form the new quorum alone. The exception is a cluster of one member, which could
         // otherwise never grow.
-        let is_restored_single = started == 1 && voters == 1;
-        if !is_learner && !is_restored_single && started < quorum(voters + 1) {
+        let is_single_member = started == 1 && voters == 1;
+        if !is_learner && !is_single_member && started < quorum(voters + 1) {
             return Err(EtcdError::MemberNotEnoughStarted);
         }
 
@@ -80,6 +80,7 @@ impl Membership {
         // etcd.
         let connected = self.count_connected(connections);
         let needed = match rule {
+            // The same exception: one member alone is never a quorum of two.
             Rule::Quorum if voters == 1 => 1,
             Rule::Quorum => quorum(voters + 1),
             Rule::All => voters,
