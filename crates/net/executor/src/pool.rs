@@ -1,5 +1,8 @@
 //! The threads that carry out the orders of the scheduler, and the watchdog.
 //!
+//! The *reactor* is the part of `tokio` that waits for sockets and timers. The *watchdog* is a
+//! thread that wakes at intervals, so that the scheduler can replace workers that are stuck.
+//!
 //! Invariants: the watchdog's timer runs exactly while the scheduler needs checks, so an idle
 //!             executor has no timer. Tasks run outside of the `tokio` scheduler, so that another
 //!             thread can take the reactor while one of them blocks.

@@ -2,6 +2,8 @@
 //!
 //! A worker is *active* if it will soon ask for its next task. At most one worker has the
 //! *reactor*, where it sleeps until a socket or a timer wakes a task.
+//! A worker is *held* while a task blocks it or runs too long. To *call* a worker is to make it
+//! active and wake its thread. A *check* is one tick of the watchdog's timer.
 //!
 //! Never:      reads a clock or touches a thread; time passes as calls of [`Scheduler::check`].
 //! Invariants: while a runnable task is queued, some worker is active. While no worker is active,
@@ -163,9 +165,10 @@ impl<T> Scheduler<T> {
             return (self.rest(worker, State::Parked, Order::Park), None);
         }
 
-        // While tasks keep coming, no worker sleeps in the reactor. Without a peek now and then,
-        // sockets and timers would wait until the queues are empty.
-        if self.tasks_until_peek == 0 && self.reactor.is_none() && self.has_task() {
+        // While tasks keep coming, the workers may never return to the reactor. Without a peek now
+        // and then, sockets and timers would wait until the queues are empty.
+        let is_peek_due = self.tasks_until_peek == 0 && self.reactor.is_none();
+        if is_peek_due && self.has_task() {
             self.reactor = Some(worker);
             self.tasks_until_peek = TASKS_PER_PEEK;
             return (Order::Peek, None);

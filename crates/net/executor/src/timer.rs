@@ -116,8 +116,8 @@ impl Timers {
     pub(crate) async fn fire_when_due(self: Arc<Self>) {
         let mut wakers = Vec::new();
         while self.fired.readable().await.is_ok() {
-            // Setting the kernel's timer also resets its expiration count, so there is no need to
-            // read the count.
+            // Reporting `WouldBlock` makes `tokio` clear its readiness flag. Nothing has to be
+            // read, because setting the kernel's timer also resets its expiration count.
             drop(self.fired.try_io(|| Err::<(), _>(io::ErrorKind::WouldBlock.into())));
 
             let mut table = self.lock();
