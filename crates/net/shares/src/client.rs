@@ -1,4 +1,5 @@
-//! One connection, and how it asks for a share.
+//! One connection, and how it asks for a share. Each resource has a *pool*, which grants amounts of
+//! the resource and queues the requests that must wait.
 
 use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
@@ -203,8 +204,9 @@ impl Client {
     ) -> Result<(), Rejection> {
         let mut checks = 0..stalls::STALL_CHECKS;
         while self.pool(resource).is_too_large(demand) {
+            let has_waited_enough = checks.next().is_none();
             // Waiting cannot help a request that exceeds the limit even in an empty process.
-            if checks.next().is_none() || self.pool(resource).exceeds_limit(demand) {
+            if has_waited_enough || self.pool(resource).exceeds_limit(demand) {
                 return Err(Rejection::TooLarge);
             }
             tokio::time::sleep(stalls::CHECK_INTERVAL).await;
@@ -231,6 +233,8 @@ impl Client {
             (self.0.shares.reclaim)();
         }
 
+        // Unlike a new request, a request that has waited is not penalized for overtaking others.
+        let is_next = true;
         for check in 0.. {
             let interval = if check == 0 { DELAY_REPORTED } else { stalls::CHECK_INTERVAL };
             match timeout_at(deadline.min(Instant::now() + interval), &mut granted).await {
@@ -241,13 +245,15 @@ impl Client {
                 Err(_) => {}
             }
 
-            // Try again, because memory can become free without any grant being released. This
-            // request may also fit while the head of the queue does not.
+            // Memory can become free without any grant being released. The empty change makes the
+            // pool serve its queue again.
             pool::change(self.pool(resource), |_| {});
+
+            // This request may also fit while the head of the queue does not.
             let retry = || {
                 let mut pool = self.pool(resource);
                 let demand = pool.fit(demand);
-                pool.take(self, demand, true)
+                pool.take(self, demand, is_next)
             };
             if let Some(grant) = granted.try_recv().ok().or_else(retry) {
                 return Some(Ok(grant));
@@ -268,7 +274,7 @@ impl Client {
             return Some(Ok(self.overdraw(resource, 0.into())));
         }
 
-        let grant = self.pool(resource).take(self, demand.without_estimate(), true);
+        let grant = self.pool(resource).take(self, demand.without_estimate(), is_next);
         Some(grant.ok_or(Rejection::Busy))
     }
 

@@ -1,4 +1,4 @@
-//! What a client holds of one pool.
+//! What a client holds of one pool, which is the supply of one resource.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! Divides a member's memory, threads and write capacity among its clients.
 //!
+//! A *client* is one connection. Each resource has a *pool*, which grants amounts of the resource
+//! to clients and queues the requests that must wait.
+//!
 //! Owns:       the [`Memory`] budget; one pool per [`Resource`], with its queue; the counts of
 //!             throttled clients.
 //! Uses:       `tokio` for timers, and to know the connection of the running task.
@@ -205,7 +208,7 @@ impl Shares {
     pub fn free_memory(&self) -> usize {
         let mut resources = RESOURCES.into_iter().filter(|resource| resource.is_memory());
         let nobody_waits = resources.all(|resource| self.pool(resource).queue.is_empty());
-        if nobody_waits { self.memory.free(0) } else { 0 }
+        if nobody_waits { self.memory.free(memory::LIGHTEST_LOAD) } else { 0 }
     }
 
     /// Caps the estimated size of a response. An estimate may be far too high, and must leave

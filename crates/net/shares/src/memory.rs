@@ -1,5 +1,8 @@
 //! Tells how much of the process's memory is free.
 //!
+//! *Promised* bytes are granted but not allocated yet. A client's *load* is how much of a resource
+//! would be in use if all its holders behaved like that client.
+//!
 //! Invariants: a granted byte counts as promised until a measurement can include it.
 
 use std::sync::OnceLock;
@@ -24,6 +27,11 @@ const LOAD_MIN_DIVISOR: usize = 8;
 const LOAD_MAX_DIVISOR: usize = 3;
 /// If the process cannot be measured, a third of the limit is assumed to be resident.
 const ASSUMED_RESIDENT_DIVISOR: usize = 3;
+
+/// The load for which [`Memory::free`] returns the most.
+pub(crate) const LIGHTEST_LOAD: usize = 0;
+/// The load for which [`Memory::free`] returns the least.
+pub(crate) const HEAVIEST_LOAD: usize = usize::MAX;
 
 static TRIM: OnceLock<fn()> = OnceLock::new();
 

@@ -1,4 +1,9 @@
 //! Decides who gets a part of one resource.
+//!
+//! A *pool* records how much of the resource its clients hold, and queues the requests that wait.
+//! Its capacity is the *guarantee*: that much is granted even if no memory is free. A client's
+//! *load* is what the pool would hold if all holders were like that client. A *transfer* is a grant
+//! that is held for as long as the client takes to send or read the data.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,6 +11,7 @@ use std::sync::atomic::Ordering;
 
 use parking_lot::MutexGuard;
 
+use crate::memory::{HEAVIEST_LOAD, LIGHTEST_LOAD};
 use crate::queue::{Position, Queue, Waiter};
 use crate::stalls::{Stalls, Tracked};
 use crate::{Client, Demand, Grant, Limit, Memory, Resource};
@@ -40,9 +46,10 @@ pub(crate) fn change<R>(mut pool: MutexGuard<'_, Pool>, edit: impl FnOnce(&mut P
 
 /// Grants the waiting requests in the order of the queue, up to the first that does not fit.
 fn serve(mut pool: MutexGuard<'_, Pool>) {
+    let is_next = true;
     let mut served = Vec::new();
     while let Some((client, demand)) = pool.queue.first()
-        && let Some(grant) = pool.take(&client, demand, true)
+        && let Some(grant) = pool.take(&client, demand, is_next)
     {
         served.push((pool.queue.pop_first(), grant));
     }
@@ -62,7 +69,7 @@ pub(crate) fn relieve(mut pool: MutexGuard<'_, Pool>) {
     // Slow clients can keep the load high for minutes. So the pool admits one request that fits
     // into free memory, from a client that holds none of the pool.
     let resource = pool.resource;
-    let free = pool.memory.as_ref().map_or(0, |memory| memory.free(0));
+    let free = pool.memory.as_ref().map_or(0, |memory| memory.free(LIGHTEST_LOAD));
     let next = pool
         .queue
         .find(|waiter| waiter.client.held(resource) == 0 && pool.new_bytes(waiter.demand) < free);
@@ -100,8 +107,8 @@ impl Pool {
         let capacity = self.limit.capacity;
         let new = self.new_bytes(demand);
 
-        // The load is what the pool would hold if all holders were like this client. It is the
-        // whole pool for a client that takes part in a flood, and little for a bystander.
+        // The load is the whole pool for a client that takes part in a flood, and little for a
+        // bystander.
         let own = client.held(self.resource) + demand.amount;
         let load = own.saturating_mul(self.holders).min(self.used);
 
@@ -115,7 +122,7 @@ impl Pool {
             Some(memory) if is_guaranteed => new <= capacity.max(memory.grantable()),
             // Beyond the guarantee, a request must leave its load unused, so the heaviest clients
             // stop first. A request that overtakes the queue counts as having the highest load.
-            Some(memory) => new < memory.free(if is_next { load } else { usize::MAX }),
+            Some(memory) => new < memory.free(if is_next { load } else { HEAVIEST_LOAD }),
         };
         fits.then(|| self.grant(client, demand))
     }
@@ -188,7 +195,7 @@ impl Pool {
     }
 
     pub(crate) fn enqueue(&mut self, waiter: Waiter) -> Position {
-        let is_free = self.memory.as_ref().is_some_and(|memory| memory.free(0) > 0);
+        let is_free = self.memory.as_ref().is_some_and(|memory| memory.free(LIGHTEST_LOAD) > 0);
         let growth = if is_free { QUEUE_GROWTH } else { 1 };
         self.queue.push(waiter, self.limit.queue_bytes * growth)
     }

@@ -1,6 +1,9 @@
 //! Orders waiting requests so that IP addresses get equal amounts, and so do the connections of one
 //! address.
 //!
+//! Requests are served in the order of a *virtual time*, which advances by the amounts that are
+//! requested and not by a clock.
+//!
 //! Source:     self-clocked fair queueing (Golestani, 1994).
 
 use std::collections::BTreeMap;
@@ -53,11 +56,12 @@ impl Queue {
         let connections = self.hosts.entry(waiter.client.host()).or_default();
         *connections += u128::from(backlog.count == 0);
 
-        // A request is due its amount after the connection's previous request. The amount counts
-        // once for each waiting connection of the address, so that more connections gain an address
-        // nothing. The upper bound keeps requests that left without being served from pushing their
-        // successors back.
+        // The request lines up behind the connection's previous request. The upper bound keeps
+        // requests that left without being served from pushing their successors back.
         let start = backlog.last_due.clamp(self.now, self.now + backlog.amount * *connections);
+
+        // A larger request is due later. Its amount counts once for each waiting connection of the
+        // address, so that an address gains nothing from opening more connections.
         backlog.last_due = start + waiter.demand.amount as u128 * *connections;
 
         backlog.count += 1;

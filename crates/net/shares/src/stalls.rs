@@ -1,4 +1,7 @@
 //! Finds and ends the transfers that hold memory without moving.
+//!
+//! A *transfer* is a large request or response that a client is sending or reading. To *evict* it
+//! is to reset its stream or close its connection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -67,6 +70,8 @@ pub(crate) struct Tracked {
 }
 
 impl Tracked {
+    /// Whether the connection has transferred nothing for [`STALL_CHECKS`] checks. This is true
+    /// well before the connection counts as stalled, which takes [`SILENT_CHECKS`].
     pub(crate) fn is_silent(&self) -> bool {
         self.silent_checks >= STALL_CHECKS
     }
@@ -92,10 +97,12 @@ impl Tracked {
         let unsent = self.client.unsent();
         let before = self.transferred.replace(self.client.transferred(resource, unsent));
 
+        self.silent_checks = self.silent_checks.saturating_add(1);
+
         // An empty send queue shows that the network is not the bottleneck. If the stream still
         // does not move, the client is not reading it.
-        self.silent_checks = self.silent_checks.saturating_add(1);
-        self.unread_checks = self.unread_checks.saturating_add(u32::from(unsent == Some(0)));
+        let is_send_queue_empty = unsent == Some(0);
+        self.unread_checks = self.unread_checks.saturating_add(u32::from(is_send_queue_empty));
 
         if before != self.transferred {
             self.silent_checks = 0;
@@ -104,10 +111,11 @@ impl Tracked {
             self.unread_checks = 0;
         }
 
+        let is_connection_stalled = self.silent_checks >= SILENT_CHECKS;
+
         // A single unread stream counts as stalled only if it can be reset on its own. Otherwise
         // its eviction would close a connection that may be serving other streams.
-        self.silent_checks >= SILENT_CHECKS
-            || (self.can_reset() && self.unread_checks > STALL_CHECKS)
+        is_connection_stalled || (self.can_reset() && self.unread_checks > STALL_CHECKS)
     }
 }
 
