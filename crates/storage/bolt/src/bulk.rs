@@ -28,6 +28,8 @@ use crate::store::FIRST_PAGE;
 
 /// How full branches are made, in percent.
 const FILL_PERCENT: usize = 90;
+/// The sequence number of a new bucket. bbolt keeps this counter for the application.
+const NEW_SEQUENCE: u64 = 0;
 /// Size of the write buffer in bytes.
 const BUFFER_BYTES: usize = 1 << 20;
 
@@ -142,7 +144,9 @@ impl BulkWriter {
         let inline = tree.inline(self.out.page_size);
         let value = match inline {
             Some(value) => value,
-            None => Bytes::copy_from_slice(&bucket_header(tree.finish(&mut self.out)?, 0)),
+            None => {
+                Bytes::copy_from_slice(&bucket_header(tree.finish(&mut self.out)?, NEW_SEQUENCE))
+            }
         };
         self.roots.push(Item { flags: ITEM_BUCKET, key: name, value });
         Ok(())
@@ -212,7 +216,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Writes a page to the file, and adds a reference to it at branch level `level`.
+    /// Writes a page to the file, and adds a reference to it at branch level `level`. Level 0 is
+    /// just above the leaves.
     fn add_page(&mut self, level: usize, node: &Node, out: &mut Output) -> Result<(), BoltError> {
         let child = Child { key: node.first_key(), page: out.write(node)? };
 
@@ -231,7 +236,7 @@ impl Tree {
         if !self.branches.is_empty() {
             return None;
         }
-        inline_bucket(&self.leaf, 0, page_size)
+        inline_bucket(&self.leaf, NEW_SEQUENCE, page_size)
     }
 
     /// Writes the remaining pages of the tree, and returns its root page.
@@ -302,6 +307,7 @@ impl Output {
         assert!((FIRST_PAGE..high_water).contains(&root), "root {root} was not written");
         assert_eq!(self.buffer_offset, high_water * self.page_size as u64, "pages are missing");
 
+        // Both meta pages describe the same tree. Each has its page number as transaction number.
         let mut head = Vec::with_capacity(2 * self.page_size);
         for txid in 0..FIRST_PAGE {
             let page_size = self.page_size;

@@ -5,6 +5,10 @@
 //!                                                                    -> erase the unused pages
 //! ```
 //!
+//! Packing rewrites neighbouring leaves into fewer pages. Shrinking moves the last pages of the
+//! file into gaps (runs of free pages), and truncates the file. Sliding empties one part of the
+//! file after the other, from the first gap on, so that small gaps merge into larger ones.
+//!
 //! Owns:       the position of one defragmentation. It is not stored.
 //! Uses:       `pack`, `shrink`, `erase`, `engine` (commits).
 //! Never:      changes a row; needs a second file.
@@ -56,8 +60,8 @@ pub enum Progress {
 pub struct Defragmenter {
     step_bytes: u64,
     stage: Stage,
-    /// Whether the last step was a commit without changes.
-    has_released: bool,
+    /// Whether the last packing or sliding step was a commit without changes.
+    made_empty_commit: bool,
     /// Whether the stages after packing are left out.
     only_packs: bool,
 }
@@ -98,7 +102,7 @@ impl Defragmenter {
     #[must_use]
     pub fn new(step_bytes: u64) -> Self {
         let stage = Stage::Pack(Packing::default());
-        Self { step_bytes, stage, has_released: false, only_packs: false }
+        Self { step_bytes, stage, made_empty_commit: false, only_packs: false }
     }
 
     /// Like [`Defragmenter::new`], but only reduces the number of pages in use. The file does not
@@ -134,8 +138,9 @@ impl Defragmenter {
             // Freed pages also wait until the older meta page is replaced, which an empty commit
             // does. Other commits keep freeing pages, so two empty commits never run in a row, or
             // the stage might not advance.
-            self.has_released = !self.has_released && bolt.space.waits_for_commit(bolt.older_txid);
-            if self.has_released {
+            self.made_empty_commit =
+                !self.made_empty_commit && bolt.space.waits_for_commit(bolt.older_txid);
+            if self.made_empty_commit {
                 return bolt.commit_nothing().map(|()| Progress::Made);
             }
         }
@@ -165,11 +170,13 @@ impl Packing {
     /// Packs the next leaves. Returns the next stage after the last bucket.
     fn step(&mut self, bolt: &mut Bolt, pages: u64) -> Result<Option<Stage>, BoltError> {
         let Some((root, from)) = self.position(bolt)? else {
-            return Ok(Some(Shrinking::stage(pages, false)));
+            let has_slid = false;
+            return Ok(Some(Shrinking::stage(pages, has_slid)));
         };
 
-        // The packed leaves need free pages before the old leaves are released. So the step is
-        // limited to the free pages, to keep the file from growing much.
+        // The packed leaves need free pages before the old leaves are released. So a step reads no
+        // more pages than are free, or `PACK_PAGES_MIN` if fewer are, to keep the file from growing
+        // much.
         let pages_max = pages.min(bolt.space.free().pages().max(PACK_PAGES_MIN));
         let survey = Survey::take(&bolt.store, (root, bolt.meta.high_water), &from, pages_max)?;
         self.pages_left = self.pages_left.saturating_sub(survey.pages);
@@ -182,7 +189,8 @@ impl Packing {
         Ok(None)
     }
 
-    /// Returns the root page of the bucket in which to continue, and the key.
+    /// Returns the root page of the bucket in which to continue, and the key, which it takes out of
+    /// `next`. Moves on to the next bucket if the current bucket is finished.
     fn position(&mut self, bolt: &Bolt) -> Result<Option<(PageId, Bytes)>, BoltError> {
         let view = bolt.view();
         for bucket in view.buckets()? {
@@ -260,7 +268,8 @@ fn slide(
 ) -> Result<Option<Stage>, BoltError> {
     let start = bolt.space.free().skip_free(rest.start);
     if start >= rest.end.min(bolt.space.high_water) {
-        return Ok(Some(Shrinking::stage(pages, true)));
+        let has_slid = true;
+        return Ok(Some(Shrinking::stage(pages, has_slid)));
     }
 
     rest.start = start + pages.min(rest.end.div_ceil(GAPS_ONE_IN));

@@ -1,5 +1,8 @@
 //! The only writer of a database.
 //!
+//! The file has two meta pages, which commits overwrite in turn. Each names the root page of one
+//! state and its high-water mark, the number of pages in the database including free ones.
+//!
 //! Owns:       the newest durable state and the free pages.
 //! Uses:       `create`, `walk` (opening), `merge` (changes), `space` (free pages), `store`
 //!             (reading the file).
@@ -160,7 +163,8 @@ pub struct Bolt {
     slot: u64,
     /// Transaction number of the older of the two meta pages in the file.
     pub(crate) older_txid: u64,
-    /// High-water mark of the older meta page. The file is not truncated below it.
+    /// High-water mark of the older meta page, or 0 if that page is invalid. The file is not
+    /// truncated below it.
     pub(crate) older_high_water: PageId,
     pub(crate) space: Space,
     /// First page and number of pages of the freelist in the file, if bbolt has stored one. The
@@ -351,7 +355,8 @@ impl Bolt {
         result.map_err(|DoubleFreeError(page)| double_free(&self.store, page))
     }
 
-    /// Builds the pages that a batch of changes needs.
+    /// Builds the pages that a batch of changes needs, and returns them with the new root. Writes
+    /// nothing, but allocates the new pages and frees the replaced pages in `space`.
     pub(crate) fn merge(
         &mut self,
         root: PageId,
@@ -408,6 +413,7 @@ impl Bolt {
         Ok(sum_change)
     }
 
+    /// Commits the transaction by durably writing its meta page. Its other pages must be synced.
     fn write_meta(&mut self, root: PageId, sum_change: u32) -> Result<(), BoltError> {
         let txid = self.next_txid();
         // The next start would refuse the file.

@@ -49,6 +49,7 @@ impl FreeSet {
         let overlaps = before.is_some_and(|(page, len)| page + len > start)
             || after.is_some_and(|(page, _)| page < start + count);
         if overlaps || count == 0 {
+            // An empty run changes nothing and counts as success.
             return count == 0;
         }
 

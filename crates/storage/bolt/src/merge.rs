@@ -1,6 +1,9 @@
 //! Applies a sorted list of changes to a tree, copy-on-write: changed pages get new positions in
 //! the file.
 //!
+//! A node is the content of a page in memory, before it has a page number. The tree of buckets is
+//! the top-level tree: its keys are bucket names, and its values say where each bucket's rows are.
+//!
 //! Owns:       the new pages of a transaction, until they are written.
 //! Uses:       `store` (reads old pages), `space` (allocates page numbers), `node`.
 //! Never:      writes to the file.
@@ -24,6 +27,8 @@ use crate::pageset::PageSet;
 use crate::space::Space;
 use crate::store::Store;
 
+/// The flags of an item that is a row. A bucket has [`ITEM_BUCKET`] instead.
+const ITEM_ROW: u32 = 0;
 /// Spare capacity for the children of a changed branch, so that a few splits need no reallocation.
 const SPARE_SLOTS: usize = 8;
 
@@ -118,16 +123,18 @@ impl Tx<'_> {
         let old = old.map_err(|error| self.store.corrupt_page(home, error))?;
         let sequence = old.as_ref().map_or(0, BucketRoot::sequence);
 
+        // The only leaf of a new or inline bucket is also its rightmost leaf.
+        let rightmost = true;
         let nodes = match old {
             // A missing bucket is created, even if there are no changes to its rows.
-            None => Some(self.cut_leaf(merge_items(None, ops, 0), home, true)?),
+            None => Some(self.cut_leaf(merge_items(None, ops, ITEM_ROW), home, rightmost)?),
             Some(BucketRoot::Inline { page, .. }) => {
-                let merged = merge_items(Some(&page), ops, 0);
+                let merged = merge_items(Some(&page), ops, ITEM_ROW);
                 // An error counts as a change, so that `cut_leaf` reports it.
                 let changed = merged.as_ref().map_or(true, |merged| merged.changed);
-                if changed { Some(self.cut_leaf(merged, home, true)?) } else { None }
+                if changed { Some(self.cut_leaf(merged, home, rightmost)?) } else { None }
             }
-            Some(BucketRoot::Tree { root, .. }) => self.merge_tree(root, ops, 0)?,
+            Some(BucketRoot::Tree { root, .. }) => self.merge_tree(root, ops, ITEM_ROW)?,
         };
         let Some(nodes) = nodes else { return Ok(None) };
 
@@ -176,8 +183,9 @@ impl Tx<'_> {
         self.moves.is_some_and(|moves| moves.pages.contains(page))
     }
 
-    /// Merges changes into a subtree. Returns its new nodes, or `None` if the subtree stays
-    /// unchanged.
+    /// Merges changes into a subtree, and frees the pages that they replace. Returns the nodes that
+    /// replace the subtree's root, or `None` if the subtree stays unchanged. The changed items get
+    /// `flags`, which is [`ITEM_ROW`] or [`ITEM_BUCKET`].
     fn merge(
         &mut self,
         position: Position,
@@ -256,7 +264,7 @@ impl Tx<'_> {
         let mut slots = Vec::with_capacity(count + SPARE_SLOTS);
         let mut rest = ops;
         let mut first_change = None;
-        let mut lost = false;
+        let mut lost_child = false;
         for index in 0..count {
             let child = child_at(page, index)
                 .map_err(|error| self.store.corrupt_page(position.page, error))?;
@@ -272,7 +280,7 @@ impl Tx<'_> {
                 None => slots.push(Slot::Kept(child)),
                 Some(nodes) => {
                     first_change.get_or_insert(index);
-                    lost |= nodes.is_empty();
+                    lost_child |= nodes.is_empty();
                     slots.extend(nodes.into_iter().map(Slot::New));
                 }
             }
@@ -286,9 +294,9 @@ impl Tx<'_> {
         // numbers only afterwards.
         if self.moves.is_some_and(|moves| moves.packs) {
             slots = pack(slots, self.store.page_size);
-            lost |= slots.len() < count;
+            lost_child |= slots.len() < count;
         }
-        lost |= self.join_sparse(&mut slots)?;
+        lost_child |= self.join_sparse(&mut slots)?;
         let children: Vec<Child> = slots.into_iter().map(|slot| self.settle(slot)).collect();
         self.free(page);
 
@@ -297,7 +305,7 @@ impl Tx<'_> {
         let at_edge = position.rightmost && first_change == Some(count - 1);
         let fill = if at_edge { Fill::Append } else { Fill::Even };
         let parts = cut(children, self.store.page_size, fill);
-        let shrunk = lost && parts.len() == 1;
+        let shrunk = lost_child && parts.len() == 1;
         Ok(Some(parts.into_iter().map(|part| Node { shrunk, ..Node::branch(part) }).collect()))
     }
 
@@ -343,13 +351,13 @@ impl Tx<'_> {
     fn join_at(&mut self, slots: &mut Vec<Slot>, index: usize) -> Result<bool, BoltError> {
         let Slot::New(node) = &slots[index] else { return Ok(false) };
         let kind = kind_of(node);
-        let must = node.is_lone();
+        let must_join = node.is_lone();
 
         // A pair is named by its left slot. The pair with the previous node is tried first.
         let left_first = [index.checked_sub(1), Some(index)];
         for left in left_first.into_iter().flatten() {
             let other = if left == index { index + 1 } else { left };
-            if other >= slots.len() || !self.load(&mut slots[other], kind, must)? {
+            if other >= slots.len() || !self.load_for_join(&mut slots[other], kind, must_join)? {
                 continue;
             }
 
@@ -361,24 +369,29 @@ impl Tx<'_> {
         Ok(false)
     }
 
-    /// Loads a node's neighbour into memory so that the two can be merged. Returns `false` if they
-    /// must not be merged. With `must`, a neighbour with overflow pages is accepted too.
-    fn load(&mut self, slot: &mut Slot, wanted: Kind, must: bool) -> Result<bool, BoltError> {
+    /// Loads a node's neighbour into memory and frees its page, so that the two can be merged.
+    /// Returns `false` and changes nothing if they must not be merged. With `must_join`, a
+    /// neighbour with overflow pages is accepted too.
+    fn load_for_join(
+        &mut self,
+        slot: &mut Slot,
+        wanted: Kind,
+        must_join: bool,
+    ) -> Result<bool, BoltError> {
         let child = match slot {
             Slot::New(node) => {
-                let single = node.bytes() <= self.store.page_size;
-                return Ok((single || must) && kind_of(node) == wanted);
+                let fits_one_page = node.bytes() <= self.store.page_size;
+                return Ok((fits_one_page || must_join) && kind_of(node) == wanted);
             }
             Slot::Kept(child) => child.page,
         };
 
         let page = self.store.page(child, self.limit)?;
-        if (page.run_len() > 1 && !must) || page.kind != wanted {
+        let has_overflow = page.run_len() > 1;
+        if (has_overflow && !must_join) || page.kind != wanted {
             return Ok(false);
         }
 
-        // The neighbour's elements will be written as part of the merged node, so its page is
-        // freed.
         let node = Node::of_page(&page).map_err(|error| self.store.corrupt_page(child, error))?;
         self.free(&page);
         *slot = Slot::New(node);
@@ -414,7 +427,7 @@ impl Tx<'_> {
         })
     }
 
-    /// Skips branches with a single child, and returns the first page below them that is not such a
+    /// Frees branches with a single child, and returns the first page below them that is not such a
     /// branch. bbolt never writes a branch with a single child, and panics when it must merge pages
     /// below one.
     fn skip_lone_branches(&mut self, mut id: PageId) -> Result<PageId, BoltError> {

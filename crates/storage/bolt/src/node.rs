@@ -99,11 +99,12 @@ pub(crate) fn cut<T: Weigh>(items: Vec<T>, page_size: usize, fill: Fill) -> Vec<
     let mut part_bytes = 0;
     for item in items {
         let bytes = item.bytes();
+        // As in bbolt, a second element may exceed the fill target. Otherwise half of the page
+        // could stay empty.
+        let would_pass_target = || part_bytes + bytes > target && part.len() > 1;
         let full = part_bytes + bytes > room
             || part_bytes >= target
-            // As in bbolt, a second element may exceed the fill target. Otherwise half of the page
-            // could stay empty.
-            || fill == Fill::Append && part_bytes + bytes > target && part.len() > 1
+            || (fill == Fill::Append && would_pass_target())
             || part.len() == ELEMENTS_MAX;
         if full && part.len() >= T::MIN_PER_PAGE {
             parts.push(std::mem::take(&mut part));
@@ -148,18 +149,18 @@ pub(crate) fn join_wasteful(leaves: Vec<Vec<Item>>, page_size: usize) -> Vec<Vec
         let position = sizes.len() - leaves.len() - 1;
         let mut rows = 0;
         let mut bytes = 0;
-        let mut apart = 0;
+        let mut pages_apart = 0;
         let mut followers = 0;
         for (index, (more_rows, more_bytes)) in sizes[position..].iter().enumerate() {
             rows += more_rows;
             bytes += more_bytes;
-            apart += pages(*more_bytes);
+            pages_apart += pages(*more_bytes);
             if pages(bytes) > SHARED_RUN_PAGES_MAX || rows > ELEMENTS_MAX {
                 break;
             }
 
-            let saved = apart - pages(bytes);
-            if saved * JOIN_GAIN_ONE_IN >= apart {
+            let saved = pages_apart - pages(bytes);
+            if saved * JOIN_GAIN_ONE_IN >= pages_apart {
                 followers = index;
             }
         }
@@ -192,10 +193,14 @@ impl DenseLeaf {
         let before = pages(self.bytes);
         let joined = pages(self.bytes + bytes);
 
-        // The row joins the leaf if it fits into the leaf's pages. A small leaf may also grow for
-        // it: two rows of a little more than a page need three pages in one leaf, but four in two.
+        // The row joins the leaf if it fits into the leaf's pages. A leaf with one page or one row
+        // may also grow for it: two rows of a little more than a page need three pages in one leaf,
+        // but four in two.
         let may_grow = before == 1 || self.rows == 1;
         let saves = joined == before || may_grow && joined < before + pages(bytes);
+
+        // The very first row has no leaf to join, and a page cannot count more than `ELEMENTS_MAX`
+        // rows.
         let joins =
             saves && joined <= SHARED_RUN_PAGES_MAX && (1..ELEMENTS_MAX).contains(&self.rows);
 

@@ -66,7 +66,8 @@ impl Survey {
 }
 
 impl Surveyor<'_> {
-    /// Returns whether a leaf below the branch is to be packed.
+    /// Adds the leaves below the branch that are to be packed to the survey, with their ancestors.
+    /// Returns whether there are any.
     fn branch(&mut self, branch: &Page, depth: usize) -> Result<bool, BoltError> {
         let store = self.store;
         let id = branch.header.id;
@@ -118,7 +119,8 @@ impl Leaves {
         // A dry run of the packing shows how many pages it would need.
         for item in leaf_items(leaf).map_err(|error| store.corrupt_page(leaf.header.id, error))? {
             let before = self.last;
-            if self.last.add(item.bytes(), store.page_size) {
+            let begins_leaf = self.last.add(item.bytes(), store.page_size);
+            if begins_leaf {
                 self.packed_pages += before.pages(store.page_size);
             }
         }

@@ -1,5 +1,8 @@
 //! Shortens the database file while it is in use.
 //!
+//! The tail is the last pages of the database. A page is marked if it must be rewritten: because it
+//! starts in the region that is being emptied, or because it is an ancestor of such a page.
+//!
 //! Owns:       nothing.
 //! Uses:       `engine` (commits), `space`, `store` (children of branches).
 //! Never:      copies the whole database; blocks readers.
@@ -49,14 +52,18 @@ impl Bolt {
         self.store.pins().keys().any(|txid| *txid < self.meta.txid)
     }
 
+    /// Makes at most one commit, and returns the number of pages that it has moved. A commit
+    /// without changes counts as one page, so that the caller sees progress and calls again.
     fn shrink(&mut self, pages: usize) -> Result<u64, BoltError> {
         self.begin()?;
 
+        // Three situations need a commit without changes: the last pages are freed, but the older
+        // meta page still refers to them; `begin` has lowered the high-water mark, but no meta page
+        // records that yet; or the older meta page describes a longer database and so prevents
+        // truncation.
         let tail = self.space.tail(&self.store.pins());
         let has_trimmed = self.space.high_water < self.meta.high_water;
         if tail == TailState::WaitsForCommit || has_trimmed || self.cut_is_waiting() {
-            // A commit without changes releases pages that were freed earlier, and removes free
-            // pages from the end of the database.
             return self.commit_nothing().map(|()| 1);
         }
 
@@ -113,8 +120,8 @@ impl Bolt {
         assert!(bytes >= needed, "truncating to {bytes} bytes cuts a database of {needed}");
         let cut = (self.file_bytes - bytes) / self.store.page_size as u64;
 
-        // Releasing much space at once can stall the syncs of the WAL, so the file shrinks in
-        // steps.
+        // With the mount option `discard`, releasing much space at once stalls the syncs of the
+        // WAL.
         while self.file_bytes > bytes {
             self.file_bytes = self.file_bytes.saturating_sub(disk::TRUNCATE_STEP_BYTES).max(bytes);
             self.store.io(self.store.file.set_len(self.file_bytes))?;
@@ -153,6 +160,8 @@ impl Bolt {
         }
     }
 
+    /// Commits the move of the marked pages, and returns their number. Returns 0 and writes nothing
+    /// if they do not fit into the free pages before the region.
     fn rewrite(&mut self, tail: &Region) -> Result<u64, BoltError> {
         // Moving a page also rewrites its ancestors. If there are only a few free pages, this would
         // just swap the positions of pages and free nothing.
@@ -167,7 +176,8 @@ impl Bolt {
         // value would then be moved to a new end of the file again and again. Nothing is written
         // yet, so restoring the free space cancels the move.
         let end = |(page, node): &(PageId, Node)| page + node.run_len(self.store.page_size);
-        if writes.pages.iter().any(|write| end(write) > tail.range.start) {
+        let fits_before_region = writes.pages.iter().all(|write| end(write) <= tail.range.start);
+        if !fits_before_region {
             self.space = before;
             return Ok(0);
         }

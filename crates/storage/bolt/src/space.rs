@@ -1,5 +1,8 @@
 //! Decides which pages a commit may write.
 //!
+//! A run is a sequence of adjacent pages. A freed page is pending until no meta page or view needs
+//! it, and only then free. A view pins the pages of the transaction that it shows.
+//!
 //! Owns:       the free pages, the pages that will become free, and the high-water mark (the number
 //!             of pages in the database).
 //! Uses:       `freeset`.
@@ -114,6 +117,7 @@ impl Space {
 
     /// Frees pages that transaction `txid` and later ones no longer use.
     pub(crate) fn release_after(&mut self, start: PageId, count: u64, txid: u64) {
+        // Pages of unknown age count as written by transaction 0, so every older view pins them.
         let from = self.written_by.remove(&start).unwrap_or(0);
         self.pending.push(Freed { start, count, from, until: txid });
         self.pending_pages += count;
@@ -195,6 +199,7 @@ pub(crate) enum TailState {
 
 /// Whether a view shows one of the transactions that used the freed pages.
 fn is_pinned(freed: &Freed, pins: &Pins) -> bool {
+    // Pages that one transaction has both written and freed were never visible to a view.
     freed.from < freed.until && pins.range(freed.from..freed.until).next().is_some()
 }
 

@@ -70,8 +70,9 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Counts the pages of a part as visited. A part that shares pages with an earlier part is
-    /// ignored. The walk then visits these pages itself, and finds out if a page is used twice.
+    /// Counts the pages that [`crate::View::scan_part`] has already checked as visited. A part that
+    /// shares pages with an earlier part is ignored. The walk then visits these pages itself, and
+    /// finds out if a page is used twice.
     pub(crate) fn adopt(&mut self, part: CheckedPart) {
         if self.seen.insert_all(&part.pages) {
             self.adopted.extend(part.roots);
@@ -121,6 +122,8 @@ impl<'a> Walk<'a> {
         self.page(&page, id, bounds, depth)
     }
 
+    /// Returns whether the subtree at `id` needs no visit. An adopted root is used up by this call,
+    /// so a second reference to it is visited and found to be a duplicate.
     fn passes_over(&mut self, id: PageId) -> bool {
         self.skip.is_some_and(|skip| skip.contains(id)) || self.adopted.remove(&id)
     }
@@ -179,7 +182,7 @@ impl<'a> Walk<'a> {
         self.lone_branches += u64::from(page.count() < 2);
 
         let mut ahead = ReadAhead::default();
-        let mut above_leaves = false;
+        let mut reads_ahead = false;
         for index in 0..page.count() {
             // A child's keys lie between its own key in this branch and that of the next child.
             let from = page.key(index).map_err(corrupt)?;
@@ -194,13 +197,14 @@ impl<'a> Walk<'a> {
                 continue;
             }
 
-            // Reading ahead pays off only for leaves, and the previous child shows whether this is
-            // their level. A walk that skips pages would read many leaves for nothing.
-            if above_leaves {
+            if reads_ahead {
                 store.read_ahead(page, index, self.limit, &mut ahead)?;
             }
             let below = store.page_buffered(child, self.limit, &ahead)?;
-            above_leaves = below.kind == Kind::Leaf && self.skip.is_none();
+
+            // Reading ahead pays off only for leaves, and this child shows whether its siblings are
+            // leaves. A walk that skips pages would read many leaves for nothing.
+            reads_ahead = below.kind == Kind::Leaf && self.skip.is_none();
             self.page(&below, child, Bounds { from: Some(from), to }, depth + 1)?;
         }
         Ok(())
@@ -212,6 +216,7 @@ impl<'a> Walk<'a> {
             let corrupt = |error| self.store.corrupt_page(id, error);
             let item = page.leaf(index).map_err(corrupt)?;
             match item.flags {
+                // An item without flags is a row.
                 0 => {
                     self.rows += 1;
                     if let Some(visit) = &mut self.visit {
