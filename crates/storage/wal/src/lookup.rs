@@ -3,6 +3,9 @@
 //! An index can occur in several records, and the last one wins. So the log is first scanned far
 //! enough that no later record can overwrite a wanted entry.
 //!
+//! A mark is the index of an entry with the position of its record. The scan leaves marks behind,
+//! and a read starts at the last mark at or before its first entry.
+//!
 //! Owns:       the positions of some entries, and where the scan continues.
 //! Never:      locks or writes; relies on a byte after the entry that ends the scan.
 //! Invariants: the entries that follow a mark in its segment are the valid ones, up to the index of
@@ -25,6 +28,8 @@ use crate::{WalError, WalSnapshot};
 const MARK_SPACING_BYTES: u64 = 256 << 10;
 /// Limit for the kept positions, enough for 4 GiB. Older entries are found by a new scan.
 const MARKS_MAX: usize = 16_384;
+/// The end to give a reader that may read its whole segment.
+const TO_END_OF_FILE: u64 = u64::MAX;
 /// Size in bytes after which a call stops scanning.
 const SCAN_STEP_BYTES: u64 = 4 << 20;
 
@@ -129,10 +134,11 @@ impl Lookup {
         let began = self.scanned;
         let (last_index, _) = self.last;
         let segment = files.open(began.sequence, last_index)?;
-        let mut reader = RecordReader::resume(&segment, began.offset, began.crc, u64::MAX)?;
+        let mut reader = RecordReader::resume(&segment, began.offset, began.crc, TO_END_OF_FILE)?;
 
         while !is_done(self.last) && self.scanned.offset - began.offset < SCAN_STEP_BYTES {
-            let Some(entry) = next_entry(&mut reader, |snapshot| self.pass(snapshot))? else {
+            let on_snapshot = |snapshot: &WalSnapshot| self.forget_if_replaced(snapshot);
+            let Some(entry) = next_entry(&mut reader, on_snapshot)? else {
                 self.scanned = Position { sequence: began.sequence + 1, ..Position::default() };
                 break;
             };
@@ -157,7 +163,8 @@ impl Lookup {
                 self.covers_from = self.marks.front().map(|(index, _)| *index);
             }
 
-            // `pass` needs the terms to tell whether a snapshot matches the scanned entries.
+            // `forget_if_replaced` needs the terms to tell whether a snapshot matches the scanned
+            // entries.
             self.terms.truncate(self.terms.partition_point(|(first, _)| *first < index));
             if self.terms.last().is_none_or(|(_, last)| *last != term) {
                 self.terms.push((index, term));
@@ -171,13 +178,14 @@ impl Lookup {
 
     /// Forgets the entries so far if a snapshot from the leader has replaced them. They may differ
     /// from the committed entries, and nothing overwrites them.
-    fn pass(&mut self, snapshot: &WalSnapshot) {
+    fn forget_if_replaced(&mut self, snapshot: &WalSnapshot) {
         let index = LogIndex(snapshot.index);
         let Some((_, term)) = self.terms.iter().rfind(|(first, _)| *first <= index) else { return };
 
         // A snapshot that this member took itself matches one of its entries in index and term.
         let (last_index, _) = self.last;
-        if *term != Term(snapshot.term) || last_index < index {
+        let matches_entry = *term == Term(snapshot.term) && index <= last_index;
+        if !matches_entry {
             self.marks.clear();
             self.terms.clear();
         }
@@ -202,7 +210,7 @@ impl Lookup {
         };
 
         let segment = files.open(at.sequence, first)?;
-        let mut reader = RecordReader::resume(&segment, at.offset, at.crc, u64::MAX)?;
+        let mut reader = RecordReader::resume(&segment, at.offset, at.crc, TO_END_OF_FILE)?;
         for index in (marked.0..=last.0).map(LogIndex) {
             let entry = next_entry(&mut reader, |_| {})?.filter(|entry| entry.index == index.0);
             let entry = entry.ok_or_else(|| files.lacks(index))?;
@@ -227,11 +235,11 @@ impl Files<'_> {
     }
 }
 
-/// Returns the next entry; `None` at the proper end of the segment. `passed` gets the records of
-/// snapshots before it.
+/// Returns the next entry; `None` at the proper end of the segment. `on_snapshot` gets the records
+/// of snapshots before it.
 fn next_entry(
     reader: &mut RecordReader<'_>,
-    mut passed: impl FnMut(&WalSnapshot),
+    mut on_snapshot: impl FnMut(&WalSnapshot),
 ) -> Result<Option<Entry>, WalError> {
     loop {
         match reader.next()? {
@@ -239,7 +247,7 @@ fn next_entry(
                 return decoded(reader, at, Entry::decode(record.data)).map(Some);
             }
             Next::Record(record, at) if kind_of(reader, &record, at)? == Kind::Snapshot => {
-                passed(&decoded(reader, at, WalSnapshot::decode(&record.data))?);
+                on_snapshot(&decoded(reader, at, WalSnapshot::decode(&record.data))?);
             }
             Next::Record(..) => {}
             Next::End => return Ok(None),

@@ -19,8 +19,9 @@ use crate::replay::list_segments;
 /// Deletes the oldest segments until `max_wals` are left, but stops at the first locked segment.
 /// Returns the names of the deleted segments.
 ///
-/// `keep` gets each deleted file, whose space stays in use until it is truncated or dropped. It may
-/// be truncated only after this function has succeeded: until then, a crash can restore its name.
+/// `on_deleted` gets each deleted file, whose space stays in use until it is truncated or dropped.
+/// It may be truncated only after this function has succeeded: until then, a crash can restore its
+/// name.
 ///
 /// # Errors
 /// File system errors.
@@ -28,7 +29,7 @@ pub fn purge(
     disk: &dyn Disk,
     dir: &Path,
     max_wals: usize,
-    mut keep: impl FnMut(Arc<dyn BlockFile>),
+    mut on_deleted: impl FnMut(Arc<dyn BlockFile>),
 ) -> Result<Vec<String>, WalError> {
     let listed = list_segments(disk, dir)?;
     let surplus = listed.len().saturating_sub(max_wals);
@@ -47,7 +48,7 @@ pub fn purge(
 
         disk.remove_file(&path).map_err(failed)?;
         removed.push(name);
-        keep(file);
+        on_deleted(file);
     }
 
     sync_removals(disk, dir, &removed)?;

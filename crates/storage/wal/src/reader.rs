@@ -1,5 +1,8 @@
 //! Reads records from consecutive segments and verifies the running checksum.
 //!
+//! A record is torn if a crash interrupted its write, so that only some of its sectors reached the
+//! disk. The log can be cut off before a torn record, whereas a corrupt record is an error.
+//!
 //! Owns:       the read position.
 //! Uses:       `disk`, `record`.
 //! Never:      writes; interprets the records (`replay` does that).
@@ -156,8 +159,8 @@ impl<'a> RecordReader<'a> {
     }
 
     fn read_record(&mut self, segment: &Segment, field: u64) -> Result<Next, WalError> {
-        // A length field is aligned to 8 bytes and so lies within one sector. It cannot be torn,
-        // so a field that contradicts itself is corrupt.
+        // A length field is aligned to 8 bytes and so lies within one sector. It is written whole
+        // or not at all, so a field that contradicts itself is corrupt.
         let (len, padding) = record::split_length_field(field);
         if !record::is_exact_length_field(field) {
             return Err(
@@ -174,7 +177,8 @@ impl<'a> RecordReader<'a> {
             // The file ends inside the record: the write was torn, or the length is corrupt.
             let expected = format!("a record of {len} bytes and {padding} of padding");
             let found = format!("{left} bytes to the end of the file");
-            return self.classify(field, &body, true, expected, found);
+            let torn = true;
+            return self.classify(field, &body, torn, expected, found);
         }
 
         // A torn write leaves sectors of zeros inside the record. Depending on their position, the
@@ -189,8 +193,8 @@ impl<'a> RecordReader<'a> {
         };
         if let Some((expected, found)) = self.check_crc(&record) {
             // A checksum record belongs to the header of a segment, which is never torn.
-            let is_seed = Kind::from_number(record.kind) == Some(Kind::Crc);
-            let torn = !is_seed && self.has_unwritten_sector(segment, body_at, len)?;
+            let is_crc_record = Kind::from_number(record.kind) == Some(Kind::Crc);
+            let torn = !is_crc_record && self.has_unwritten_sector(segment, body_at, len)?;
             return self.classify(field, &body, torn, expected, found);
         }
 
@@ -203,12 +207,13 @@ impl<'a> RecordReader<'a> {
     /// Updates the running checksum with the record. If the checksum in the record differs, returns
     /// the expected and the found checksum.
     fn check_crc(&mut self, record: &Record) -> Option<(String, String)> {
-        let is_seed = Kind::from_number(record.kind) == Some(Kind::Crc);
-        let crc = if is_seed { self.crc } else { crc32c::crc32c_append(self.crc, &record.data) };
+        let is_crc_record = Kind::from_number(record.kind) == Some(Kind::Crc);
+        let crc =
+            if is_crc_record { self.crc } else { crc32c::crc32c_append(self.crc, &record.data) };
 
-        // When reading starts in the middle of the log, the checksum at the start of the first
-        // segment is accepted as given.
-        let starts_reading = is_seed && crc == 0;
+        // When reading starts in the middle of the log, the running checksum is still 0. The
+        // checksum at the start of the first segment is then accepted as given.
+        let starts_reading = is_crc_record && crc == 0;
         if !starts_reading && crc != record.crc {
             return Some((format!("checksum {crc:08x}"), format!("{:08x}", record.crc)));
         }
@@ -244,10 +249,12 @@ impl<'a> RecordReader<'a> {
         expected: String,
         found: String,
     ) -> Result<Next, WalError> {
+        // A record states its length twice: in the length field, and in the protobuf encoding of
+        // its body.
         let (len, _) = record::split_length_field(field);
         let announced = announced_len(arrived(body, self.offset));
-        let agrees = announced.is_none_or(|announced| announced == len);
-        if torn && agrees {
+        let lengths_agree = announced.is_none_or(|announced| announced == len);
+        if torn && lengths_agree {
             self.torn_or(expected, found)
         } else {
             Err(self.corrupt(expected, found))

@@ -116,7 +116,7 @@ pub(crate) fn open_listed(
 }
 
 /// Opens and reads the log after the snapshot `start`. `claim` gets the segments before they are
-/// read.
+/// read, so that a writer can lock them.
 pub(crate) fn open_and_replay(
     disk: &dyn Disk,
     dir: &Path,
@@ -266,6 +266,7 @@ impl State<'_> {
     fn entry(&mut self, reader: &RecordReader<'_>, entry: Entry, at: u64) -> Result<(), WalError> {
         self.last_index = LogIndex(entry.index);
 
+        // The entry after the snapshot has position 0 in `entries`.
         let Some(position) =
             entry.index.checked_sub(self.start.index).and_then(|n| n.checked_sub(1))
         else {
@@ -277,7 +278,8 @@ impl State<'_> {
         let entries = &mut self.replay.entries;
         match usize::try_from(position) {
             Ok(position) if position <= entries.len() => entries.truncate(position),
-            // The entry leaves a gap, which the writer never does.
+            // Entries are missing before this entry: the log is corrupt, or it continues from a
+            // received snapshot that is newer than `start`.
             _ => {
                 let next = self.start.index + entries.len() as u64 + 1;
                 let expected = format!("an entry with index {next} or lower");
@@ -338,8 +340,8 @@ pub(crate) fn checked_kind(record: &Record, at: u64) -> Option<Kind> {
     // an entry's term, or a hard state's vote.
     let has_data = || Entry::decode(record.data.clone()).is_ok_and(|entry| !entry.data.is_empty());
     let is_plausible = match (kind, &record.data[..]) {
-        // An entry of a type other than 0 is a configuration change, which has data. A hard state
-        // has none.
+        // An entry of a type other than 0 is a configuration change, which in etcd has data. A hard
+        // state has none.
         (Kind::Entry, [0x08, 1..=0xff, ..]) => has_data(),
         // A member cannot have voted in term 0.
         (Kind::State, [0x08, 0, 0x10, 1..=0xff, ..]) => false,

@@ -60,11 +60,13 @@ impl Salvage {
             let (record, len) = frame(bytes, at).unwrap_or((Record::default(), 8));
 
             // Each record is checked against the checksum stored in the record before it, so
-            // corruption does not invalidate the rest of the segment.
+            // corruption does not invalidate the rest of the segment. The first record has no
+            // predecessor.
             let is_intact = at == 0 || crc32c::crc32c_append(crc, &record.data) == record.crc;
             crc = record.crc;
 
-            if !is_intact || self.take(record, at as u64).is_none() {
+            let was_added = is_intact && self.add(record, at as u64).is_some();
+            if !was_added {
                 // The unreadable bytes may have held a newer hard state or entry.
                 self.has_last_state = false;
                 self.has_last_entry = false;
@@ -74,7 +76,7 @@ impl Salvage {
     }
 
     /// Adds an intact record to the recovered state. Returns `None` if its content is invalid.
-    fn take(&mut self, record: Record, at: u64) -> Option<()> {
+    fn add(&mut self, record: Record, at: u64) -> Option<()> {
         match checked_kind(&record, at)? {
             Kind::Crc => {}
             // The first record's checksum cannot be verified, and only a checksum record belongs

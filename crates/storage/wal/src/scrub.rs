@@ -41,6 +41,8 @@ impl Scrubber {
         }
     }
 
+    /// Checks the next records of the segment at `path`, and returns their size. If the budget ends
+    /// before the segment does, puts the segment back into the queue for the next step.
     fn check(
         &mut self,
         disk: &dyn Disk,
@@ -60,6 +62,8 @@ impl Scrubber {
 
         // Only the last segment is still being written, so only it needs an explicit end.
         let end = self.segments.is_empty().then_some(self.end);
+
+        // The reader uses only the file and the path, so the two numbers are placeholders.
         let segment = Segment { file, path, sequence: 0, index: LogIndex(0) };
         let mut reader = RecordReader::resume(&segment, from, crc, end.unwrap_or(u64::MAX))?;
 

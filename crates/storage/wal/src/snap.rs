@@ -65,7 +65,7 @@ impl SnapStore {
         file.write_at(0, encoded).map_err(failed)?;
         file.sync_data().map_err(failed)?;
 
-        // The caller records the snapshot in the log next, so the name must be durable too.
+        // A snapshot record in the log may refer to this file, so its name must be durable too.
         self.disk.rename(&temp, &path).map_err(failed)?;
         self.sync_dir()?;
         Ok(path)
@@ -92,7 +92,7 @@ impl SnapStore {
     fn newest(
         &self,
         valid: &[WalSnapshot],
-        broken: impl Fn(&str) -> Result<(), WalError>,
+        on_corrupt: impl Fn(&str) -> Result<(), WalError>,
     ) -> Result<Option<Snapshot>, WalError> {
         let is_valid = |snapshot: &Snapshot| {
             let metadata = &snapshot.metadata;
@@ -104,10 +104,10 @@ impl SnapStore {
         for name in self.names()?.into_iter().rev() {
             match self.load(&name) {
                 Ok(snapshot) if is_valid(&snapshot) => return Ok(Some(snapshot)),
-                // The file is written before its record, so a crash can leave a file that the log
-                // does not confirm.
+                // A crash can leave a file whose record in the log is missing, or above the commit
+                // index.
                 Ok(_) => {}
-                Err(WalError::Corrupt { .. }) => broken(&name)?,
+                Err(WalError::Corrupt { .. }) => on_corrupt(&name)?,
                 // An I/O error does not show that the file is bad, so it must not be set aside.
                 Err(error) => return Err(error),
             }

@@ -1,5 +1,8 @@
 //! The log of a running member: appends, group commits, new segments and the release of old ones.
 //!
+//! A segment is one file of the log, and the tail is the last segment. A group commit is one flush:
+//! it writes all queued records together.
+//!
 //! Owns:       the open segments and their locks.
 //! Uses:       `appender`, `disk`, `record`, `replay`.
 //! Never:      decides when to sync; continues after a failed write or sync.
@@ -145,11 +148,13 @@ impl Wal {
         wal.write_pending()?;
         wal.sync_tail()?;
 
+        wal.name_tail(prepared)?;
+
         // The directory itself may be new. Unless its parent is synced too, a crash could lose the
         // directory with the synced segment in it.
-        wal.name_tail(prepared)?;
         if !options.no_sync {
-            disk::sync_names_above(&*wal.disk, dir, 1)
+            let parent_levels = 1;
+            disk::sync_names_above(&*wal.disk, dir, parent_levels)
                 .map_err(|source| WalError::io("sync directory of", dir, source))?;
         }
         Ok(wal)
@@ -249,8 +254,9 @@ impl Wal {
         self.check_usable()?;
 
         for entry in entries {
-            // An index at or below `last` is allowed: replay lets the later record replace the
-            // earlier entries from that index on.
+            // Entries continue after the last entry or after the newest snapshot. A lower index is
+            // allowed too: replay lets the later record replace the earlier entries from that index
+            // on.
             let last = self.last_index.max(self.snapshot_index);
             assert!(entry.index <= last.0 + 1, "entry {} leaves a gap after {last}", entry.index);
 
@@ -319,11 +325,11 @@ impl Wal {
     pub fn release_to(&mut self, index: LogIndex) -> Result<(), WalError> {
         self.check_usable()?;
 
-        // Replay from the snapshot may begin in the last segment that starts below `index`. That is
-        // the segment before `first_above` or, without such a position, the current segment.
-        let first_above = self.segments.iter().position(|segment| segment.index >= index);
+        // Replay from the snapshot may begin in the last segment that starts below `index`, so that
+        // segment stays locked. If all segments start below `index`, it is the tail.
+        let first_not_below = self.segments.iter().position(|segment| segment.index >= index);
         let last = self.segments.len() - 1;
-        let released = first_above.map_or(last, |at| at.saturating_sub(1));
+        let released = first_not_below.map_or(last, |at| at.saturating_sub(1));
 
         // Closing a segment releases its lock.
         self.segments.drain(..released);

@@ -129,7 +129,8 @@ impl Appender {
         let end = self.page_at + filled as u64;
         let mut len = filled;
         let fits_twice = records <= JOURNAL_ZEROS_BYTES / 2;
-        if self.is_journaled && end > self.zeroed && fits_twice {
+        let passes_zeros = end > self.zeroed;
+        if self.is_journaled && passes_zeros && fits_twice {
             let ahead = (end + JOURNAL_ZEROS_BYTES as u64).next_multiple_of(PAGE_BYTES as u64);
             self.zeroed = ahead.min(self.file_bytes).max(end);
             len += usize::try_from(self.zeroed - end).unwrap_or(0);
