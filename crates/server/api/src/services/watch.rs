@@ -310,9 +310,12 @@ impl Session {
         if !self.checks.is_current(self.call.parties()) {
             Box::pin(self.wait_for_permission(&items)).await;
         }
-        for item in items {
+        let mut items = items.into_iter();
+        while let Some(item) = items.next() {
             self.memory.follow(&item);
-            let Some(response) = self.encode_permitted(item, &mut batch)? else { continue };
+            let Some(response) = self.encode_permitted(item, items.as_slice(), &mut batch)? else {
+                continue;
+            };
             match rows.as_ref().filter(|_| response.events.bytes_on_disk() > 0) {
                 Some(rows) => {
                     batch.append(Box::pin(encode_from_disk(rows, &self.client, response)).await?)
@@ -360,6 +363,7 @@ impl Session {
     fn encode_permitted(
         &mut self,
         item: WatchItem,
+        later: &[WatchItem],
         batch: &mut Batch,
     ) -> Result<Option<Events>, Error> {
         match self.checks.delivery(&self.call.checks, self.call.parties(), &item) {
@@ -367,7 +371,7 @@ impl Session {
             Delivery::Skip => Ok(None),
             Delivery::Revoke { id, revision, error } => {
                 Error::logged_out(error).map_or(Ok(()), Err)?;
-                self.stream.cancel(id);
+                self.stream.revoke(id, later);
                 let cancel_reason = refusal_text(Refusal::Denied(error));
                 self.encode(WatchItem::Canceled { id, revision }, cancel_reason, batch)
             }

@@ -74,6 +74,16 @@ impl WatchStream {
         }
     }
 
+    /// Cancels the watcher of a response that the user may not read. `later` are the responses after
+    /// it that the caller has already taken.
+    pub fn revoke(&self, id: i64, later: &[WatchItem]) {
+        // If the client has cancelled that watcher already, its ID may belong to a new watcher.
+        let cancels_it = |item: &WatchItem| matches!(*item, WatchItem::Canceled { id: canceled, .. } if canceled == id);
+        if !later.iter().any(cancels_it) && !self.queue.contains(cancels_it) {
+            self.cancel(id);
+        }
+    }
+
     /// Queues a progress response for the whole stream, if all its watchers have received all past
     /// events. The client then has everything that was applied before this call.
     pub async fn request_progress(&self) {

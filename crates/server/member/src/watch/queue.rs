@@ -279,6 +279,11 @@ impl Queue {
         items.bytes_on_disk > 0 && items.items.iter().any(needs_rows)
     }
 
+    /// Whether one of the queued responses matches.
+    pub(crate) fn contains(&self, matches: impl Fn(&WatchItem) -> bool) -> bool {
+        self.lock().items.iter().any(matches)
+    }
+
     /// Returns the number of queued events.
     pub(crate) fn events(&self) -> usize {
         self.lock().events
