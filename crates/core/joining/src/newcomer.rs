@@ -225,11 +225,10 @@ impl Newcomer {
                 && self.plan.as_ref().is_none_or(|own| own.cluster == plan.cluster)
         });
 
-        // Of several plans, the one with the lowest rank wins.
         offered.chain(self.plan.clone()).min_by_key(|plan| match plan.source {
             Source::Nothing => 0,
-            // Prefer the leader: if a member starts late, retention may already have deleted the
-            // restore point from the archive.
+            // Prefer the leader to the archive: if a member starts late, retention may already have
+            // deleted the restore point.
             Source::Leader => 1,
             Source::Archive(_) => 2,
         })

@@ -86,13 +86,14 @@ impl Situation {
             return Self::Superseded;
         }
 
-        // A copy at a new address may be a drill, which must be able to follow `--recover-from`.
+        // A copy at a new address may be a drill: a rehearsal of a recovery beside the original.
+        // It must be able to follow `--recover-from`.
         if let (Occupant::Original(url), Address::Known) = (occupant, address) {
             return Self::Copy(url.clone());
         }
 
-        // A recorded conflict lasts even while the rivals are silent. A tie is not recorded, and
-        // lasts only while both sides see each other.
+        // A recorded conflict lasts even while the rivals are silent. A tie that is first seen
+        // during a start is not recorded, and lasts only while both sides see each other.
         if !conflict.rivals.is_empty() {
             return Self::Conflict(conflict.rivals.clone());
         }

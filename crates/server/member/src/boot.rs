@@ -502,8 +502,9 @@ fn force_new_cluster(
     conf_state: &ConfState,
     consistent: LogIndex,
 ) -> Result<(), BootError> {
-    // A crash may have lost the last commit index, but whatever was applied is committed. Entries
-    // after it are dropped only if a clean stop has recorded that they were never acknowledged.
+    // A crash may have lost the last commit index, but whatever was applied is committed. Of the
+    // later entries, this drops those that a clean stop has recorded as never acknowledged.
+    // `bootstrap::force_new_cluster` also drops all from the first configuration change on.
     let commit = replay.hard_state.commit.max(consistent.0);
     let tail = CleanStop::split_off_unacknowledged(
         &**disk,
@@ -524,7 +525,7 @@ fn force_new_cluster(
         consistent,
     );
 
-    // A killed member may have acknowledged entries after its commit index, so these were kept.
+    // A killed member may have acknowledged entries after its commit index, so some may be kept.
     let tail = &forced.kept[forced.kept.partition_point(|entry| entry.index <= commit)..];
     if let Some(requests) = apply::summarize_requests(tail) {
         tracing::warn!(requests, "no clean stop recorded: applying requests that may have failed");

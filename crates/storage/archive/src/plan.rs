@@ -154,6 +154,7 @@ impl<'a> Plan<'a> {
     /// Starts from the newest base that leads to the state and satisfies `accepts`, or else from
     /// the oldest. Returns false if no base leads there.
     pub fn choose_base(&mut self, accepts: impl Fn(&BaseId) -> bool) -> bool {
+        // `avoid` may have removed objects, which can split the span.
         let spans = self.history.spans();
         let Some(span) = spans.iter().find(|span| Target::Index(self.last).is_in(span)) else {
             return false;

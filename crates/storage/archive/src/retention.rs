@@ -199,8 +199,9 @@ impl Retention {
         let (expired, current): (Vec<_>, Vec<_>) =
             ticks.into_iter().partition(|tick| running_ms - tick.running_ms >= self.retention_ms);
 
-        // A history that began while the store was swapped has restarted its ticks at zero. Such a
-        // tick looks old but names a recent base, so it must not become the cutoff.
+        // The store can be replaced for a while, as when its volume is unmounted. A history that
+        // began during that time has restarted its ticks at zero. Such a tick looks old but names
+        // a recent base, so it must not become the cutoff.
         let is_in_order =
             |tick: &Tick| current.iter().all(|later| tick.base_index <= later.base_index);
         let Some(cutoff) = expired.into_iter().filter(is_in_order).max() else { return Ok(()) };

@@ -236,8 +236,8 @@ pub enum Delivery {
     Send,
     /// It belongs to a watcher that the client already knows is cancelled.
     Skip,
-    /// The user may no longer read one of its events. The caller must cancel the watcher, and tell
-    /// the client so in place of the item.
+    /// The user may no longer read one of its events. The caller must end the watcher with
+    /// `WatchStream::revoke`, and tell the client so in place of the item.
     Revoke {
         /// ID of the watcher.
         id: i64,

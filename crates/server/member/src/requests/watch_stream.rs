@@ -78,7 +78,10 @@ impl WatchStream {
     /// it that the caller has already taken.
     pub fn revoke(&self, id: i64, later: &[WatchItem]) {
         // If the client has cancelled that watcher already, its ID may belong to a new watcher.
-        let cancels_it = |item: &WatchItem| matches!(*item, WatchItem::Canceled { id: canceled, .. } if canceled == id);
+        let cancels_it = |item: &WatchItem| match *item {
+            WatchItem::Canceled { id: canceled, .. } => canceled == id,
+            _ => false,
+        };
         if !later.iter().any(cancels_it) && !self.queue.contains(cancels_it) {
             self.cancel(id);
         }

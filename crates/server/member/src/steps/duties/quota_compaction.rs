@@ -78,7 +78,8 @@ impl QuotaCompaction {
         }
     }
 
-    /// Returns the time of the next run; `None` while waiting for a proposal or a commit.
+    /// Returns the time of the next run; `None` if nothing is due, or while waiting for a proposal
+    /// or a commit.
     pub(super) fn run(
         &mut self,
         shared: &DutiesHandles,
@@ -93,7 +94,7 @@ impl QuotaCompaction {
         }
 
         if self.packing.poll_end() {
-            // The last survey has counted the gaps as live data.
+            // The last survey has counted the unused space within pages as live data.
             self.live_bytes = 0;
             self.full_at = None;
             self.not_before = shared.clock.now();
@@ -112,8 +113,8 @@ impl QuotaCompaction {
             Some(round) => self.advance(shared, proposer, round, reading, host)?,
         };
 
-        // Until the packing has ended, it is not known that live data fills the quota.
         let hold_bytes = self.budget(reading).map(|budget| budget.hold_bytes);
+        // Until the packing has ended, it is not known that live data fills the quota.
         let while_packing = self.packing.is_running().then_some(reading.space.quota_bytes);
         shared.quota.gate.hold_at(hold_bytes.or(while_packing));
         Ok(next)

@@ -19,7 +19,7 @@ use crate::steps::handles::DutiesHandles;
 
 /// Timeout for one peer to return its member list.
 const LIST_TIMEOUT: Duration = Duration::from_secs(1);
-/// Backoff before asking all peers again, if none responded.
+/// Backoff before asking all peers again, if no peer has listed this member.
 const LIST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Admits a newly restored member to its cluster.
@@ -38,14 +38,14 @@ impl Admission {
 
         driver.become_passive();
         tracing::info!(
-        local = %shared.local,
-        "this member starts from a restored snapshot; it stays passive until a peer \
-         confirms that it has never run in the cluster"
-            );
+            local = %shared.local,
+            "this member starts from a restored snapshot; it stays passive until a peer \
+             confirms that it has never run in the cluster"
+        );
         Some(Self::Due(shared.clock.now()))
     }
 
-    /// Returns when the peers are asked again, unless they are being asked.
+    /// Returns the time of the next round; `None` during a round and after the admission.
     ///
     /// # Errors
     /// The member has run in the cluster of a peer. Its restored data is then not part of the
