@@ -121,6 +121,11 @@ impl SetBuilder {
     /// result does not depend on the order of the keys.
     pub(crate) fn add(&mut self, data: Data, ttl: u32) {
         self.data.insert(data);
+        self.limit_ttl(ttl);
+    }
+
+    /// Counts the TTL of a record whose data the set already stands for.
+    pub(crate) fn limit_ttl(&mut self, ttl: u32) {
         self.ttl = Some(self.ttl.map_or(ttl, |shortest| shortest.min(ttl)));
     }
 

@@ -77,6 +77,8 @@ impl Lookup<'_> {
                 Host::Address(address) => {
                     let of_target = addresses.entry((kind_of(address), target.name.clone()));
                     of_target.or_default().add(Data::Address(*address), ttl);
+                    set.limit_ttl(ttl);
+
                     // With `targetstrip`, several records share a target. SRV lists each pair of
                     // target and port once, even if the records differ in priority or weight.
                     kind != Kind::Srv || endpoints.insert((&target.name, port))
