@@ -48,12 +48,13 @@ pub(in crate::v3::files) async fn apply(job: &Job<'_>, mut plan: Plan) -> Result
         tree: &tree,
         total: total as u64,
         done: Cell::new(0),
+        open: Cell::new(0),
         kept: RefCell::default(),
         bar: RefCell::new(ProgressBar::new("applied")),
     };
     let outcome = session::until_interrupted(writer.write(job, plan, deletes_first)).await;
     writer.bar.borrow_mut().end();
-    note(&format!("applied {}", count_keys(writer.done.get())));
+    note(&writer.summary());
     outcome.map_err(with_rerun_hint)?;
 
     let mut leftovers = Leftovers::expecting(writer.kept.take());
@@ -95,6 +96,8 @@ struct Writer<'a> {
     tree: &'a Tree,
     total: u64,
     done: Cell<usize>,
+    /// Number of keys whose write was sent, with an unknown outcome.
+    open: Cell<usize>,
     /// Directories that could not be deleted.
     kept: RefCell<Vec<Vec<u8>>>,
     bar: RefCell<ProgressBar>,
@@ -168,6 +171,23 @@ impl Writer<'_> {
     }
 
     async fn step(&self, step: &Step) -> Result<(), Stop> {
+        // An interrupt drops this future, so the key counts as open before it is sent.
+        self.open.update(|open| open + 1);
+        let mut may_have_written = false;
+        let outcome = self.send_with_retries(step, &mut may_have_written).await;
+
+        if outcome.is_ok() || !may_have_written {
+            self.open.update(|open| open - 1);
+        }
+        outcome
+    }
+
+    /// Sets `may_have_written` if an attempt ends without a result.
+    async fn send_with_retries(
+        &self,
+        step: &Step,
+        may_have_written: &mut bool,
+    ) -> Result<(), Stop> {
         let mut attempts = 0;
         loop {
             attempts += 1;
@@ -182,6 +202,7 @@ impl Writer<'_> {
                 }
                 Err(error) => error,
             };
+            *may_have_written |= may_pass(&error);
 
             // The key tells a conflict from a write that has succeeded without a response.
             match self.tree.get(&step.key, false).await.map(|node| node.map(stored)) {
@@ -218,6 +239,14 @@ impl Writer<'_> {
             None => keys.delete(&step.key, Delete { dir, prev_index, ..Delete::default() }).await,
         };
         response.map(drop)
+    }
+
+    fn summary(&self) -> String {
+        let applied = format!("applied {}", count_keys(self.done.get()));
+        match self.open.get() {
+            0 => applied,
+            open => format!("{applied}; {open} more may have been written"),
+        }
     }
 
     fn count_done(&self) {

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
-use std::thread;
+use std::thread::{self, JoinHandle};
 
 use e2e::operator::hinted;
 use e2e::{Etcdctl, Exit, Finished, Operator, TIMEOUT, eventually};
@@ -38,25 +38,45 @@ fn a_write_that_is_overwritten_before_the_retry_is_not_denied() {
     assert_eq!(site.keys("/app/"), "/app/a old");
 }
 
+#[test]
+fn a_v2_write_that_is_overwritten_before_the_retry_is_not_denied() {
+    let mut site = Operator::start("settings-lost-v2", 1, &[("enable-v2", "true")]);
+    site.ok("ETCDCTL_API=2 etcdctl set /app/a old");
+    let (apply, connection) = start_apply(&site, &["--v2"]);
+
+    site.wait_for("ETCDCTL_API=2 etcdctl get /app/a", VALUE);
+    site.ok("ETCDCTL_API=2 etcdctl set /app/a theirs");
+    connection.shutdown(Shutdown::Both).unwrap();
+
+    let output = apply.join().unwrap();
+    assert_eq!(output.exit, Exit::Code(75), "{}", output.stderr);
+    assert!(output.stderr.contains("1 more may have been written"), "{}", output.stderr);
+}
+
 /// Applies a file with one change. `meanwhile` runs after the write, and before `etcdctl` learns that
 /// its connection is broken.
 fn apply_with_lost_response(site: &mut Operator, meanwhile: impl Fn(&mut Operator)) -> Finished {
     site.ok("etcdctl put /app/a old");
-    let listener = TcpListener::bind((site.cluster.addresses().claim(), 0)).expect("bind");
-    let etcdctl =
-        Etcdctl::ours(vec![format!("http://{}", listener.local_addr().expect("an address"))]);
-    let silenced = start_relay(listener, site.cluster.member(0).client());
+    let (apply, connection) = start_apply(site, &[]);
 
-    let arguments = ["apply", "/app/", "-", "--yes", "--command-timeout", "60s"];
-    let apply = thread::spawn(move || etcdctl.run_with_input(&arguments, &format!("a: {VALUE}")));
-
-    let connection = silenced.recv_timeout(TIMEOUT).expect("the transaction");
     let client = site.cluster.connect(0);
     eventually("the write", TIMEOUT, || (client.get("/app/a") == VALUE).then_some(()));
     meanwhile(site);
 
     connection.shutdown(Shutdown::Both).expect("close");
     apply.join().expect("etcdctl ends")
+}
+
+/// Starts `apply` through a relay. Returns once the write is sent, with the connection that carried it.
+fn start_apply(site: &Operator, flags: &[&'static str]) -> (JoinHandle<Finished>, TcpStream) {
+    let listener = TcpListener::bind((site.cluster.addresses().claim(), 0)).expect("bind");
+    let address = listener.local_addr().expect("an address");
+    let etcdctl = Etcdctl::ours(vec![format!("http://{address}")]);
+    let silenced = start_relay(listener, site.cluster.member(0).client());
+
+    let arguments = [&["apply", "/app/", "-", "--yes", "--command-timeout", "60s"], flags].concat();
+    let apply = thread::spawn(move || etcdctl.run_with_input(&arguments, &format!("a: {VALUE}")));
+    (apply, silenced.recv_timeout(TIMEOUT).expect("the write"))
 }
 
 /// Relays connections to a member. When [`VALUE`] is sent for the first time, the relay discards all
