@@ -68,8 +68,8 @@ impl Alarms {
             ACTION_DEACTIVATE if self.raised.remove(&entry) => {
                 (vec![member], vec![Op::delete(Bucket::Alarm, row_key(&member))])
             }
-            // Disarming an inactive alarm has no effect. As in Go etcd, neither has an unknown
-            // action.
+            // Disarming an inactive alarm has no effect. As in Go etcd, an unknown action has no
+            // effect either.
             _ => (Vec::new(), Vec::new()),
         }
     }

@@ -1,7 +1,8 @@
 //! The members and the version of the cluster, as defined by the log.
 //!
-//! After a restart, the entries between the raft snapshot and the end of the database are
-//! *replayed*. If the member rows of the database cannot be trusted, the replay *rebuilds* them.
+//! After a restart, the entries between the raft snapshot and the last entry in the database are
+//! *replayed*. The member rows of the database cannot always be trusted, because some releases of
+//! etcd 3.5 leave wrong rows. In that case, the replay *rebuilds* them.
 //!
 //! Owns:       the membership at the consistent index (the last entry in the database), the
 //!             separate membership during a replay, the downgrade info.
@@ -75,7 +76,8 @@ impl Cluster {
         Self { members, replay, downgrade, lowered_from: None }
     }
 
-    /// Returns the most recent membership that is known.
+    /// Returns the most recent membership that can be trusted: the replayed membership while the
+    /// member rows are being rebuilt, and otherwise the membership at the consistent index.
     pub(crate) fn members(&self) -> &Membership {
         match &self.replay {
             Some(Replay { members, distrusted_rows: Some(_) }) => members,
@@ -172,8 +174,9 @@ impl Cluster {
             && before > version
         {
             local.push(Local::ClusterVersionLowered);
-            // `downgrade cancel` returns to this version. During a replay, the value from the
-            // database is at least as recent.
+            // `downgrade cancel` returns to the version before the downgrade. A replayed entry
+            // must not overwrite `lowered_from`, which was restored from the database and may
+            // come from a later downgrade.
             if stage == Stage::New {
                 self.lowered_from = Some(before);
             }
@@ -185,7 +188,8 @@ impl Cluster {
     /// Records the target version of a downgrade that starts, or, if `target` is `None`, the end of
     /// a downgrade.
     pub(crate) fn set_downgrade(&mut self, stage: Stage, target: Option<&str>) -> Effect {
-        // The downgrade info exists only as a database row, which already has a replayed change.
+        // The downgrade info is stored only in the database, which already contains the change of
+        // a replayed entry.
         if stage == Stage::Replay {
             return Effect::default();
         }
@@ -216,7 +220,8 @@ impl Cluster {
         let version = known_version.or(members.version);
 
         // The ID of a removed member must never be used again, so the removals in the database are
-        // kept. But no ID may be both present and removed, and there the replay decides.
+        // kept. But no ID may be both present and removed. If the replay ends with a member that
+        // the database lists as removed, the member stays and the removal is dropped.
         let removed_before = std::mem::take(&mut self.members.removed);
         self.members = Membership { version, ..members };
         let present = &self.members.members;
@@ -242,9 +247,10 @@ impl Cluster {
         match stage {
             Stage::New => Effect { ops, v2, local },
             Stage::Replay => {
-                // If the member rows are trusted, this member started with their membership, and
-                // the replayed changes are outdated. But a member that was removed must stop again
-                // after a restart.
+                // If the member rows are trusted, this member started with the newest membership.
+                // Acting on an older change, such as connecting to a peer that was removed later,
+                // would be wrong. The exception is `SelfRemoved`: a member that was removed must
+                // stop again after a restart.
                 let is_rebuilding = self.is_rebuilding();
                 let mut local = local;
                 local.retain(|effect| is_rebuilding || *effect == Local::SelfRemoved);

@@ -60,8 +60,9 @@ impl Machine {
         Ok(ConfDecision { change: accepted.then_some(change), request_id, outcome })
     }
 
-    /// Applies a configuration change after raft has accepted it. `conf_state` is the resulting
-    /// configuration of raft.
+    /// Applies a configuration change entry, after raft has been told the `decision`. `conf_state`
+    /// is raft's resulting configuration. A refused change is applied too: it advances the applied
+    /// index and produces an error reply.
     ///
     /// # Errors
     /// The entry has the wrong index.

@@ -3,8 +3,8 @@
 //! Owns:       the data types shared by the state machine and its caller.
 //! Uses:       `types`, `mvcc`, `v2store`, `membership`, `proto` for rows and replies.
 //! Never:      contains behaviour.
-//! Invariants: a `FatalError` is never shown to a client; a complete `Reply` is the same on every
-//!             member.
+//! Invariants: a `FatalError` is never shown to a client. A `Reply` is the same on every member,
+//!             except for what depends on the member's own quota, memory limits or clock.
 //! Source:     internals/peer-protocol.md.
 
 use std::ops::ControlFlow;
@@ -47,9 +47,9 @@ pub trait Source {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), HistoryError>;
 
-    /// Returns all rows of the bucket `key` as one or more consecutive runs, like those of
-    /// [`crate::read_run`]. An implementation may read the runs in parallel. Together they may keep
-    /// at most `bytes_max` bytes of values in memory.
+    /// Returns all rows of the bucket `key`, split into consecutive ranges of rows (*runs*), so
+    /// that an implementation can read them in parallel. [`crate::read_run`] reads the bucket as a
+    /// single run. All runs together may keep at most `bytes_max` bytes of values in memory.
     ///
     /// # Errors
     /// The database cannot be read, or a row is malformed.
@@ -161,7 +161,8 @@ pub struct Applied {
     pub events: Vec<mvcc::Event>,
     /// Number of keys that were deleted with their lease.
     pub revoked_keys: u64,
-    /// The number of keys that the entry has left to [`crate::Machine::delete_step`].
+    /// Number of keys that the entry has deleted, but whose tombstones are still to be written by
+    /// [`crate::Machine::delete_step`].
     pub deferred_keys: usize,
     /// Changes of the v2 tree, including changes of the members that are stored there.
     pub v2_events: Vec<Arc<v2store::Event>>,
@@ -177,7 +178,8 @@ pub struct Applied {
 pub enum Reply {
     /// Reply to a v3 request.
     V3(Result<Response, EtcdError>),
-    /// Reply to a v2 request. Both kinds are boxed, because they would make every reply large.
+    /// Reply to a v2 request. The event and the error are boxed, because they would make every
+    /// `Reply` large.
     V2(Result<Box<v2store::Event>, Box<V2Error>>),
     /// Reply to a membership change: the members after the change.
     Members(Result<Vec<Member>, MembershipError>),
@@ -252,13 +254,13 @@ pub enum Local {
         /// Its remaining time; 0 clears the checkpoint.
         remaining_seconds: i64,
     },
-    /// The first entry of a new term was applied. Waiting linearizable reads must be repeated, and
-    /// a new leader starts its periodic tasks.
+    /// An empty entry was applied, such as the one with which a leader begins its term. All entries
+    /// of earlier terms are applied by then, so a new leader can start the deadlines of the leases.
     FirstEntryOfTerm,
-    /// The cluster version changed.
+    /// The cluster version was set.
     ClusterVersionSet(ClusterVersion),
-    /// The cluster version was lowered. A checkpoint must follow, because the older release stops
-    /// if it replays the entry that set the higher version.
+    /// The cluster version was lowered. The member must take a raft snapshot soon. Otherwise the
+    /// older release could replay the entry that set the higher version, and would stop there.
     ClusterVersionLowered,
     /// The set of alarms changed.
     AlarmsChanged,
@@ -297,7 +299,8 @@ pub struct Frozen {
     pub term: Term,
     /// Revision of the key-value store.
     pub revision: Revision,
-    /// Lets the receiver of a snapshot check that it continues its own log.
+    /// The positions at which the log skipped terms. The receiver of a snapshot uses them to check
+    /// that the snapshot continues the receiver's own log.
     pub term_jumps: types::TermJumps,
     /// The v2 tree, which also contains the members.
     pub v2: v2store::Store,

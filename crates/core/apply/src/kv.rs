@@ -18,7 +18,7 @@ use crate::alarms::{put_cost, txn_cost};
 use crate::contract::{Applied, FatalError, Local, Response};
 use crate::machine::Machine;
 
-/// The reply to a v3 request, which is the same on every member.
+/// The reply to a v3 request. An error in it goes to the client, and does not stop the member.
 pub(crate) type V3Result = Result<Response, EtcdError>;
 
 impl Machine {
@@ -42,8 +42,9 @@ impl Machine {
             return Ok(Err(error));
         }
 
-        // The quota is local to this member, so it must not decide whether the put is executed.
-        // As in Go etcd, a put over the quota takes effect and then gets an error.
+        // The database has a different size on each member. If the quota decided whether the put
+        // is executed, the members' data could diverge. So, as in Go etcd, a put that exceeds the
+        // quota takes effect, and only its reply is an error.
         let over_quota = self.is_over_quota(cost);
         let leases = &self.leases;
         let outcome = self.kv.put(request, &|id: LeaseId| leases.read().exists(id), history)?;

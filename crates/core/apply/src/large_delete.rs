@@ -1,8 +1,11 @@
-//! Continues entries that delete many keys, and finds the keys that they must reach early.
+//! Finishes large deletes in steps, between later log entries.
+//!
+//! An entry that deletes many keys takes effect at once, but its tombstones are written later. If
+//! a later entry puts one of those keys, that key's tombstone must be written first.
 //!
 //! Owns:       nothing.
 //! Uses:       `mvcc`'s delete in steps.
-//! Never:      lets an entry pass whose result could depend on how far the delete has progressed.
+//! Never:      applies an entry whose result could depend on how far the delete has progressed.
 //! Invariants: every member gets the same results, no matter when it runs the steps. The leases
 //!             show no key that the store shows as deleted.
 //! Source:     docs/decisions/0051-large-deletes-in-steps.md.
@@ -21,7 +24,7 @@ use crate::request::Request;
 #[derive(Debug)]
 #[must_use]
 pub struct Continued {
-    /// More rows and events of the entry.
+    /// The rows and events that this step adds to those of the deleting entry.
     pub applied: Applied,
     /// The position of these events among all events of the entry.
     pub position: usize,
@@ -35,8 +38,8 @@ impl Machine {
         self.kv.unfinished_delete().is_none() || self.blocking_keys(entry).is_empty()
     }
 
-    /// Returns the keys that a normal entry may put, and that an unfinished delete has not reached.
-    /// The tombstones of these keys must be written before the entry is applied: call
+    /// Returns the keys that a normal entry may put, and whose tombstones an unfinished delete has
+    /// yet to write. These tombstones must be written before the entry is applied: call
     /// [`Machine::delete_step`] with each key until it returns `None`.
     #[must_use]
     pub fn blocking_keys(&self, entry: &Entry) -> Vec<Bytes> {
@@ -55,7 +58,8 @@ impl Machine {
     }
 
     /// Runs [`mvcc::Store::delete_step`]. The caller must not commit any rows while a delete is
-    /// unfinished, because the commit would record its entry as applied.
+    /// unfinished. The commit would record the deleting entry as applied, so after a crash the
+    /// remaining tombstones would never be written.
     pub fn delete_step(&mut self, key: Option<&Bytes>) -> Option<Continued> {
         let outcome = self.kv.delete_step(key)?;
         let mut applied = Applied { revision: outcome.reply.main, ..Applied::default() };

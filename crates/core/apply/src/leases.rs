@@ -18,8 +18,8 @@ use crate::kv::{V3Result, within_quota};
 use crate::machine::Machine;
 use crate::position::lease_key;
 
-/// From this cluster version on, lease checkpoints are stored in the database row of the lease.
-/// Older members do not support that.
+/// From this cluster version on, lease checkpoints are stored in the database row of the lease, as
+/// Go etcd does by default.
 const CHECKPOINT_PERSISTED_FROM: ClusterVersion = ClusterVersion { major: 3, minor: 6 };
 
 impl Machine {

@@ -6,9 +6,9 @@
 //!             `auth`, `authors`, `gojson`.
 //! Never:      I/O, clocks, randomness, threads; changed rows are returned as values, and old
 //!             values are read through `mvcc::History`.
-//! Invariants: the same entries give the same rows, replies and hashes on every member; no entry is
-//!             applied twice; a failure is either a reply that all members compute, or a
-//!             [`FatalError`] that stops this member before its state can differ.
+//! Invariants: the same entries give the same replicated state on every member; no entry is applied
+//!             twice; a failure is either an error reply, after which all members still have the
+//!             same state, or a [`FatalError`] that stops this member before its state can differ.
 //! Source:     internals/peer-protocol.md; internals/disk-formats.md; docs/format/engine-rows.md.
 
 mod contract;

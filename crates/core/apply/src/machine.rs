@@ -127,7 +127,7 @@ impl Machine {
 
     /// Returns the rows that must be part of every commit to the database: the index and term of
     /// the last entry in the database, the position of the v2 rows, the state of the v2 history,
-    /// the pinned rows, and the newest stamps.
+    /// the cluster version before the last downgrade, the term jumps, and the newest stamps.
     #[must_use]
     pub fn meta_ops(&self) -> Vec<Op> {
         let v2 = V2Position {
@@ -233,7 +233,8 @@ impl Machine {
         self.v2.observe_time(now_unix_ns);
     }
 
-    /// Returns the members. During a replay, these are the members known so far.
+    /// Returns the members. While the member rows are being rebuilt after a restart, these are the
+    /// members as of the last replayed entry.
     #[must_use]
     pub fn membership(&self) -> &membership::Membership {
         self.cluster.members()
@@ -362,8 +363,8 @@ impl Machine {
         self.applied = position;
 
         // During a replay, the database is ahead of the entry, and its positions must not move
-        // back. The last replayed entry has the same index and only sets the term, which is missing
-        // in a database written by Go etcd 3.4.
+        // back. Equal indexes are included because Go etcd 3.4 stores no term in the database: the
+        // last replayed entry has the index of the database, and supplies the missing term.
         if self.consistent.index <= position.index {
             self.consistent = position;
         }

@@ -1,7 +1,7 @@
 //! The database rows that record the last log entry whose changes are in the database.
 //!
-//! Owns:       `meta/consistent_index`, `meta/term`, `etchV2Meta/position`, and the rows pinned to
-//!             them.
+//! Owns:       `meta/consistent_index`, `meta/term`, `etchV2Meta/position`, and the *pinned* rows,
+//!             which are valid only together with that index and term.
 //! Uses:       `types`.
 //! Never:      decides which rows are trusted; `restore` does that.
 //! Invariants: a row is read exactly as it was written, or it is refused.
@@ -89,9 +89,11 @@ pub(crate) fn meta_ops(index: LogIndex, term: Term, v2: V2Position) -> Vec<Op> {
     ]
 }
 
-/// Returns a pinned row of `etchV2Meta`: a row that is valid only at the position `last`, and so
-/// must be part of every commit. The row becomes invalid when a restore or another release writes
-/// to the database. Returns `None` if `value` is empty.
+/// Returns a pinned row of `etchV2Meta`, or `None` if `value` is empty.
+///
+/// Go etcd can write to the database without updating etch's rows, which leaves them outdated. To
+/// detect that, a pinned row begins with the index and term of `last`, the last entry in the
+/// database, and is ignored if they do not match. So the row must be part of every commit.
 pub(crate) fn pinned_op(key: &'static [u8], last: Position, value: &[u8]) -> Option<Op> {
     (!value.is_empty()).then(|| Op::put(Bucket::V2Meta, key, [&pin(last), value].concat()))
 }

@@ -154,8 +154,9 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Checks permissions at apply time, for the same requests as Go etcd. All other requests are
-    /// authorized only by the member that proposes them.
+    /// Checks permissions at apply time. All members must refuse the same writes, so exactly those
+    /// writes are checked that Go etcd checks here. The others, such as compactions and lease
+    /// grants, are authorized only by the member that proposes them.
     pub(crate) fn authorize(self, may: &Authorizer<'_>) -> Result<(), EtcdError> {
         match self {
             Self::Range(range) => may.read(&range.key, &range.range_end),

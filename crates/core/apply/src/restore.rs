@@ -73,7 +73,8 @@ impl Machine {
         let (kv, leases) = restore_kv(source, &settings, &mut restored)?;
 
         // Go etcd does not update the v2 rows, so they may be outdated. They are checked before the
-        // members are read, because trusted v2 rows also vouch for the member rows.
+        // members are read: current v2 rows prove that etch wrote the database last, and then the
+        // member rows can be trusted too.
         let replay_from = Position { index: base.index, term: base.term };
         let stored = v2::restore_stored_tree(source, &settings, consistent, &base, &mut restored)?;
         let trust = Trust { consistent, v2: stored.is_some() };

@@ -22,8 +22,8 @@ impl Machine {
         &self.authors
     }
 
-    /// Records the stamp of the revision that the entry created. Entries from Go etcd have no
-    /// stamp, so at most their `user` is known.
+    /// Records the stamp of the revision that the entry created. Entries from Go etcd carry no
+    /// stamp. For them, only the `user` from the request header is recorded, if there is one.
     pub(crate) fn stamp_revision(&mut self, entry: &Entry, user: &str, applied: &mut Applied) {
         let revision = self.kv.current_revision().0.cast_unsigned();
         let mut author = Vec::new();

@@ -17,7 +17,8 @@ use crate::machine::Machine;
 use crate::position::read_number;
 use crate::restore::restore_auth;
 
-/// Keeps the key of a password revision's row within the database's limit.
+/// The database limits the length of keys, so a user name is cut to this length in the key of its
+/// password revision.
 const NAME_MAX_BYTES: usize = 32_000;
 
 /// The auth revision at which each user's password was set, by user name.
@@ -48,17 +49,21 @@ impl Passwords {
         Self { auth_revision: store.revision(), users: users.collect() }
     }
 
-    /// Returns rows for the password revisions that a Go member's snapshot lacks. They follow from
-    /// comparing each hash with the one in `before`, the state that the snapshot replaces.
+    /// Returns the rows of password revisions that a received snapshot lacks.
+    ///
+    /// Go etcd records no password revisions, so after installing its snapshot, this member would
+    /// accept JWTs for old passwords. The revisions are therefore estimated by comparing each hash
+    /// in the snapshot (`self`) with the hash in `before`, the state that the snapshot replaces.
     #[must_use]
     pub fn missing_rows(&self, before: &Self) -> Vec<Op> {
         let rows = self.users.iter().filter_map(|(name, (hash, stored))| {
             let since = match before.users.get(name) {
                 // The password is unchanged, so the revision that this member knew still holds.
                 Some((old_hash, since)) if old_hash == hash => *since,
-                // The password has changed, but the snapshot does not record when, so the latest
-                // possible revision is assumed. A valid JWT that this revokes is outdated anyway:
-                // etcd would ask for a new login at its next request for a key.
+                // The password has changed, but the snapshot does not record when, so the
+                // snapshot's auth revision is assumed. This also rejects JWTs for the new password
+                // that predate that revision. Little is lost, because etcd refuses a JWT with an
+                // old auth revision at its next request for a key anyway.
                 Some(_) if *stored <= before.auth_revision => self.auth_revision,
                 // The user is new, or the snapshot has recorded the change. Either way, the
                 // password was set after `before`, which gives a lower bound.

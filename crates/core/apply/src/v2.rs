@@ -121,9 +121,11 @@ pub(crate) fn add_results(
     result
 }
 
-/// Returns whether a v2 request is a PUT without conditions. As in Go etcd, only such requests can
-/// change the members and the cluster version. The whole path of the request must match. Go etcd
-/// also accepts keys of users that merely contain such a path, and then crashes.
+/// Returns whether a v2 request is a PUT without conditions. As in Go etcd 3.4, only such requests
+/// can publish a member or set the cluster version.
+///
+/// The caller also requires that the whole path matches. Go etcd accepts a client's key that merely
+/// contains `/0/members/<id>/attributes`, and can then crash.
 fn is_plain_put(request: &V2Request) -> bool {
     request.method == "PUT"
         && request.prev_exist.is_none()
@@ -142,10 +144,11 @@ pub(crate) struct StoredTree {
     pub(crate) events: EventLog,
 }
 
-/// Reads the v2 tree and its history from the database. Returns `None` if their rows cannot be
-/// trusted, for example because they do not end at the last log entry in the database. If the
-/// history is missing, the tree is trusted only when the raft snapshot and the log cannot provide
-/// it.
+/// Reads the v2 tree and its history from the database.
+///
+/// Returns `None` if the caller must rebuild the tree from the raft snapshot and the log. That is
+/// the case if the rows cannot be trusted, for example because they do not end at the last log
+/// entry in the database. It is also the case if the history is missing and a rebuild is possible.
 pub(crate) fn restore_stored_tree(
     source: &dyn Source,
     settings: &Settings,
