@@ -79,8 +79,9 @@ impl<'a> Authorizer<'a> {
     /// Checks a put.
     pub fn put(&self, put: &PutRequest) -> Verdict {
         self.write(&put.key, &[])?;
-        // Without this check, a user could attach a key to another user's lease. The owner of the
-        // lease may not write that key, and so could no longer revoke the lease.
+        // Revoking a lease requires the permission to write all its keys. Without this check, a
+        // user could attach a private key to another user's lease, and so keep that other user
+        // from revoking the lease.
         self.write_lease(LeaseId(put.lease))?;
         if put.prev_kv { self.read(&put.key, &[]) } else { Ok(()) }
     }

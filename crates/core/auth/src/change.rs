@@ -153,7 +153,8 @@ impl Store {
         let role = self.roles.remove(name.as_bytes()).ok_or(EtcdError::RoleNotFound)?;
         let mut rows = vec![Op::delete(Bucket::AuthRoles, role.name.clone())];
 
-        // Otherwise a later role with the same name would be granted to the users of this role.
+        // Users refer to roles by name. If they kept the name, they would get any later role that
+        // is added under that name.
         for mut user in self.holders(name.as_bytes()) {
             user.roles.retain(|held| held != name);
             rows.push(self.put_user(user));
@@ -175,7 +176,9 @@ impl Store {
         let mut role = self.role(&request.name)?.clone();
         let granted = &mut role.key_permission;
 
-        // Go compares only the first permission with this key, and all members must decide alike.
+        // Granting the same range again only changes the type of the permission. Go looks for that
+        // range only in the first permission with this start key, and adds a duplicate if the range
+        // comes later. All members must store the same permissions, so etch does the same.
         let first = granted.iter_mut().find(|granted| granted.key == key);
         if let Some(same) = first.filter(|first| first.range_end == range_end) {
             same.perm_type = *perm_type;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Maximum number of tokens; 3,000 logins per second reach it with the default lifetime. Beyond it
-/// old tokens are dropped, and their clients log in again.
+/// Maximum number of tokens. With the default lifetime of 300 s, about 3,300 logins per second
+/// reach it. Further logins then displace valid tokens, whose clients must log in again.
 const TOKENS_MAX: usize = 1_000_000;
 /// Number of tokens that each login checks for expiry.
 const CHECKS_PER_LOGIN: usize = 4;

@@ -31,8 +31,9 @@ const SHORT_STEPS_MAX: usize = 64;
 /// Finds the newest v3 changes that match a request. It works in steps, and the store may change
 /// between them.
 ///
-/// The index can skip keys that have not changed recently. So the selection makes several passes,
-/// each for older revisions, until it has enough changes.
+/// The key index is ordered by key and not by revision, but it can skip keys that have not changed
+/// since a given revision. So the selection makes several passes over the keys until it has enough
+/// changes: first for the newest 8 revisions, then for the 64 before those, and so on.
 pub struct Selection {
     range: KeyRange,
     /// The last key that was looked at.
@@ -56,8 +57,8 @@ impl Selection {
     #[must_use]
     pub fn new(request: &ChangesRequest, current: Revision) -> Self {
         let key = request.key.clone();
-        // A prefix ends at the key whose last byte below 0xff is incremented. If the prefix has no
-        // such byte, the range has no upper bound.
+        // The end of a prefix is found by incrementing its last byte that is below 0xff, so `ab`
+        // ends at `ac`. If the prefix has no such byte, the range has no upper bound.
         let range = match key.iter().rposition(|byte| *byte != 0xff) {
             _ if !request.is_prefix => KeyRange::One(key),
             Some(last) => {

@@ -43,8 +43,8 @@ pub fn find_moment(
     let next_stamped = search.after_best().unwrap_or(readable.end() + 1);
     let unknown = next_stamped.saturating_sub(search.best() + 1);
 
-    // Without an earlier timestamp, an unstamped revision could be years older than the target
-    // time.
+    // The best match has no time if it is the empty store. If unstamped revisions follow, they
+    // could all be years older than the target time, so the result is reported as unknown.
     let is_known = search.best_unix_ms() > 0 || (search.best() > 0 && unknown == 0);
     Ok(MomentResponse {
         revision: if is_known { search.best().cast_signed() } else { 0 },

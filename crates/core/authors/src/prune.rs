@@ -26,8 +26,9 @@ impl Pruner {
         }
     }
 
-    /// Returns the changes to the rows whose revisions all lie before `passed`. All retained
-    /// changes before `passed` must already be recorded.
+    /// Returns the writes that remove the stamps of compacted revisions, in the rows that lie
+    /// entirely before the revision `passed`. [`Pruner::keep`] must already have been called for
+    /// every revision before `passed` that the compaction keeps.
     ///
     /// # Errors
     /// The rows cannot be read.

@@ -80,7 +80,7 @@ impl Membership {
         // etcd.
         let connected = self.count_connected(connections);
         let needed = match rule {
-            // The same exception: one member alone is never a quorum of two.
+            // A single voter could never grow either, because the quorum of two voters is two.
             Rule::Quorum if voters == 1 => 1,
             Rule::Quorum => quorum(voters + 1),
             Rule::All => voters,
