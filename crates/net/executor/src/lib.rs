@@ -28,7 +28,8 @@ pub use timer::Timer;
 use timer::Timers;
 
 /// How long after a wake-up the watchdog first checks the threads, if any is still running tasks.
-/// Its timer is cheap to set only if it expires after the kernel's next tick.
+/// A shorter time would make each wake-up more expensive: the kernel must reprogram the hardware
+/// for a timer that expires before its next tick.
 pub const FIRST_CHECK: Duration = Duration::from_millis(5);
 /// Interval between the watchdog's later checks.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(2);
@@ -41,8 +42,8 @@ pub enum Priority {
     /// batch. Urgent tasks have reserved threads; at most [`URGENT_THREADS`] such tasks may block.
     Urgent,
     /// Like a normal task, but goes to the front of the queue when an urgent task or another thread
-    /// wakes it. Meant for a producer that feeds a normal task and pauses when that task falls
-    /// behind.
+    /// wakes it. For example, a watch stream then runs before the task of its connection, so that
+    /// an event and the response to the request that caused it can share one write.
     Early,
     /// Runs in the order in which tasks were woken.
     Normal,

@@ -25,8 +25,8 @@ use crate::{CHECK_INTERVAL, FIRST_CHECK, Priority};
 
 /// A worker that has been parked this long exits, which frees its stack and its heap.
 const PARKED_MAX: Duration = Duration::from_secs(10);
-/// Blocking threads start on demand, and further work queues. Callers limit their reads and
-/// computations to fewer threads per core than this.
+/// Limit per core for `tokio`'s blocking threads, which start on demand. Work beyond the limit is
+/// queued. Callers limit their reads and computations to fewer threads per core than this.
 const BLOCKING_THREADS_PER_CORE: usize = 8;
 /// Further blocking threads, for work that mostly waits, such as name resolution.
 const BLOCKING_SPARE_THREADS: usize = 64;
@@ -42,7 +42,8 @@ pub(crate) struct Pool {
     state: Mutex<State>,
     /// Where each worker parks.
     unparked: Vec<Condvar>,
-    /// The threads own the runtime, because its wakers own tasks, and those own the pool.
+    /// This reference is weak to avoid a cycle: the runtime's wakers own tasks, and the tasks own
+    /// the pool. The worker threads and the watchdog keep the runtime alive.
     runtime: Weak<Runtime>,
     handle: Handle,
     /// Ends the sleep in the reactor, once `is_roused` is set.

@@ -27,7 +27,7 @@ pub(crate) enum Cause {
     Event,
     /// A normal task, or the task itself.
     Batch,
-    /// An urgent task or another thread.
+    /// An urgent task, another thread, or an event that a worker found during [`Order::Peek`].
     Other,
 }
 

@@ -20,7 +20,8 @@ use tokio::net::unix::pipe::Receiver;
 
 /// Longest time to which the kernel's timer is set; its range is smaller than that of an `Instant`.
 const WAIT_MAX: Duration = Duration::from_secs(86_400);
-/// The kernel's timer may be set too early by the remaining wait divided by this number.
+/// The kernel's timer may fire early by at most the remaining wait divided by this number: for a
+/// timer that is due in 200 ms, by 50 ms.
 const SLACK_DIVISOR: u32 = 4;
 
 /// A timer of an executor. The cost of setting a timer grows with the number of timers, so use them
@@ -167,8 +168,8 @@ impl Timers {
 }
 
 /// Whether the kernel's timer may stay set to a slightly earlier time than `wanted`. This saves
-/// system calls when every message postpones a timer. The kernel's timer is still moved before it
-/// fires.
+/// system calls when every message postpones a timer. If the kernel's timer does fire early,
+/// `fire_when_due` finds that nothing is due, and sets it again.
 fn may_stay(armed: Instant, wanted: Instant, now: Instant) -> bool {
     armed <= wanted && wanted - armed <= (wanted - now) / SLACK_DIVISOR
 }
