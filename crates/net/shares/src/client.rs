@@ -49,7 +49,7 @@ pub(crate) struct Connection {
     /// The amount held of each resource. It changes only under the lock of that resource's pool.
     held: [AtomicUsize; RESOURCES.len()],
     disconnect: Notify,
-    /// Bytes of large requests.
+    /// Bytes that the client has sent as part of large requests.
     pub(crate) received: AtomicU64,
     sent: Arc<AtomicU64>,
     /// Returns the bytes of `sent` that are still in the kernel.
@@ -97,20 +97,23 @@ impl Client {
         Arc::clone(&self.0.sent)
     }
 
-    /// Sets the function that tells how many written bytes the client has not received. A slow
-    /// reader can empty the kernel's buffer for many seconds before the next write.
+    /// Sets the function that tells how many written bytes are still in the kernel's send buffer.
+    /// A slow reader may take many seconds to drain that buffer. The server writes nothing in that
+    /// time, so without this function the reader would look stalled.
     pub fn track_unsent(&self, unsent: impl Fn() -> Option<u64> + Send + Sync + 'static) {
         drop(self.0.unsent.set(Box::new(unsent)));
     }
 
-    /// How much of a request the client can send while that request waits.
+    /// The flow control window: how many bytes of a request the client can send while that request
+    /// waits for memory.
     #[must_use]
     pub fn window_bytes(&self) -> usize {
         self.0.window_bytes.load(Ordering::Relaxed)
     }
 
     /// Sets [`Client::window_bytes`] and returns true. Returns false instead while requests of this
-    /// client wait, because they were charged with the old value.
+    /// client wait for memory. The queue has counted their size by the old window, and a larger
+    /// window would let them buffer more than that.
     pub fn try_set_window(&self, bytes: usize) -> bool {
         let is_free = !self.pool(Resource::RequestMemory).queue.has(self);
         if is_free {
@@ -135,8 +138,9 @@ impl Client {
         self.pool(resource).try_take(self, demand.into())
     }
 
-    /// Takes `amount` or fails at once. For memory that is allocated next, and held so long that
-    /// waiting is pointless.
+    /// Takes `amount` or fails at once. Meant for long-lived memory, such as that of watchers: the
+    /// other holders will not release theirs soon, so waiting is pointless. The memory counts as
+    /// allocated immediately.
     ///
     /// # Errors
     /// `RequestTooManyRequests` if this client has used up its share.
@@ -185,8 +189,9 @@ impl Client {
     async fn wait(&self, resource: Resource, demand: Demand) -> Result<Grant, Rejection> {
         let deadline = Instant::now() + demand.timeout;
 
-        // The memory that other requests hold can hide that this request will never fit. If that
-        // shows while the request is queued, it leaves the queue and starts over.
+        // Whether a request can ever fit is judged from the memory in use, which changes. If the
+        // request turns out to be too large while it is queued, it leaves the queue and starts
+        // over.
         loop {
             self.wait_until_possible(resource, demand).await?;
             if let Some(outcome) = self.wait_in_queue(resource, demand, deadline).await {
@@ -195,8 +200,9 @@ impl Client {
         }
     }
 
-    /// Queueing evicts other clients' data, so a request that cannot fit waits outside the queue. A
-    /// few seconds are enough for the member to free what it holds only briefly.
+    /// Waits outside the queue while the demand is too large to be granted. A queued request makes
+    /// other clients give up their unread data, which is pointless for a request that cannot fit.
+    /// The wait lasts up to 3 s, in case the member needs the missing memory only briefly.
     async fn wait_until_possible(
         &self,
         resource: Resource,
@@ -228,7 +234,8 @@ impl Client {
         let position = pool::change(self.pool(resource), |pool| pool.enqueue(waiter));
         let _queued = Queued { client: self, resource, position };
 
-        // Memory that only holds unread data gives way to a waiting request (decision 0071).
+        // Ask the member to free memory for this request, by dropping the queued events that
+        // watchers have not read. The watchers read them from the history later (decision 0071).
         if resource.is_memory() {
             (self.0.shares.reclaim)();
         }
@@ -294,7 +301,8 @@ impl Client {
         self.0.unsent.get()?()
     }
 
-    /// A number that changes while the client sends its large requests, or reads anything.
+    /// Returns a byte count that shows whether the client makes progress. For request memory, it
+    /// counts the bytes received from the client, and otherwise the bytes delivered to the client.
     pub(crate) fn transferred(&self, resource: Resource, unsent: Option<u64>) -> u64 {
         if resource == Resource::RequestMemory {
             return self.0.received.load(Ordering::Relaxed);

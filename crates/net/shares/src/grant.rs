@@ -39,7 +39,8 @@ impl Grant {
         *self.promised.get_mut() += std::mem::take(other.promised.get_mut());
     }
 
-    /// Records that the memory now exists, so that it is not counted twice.
+    /// Records that the granted memory has been allocated. From then on, it is part of the measured
+    /// size of the process, and must not count as promised as well.
     pub fn allocated(&self) {
         self.allocated_except(0);
     }

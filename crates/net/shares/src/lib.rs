@@ -7,8 +7,9 @@
 //!             throttled clients.
 //! Uses:       `tokio` for timers, and to know the connection of the running task.
 //! Never:      knows what a request does.
-//! Invariants: nobody waits for memory while it is free. No pool waits for another, because each
-//!             has a guaranteed capacity. A [`Grant`] is released when it is dropped.
+//! Invariants: a request for memory does not wait while plenty is unused. A flood of requests for
+//!             one resource cannot block another resource, because each pool has a guaranteed
+//!             capacity. A [`Grant`] is released when it is dropped.
 //! Source:     docs/decisions/0071-fair-shares.md.
 
 mod client;
@@ -34,7 +35,7 @@ use parking_lot::{Mutex, MutexGuard};
 use pool::Pool;
 use report::Reports;
 
-/// The memory of a waiting call, without its request.
+/// The memory that each waiting request is assumed to use in addition to its data.
 const CALL_BYTES: usize = 8 << 10;
 /// What the transport allocates at once for a large response: a chunk, or one large value as JSON.
 const RESPONSE_BUFFER_BYTES: usize = 2 << 20;
@@ -58,7 +59,7 @@ pub enum Resource {
     ShortReads,
     /// Threads that read many keys.
     LongReads,
-    /// Positions in the queues of the console's scans.
+    /// The console's searches and sums that are queued or running.
     Scans,
 }
 
@@ -100,11 +101,13 @@ impl Resource {
 /// The size of one pool.
 #[derive(Clone, Copy, Debug)]
 pub struct Limit {
-    /// What any client may use, in the unit of the resource; for memory, even if none is free. On
-    /// top of this, each client may have an equal share of a quarter of it.
+    /// The amount that the pool guarantees to all clients together, in the unit of the resource.
+    /// Memory is granted up to this amount even if none is free. A client that holds little passes
+    /// even when the pool is full: with 10 holders, each may have a tenth of a quarter of this.
     pub capacity: usize,
-    /// Memory limit for all waiting requests. Above it, the requests that would be served last are
-    /// rejected. Twice as much may wait for memory, unless that is nearly exhausted.
+    /// Limit for the memory that all waiting requests use. Above it, the requests that would be
+    /// served last are rejected. In a pool of memory, the limit is doubled while more than an
+    /// eighth of the process's memory limit is unused.
     pub queue_bytes: usize,
 }
 
@@ -114,7 +117,8 @@ pub struct Demand {
     /// What the request holds, in the unit of the resource.
     pub amount: usize,
     /// The part of `amount` that the request is known to need; the rest is an estimate. An estimate
-    /// may delay the request, but the request gets less in place of a rejection.
+    /// may delay the request. But if the estimate cannot be granted, the request gets a smaller
+    /// amount instead of being rejected.
     pub at_least: usize,
     /// The bytes of `at_least` that exist already, and so need no free memory.
     pub existing: usize,

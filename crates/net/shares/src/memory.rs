@@ -15,7 +15,8 @@ use tokio::time::Instant;
 /// A measurement is reused for this long, unless [`MEASURE_BYTES`] were allocated since.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(2);
 const MEASURE_BYTES: usize = 256 << 10;
-/// Above half of the limit, a measurement first returns freed memory, at most this often.
+/// While more than half of the limit is in use, the allocator is told to return its freed memory to
+/// the system, at most once in this interval.
 const TRIM_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The last sixteenth of the limit is a reserve, which keeps the member alive while it serves one
@@ -91,15 +92,17 @@ impl Memory {
         self.limit.store(bytes, Ordering::Relaxed);
     }
 
-    /// What a request may allocate if it has no competitor: all unused memory except the reserve.
+    /// What a request within its pool's guarantee may allocate: all unused memory except the
+    /// reserve.
     pub(crate) fn grantable(&self) -> usize {
         self.unused().saturating_sub(self.limit() / RESERVE_DIVISOR)
     }
 
     /// What a request could allocate at best if all others had finished.
     pub(crate) fn grantable_later(&self) -> usize {
-        // A request reports its allocation only afterwards, so promised bytes may be resident
-        // already. Counting them twice would reject requests that fit.
+        // A request reports its allocation only afterwards, so promised bytes may already be part
+        // of the measured size. Adding them to that size could count them twice, and would reject
+        // requests that fit.
         let (resident, promised) = self.usage();
         let used = if self.is_measured { resident } else { resident + promised };
 
@@ -107,9 +110,10 @@ impl Memory {
         self.limit().saturating_sub(kept + self.limit() / RESERVE_DIVISOR)
     }
 
-    /// What a client may still allocate. The client must leave its `load` unused, so that heavy
-    /// clients stop at two thirds of the limit, and light clients at seven eighths. The rest is for
-    /// the store, the log and the guarantees, which do not wait.
+    /// What a client may still allocate. The client must leave as much memory unused as its `load`,
+    /// but at least an eighth and at most a third of the limit. So heavy clients stop at two thirds
+    /// of the limit, and light clients at seven eighths. The rest is for uses that do not wait: the
+    /// store, the log, and requests within a pool's guarantee.
     pub(crate) fn free(&self, load: usize) -> usize {
         let limit = self.limit();
         self.unused().saturating_sub(load.clamp(limit / LOAD_MIN_DIVISOR, limit / LOAD_MAX_DIVISOR))

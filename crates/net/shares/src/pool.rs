@@ -107,8 +107,8 @@ impl Pool {
         let capacity = self.limit.capacity;
         let new = self.new_bytes(demand);
 
-        // The load is the whole pool for a client that takes part in a flood, and little for a
-        // bystander.
+        // Suppose that 20 clients hold 20 MB each. Another request for 20 MB has a load of 400 MB,
+        // which is all that the pool holds. A bystander's request for 100 kB has a load of 2 MB.
         let own = client.held(self.resource) + demand.amount;
         let load = own.saturating_mul(self.holders).min(self.used);
 

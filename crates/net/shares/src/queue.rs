@@ -56,8 +56,9 @@ impl Queue {
         let connections = self.hosts.entry(waiter.client.host()).or_default();
         *connections += u128::from(backlog.count == 0);
 
-        // The request lines up behind the connection's previous request. The upper bound keeps
-        // requests that left without being served from pushing their successors back.
+        // The request lines up behind the connection's previous request. But `last_due` also
+        // includes requests that were cancelled or rejected, and these must not delay the new
+        // request. So the start is capped by the amount that the connection still has queued.
         let start = backlog.last_due.clamp(self.now, self.now + backlog.amount * *connections);
 
         // A larger request is due later. Its amount counts once for each waiting connection of the

@@ -65,7 +65,8 @@ pub(crate) struct Tracked {
     transferred: Option<u64>,
     /// The checks since the connection last transferred anything.
     silent_checks: u32,
-    /// The checks since the stream last moved that found the socket's send queue empty.
+    /// The number of checks that have found the socket's send queue empty since this stream last
+    /// made progress.
     unread_checks: u32,
 }
 
