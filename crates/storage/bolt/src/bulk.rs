@@ -2,8 +2,7 @@
 //!
 //! Owns:       the new database file.
 //! Uses:       `node` (pages), `meta`.
-//! Never:      leaves free pages: pages are filled one after the other, so the result is as dense
-//!             as possible.
+//! Never:      leaves free pages: pages are filled and written one after the other.
 //! Invariants: the meta pages are written after all other pages are durable, so an incomplete file
 //!             cannot be opened.
 //! Source:     docs/format/bolt.md 10; internals/disk-formats.md.
@@ -70,8 +69,8 @@ impl BulkWriter {
     /// Creates a new database file.
     ///
     /// # Errors
-    /// [`BoltError::Io`] with `AlreadyExists` if the file exists; [`BoltError::Limit`] for a page
-    /// size that bbolt does not support.
+    /// [`BoltError::Io`] with `AlreadyExists` if the file exists; [`BoltError::Limit`] unless the
+    /// page size is a power of two from 1 KiB to 32 MiB.
     pub fn create(disk: &dyn Disk, path: &Path, page_size: usize) -> Result<BulkWriter, BoltError> {
         if !is_page_size(page_size) {
             let found = page_size as u64;
@@ -182,9 +181,11 @@ struct OpenBranch {
 }
 
 impl OpenBranch {
-    /// Adds a child. If the branch was already full, returns its children and starts a new one. The
-    /// last child moves to the new branch, because bbolt cannot shrink a tree where a branch has a
-    /// single child.
+    /// Adds a child. If the branch was already full, starts a new branch and returns the children
+    /// of the finished branch.
+    ///
+    /// The added child may be the last of its level, and bbolt cannot shrink a tree in which a
+    /// branch has a single child. So the new branch also takes the last child of the full branch.
     fn push(&mut self, child: Child, page_size: usize) -> Option<Vec<Child>> {
         let target = (page_size - HEADER_BYTES) * FILL_PERCENT / 100;
         let count = self.children.len();

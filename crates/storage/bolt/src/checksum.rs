@@ -8,8 +8,9 @@ use crate::page::{
 };
 
 const MARK: &[u8] = b"cs";
-/// Length of the mark and the checksum. The number 6 has two bits set, so that a single flipped bit
-/// cannot make the gap disappear.
+/// Length in bytes of the mark and the checksum. A page without a gap is accepted unchecked, so
+/// corruption must not hide the gap. With 6 bytes (binary 110), two bits of the first key's
+/// position would have to flip for that.
 pub(crate) const GAP_BYTES: usize = 6;
 
 /// Fills the gap of an encoded page. A page without elements gets no checksum.
@@ -38,8 +39,8 @@ pub(crate) fn verify(page: &[u8]) -> Result<(), PageError> {
 }
 
 fn has_gap(page: &[u8]) -> bool {
-    // The first element tells where the first key is. In a leaf, 4 bytes of flags come before that
-    // position.
+    // The first element stores the position of the first key. In a leaf, the element has 4 bytes of
+    // flags before that field.
     let is_leaf = u16_at(page, FLAGS_AT) == Some(FLAG_LEAF);
     let field = HEADER_BYTES + if is_leaf { 4 } else { 0 };
     let first_key = HEADER_BYTES + u32_at(page, field).unwrap_or(0) as usize;

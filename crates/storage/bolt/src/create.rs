@@ -147,8 +147,9 @@ pub(crate) struct Metas {
     pub(crate) older: Option<Meta>,
 }
 
-/// Reads both meta pages of a file. The page size comes from the first meta page. If that one is
-/// corrupt, the second meta page is looked for at all possible page sizes.
+/// Reads both meta pages of a file. The second meta page begins one page size into the file, and
+/// the first meta page tells that size. If the first meta page is corrupt, all possible page sizes
+/// are tried.
 pub(crate) fn read_metas(file: &dyn BlockFile) -> Result<Metas, BoltError> {
     let path = file.path();
     let read = |offset: u64| -> Result<Option<Meta>, BoltError> {
@@ -160,9 +161,13 @@ pub(crate) fn read_metas(file: &dyn BlockFile) -> Result<Metas, BoltError> {
     let first = read(0)?;
     let second = match first {
         Some(first) => {
+            // A file has one page size for its whole life. A meta page that states another size
+            // contradicts its own position in the file, and is treated as invalid.
             read(first.page_size as u64)?.filter(|second| second.page_size == first.page_size)
         }
         None => {
+            // Most of these offsets are not page 1, and may lie inside a stored value that looks
+            // like a meta page. The real page 1 begins at exactly the page size that it states.
             let mut found = None;
             for shift in PAGE_SIZES {
                 let meta = read(1 << shift)?.filter(|meta| meta.page_size == 1 << shift);

@@ -29,16 +29,16 @@ use crate::pack::Survey;
 use crate::page::{BucketRoot, PageId};
 use crate::shrink::Region;
 
-/// Minimum number of pages that a packing step reads. If fewer are free, the file may grow by up to
+/// A packing step may read this many pages even if fewer are free. The file may then grow by about
 /// this many pages.
 const PACK_PAGES_MIN: u64 = 64;
-/// Gaps are closed if they make up more than 1/16 of the file. A sliding step also moves at most
-/// that fraction of the file, which bounds its temporary growth.
+/// The sliding stage runs only if more than 1/16 of the pages are free. Each of its steps empties
+/// at most 1/16 of the file, which limits how much the file grows in the meantime.
 const GAPS_ONE_IN: u64 = 16;
 /// Up to this many free pages are left alone, because later commits need them anyway.
 const GAP_PAGES_MIN: u64 = 32;
-/// Shrinking ends after this many steps without a new lowest size, because other commits then use
-/// up what it gains.
+/// Other commits may use up the space as fast as shrinking gains it. So shrinking ends after this
+/// many steps in which the database has not reached a new lowest size.
 const VAIN_STEPS_MAX: u32 = 32;
 
 /// The result of [`Defragmenter::advance`].
@@ -128,16 +128,18 @@ impl Defragmenter {
 
         if matches!(self.stage, Stage::Pack(_) | Stage::Slide(_)) {
             // These stages write to the pages that their earlier steps have freed. While a view
-            // pins those pages, the file would grow by a copy of the database. A run that only
-            // packs accepts this growth, because writes may be waiting for the run to finish.
+            // pins those pages, the file would grow by a copy of the database, so the step waits.
+            // A defragmenter that only packs accepts the growth, because writes may be waiting for
+            // it to finish.
             bolt.begin()?;
             if !self.only_packs && bolt.space.pinned_pages(&bolt.store.pins()) > pages {
                 return Ok(Progress::Blocked);
             }
 
-            // Freed pages also wait until the older meta page is replaced, which an empty commit
-            // does. Other commits keep freeing pages, so two empty commits never run in a row, or
-            // the stage might not advance.
+            // Freed pages also cannot be reused until the older meta page is replaced, so this step
+            // may be an empty commit. If other commits keep freeing pages, every step would find
+            // that necessary and the stage would never advance. So an empty commit never follows
+            // another.
             self.made_empty_commit =
                 !self.made_empty_commit && bolt.space.waits_for_commit(bolt.older_txid);
             if self.made_empty_commit {
@@ -189,8 +191,9 @@ impl Packing {
         Ok(None)
     }
 
-    /// Returns the root page of the bucket in which to continue, and the key, which it takes out of
-    /// `next`. Moves on to the next bucket if the current bucket is finished.
+    /// Returns where packing continues: the root page of the bucket, and the key, which is taken
+    /// out of `next`. Moves on to the next bucket if the current bucket is finished. Returns `None`
+    /// after the last bucket.
     fn position(&mut self, bolt: &Bolt) -> Result<Option<(PageId, Bytes)>, BoltError> {
         let view = bolt.view();
         for bucket in view.buckets()? {
@@ -220,7 +223,8 @@ impl Shrinking {
     }
 
     fn step(&mut self, bolt: &mut Bolt) -> Result<Progress, BoltError> {
-        // A view may be dropped during the step, so this is read first.
+        // A view may block the step and be dropped before the step returns. The views are checked
+        // first, so that such a step still counts as blocked.
         let had_old_views = bolt.has_old_views();
         let has_gained = bolt.shrink_step(self.pages)? > 0;
 
@@ -231,7 +235,8 @@ impl Shrinking {
 
         match (has_gained, had_old_views) {
             (false, true) => {
-                // The file may grow until the view is dropped.
+                // The file may grow until the view is dropped, so the lowest size so far is no fair
+                // measure for the steps after that.
                 self.lowest_high_water = PageId::MAX;
                 return Ok(Progress::Blocked);
             }
@@ -259,8 +264,8 @@ impl Shrinking {
     }
 }
 
-/// Empties the first pages of `rest`, so that their gaps merge with the earlier ones into a single
-/// gap for the next step's pages. Returns the next stage at the end of the file.
+/// Moves the pages in use out of the first part of `rest`. That part then forms one large gap, into
+/// which the next step can move its pages. Returns the next stage at the end of the file.
 fn slide(
     bolt: &mut Bolt,
     rest: &mut Range<PageId>,
@@ -297,7 +302,8 @@ fn commit_moves(
         Err(error) if error.is_disk_full() => {
             // No page was written yet, so restoring the free space cancels the transaction.
             bolt.space = before;
-            // A failed reservation may have taken the rest of the disk.
+            // The failed attempt to enlarge the file may have taken all remaining disk space.
+            // Truncating the file to its old length gives that space back.
             bolt.store.io(bolt.store.file.set_len(bolt.file_bytes))
         }
         grown => grown.and_then(|()| bolt.publish(root, writes)),

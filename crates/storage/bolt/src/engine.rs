@@ -33,17 +33,17 @@ use crate::walk::Walk;
 
 /// The minimum size of a database file in bytes, as in bbolt.
 const FILE_BYTES_MIN: u64 = 32 << 10;
-/// A file up to this size in bytes grows to the next power of two. A larger file grows by this
-/// number of bytes. As in bbolt, the file length therefore changes rarely.
+/// A file up to this size in bytes grows to the next power of two. A larger file grows to the next
+/// multiple of this size. As in bbolt, the file length therefore changes rarely.
 const FILE_GROWTH_BYTES: u64 = 16 << 20;
 /// Adjacent pages are written together until they have this many bytes. Their buffer then stays in
 /// the processor's cache.
 const WRITE_BYTES: usize = 128 << 10;
-/// The write buffer is kept at up to this size in bytes. It exceeds [`WRITE_BYTES`] by the last
-/// node added, but the memory for a large value is given back.
+/// Capacity in bytes that the write buffer keeps between commits. Ordinary commits exceed
+/// [`WRITE_BYTES`] by only one node and so fit. The extra memory for a large value is given back.
 const BUFFER_KEPT_MAX_BYTES: usize = 2 * WRITE_BYTES;
-/// A large commit is synced in parts of this size, because a WAL sync has to wait for the part in
-/// progress.
+/// A sync of the WAL has to wait while the disk syncs the database. To keep that wait short, a
+/// large commit syncs each time that it has written this many bytes.
 const SYNC_BYTES: usize = 2 << 20;
 
 /// The largest transaction number that is accepted from a file. It leaves enough numbers for later
@@ -133,9 +133,10 @@ impl Unchecked {
     }
 
     /// Opens the database for writing without reading all its pages. Use this method only if the
-    /// whole file has just been checked, or is checked before its next use. It does not know which
-    /// pages are free, so changes are written at the end of the file. The free pages are found
-    /// when the database is next opened with [`Unchecked::check`].
+    /// whole file has just been checked, or is checked before its next use.
+    ///
+    /// Without the check, the engine does not know which pages are free, so it writes changes at
+    /// the end of the file. The next [`Unchecked::check`] finds the free pages again.
     #[must_use]
     pub fn trust(self) -> Bolt {
         let space = Space::new(self.metas.newest.high_water);
@@ -183,7 +184,7 @@ impl Bolt {
     ///
     /// # Errors
     /// [`BoltError::Locked`] if the database is open elsewhere, [`BoltError::Corrupt`] if it is
-    /// corrupt, [`BoltError::Limit`] for a page size that bbolt does not support.
+    /// corrupt, [`BoltError::Limit`] unless the page size is a power of two from 1 KiB to 32 MiB.
     pub fn create_or_open(
         disk: &dyn Disk,
         path: &Path,
@@ -233,7 +234,8 @@ impl Bolt {
         store.file.disable_read_ahead();
 
         let meta = metas.newest;
-        // Only the newest meta page was checked against the length of the file.
+        // Only the newest meta page was checked against the length of the file. The older meta page
+        // may claim any number of pages, so its high-water mark is capped at the end of the file.
         let file_pages = file_bytes.div_ceil(store.page_size as u64);
         Bolt {
             store,
@@ -341,9 +343,11 @@ impl Bolt {
         result
     }
 
-    /// Returns the transaction number of the next commit. bbolt writes the metadata of a commit to
-    /// page `txid % 2`, which must not overwrite the newest metadata. In a copied database it
-    /// could, so one number is then skipped.
+    /// Returns the transaction number of the next commit.
+    ///
+    /// As in bbolt, transaction `txid` writes meta page `txid % 2`. A copy made from a view has its
+    /// newest transaction in page 0 even if the number is odd, say 7. Transaction 8 would then
+    /// overwrite the newest meta page, so the next commit gets number 9.
     pub(crate) fn next_txid(&self) -> u64 {
         let next = self.meta.txid + 1;
         if next % 2 == self.slot { next + 1 } else { next }
@@ -416,7 +420,7 @@ impl Bolt {
     /// Commits the transaction by durably writing its meta page. Its other pages must be synced.
     fn write_meta(&mut self, root: PageId, sum_change: u32) -> Result<(), BoltError> {
         let txid = self.next_txid();
-        // The next start would refuse the file.
+        // Opening a file with a higher transaction number fails, so such a file is never written.
         if txid > TXID_MAX {
             return Err(self.store.corrupt(0, format!("a transaction up to {TXID_MAX}"), txid));
         }

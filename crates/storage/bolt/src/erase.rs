@@ -97,7 +97,8 @@ impl Bolt {
     }
 
     fn erase(&self, first: PageId, count: u64) -> Result<(), BoltError> {
-        // Most of the file's rest was never written, and writing it would only wear the device.
+        // Most pages after the high-water mark were never written and are zeros already. Writing
+        // them would only wear the device.
         let mut bytes = self.store.read(first, self.store.bytes_of(count)?)?;
         if bytes.iter().all(|byte| *byte == 0) {
             return Ok(());

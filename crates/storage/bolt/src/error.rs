@@ -42,14 +42,14 @@ pub enum BoltError {
     /// opened again to find out.
     #[error("database engine failed and must be reopened")]
     Failed,
-    /// A batch breaks a limit of the file format. Nothing was written.
+    /// A batch, a row or a page size breaks a rule of the file format. Nothing was committed.
     #[error("{what}: limit {limit}, found {found}")]
     Limit {
-        /// Name of the limit that was exceeded.
+        /// Name of the rule that was broken.
         what: &'static str,
-        /// The highest value that the limit allows.
+        /// The highest or lowest value that the rule allows; 0 for a rule about the order of keys.
         limit: u64,
-        /// The value that exceeded the limit.
+        /// The value that broke the rule. For keys out of order, the position in the batch, or 0.
         found: u64,
     },
 }

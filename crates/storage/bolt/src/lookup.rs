@@ -132,8 +132,9 @@ impl Cursor {
         Err(store.too_deep(id))
     }
 
-    /// Reads a page with its overflow pages. Only its header tells their number, so a good guess
-    /// saves the second system call.
+    /// Reads a page with its overflow pages. The number of overflow pages is known only once the
+    /// header is read, which would take two system calls. So the first read guesses that the page
+    /// is as long as the previous leaf.
     fn read(&self, store: &Store, id: PageId, limit: PageId) -> Result<Page, BoltError> {
         if !(FIRST_PAGE..limit).contains(&id) {
             // The page number is invalid, and `Store::page` reports that as corruption.

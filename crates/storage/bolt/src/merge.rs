@@ -217,8 +217,8 @@ impl Tx<'_> {
         }
 
         let nodes = match merged {
-            // The leaf is only moved. `cut_leaf` would split rows that share a run of pages, and so
-            // undo their packing.
+            // The leaf is only moved. If its rows were packed into a leaf of several pages,
+            // `cut_leaf` would split that leaf and so undo the packing.
             Ok(merged) if unchanged => moved_leaf(merged.items, self.store.page_size),
             merged => self.cut_leaf(merged, position.page, position.rightmost)?,
         };
@@ -240,8 +240,9 @@ impl Tx<'_> {
         let fill = if rightmost && merged.appended { Fill::Append } else { Fill::Even };
         let mut parts = cut(merged.items, self.store.page_size, fill);
 
-        // Rows that change in place stay in separate leaves, because each change rewrites its whole
-        // leaf.
+        // Large rows waste less space if they share a leaf, but every change rewrites the whole
+        // leaf. So leaves are joined only after rows were appended, deleted or shortened. Rows that
+        // are updated in place stay in separate leaves.
         if fill == Fill::Append || merged.shrunk {
             parts = join_wasteful(parts, self.store.page_size);
         }
@@ -522,8 +523,8 @@ fn join(nodes: Vec<Node>, kind: Kind, page_size: usize) -> Vec<Node> {
         }
     };
 
-    // A single node may still be too small. Nodes that were split again must not be marked, or
-    // `join_sparse` could merge and split them forever.
+    // A single node may still be too small, so it is marked as shrunk. Nodes that were split again
+    // do not get that mark, or `join_sparse` could merge and split them forever.
     let shrunk = joined.len() == 1;
     joined.into_iter().map(|node| Node { shrunk, ..node }).collect()
 }

@@ -5,7 +5,7 @@
 //! Uses:       `page` for headers and fields.
 //! Never:      accesses files.
 //! Invariants: a decoded [`Meta`] has the right magic number, version and checksum, and a page size
-//!             that bbolt supports.
+//!             that is a power of two from 1 KiB to 32 MiB.
 //! Source:     docs/format/bolt.md 2; internals/disk-formats.md.
 
 use crate::page::{FLAG_META, HEADER_BYTES, Header, PageId, is_page_size, u32_at, u64_at};
@@ -53,8 +53,8 @@ impl Meta {
             return None;
         }
 
-        // bbolt does not write the tree's checksum. The CRC after the checksum also covers the
-        // metadata, so it shows whether the checksum belongs to this commit.
+        // bbolt does not write the tree's checksum, so these bytes may be unset. The CRC that
+        // follows them covers the metadata too, and so matches only if this commit stored both.
         let has_tree_sum = u32_at(page, TREE_SUM_AT + 4) == Some(tree_sum_crc(page));
         let tree_sum = if has_tree_sum { u32_at(page, TREE_SUM_AT) } else { None };
 
@@ -98,8 +98,8 @@ impl Meta {
     }
 }
 
-/// Returns the CRC of the metadata and the tree's checksum. The result is never 0, which is what
-/// bbolt stores at this position.
+/// Returns the CRC of the metadata and the tree's checksum. bbolt leaves zeros at the position of
+/// this CRC. The result is never 0, so that a meta page from bbolt cannot match by chance.
 fn tree_sum_crc(page: &[u8]) -> u32 {
     crc32c::crc32c(&page[HEADER_BYTES..TREE_SUM_AT + 4]).max(1)
 }

@@ -4,8 +4,8 @@
 //! Owns:       nothing.
 //! Uses:       `page` for the byte layout.
 //! Never:      chooses page numbers; accesses files.
-//! Invariants: a node returned by [`cut`] fits into a page, or has the minimum number of elements
-//!             for its kind.
+//! Invariants: a part returned by [`cut`] fits into a page, or has too few elements to be divided
+//!             further.
 //! Source:     docs/format/bolt.md 3, 4 and 6.
 
 use bytes::Bytes;
@@ -22,8 +22,7 @@ const APPEND_FILL_PERCENT: usize = 90;
 const SMALL_PERCENT: usize = 25;
 /// Rows share a node of at most this many pages, because reading one of them reads the whole node.
 const SHARED_RUN_PAGES_MAX: usize = 16;
-/// Leaves are joined if that saves at least a quarter of their pages, which never happens with
-/// small rows.
+/// Neighbouring leaves are joined if that saves at least a quarter of their pages.
 const JOIN_GAIN_ONE_IN: usize = 4;
 
 /// An element of a leaf: a row, or a bucket in the tree of buckets.
@@ -171,7 +170,8 @@ pub(crate) fn join_wasteful(leaves: Vec<Vec<Item>>, page_size: usize) -> Vec<Vec
     joined
 }
 
-/// Keeps the rows of a leaf together if that needs fewer pages than [`dense_leaves`] does.
+/// Returns the nodes for a leaf that moves without changes. Its rows stay in one leaf if that needs
+/// fewer pages than dividing them with [`dense_leaves`].
 pub(crate) fn moved_leaf(items: Vec<Item>, page_size: usize) -> Vec<Node> {
     let leaves = dense_leaves(items.clone(), page_size);
     let whole = Node::leaf(items);
@@ -246,8 +246,8 @@ pub(crate) enum Body {
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub(crate) body: Body,
-    /// Whether elements were removed from the node. If the node is small, it should then be merged
-    /// with a neighbour.
+    /// Whether the node has lost elements, or a value in it got shorter. If the node is small, it
+    /// should then be merged with a neighbour.
     pub(crate) shrunk: bool,
 }
 

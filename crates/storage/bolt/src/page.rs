@@ -32,8 +32,7 @@ pub(crate) const KEY_BYTES_MAX: usize = 32_768;
 pub(crate) const VALUE_BYTES_MAX: usize = (1 << 31) - 2;
 /// The largest number of elements in a page. The format stores the number in 16 bits.
 pub(crate) const ELEMENTS_MAX: usize = 0xffff;
-/// The page sizes that bbolt tries when it searches for a meta page, as powers of two: 1 KiB to 32
-/// MiB.
+/// The supported page sizes, as exponents of two: 1 KiB to 32 MiB.
 pub(crate) const PAGE_SIZES: Range<u32> = 10..26;
 /// The largest of the [`PAGE_SIZES`], in bytes.
 pub(crate) const PAGE_BYTES_MAX: u64 = 1 << (PAGE_SIZES.end - 1);
@@ -53,7 +52,7 @@ pub(crate) const FLAG_FREELIST: u16 = 0x10;
 /// Value of the field `flags` in an element of a leaf if the value of the element is a bucket.
 pub(crate) const ITEM_BUCKET: u32 = 1;
 
-/// Returns whether bbolt supports pages of this size.
+/// Returns whether this size in bytes is one of the [`PAGE_SIZES`].
 pub(crate) fn is_page_size(bytes: usize) -> bool {
     bytes.is_power_of_two() && PAGE_SIZES.contains(&bytes.trailing_zeros())
 }

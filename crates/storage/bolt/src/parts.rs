@@ -14,8 +14,8 @@ use crate::pageset::PageSet;
 use crate::view::View;
 use crate::walk::{Bounds, VisitRow, Walk};
 
-/// Minimum number of subtrees per part. If the root has fewer children, the next level of the tree
-/// is used, so that the parts have about the same size.
+/// Parts have about the same size only if each consists of many subtrees. If the root has fewer
+/// children than this number per part, its grandchildren are used instead.
 const SUBTREES_PER_PART: usize = 32;
 
 /// Subtrees that have passed the check.

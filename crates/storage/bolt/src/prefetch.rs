@@ -27,8 +27,8 @@ pub(crate) struct Prefetcher {
 }
 
 impl Prefetcher {
-    /// Notes that a page was read. Stays ahead by as much as the sequence has read, so that short
-    /// and scattered scans waste little.
+    /// Notes that a page was read, and prefetches the bytes after it. After 1 MiB of nearly
+    /// adjacent leaves, about 1 MiB is prefetched, so short and scattered scans waste little.
     pub(crate) fn after(&mut self, store: &Store, id: PageId, page: &Page) {
         if page.kind == Kind::Leaf {
             request(store, self.advance(store.offset(id), page.bytes().len() as u64));
@@ -53,7 +53,7 @@ impl Prefetcher {
     }
 }
 
-/// Prefetches for a reader of the whole file, which has just read these bytes.
+/// Prefetches for a sequential reader of the whole file, which is about to read the range `read`.
 pub(crate) fn ahead_of(store: &Store, read: Range<u64>) {
     let ahead = |offset: u64| offset.next_multiple_of(REQUEST_BYTES) + AHEAD_BYTES;
 

@@ -33,8 +33,8 @@ const REACH_GROWTH: u64 = 4;
 impl Bolt {
     /// Runs one step towards a shorter file. The step either moves about `pages` pages from the end
     /// of the file to free positions before them, or truncates free pages at the end. Returns the
-    /// number of pages moved or truncated; 0 means that nothing can be gained now. Repeated calls
-    /// always reach 0.
+    /// number of pages moved or truncated; 0 means that nothing can be gained now. Without other
+    /// commits in between, repeated calls reach 0.
     ///
     /// # Errors
     /// Like [`Bolt::commit`].
@@ -57,10 +57,10 @@ impl Bolt {
     fn shrink(&mut self, pages: usize) -> Result<u64, BoltError> {
         self.begin()?;
 
-        // Three situations need a commit without changes: the last pages are freed, but the older
-        // meta page still refers to them; `begin` has lowered the high-water mark, but no meta page
-        // records that yet; or the older meta page describes a longer database and so prevents
-        // truncation.
+        // Three situations need a commit without changes:
+        // - The last pages are freed, but the older meta page still refers to them.
+        // - `begin` has lowered the high-water mark, but no meta page records that yet.
+        // - The older meta page describes a longer database, and so prevents truncation.
         let tail = self.space.tail(&self.store.pins());
         let has_trimmed = self.space.high_water < self.meta.high_water;
         if tail == TailState::WaitsForCommit || has_trimmed || self.cut_is_waiting() {
@@ -155,7 +155,7 @@ impl Bolt {
             }
 
             // No page starts at or above `bound`: the last pages of the file belong to a large
-            // value that starts before it. So the search continues further from the end.
+            // value that starts before `bound`. So the next round searches a longer tail.
             reach = reach.saturating_mul(REACH_GROWTH);
         }
     }

@@ -28,10 +28,10 @@ use crate::page::{
 /// The first page after the two meta pages.
 pub(crate) const FIRST_PAGE: PageId = 2;
 
-/// Maximum number of pages in one read. With this limit, the buffer stays in the processor's cache.
+/// Maximum number of pages in one read-ahead, so that the buffer stays in the processor's cache.
 const READ_AHEAD_PAGES_MAX: u64 = 32;
-/// Maximum number of other pages between two children of a branch that are read together. Reading
-/// the pages between them is faster than a second system call.
+/// Two children of a branch are read together if fewer than this many other pages lie between them.
+/// Reading those pages too is faster than a second system call.
 const READ_AHEAD_GAP_PAGES: u64 = 4;
 
 /// A freelist with this count in its header has its real count in the first word, because the

@@ -6,8 +6,8 @@
 //! Invariants: data that was read before [`UnlockedReader::is_current`] returned true is the state
 //!             of one commit, because writers of this format do not overwrite the pages of the last
 //!             commit before the next commit is complete.
-//! Source:     docs/format/bolt.md 6 and 8; bbolt `freelist.go` (the pages of a commit are freed
-//!             when the next one begins).
+//! Source:     docs/format/bolt.md 6 and 8; bbolt's `ReleasePendingPages` (the pages that a commit
+//!             has replaced become reusable only when a later write transaction begins).
 
 use std::path::Path;
 use std::sync::Arc;

@@ -68,7 +68,7 @@ impl View {
         View { pinned: Arc::new(pinned), omitted: None }
     }
 
-    /// Leaves these ascending runs of unused pages out of the image.
+    /// Makes [`View::read_image`] return zeros for these runs of unused pages, which must ascend.
     pub(crate) fn without(self, unused: Vec<Range<PageId>>) -> View {
         View { omitted: Some(unused.into()), ..self }
     }
@@ -215,11 +215,11 @@ impl View {
         self.pinned.checked.lock()
     }
 
-    /// Encodes the two meta pages of the image.
+    /// Encodes the two meta pages with which the file of [`View::read_image`] begins.
     fn image_head(&self) -> Vec<u8> {
         let (store, meta) = self.parts();
 
-        // Page 1 gets the transaction number before that of page 0, which must not be negative.
+        // Page 0 gets transaction number `txid` and page 1 gets `txid - 1`, so `txid` cannot be 0.
         let txid = meta.txid.max(1);
         let mut head = Vec::with_capacity(2 * store.page_size);
         for slot in 0..FIRST_PAGE {

@@ -80,7 +80,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Visits all pages of a commit, and checks that they are those which the commit has written.
+    /// Visits all pages that are in use after a commit. If the meta page has a combined checksum of
+    /// these pages, verifies that checksum too.
     pub(crate) fn commit(&mut self, meta: &Meta) -> Result<(), BoltError> {
         self.tree(meta.root)?;
 
@@ -226,7 +227,9 @@ impl<'a> Walk<'a> {
                 ITEM_BUCKET => {
                     let (_, _, value) = page.leaf_bytes(index).map_err(corrupt)?;
 
-                    // Inline buckets that share their bytes would double the work at each level.
+                    // In a corrupt file, two inline buckets can point to the same bytes. If such
+                    // pairs are nested, each level doubles the work, and a file of 5 KiB can hang
+                    // the walk. Buckets that do not overlap fit into their page together.
                     bucket_bytes += value.len();
                     if bucket_bytes > page.bytes().len() {
                         let offset = self.store.offset(id);
