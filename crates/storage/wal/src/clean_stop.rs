@@ -1,7 +1,8 @@
-//! Records at a clean stop which entries at the end of the log the member has not acknowledged.
+//! Records at a clean stop which entries at the end of the log the member has not acknowledged to
+//! clients. `--force-new-cluster` and backups may leave those entries out.
 //!
-//! The commit index in the log does not show this: it is written late, so a killed member may have
-//! acknowledged entries after it.
+//! The commit index in the log does not show which entries those are. It is written late, so a
+//! killed member may have acknowledged entries with higher indexes.
 //!
 //! Owns:       the file `clean-stop.tmp` next to the segments.
 //! Invariants: a record is valid only while the log ends with the entry that it names. Without a
@@ -28,8 +29,9 @@ pub struct CleanStop {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     last: Position,
-    /// The highest index that an earlier process may have acknowledged. A crash followed by a run
-    /// without a quorum leaves it above the commit index.
+    /// The highest index that an earlier process may have acknowledged. After a crash, that is the
+    /// last index in the log. If this process then finds no quorum, its own commit index stays
+    /// lower, so the commit index alone would not be a safe value to record.
     inherited: LogIndex,
 }
 

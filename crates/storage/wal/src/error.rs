@@ -52,7 +52,7 @@ pub enum WalError {
         /// The directory.
         dir: PathBuf,
     },
-    /// No segment starts at or before the requested index.
+    /// No segment starts at or before the requested index, or a lookup did not find that entry.
     #[error("{} has no segment that covers index {index}", dir.display())]
     SegmentNotFound {
         /// The directory.

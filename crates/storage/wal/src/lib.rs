@@ -2,8 +2,8 @@
 //!
 //! Owns:       `member/wal` and the `.snap` files of `member/snap`, through the `disk` traits.
 //! Uses:       `disk`, `proto::raftpb`, `crc32c`.
-//! Never:      starts threads, reads clocks or logs; decides when to sync (the caller does) or what
-//!             an entry means; retries a failed write or sync.
+//! Never:      starts threads, reads clocks or emits log messages; decides when to sync (the caller
+//!             does) or what an entry means; retries a failed write or sync.
 //! Invariants: after `flush(true)` returned `Ok`, `Wal::open` finds everything written so far, in
 //!             order and without gaps. Corruption is reported as an error with file and offset,
 //!             except for an incompletely written end of the log, which etcd repairs too.

@@ -7,9 +7,10 @@
 //! and a read starts at the last mark at or before its first entry.
 //!
 //! Owns:       the positions of some entries, and where the scan continues.
-//! Never:      locks or writes; relies on a byte after the entry that ends the scan.
-//! Invariants: the entries that follow a mark in its segment are the valid ones, up to the index of
-//!             the next mark.
+//! Never:      locks or writes; interprets bytes after the entry at which the scan ends, because
+//!             the writer may still be changing them.
+//! Invariants: from a mark's index up to the next mark's index, the entries follow one another in
+//!             the mark's segment, and no scanned record has replaced them.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -24,11 +25,11 @@ use crate::record::Kind;
 use crate::replay::{decoded, kind_of, list_segments, open_listed};
 use crate::{WalError, WalSnapshot};
 
-/// Distance in bytes between two entries whose positions are kept.
+/// Distance in bytes after which the scan leaves another mark.
 const MARK_SPACING_BYTES: u64 = 256 << 10;
-/// Limit for the kept positions, enough for 4 GiB. Older entries are found by a new scan.
+/// Maximum number of marks, enough for 4 GiB of log. Older entries are found by a new scan.
 const MARKS_MAX: usize = 16_384;
-/// The end to give a reader that may read its whole segment.
+/// The argument `end` of [`RecordReader::resume`] for a reader that may read its whole segment.
 const TO_END_OF_FILE: u64 = u64::MAX;
 /// Size in bytes after which a call stops scanning.
 const SCAN_STEP_BYTES: u64 = 4 << 20;
@@ -63,8 +64,8 @@ struct Files<'a> {
 }
 
 impl Lookup {
-    /// Returns the entries with these indexes, or `None` if it must be called again to continue the
-    /// scan. They may end early once their data has reached `bytes_max`.
+    /// Returns the entries with these indexes. The last entries may be left out once the data has
+    /// reached `bytes_max`. Returns `None` if the scan needs another call to finish.
     ///
     /// `settled` is the term of a committed and durable entry at or after the last wanted index,
     /// and must not decrease between calls.
@@ -103,8 +104,9 @@ impl Lookup {
             *self = Self { scanned, covers_from: Some(index), ..Self::default() };
         }
 
-        // A later record may replace a wanted entry, even with an entry of the same term after
-        // `--force-new-cluster`. So the scan continues to an entry of the settled term.
+        // Finding the wanted indexes is not enough, because a later record may replace them. After
+        // `--force-new-cluster`, the replacement can even have the same term. So the scan continues
+        // until it is at or after `last` and has reached `settled`, the term of a committed entry.
         let is_settled = |(index, term): (LogIndex, Term)| index >= last && term == settled;
         if !is_settled(self.last) {
             self.scan(files, is_settled)?;
@@ -176,8 +178,9 @@ impl Lookup {
         Ok(())
     }
 
-    /// Forgets the entries so far if a snapshot from the leader has replaced them. They may differ
-    /// from the committed entries, and nothing overwrites them.
+    /// Forgets the scanned entries if a snapshot from the leader has replaced them. Such entries
+    /// may differ from the committed entries. The log continues after the snapshot, so no later
+    /// record corrects them.
     fn forget_if_replaced(&mut self, snapshot: &WalSnapshot) {
         let index = LogIndex(snapshot.index);
         let Some((_, term)) = self.terms.iter().rfind(|(first, _)| *first <= index) else { return };

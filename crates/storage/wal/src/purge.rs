@@ -3,7 +3,8 @@
 //!
 //! Owns:       nothing.
 //! Uses:       `disk`.
-//! Never:      deletes a segment that an open log has locked, or a newer file before an older one.
+//! Never:      purges a segment that an open log has locked, or a newer file before an older one.
+//!             Only [`remove`], which deletes a whole log, ignores locks.
 //! Source:     internals/disk-formats.md.
 
 use std::ops::Range;
@@ -19,9 +20,9 @@ use crate::replay::list_segments;
 /// Deletes the oldest segments until `max_wals` are left, but stops at the first locked segment.
 /// Returns the names of the deleted segments.
 ///
-/// `on_deleted` gets each deleted file, whose space stays in use until it is truncated or dropped.
-/// It may be truncated only after this function has succeeded: until then, a crash can restore its
-/// name.
+/// `on_deleted` gets the open handle of each deleted file. The file keeps its disk space until the
+/// caller truncates it or drops the handle. The caller may truncate it only after this function has
+/// succeeded, because until then a crash can undo the deletion and bring back a shortened segment.
 ///
 /// # Errors
 /// File system errors.

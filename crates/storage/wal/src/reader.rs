@@ -237,10 +237,12 @@ impl<'a> RecordReader<'a> {
         Ok(has_zero_sector(self.chunk.read(segment, body_at, end - body_at)?, body_at))
     }
 
-    /// Decides whether an invalid record is torn or corrupt. `torn` says whether a part of it is
-    /// missing. This function also requires that the parts of the record which must have been
-    /// written together are consistent. Otherwise a corrupt length field would look like a torn
-    /// write, and valid records after it would be cut off.
+    /// Decides whether an invalid record is torn or corrupt. `torn` says whether a part of the
+    /// record seems to be missing.
+    ///
+    /// A corrupt length field can give the same impression, by reaching into the zeros after the
+    /// log. The repair would then cut off valid records. So the record counts as torn only if the
+    /// written part of its body does not contradict the length field.
     fn classify(
         &self,
         field: u64,

@@ -15,8 +15,8 @@ use types::{ClusterId, NodeId};
 /// Size in bytes of the length field before each record.
 pub(crate) const HEADER_LEN: u64 = 8;
 
-/// The unit in which a write can be torn. It is part of the format, not a property of the device:
-/// a log may be read on another disk, and larger sectors are multiples of it.
+/// The unit in bytes in which a write can be torn. It does not depend on the device, because a log
+/// may be read on another disk than it was written on. Larger sectors are multiples of 512 bytes.
 pub(crate) const SECTOR_BYTES: u64 = 512;
 
 /// Offset of the metadata record in every segment. The checksum record comes before it.
@@ -64,8 +64,8 @@ impl Kind {
 /// One record of the log, as it was read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Record {
-    /// Number of the record's kind. It is checked later, to distinguish corruption from kinds that
-    /// later versions of etcd may add.
+    /// Number of the record's kind, not yet validated. The checksum does not cover this field, so
+    /// `replay::checked_kind` compares it with the record's position and content.
     pub(crate) kind: u64,
     /// Running checksum of the log up to and including this record's data.
     pub(crate) crc: u32,
@@ -158,7 +158,7 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// Encodes the metadata like etcd's `walpb`: both fields, even if they are zero.
+    /// Encodes the metadata like `etcdserverpb.Metadata`: both fields, even if they are zero.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         /// Two fields, each with a tag of one byte and a varint of up to ten.

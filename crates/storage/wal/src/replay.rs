@@ -35,8 +35,8 @@ pub struct Replay {
     pub snapshot: WalSnapshot,
     /// The highest index of any snapshot record that was read.
     pub newest_record: LogIndex,
-    /// Whether the end of the log was cut off: a partly written record, or bytes after a missing
-    /// record. A copy of the original segment is kept as `.broken`.
+    /// Whether the end of the log was cut off: a partly written record, or nonzero bytes after a
+    /// length field of zero. A copy of the original segment is kept as `.broken`.
     pub repaired: bool,
 }
 
@@ -130,8 +130,10 @@ pub(crate) fn open_and_replay(
     };
 
     match read(open_segments(disk, dir, LogIndex(start.index), mode)?) {
-        // The record can be in an earlier segment: a crash interrupted the installation of a
-        // received snapshot, and the member then got the entries up to its index instead.
+        // The snapshot's record can lie before the segment that covers its index. Suppose that a
+        // crash interrupts the installation of snapshot 100 after its record was written. The
+        // member then receives the entries up to 100 instead, and may start a new segment at entry
+        // 90. So the replay is repeated with all segments.
         Err(WalError::SnapshotNotFound { .. }) => {
             read(open_listed(disk, dir, &list_segments(disk, dir)?, mode)?)
         }
@@ -261,8 +263,8 @@ impl State<'_> {
         Ok(())
     }
 
-    /// Adds an entry. If there already is one with the same index, a later leader has overwritten
-    /// it: the new entry replaces it and all entries after it.
+    /// Adds an entry. It replaces an earlier entry with the same index and all entries after that
+    /// index, as when a new leader overwrites uncommitted entries.
     fn entry(&mut self, reader: &RecordReader<'_>, entry: Entry, at: u64) -> Result<(), WalError> {
         self.last_index = LogIndex(entry.index);
 
@@ -270,7 +272,8 @@ impl State<'_> {
         let Some(position) =
             entry.index.checked_sub(self.start.index).and_then(|n| n.checked_sub(1))
         else {
-            // The snapshot covers this entry, but the entry still replaces all later ones.
+            // The snapshot covers this entry, so it is not kept. But its record still replaces the
+            // entries with higher indexes that were read before it.
             self.replay.entries.clear();
             return Ok(());
         };

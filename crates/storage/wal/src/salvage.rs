@@ -22,7 +22,7 @@ pub struct Salvage {
     pub metadata: Option<Metadata>,
     /// The last hard state.
     pub hard_state: HardState,
-    /// Term and index of the last entry.
+    /// Term and index of the last entry, or of a snapshot record that is ahead of that entry.
     pub last_entry: (Term, LogIndex),
     has_last_state: bool,
     has_last_entry: bool,

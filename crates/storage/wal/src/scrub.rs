@@ -35,7 +35,8 @@ impl Scrubber {
     pub fn advance(&mut self, disk: &dyn Disk, budget_bytes: u64) -> Result<Option<u64>, WalError> {
         let Some(path) = self.segments.pop_front() else { return Ok(None) };
         match self.check(disk, path.clone(), budget_bytes) {
-            // The segment was purged in the meantime, which also shortens it.
+            // The segment was purged since the pass began. Opening it then fails, or it is
+            // truncated while it is being read. Neither is corruption.
             Err(_) if disk.exists(&path).is_ok_and(|exists| !exists) => Ok(Some(0)),
             checked => checked.map(Some),
         }

@@ -73,7 +73,8 @@ pub struct Wal {
     /// Index of the last appended entry or snapshot; it becomes part of the name of the next
     /// segment.
     last_index: LogIndex,
-    /// The highest index of a snapshot record. Entries may continue from there too.
+    /// The highest index of a snapshot record. The next entry may follow this index even if
+    /// `last_index` is lower.
     snapshot_index: LogIndex,
     failed: bool,
 }
@@ -162,10 +163,12 @@ impl Wal {
 
     /// Opens a log for appending, and reads its content after the snapshot `start`.
     ///
-    /// A partly written record at the very end is cut off in the same cases as in etcd, after the
-    /// segment was copied to `<name>.broken`. Bytes after a missing record are copied and cut off
-    /// too; etcd overwrites them without a copy. The space after the last record is filled with
-    /// zeros, and everything that was read is durable when this function returns.
+    /// A crash can leave a partly written record at the very end, or nonzero bytes after a length
+    /// field of zero. Both are cut off, after the segment was copied to `<name>.broken`. Some ends
+    /// that etcd would cut off are reported as corrupt instead; docs/format/wal.md lists the cases.
+    ///
+    /// When this function returns, at most zeros follow the last record, and everything that was
+    /// read is durable.
     ///
     /// # Errors
     /// The log is in use or corrupt, or has no record of `start`.
@@ -175,7 +178,8 @@ impl Wal {
         start: WalSnapshot,
         options: Options,
     ) -> Result<(Self, Replay), WalError> {
-        // The locks come first: if another process uses the log, it may be preparing a segment.
+        // The segments are locked before `0.tmp` is removed. If another process uses the log, that
+        // file may be the next segment that it is preparing.
         let claim = |segments: &[Segment]| {
             segments.iter().try_for_each(|segment| lock(&segment.file, &segment.path))?;
             remove_stale_next_segments(&*disk, dir)
@@ -595,10 +599,11 @@ fn keep_broken_copy(disk: &dyn Disk, segment: &Segment) -> Result<(), WalError> 
     }
 }
 
-/// Durably overwrites everything after the last record with zeros. A crash during a group commit
-/// may have kept a later sector and lost an earlier one. The later sector would look like
-/// corruption once new records overwrite a part of it. A segment whose torn record was cut off ends
-/// after its last record instead, as in etcd.
+/// Durably removes all data after the last record.
+///
+/// A crash during a group commit may have lost one sector and kept a later sector. Once new records
+/// reach that later sector, its old bytes would look like corruption. So the rest of the segment is
+/// zeroed. After a torn record, the segment is only truncated, as in etcd.
 fn zero_after(tail: &Segment, end: &End, options: Options) -> Result<(), WalError> {
     let failed = |source| WalError::io("zero end of wal segment", &tail.path, source);
 

@@ -60,7 +60,8 @@ impl Appender {
         let mut buffer = vec![0; in_page];
         file.read_exact_at(page_at, &mut buffer)?;
 
-        // Without syncs, the page cache saves the wait for the device.
+        // A direct write waits for the device. If the log is never synced, a buffered write avoids
+        // that wait, so the default profile is used.
         let profile = if options.no_sync { WriteProfile::default() } else { file.write_profile() };
         let is_supported = |bytes: &usize| {
             PAGE_BYTES.is_multiple_of(*bytes) && (*bytes as u64).is_multiple_of(SECTOR_BYTES)
@@ -123,9 +124,10 @@ impl Appender {
         }
         self.check_invariants();
 
-        // On a journaled file system, the first write to preallocated space makes the sync commit
-        // the journal too. Zeros ahead of the records pay that cost once for many syncs. After a
-        // large write they are left out, because they would serve at most one further sync.
+        // On a journaled file system, the first write to preallocated space makes the next sync
+        // commit the journal too. So zeros are written ahead of the records, and the syncs of later
+        // records in that space need no journal commit. A large write gets no zeros, because at
+        // most one more write of its size would fit into them.
         let end = self.page_at + filled as u64;
         let mut len = filled;
         let fits_twice = records <= JOURNAL_ZEROS_BYTES / 2;
@@ -176,8 +178,8 @@ impl Appender {
         file.write_at(from, &self.buffer[self.start + skipped..])
     }
 
-    /// Pads the content to `len` bytes with zeros, and moves it to an aligned address if the buffer
-    /// is new. Returns whether that was possible.
+    /// Pads the content to `len` bytes with zeros, and moves it to a page-aligned address unless it
+    /// is at one already. Returns whether the content is aligned.
     fn align(&mut self, len: usize) -> bool {
         self.buffer.resize(self.start + len, 0);
         if self.buffer.as_ptr().align_offset(PAGE_BYTES) == self.start {
@@ -198,7 +200,8 @@ impl Appender {
         is_possible
     }
 
-    /// Forgets the whole pages among the first `filled` bytes, and all zeros after these bytes.
+    /// Trims the buffer after a write, whose records end `filled` bytes into the content. Only the
+    /// records in the last, partly filled page are kept, because the next write may repeat them.
     fn keep_last_page(&mut self, filled: usize) {
         self.in_page = filled % PAGE_BYTES;
         let whole = filled - self.in_page;
