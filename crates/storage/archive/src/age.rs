@@ -229,6 +229,7 @@ fn derive(secret: &[u8], salt: &[u8], purpose: &str) -> Result<Key, Unspecified>
 fn zero_nonce() -> Nonce {
     Nonce::assume_unique_for_key([0; 12])
 }
+
 /// Returns a nonce with the number of the chunk, and whether it is the last of `count`. So a file
 /// whose chunks were reordered or cut off fails authentication.
 fn chunk_nonce(number: usize, count: usize) -> Nonce {

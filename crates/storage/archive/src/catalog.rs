@@ -202,7 +202,8 @@ impl History {
     }
 
     /// Like [`Self::all`], but lists only the newest complete base and the newest segments of each
-    /// history, in about seven requests. That is enough to compare histories, not to restore them.
+    /// history, which usually takes six listings. That is enough to compare histories, not to
+    /// restore them.
     pub(crate) fn outlines(store: &dyn Store) -> Result<Vec<Self>, StoreError> {
         let outline = |id| {
             let tail = Tail::of(store, &id)?;
@@ -232,7 +233,8 @@ impl History {
         histories(store)?.into_iter().map(outline).collect()
     }
 
-    /// Lists a history's objects. Marks are listed first, so that no mark is ahead of the segments.
+    /// Lists a history's objects. A running writer stores a mark after the segments that the mark
+    /// covers. So marks are listed first; otherwise a new mark could make entries look missing.
     fn of(store: &dyn Store, id: HistoryId) -> Result<Self, StoreError> {
         let marks = marks(store, &id)?;
         let bases = bases(store, &id)?;
@@ -333,7 +335,8 @@ fn last_mark<'a>(
     let all =
         ends.chain(marks.iter().map(|mark| (*mark, true))).filter(|(mark, _)| mark.index <= index);
 
-    // A name may carry an earlier revision than that at its index, so the highest revision counts.
+    // The revision in a name may be older than the true revision at that index. So the highest
+    // revision of all names up to `index` is the best estimate.
     let revision = all.clone().map(|(mark, _)| mark.revision).max().unwrap_or(0);
 
     // A mark is written after the segment with its index, so the mark wins a tie.

@@ -155,7 +155,7 @@ impl Chain {
         Ok(self.find_break(end).map_or(Ok(count), Err))
     }
 
-    /// Returns the number of segments.
+    /// Lists a group and records which entries it has. Returns the number of its segments.
     fn list_group(&mut self, store: &dyn Store, group: u64) -> Result<usize, StoreError> {
         let listed = segments(store, &self.history, group)?;
         self.runs

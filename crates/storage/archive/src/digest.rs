@@ -6,7 +6,8 @@ use crate::catalog::list;
 use crate::names::{HistoryId, Seal, counter};
 use crate::store::{Store, StoreError};
 
-/// How many digests are kept. The newest one may be ahead of the segments.
+/// How many of the newest digests are kept. One would not be enough, because the newest digest may
+/// describe a state whose segments are not stored yet.
 const KEPT: usize = 2;
 
 /// A hash of keys, leases, users, roles and the v2 tree. It is comparable only between databases
@@ -23,7 +24,8 @@ impl Digest {
     pub fn add(&mut self, bucket: Bucket, key: &[u8], value: &[u8]) {
         let value = match bucket {
             Bucket::Key | Bucket::AuthUsers | Bucket::AuthRoles | Bucket::V2 => value,
-            // The shortest TTL depends on each member's election timeout.
+            // A lease's row has its TTL, which each member raises to a minimum that depends on its
+            // own election timeout. The rows may differ between members, so only the ID counts.
             Bucket::Lease => &[],
             _ => return,
         };

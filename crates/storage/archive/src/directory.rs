@@ -111,7 +111,7 @@ impl Store for DirectoryStore {
         while let Some(path) = paths.next() {
             ignore_missing(self.disk.remove_file(&path)).map_err(failed("delete", &path))?;
 
-            // Listing and syncing a directory is needed only after the last of its files in a row.
+            // If consecutive names are in one directory, list and sync it once, after the last.
             let dir = path.parent().unwrap_or(&self.root);
             if paths.peek().is_none_or(|next| next.parent() != Some(dir)) {
                 self.remove_if_empty(dir).map_err(failed("delete", dir))?;

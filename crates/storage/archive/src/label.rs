@@ -12,10 +12,13 @@ use crate::catalog::list;
 use crate::names::{HistoryId, exact, numbers};
 use crate::store::{Store, StoreError};
 
-/// Limit for the addresses of one history. When no member is at any of them, a new history begins.
+/// Maximum number of address labels in one history. Further addresses are not recorded. If no
+/// member is left at a recorded address, the next writer begins a new history.
 const ADDRESSES_MAX: usize = 256;
 
 /// One fact about a history.
+///
+/// A *choice* is one run of `etcdutl archive choose`. Choices are numbered in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Label {
     /// It began at this revision.
@@ -53,9 +56,11 @@ pub enum Label {
 #[derive(Clone, Debug, Default)]
 pub struct Labels(pub Vec<Label>);
 
-/// The row that a restore leaves in a database. The new cluster labels its histories from it, and
-/// tells members of the old one which writes it has. Fields from tag 5 on are empty before etch
-/// 0.6.
+/// The row in which a restore or a recovery records where the data came from.
+///
+/// The new cluster derives the labels of its histories from this row. The log positions let a
+/// member of the old cluster find out whether the new cluster has its writes. Fields from tag 5 on
+/// are empty before etch 0.6.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Origin {
     /// The new cluster. Go's tools copy the row into other clusters, where it means nothing.
@@ -228,8 +233,8 @@ impl Labels {
         added.chain(vacated.filter(|it| !self.0.contains(it))).collect()
     }
 
-    /// Returns the number and the label of the operator's last choice. [`Label::Chosen`] wins a
-    /// tie.
+    /// Returns the number and the label of the operator's last choice. Of two labels with the same
+    /// number, [`Label::Chosen`] wins.
     #[must_use]
     pub fn last_choice(&self) -> Option<(u64, Label)> {
         let choices = self.0.iter().filter_map(|label| match *label {

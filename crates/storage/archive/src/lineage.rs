@@ -2,7 +2,8 @@
 //!
 //! A history *follows* another if a label says that it continues the other's log. A *tip* is a
 //! history that may have the newest state. A *drill* is a trial restore, which runs at other
-//! addresses and must not take the place of the real cluster. The crate's header defines *history*,
+//! addresses and must not take the place of the real cluster. A *choice* is the operator's decision
+//! for one history, made with `etcdutl archive choose`. The crate's header defines *history*,
 //! *base*, *mark* and *label*.
 //!
 //! Invariants: a history *succeeds* another only if it began with all of the other's data. It
@@ -31,8 +32,9 @@ pub fn tips(histories: &[History]) -> Vec<&History> {
     let mut tips: Vec<&History> =
         candidates(histories).filter(|history| history.has_base()).collect();
 
-    // Two histories of one log can follow each other, and would then remove each other. So the
-    // history that ends later goes first, and a removed history removes no others.
+    // Each tip removes the histories whose place it has taken. But two histories of one log can
+    // follow each other, and would then remove each other. So the history that ends later goes
+    // first, and a removed history removes no others.
     tips.sort_by_key(|history| history.end);
     for history in tips.clone().into_iter().rev() {
         let is_still_tip = tips.iter().any(|tip| tip.id == history.id);
@@ -51,7 +53,8 @@ pub fn tips(histories: &[History]) -> Vec<&History> {
     tips
 }
 
-/// Returns the histories that keep a restore of the newest state from taking the log of `own`.
+/// Returns the histories that compete with `own`. While there are any, a restore of the newest
+/// state would fail, or would restore another log than that of `own`.
 ///
 /// # Errors
 /// The store failed.
@@ -66,7 +69,8 @@ pub fn rivals(store: &dyn Store, own: HistoryId) -> Result<Vec<HistoryId>, Store
         // A restore would take this log, even if under the name of another history.
         rivals.clear();
     } else if rivals.is_empty() {
-        // The chosen history is gone.
+        // No history is a tip, as after the chosen history was deleted. The operator has to choose
+        // again, among all histories.
         rivals.extend(&histories);
     }
 
@@ -90,7 +94,8 @@ pub fn choose(
     let number = last.map_or(1, |(number, _)| number.saturating_add(1));
 
     // The histories that led to the chosen history are superseded, not rejected, so that their
-    // states can still be restored by time or revision.
+    // states can still be restored by time or revision. A history that is already rejected, such as
+    // a drill, stays rejected. Labelling it as superseded would let such restores use it again.
     let past = closure(chosen, histories, |later, earlier| {
         !is_rejected(earlier, histories) && (succeeds(later, earlier) || replaces(later, earlier))
     });
@@ -114,8 +119,8 @@ pub fn choose(
     Ok(rejected)
 }
 
-/// Whether the operator's choice excludes a history. If there is only one history, as with
-/// `--history`, it is never rejected.
+/// Whether the operator's choice excludes a history from restores. If `histories` has only one
+/// history, as when the user names it with `--history`, that history is never rejected.
 #[must_use]
 pub fn is_rejected(history: &History, histories: &[History]) -> bool {
     match history.labels.last_choice() {
@@ -233,16 +238,18 @@ fn succeeds(later: &History, earlier: &History) -> bool {
     let labels = &later.labels.0;
     let has_origin = labels.iter().any(|label| matches!(label, Label::Began(_)));
     if !has_origin {
-        // etch 0.3 recorded no origin. A cluster that has lost data restarts at a lower index or
-        // revision.
+        // etch 0.3 wrote no labels, so only the positions can be compared. A cluster that has lost
+        // data begins at a lower revision or index than that at which `earlier` ended.
         let first = later.bases.first().map(|base| (base.id.revision, base.id.index));
         return first >= Some((end.revision, end.index));
     }
 
-    // Otherwise the origin must prove that the data reaches to the last entry of `earlier`.
+    // Otherwise a label must show that `later` was restored or recovered from the cluster of
+    // `earlier`, at or after the last entry of `earlier`.
     let has_all = |cluster, index| cluster == earlier.id.cluster && index >= end.index;
 
-    // At other addresses, a restored snapshot may be a drill until the original has missed a mark.
+    // A snapshot that was restored at other addresses may be a drill beside an idle original. The
+    // original counts as gone only if `later` was still written when its next mark was overdue.
     let is_original_gone =
         replaces(later, earlier) || later.end.until_ms >= next_mark_deadline_ms(earlier);
     labels.iter().any(|label| match *label {
@@ -252,7 +259,7 @@ fn succeeds(later: &History, earlier: &History) -> bool {
     })
 }
 
-/// The time by which a history that is still being written has another mark.
+/// Returns the time by which a history gets its next mark, if its cluster is still running.
 fn next_mark_deadline_ms(history: &History) -> u64 {
     let interval_ms =
         history.labels.0.iter().fold(IDLE_INTERVAL_MS, |longest, label| match label {
@@ -267,8 +274,8 @@ fn next_mark_deadline_ms(history: &History) -> u64 {
 
 /// Returns how long a restore must wait before it lists the archive again, at most a minute.
 ///
-/// The newest history may have just succeeded a history at other addresses. That cluster may only
-/// be idle, in which case its next mark shows that it is still running.
+/// The tip may have just succeeded a history at other addresses. The cluster of that earlier
+/// history may be idle instead of gone. If so, its next mark will show that it is still running.
 #[must_use]
 pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
     let [tip] = *tips(histories) else { return None };
@@ -292,7 +299,9 @@ pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
 /// Whether `later` was restored or recovered at an address of `earlier`, after `earlier` had ended.
 /// Two clusters cannot listen at one address, so `later` is not a drill.
 fn replaces(later: &History, earlier: &History) -> bool {
-    // All histories of a cluster repeat its origin, even one from a volume that was rolled back.
+    // A cluster puts the same `Restored` or `Recovered` label on every history that it begins, even
+    // after its volumes were rolled back. So that label proves a new restore only if `earlier`
+    // belongs to another cluster or lacks the label.
     let is_new_origin = |label: &Label| match label {
         Label::Restored(..) | Label::Recovered(..) => {
             later.id.cluster != earlier.id.cluster || !earlier.labels.0.contains(label)

@@ -78,15 +78,16 @@ pub(crate) fn find(
         let start = chain[..range.start].last().map_or(span.base.index, |(id, _)| id.end.index);
         let mut window = Window::read(reader, history, &chain[range.clone()], start, unix_ms)?;
 
-        // If the times in the names do not cover the target time, only a writer whose clock was
-        // behind could still have covered it.
+        // The times in the names may all lie on one side of the target time. The span can then
+        // contain that time only if the writer's clock is known to have been behind.
         let was_clock_behind = window.behind_last_ms > 0;
         if !was_clock_behind && !may_reach(history, span, unix_ms) {
             return Err(Error::NotCovered);
         }
 
-        // The last mark may be the only sign that the clock has jumped back. It is not an entry and
-        // must not become the result, so it is given a time after the target time.
+        // If the clock jumped back after the last entry, only the last mark shows the jump. So the
+        // mark joins the search, at the index after the last entry. No entry has that index, so the
+        // mark's time is raised past the target time to keep it from becoming the result.
         if range.end == chain.len() && history.marks.iter().any(|it| it.index == span.end.index) {
             let until_ms = span.end.until_ms.saturating_add_signed(window.behind_last_ms.max(0));
             window.search.add(span.end.index.next().0, until_ms.max(unix_ms + 1));
@@ -103,7 +104,8 @@ pub(crate) fn find(
     }
 }
 
-/// Whether a span has times on both sides of `unix_ms`, in case those at its ends are wrong.
+/// Whether the names of a span have times on both sides of `unix_ms`. All names count, because the
+/// times of the first and the last may come from a wrong clock.
 pub(crate) fn may_reach(history: &History, span: &RestorableRange, unix_ms: u64) -> bool {
     let times =
         || history.after(span.base.index).map(|(id, _)| id.end.until_ms).filter(|it| *it > 0);
@@ -118,8 +120,9 @@ fn corrected_stamp(entry: &ArchivedEntry, seen: &Seen, seen_ms: u64) -> Option<u
     let corrected = stamp.saturating_add_signed(skew.map_or(0, |it| it.behind_ms));
 
     // The clock may have been set right since it was measured, and the correction would then make
-    // the stamp wrong. A clock that is ahead stamps an entry later than the writer saw it. For a
-    // clock that is behind, the corrected stamp must not be clearly later than that.
+    // the stamp wrong. So check that the error still shows. A clock that is still ahead stamps an
+    // entry later than the writer saw it. If a clock is still behind, even the corrected stamp is
+    // at most `PRECISION_MS` later than the writer saw the entry.
     let is_still_wrong = if corrected < stamp {
         stamp > seen_ms
     } else {
@@ -167,7 +170,8 @@ impl Window {
         Ok(window)
     }
 
-    /// An entry without a credible stamp counts if the writer had seen it by the target time.
+    /// Adds the times of a segment's entries to the search. For an entry without a credible stamp,
+    /// the time at which the writer saw it is used, unless that time is after the target time.
     fn add(&mut self, first: LogIndex, segment: &Segment) {
         let never = Seen { unix_ms: u64::MAX, ..Seen::default() };
         let mut seen = segment.seen.iter().peekable();
@@ -199,8 +203,9 @@ impl Window {
             }
             let unix_ms = stamp.unwrap_or(seen_ms);
 
-            // If the clocks were split evenly, nobody knows which half was right. That matters only
-            // if the halves put the entry on different sides of the target time.
+            // If half of the members' clocks disagreed with the other half, nobody knows which half
+            // was right. That matters only if they put the entry on different sides of the target
+            // time.
             let other_ms = unix_ms.saturating_add_signed(seen.doubt_ms);
             let halves_differ = other_ms.abs_diff(unix_ms) > CLOCK_SKEW_MS;
             if halves_differ && (other_ms > self.unix_ms) != (unix_ms > self.unix_ms) {

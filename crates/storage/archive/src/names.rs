@@ -18,7 +18,7 @@ use types::{ClusterId, LogIndex};
 
 use crate::label::Label;
 
-/// No number in a name is larger, so that sums of two cannot overflow.
+/// The largest decimal number in a name. The limit keeps the sum of two numbers from overflowing.
 const NUMBER_MAX: u64 = u64::MAX >> 2;
 
 /// The name of a history.

@@ -82,9 +82,10 @@ impl Target {
             return Err(Error::Ambiguous);
         }
 
-        // Consecutive spans share a time only if a clock was wrong, and the time may then mean a
-        // state in either span. Another span counts as earlier if writes lie between its end and
-        // this span's base, or if other entries do and the times overlap by more than normal skew.
+        // The remaining matches belong to the same log. If such a span ends before this span
+        // begins, both can contain the time only because a clock was wrong, and the time may mean a
+        // state in either span. That is an error if the revision changed between the two spans. If
+        // only the index changed, an overlap within normal clock skew is accepted.
         let is_earlier = |end: Mark| {
             end.revision < span.base.revision
                 || (end.index < span.base.index && end.until_ms > span.base.unix_ms + CLOCK_SKEW_MS)
@@ -151,8 +152,8 @@ impl<'a> Plan<'a> {
         Ok(plan)
     }
 
-    /// Starts from the newest base that leads to the state and satisfies `accepts`, or else from
-    /// the oldest. Returns false if no base leads there.
+    /// Chooses the base to start from. Of the bases that lead to the state, this is the newest that
+    /// satisfies `accepts`, or the oldest if none does. Returns false if no base leads there.
     pub fn choose_base(&mut self, accepts: impl Fn(&BaseId) -> bool) -> bool {
         // `avoid` may have removed objects, which can split the span.
         let spans = self.history.spans();

@@ -31,8 +31,8 @@ pub struct Reader {
     pub ahead: usize,
 }
 
-/// A thread that fetches one object at a time, until this is dropped. Starting a thread costs
-/// nearly as much as a request.
+/// A thread that fetches one object at a time, until this is dropped. It is reused for many
+/// objects, because starting a thread costs nearly as much as a request.
 struct Fetcher {
     names: mpsc::Sender<String>,
     objects: mpsc::Receiver<Result<Object, Error>>,
@@ -111,7 +111,8 @@ impl Segment {
     /// Whether this segment, which begins at the index `first`, continues the log that `before`
     /// ends.
     pub(crate) fn follows(&self, first: LogIndex, before: &SegmentId) -> bool {
-        // A segment that begins after `before` names the link of the preceding entry.
+        // If this segment begins after the end of `before`, its field `previous` must be the link
+        // (hash) of the last entry of `before`.
         let Some(position) = before.end.index.0.checked_sub(first.0) else {
             return self.previous == before.link;
         };

@@ -1,6 +1,7 @@
 //! Deletes what is no longer needed to restore the states within the retention.
 //!
-//! Ages come from *ticks*, which add up how long the writers have run by their monotonic clocks. So
+//! Ages come from *ticks*. A tick is an empty object whose name has the total time for which the
+//! writers have run, by their monotonic clocks, and the newest complete base at that time. So
 //! neither a wrong clock nor a cluster that was stopped for a month deletes anything early.
 //!
 //! Only retention makes room on a full volume. So it continues while the store rejects writes, and
@@ -83,8 +84,8 @@ impl Retention {
 
     /// Returns the time until [`Self::expire`] should be called again, in milliseconds.
     ///
-    /// The time after a writer's last tick is lost when it stops. So the interval grows with the
-    /// time for which the writer has run.
+    /// When a writer stops, the time since its last tick is never counted. So a new writer ticks
+    /// often, and the interval grows with the time for which the writer has run.
     #[must_use]
     pub fn interval_ms(&self, now_ms: u64) -> u64 {
         // With an interval of half its age, a writer loses at most a third of its running time.
@@ -178,7 +179,8 @@ impl Retention {
             put()
         });
 
-        // Of the rejected ticks for one base, the first expires first, and so is the one to keep.
+        // Only one rejected tick is remembered. If several name the same base, keep the earliest,
+        // because it expires first.
         let has_earlier = self.unsaved.is_some_and(|it| it.base_index == tick.base_index);
         if saved.is_ok() || !has_earlier {
             self.unsaved = saved.is_err().then_some(tick);
@@ -298,8 +300,8 @@ fn trim(
         delete_base(store, history, base)?;
     }
 
-    // The segment that ends at the base stays, because its name records how long that state stayed
-    // current.
+    // The segment that ends at the base stays. Its name records until when the state of the base
+    // was current.
     delete_segments(store, history, index).map(|()| Some(index))
 }
 
