@@ -10,7 +10,7 @@ use bytes::Bytes;
 use disk::Disk;
 use types::Bucket;
 
-/// A storage engine error. The failed operation is not repeated; the member stops.
+/// A storage engine error.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
     /// Access to the database file failed, or the file is corrupt.
@@ -38,8 +38,8 @@ pub struct Sizes {
     pub in_use_bytes: u64,
 }
 
-/// The only writer of the database. Its methods may block, so only the flusher thread (which writes
-/// applied changes to the database) calls them.
+/// The only writer of the database. Its methods may block, so in a running member only the flusher
+/// thread (which writes applied changes to the database) calls them.
 pub trait Engine: Send {
     /// Writes a batch of rows, which is durable when this method returns.
     ///
@@ -59,8 +59,8 @@ pub trait Engine: Send {
     /// Returns a view of the database after the last commit to it.
     fn view(&self) -> Arc<dyn View>;
 
-    /// Like [`Engine::view`], but the image of this view has no deleted rows in its unused pages.
-    /// Use it for every copy of the file.
+    /// Like [`Engine::view`], but [`View::read_image`] returns zeros for unused pages, which may
+    /// still hold deleted rows. Use it for every copy of the file.
     fn view_for_copy(&self) -> Arc<dyn View> {
         self.view()
     }

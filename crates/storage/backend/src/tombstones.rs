@@ -1,4 +1,5 @@
-//! The rows of large deletes, packed to a fifth of the memory that separate rows take.
+//! The tombstone rows of large deletes. Consecutive rows are packed into one buffer, called a
+//! *run*, which takes much less memory than a map entry for each row.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

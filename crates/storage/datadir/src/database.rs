@@ -103,7 +103,8 @@ pub(crate) fn assign_to_new_cluster(
 
 /// Makes the server rebuild the v2 tree from the snapshot and the log, instead of reading it from
 /// the database. Only the row with the position of the v2 tree is deleted. The other rows of its
-/// bucket stay, because they record that v2 is enabled.
+/// bucket stay, because a server that finds the bucket empty concludes that Go's etcd created the
+/// data directory.
 pub(crate) fn distrust_v2_rows() -> Op {
     Op::delete(Bucket::V2Meta, &b"position"[..])
 }

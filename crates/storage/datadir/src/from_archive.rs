@@ -51,7 +51,7 @@ pub enum Event<'a> {
 /// the database.
 ///
 /// # Errors
-/// The file exists or cannot be written, or the archive cannot be read. No file is left then.
+/// The file exists or cannot be written, or the archive cannot be read. No partial file is left.
 pub fn run(
     disk: &dyn Disk,
     plan: &mut Plan<'_>,
@@ -164,7 +164,7 @@ fn row_op(Row { bucket, key, value }: Row) -> Result<Op, BackupError> {
     known.map(|bucket| Op::put(bucket, key, value)).ok_or_else(unknown)
 }
 
-/// Returns the settings of the member that wrote the base, and raft's state there.
+/// Returns the settings of the member that wrote the base, and raft's state at the base's index.
 fn start(plan: &Plan<'_>, head: Head) -> (Settings, SnapshotBase) {
     let (history, base) = plan.start();
     let settings = Settings {

@@ -68,7 +68,8 @@ pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Inspection, Ba
     Ok(Inspection { membership, storage_version, downgrade_target, alarms, has_v2_data, entries })
 }
 
-/// Finds members and v2 data in the log, because the rows of 3.4 and 3.5 may list wrong members.
+/// Returns the members, whether there is v2 data, and the log entries. The members come from the
+/// v2 tree after a replay of the log, because the database of etcd 3.5 may list wrong members.
 fn replay(
     mut past: Past,
     stored: &Membership,

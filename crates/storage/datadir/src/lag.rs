@@ -25,7 +25,7 @@ pub enum Lag {
         member_dir: PathBuf,
         /// The number of such requests.
         requests: usize,
-        /// A summary of those that the member does not know to be committed.
+        /// A summary of the missing requests that the member does not know to be committed.
         unconfirmed: Option<String>,
     },
     /// There is a WAL, but the comparison failed.
@@ -77,7 +77,8 @@ fn compare(file: &Path, member_dir: &Path) -> Result<Option<Lag>, BackupError> {
     }))
 }
 
-/// Writes under `/0/` describe the old cluster, which a restore replaces anyway.
+/// Whether an entry is a v2 write. Writes under `/0/` do not count: they describe the old cluster,
+/// which a restore replaces anyway.
 fn is_v2_write(entry: &Entry) -> bool {
     let Ok(EntryPayload::V2(request)) = decode_payload(&entry.data) else { return false };
     entry.entry_type == EntryType::Normal

@@ -3,9 +3,10 @@
 //!
 //! Owns:       the rules for what a new directory inherits from a log, a snapshot and a database.
 //! Uses:       `wal`, `bolt` and `backend` for the formats, `apply` to replay a log.
-//! Never:      changes the files that it copies from; uses code of the server; prints.
-//! Invariants: a copy holds everything that its source had acknowledged. Its files appear only when
-//!             it is complete, so that a server never starts from a half-written one.
+//! Never:      changes the files that it copies from; uses a crate in `crates/server`; prints.
+//! Invariants: a copy of a data directory holds every write that its member had acknowledged,
+//!             except that a backup has v3 data only with `--with-v3`. The files of a copy appear
+//!             only when it is complete, so that a server never starts from a half-written copy.
 //! Source:     etcdctl 3.4; internals/disk-formats.md; decision 0035.
 //!
 //! Reading order: `rows` (reads a database), `past` (reads snapshot and log), `replay` (applies

@@ -82,10 +82,12 @@ impl Found {
         })
     }
 
-    /// Reads a data directory, or only its database if the log is missing, corrupt or older.
+    /// Reads a data directory. If that fails, or if the log ends before the database's last entry,
+    /// reads only the database. That fallback takes no lock, so it does not detect a running
+    /// member.
     ///
     /// # Errors
-    /// As [`Found::read`].
+    /// The database is missing or corrupt.
     pub fn salvage(disk: &Arc<dyn Disk>, path: &Path) -> Result<Self, BackupError> {
         // `commit_index` is at least the index of the database's last entry. A log that ends before
         // it lacks committed entries, so the database is read alone.
@@ -178,8 +180,8 @@ pub fn longest(found: &[Found]) -> Option<usize> {
     (0..found.len()).max_by_key(rank)
 }
 
-/// A new data directory that is being written. Dropping it before [`Recovery::finish`] deletes the
-/// directory.
+/// A new data directory that is being written. Dropping this before [`Recovery::finish`] deletes
+/// what has been written.
 pub struct Recovery {
     disk: Arc<dyn Disk>,
     staged: StagedDirectory,
@@ -261,7 +263,7 @@ impl Recovery {
     }
 
     /// Applies the log entries that the database lacks, as a server does when it starts. The
-    /// changes are durable once the database is opened again.
+    /// commits are not synced here; the file is synced when the caller opens it again.
     fn catch_up(&self) -> Result<(), BackupError> {
         let Paths { snap, wal } = self.staged.unfinished.clone();
         let past = Source { disk: Arc::clone(&self.disk), snap, wal }.read(None)?;

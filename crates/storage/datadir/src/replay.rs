@@ -188,7 +188,8 @@ impl Replay {
         unswept_revisions >= SWEEP_REVISIONS.max(keys) || self.unswept_bytes >= SWEEP_BYTES
     }
 
-    /// Deletes the rows and stamps of the last compaction. All changes must be committed.
+    /// Deletes the rows and stamps that the last compaction has made obsolete. All changes must be
+    /// committed.
     fn sweep(&mut self) -> Result<(), BackupError> {
         assert_eq!(self.changes.overlay.active().ops(), 0, "a sweep would miss uncommitted rows");
 
@@ -210,7 +211,7 @@ impl Replay {
                         return ControlFlow::Break(());
                     }
 
-                    // A slice would keep the whole value in memory.
+                    // Copy the key, because a slice of the row would keep the whole row in memory.
                     let key = mvcc::kv::key_of(value).map(|key| Bytes::copy_from_slice(&key));
                     rows.extend(key.map(|key| (revision, is_tombstone, key)));
                     ControlFlow::Continue(())
@@ -256,7 +257,8 @@ fn change_members(machine: &mut Machine, entry: &Entry) -> Result<Applied, Fatal
     let decision = machine.check_conf_change(entry)?;
 
     // A rejected change leaves voters and learners as they are, and so does an update of a member.
-    // Any other change takes the member out of both lists, and an addition puts it into one.
+    // Any other change takes the member out of both lists, and an addition then puts it into the
+    // list of voters or that of learners.
     let mut changed = machine.conf_state().clone();
     if let Some(change) = &decision.change
         && change.change_type != ConfChangeType::UpdateNode

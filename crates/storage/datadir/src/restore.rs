@@ -216,7 +216,9 @@ pub fn checksum(disk: &dyn Disk, path: &Path) -> Result<[u8; 32], BackupError> {
 }
 
 /// Returns the default raise for `revision`, if clients may have seen revisions up to `seen`.
-/// Rounding to a multiple of [`RAISE_DEFAULT`] gives each member the same result.
+///
+/// All members of the new cluster need the same result. So the gap up to `seen` is rounded to the
+/// nearest multiple of [`RAISE_DEFAULT`], and a slightly different `seen` rarely changes it.
 #[must_use]
 pub fn raise_past(revision: Revision, seen: u64) -> i64 {
     let seen = seen.cast_signed().clamp(revision.0, REVISION_MAX.max(revision.0));
@@ -242,7 +244,8 @@ fn origin(rows: &Rows) -> Result<Origin, BackupError> {
     })
 }
 
-/// Rows that store the index and term of the last log entry that the database contains.
+/// Returns the changes that give the database the log position and the voters of the new cluster,
+/// and that mark its v2 rows as stale.
 fn position(metadata: &SnapshotMetadata) -> Vec<Op> {
     vec![
         Op::put(Bucket::Meta, CONSISTENT_INDEX, metadata.index.to_be_bytes().to_vec()),

@@ -98,8 +98,8 @@ impl Rows {
 
     /// Raises the revision by `by`. Returns the new revision and the rows that set it. These rows
     /// also mark all earlier revisions as compacted, so that watchers and caches notice the change
-    /// and read all keys again. The new revision gets the time `unix_ms`, so that the first write
-    /// after it can be undone by time.
+    /// and read all keys again. The new revision gets the time `unix_ms`, so that a lookup by time
+    /// can find the state before the new cluster's first write.
     pub(crate) fn raise(
         &self,
         mut by: i64,
@@ -146,7 +146,8 @@ impl Rows {
     ) -> Result<u64, BackupError> {
         let mut hash = crc32c::crc32c(&raised.0.to_be_bytes());
 
-        // A lease's row also has its remaining time, which changes without any client.
+        // Only the keys of these rows count. A lease's value has its remaining time, which changes
+        // even while the cluster is idle.
         for bucket in [Bucket::Lease, Bucket::Alarm] {
             self.0.scan(bucket.name(), b"", &mut |key, _| {
                 hash = crc32c::crc32c_append(hash, key);
@@ -158,8 +159,9 @@ impl Rows {
             ControlFlow::Continue(())
         })?;
 
-        // The namespace `/0` describes the members. Each start of one also raises the v2 index, so
-        // the index counts only if there are v2 keys, whose users can see it.
+        // The v2 namespace `/0` describes the members, so it is left out. Each start of a member
+        // also raises the v2 index. So the index counts only if there are v2 keys (under `/1`),
+        // whose clients can see it.
         for (path, row) in tree.rows().iter().filter(|(path, _)| !path.starts_with("/0")) {
             hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, path.as_bytes()), row);
         }

@@ -1,11 +1,11 @@
 //! Creates the data directory of a member so that it appears only when it is complete.
 //!
 //! Files are *staged*: written into a temporary directory, and then renamed. Each such directory is
-//! a *part*. There are several if the log is outside `member`, or if `member` exists already.
+//! a *part*. There are several parts if the log is outside `member`, or if `member` exists already.
 //!
 //! Owns:       the directories whose names end with `unfinished`.
-//! Never:      changes data that existed before; renames or removes a directory that existed
-//!             before, because it may be a mount point.
+//! Never:      changes data that existed before, except that it deletes `auto/state`; renames or
+//!             removes a directory that existed before, because it may be a mount point.
 //! Invariants: files get their final names only when all are durable, and the log gets its name
 //!             last. In this order an interruption does no harm: a server refuses a database
 //!             without a log, but with a log and no database it would start an empty cluster.
@@ -126,8 +126,9 @@ impl StagedDirectory {
         self.disk.create_dir_all(&self.unfinished.snap).inspect_err(|_| self.discard())
     }
 
-    /// Whether this entry of the data directory has only the state and the retired data of a former
-    /// member. It must have no `staged/member`, which would replace the new data at the next start.
+    /// Whether this entry of the data directory is the directory `auto` of a former member, which
+    /// may stay. An `auto` that contains `staged/member` may not stay, because the next start would
+    /// replace the new data with that directory.
     fn is_left_by_auto(&self, name: &str) -> bool {
         let auto = self.data_dir.join(AUTO);
         name == AUTO
@@ -135,8 +136,8 @@ impl StagedDirectory {
             && self.disk.exists(&auto.join("staged/member")).is_ok_and(|exists| !exists)
     }
 
-    /// Removes the former member's state, which would apply its conflict or its unfinished recovery
-    /// to the new data. Its retired data stays.
+    /// Removes the file `auto/state` of a former member. It may record a conflict or an unfinished
+    /// recovery, which the next start would apply to the new data. The rest of `auto` stays.
     fn remove_auto_state(&self) -> Result<(), BackupError> {
         let auto = self.data_dir.join(AUTO);
         let state = auto.join("state");

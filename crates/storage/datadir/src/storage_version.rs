@@ -35,8 +35,8 @@ const STORAGE_VERSION: &[u8] = b"storageVersion";
 /// The reason why a database cannot be converted to the format of another release.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MigrationError {
-    /// The database does not contain the raft term of its last entry. That is the case with etcd
-    /// 3.4, and with 3.5 until the member makes its first snapshot.
+    /// The database has neither a storage version nor the raft term of its last entry, as is the
+    /// case with etcd 3.4.
     #[error("cannot detect storage schema version: missing term information")]
     Undetected,
     /// The storage format of the requested release is unknown.

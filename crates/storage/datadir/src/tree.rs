@@ -43,7 +43,7 @@ impl V2State {
     /// Returns the v2 tree after the last log entry.
     ///
     /// # Errors
-    /// Fails if the log is empty or contains an entry that etcd never writes.
+    /// Fails if the v2 tree in the snapshot is corrupt, or if an entry cannot be applied.
     pub fn of(past: &Past) -> Result<Self, BackupError> {
         let state = end_state(past)?;
         Ok(Self { tree: state.v2, membership: state.membership, local: past.metadata.node_id })
@@ -128,8 +128,8 @@ pub(crate) fn history_rows(rows: &Rows, past: &Past) -> Result<Vec<Op>, BackupEr
     Ok(ops)
 }
 
-/// Returns the changes that store a tree as that of a new cluster. The server then keeps the events
-/// and authors in the database, which it would drop if it had to rebuild the tree.
+/// Returns the changes that store a v2 tree in the database as that of a new cluster. The server
+/// then need not rebuild the tree, which would drop the v2 events and authors in the database.
 pub(crate) fn adopt(
     rows: &Rows,
     tree: &v2store::Store,

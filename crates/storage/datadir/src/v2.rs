@@ -133,8 +133,9 @@ pub fn run_on(
 
     let mut make = || {
         if options.data_dir == options.backup_dir {
-            // At this point etcd's tool has already created the snapshot directory, so its error
-            // message names the log directory.
+            // If the source and the backup are one directory, etcd's tool has by now created the
+            // snapshot directory itself. So for a missing source, its error names the log
+            // directory. Check the log directory first, to report the same error.
             drop(disk.list(&source.wal).map_err(BackupError::io("open", &source.wal))?);
         }
         let index = backup.make(&source, options.with_v3, note)?;
@@ -173,8 +174,9 @@ pub(crate) struct Backup<'a> {
     pub(crate) disk: &'a Arc<dyn Disk>,
     pub(crate) paths: &'a Paths,
     pub(crate) cluster: NewCluster,
-    /// Whether to keep even the entries that `--force-new-cluster` drops after a clean stop. This
-    /// is true for `recover`, whose copy also gets an origin row and may keep the v2 events.
+    /// True for `recover`, false for a backup. A backup drops the last entries if a clean stop
+    /// proves that they were never acknowledged. `recover` keeps them, writes an origin row, and
+    /// keeps the v2 events if it can.
     pub(crate) keeps_whole_log: bool,
 }
 
@@ -312,8 +314,8 @@ impl Backup<'_> {
     }
 }
 
-/// Returns the topmost missing directory in the path `dir`. `mkdir` names it in its error if the
-/// parent directories cannot be created either.
+/// Returns the topmost missing directory in the path `dir`. It is created first, so the error
+/// message of a failed `mkdir` names it.
 fn first_missing(disk: &dyn Disk, dir: &Path) -> PathBuf {
     let is_missing =
         |dir: &&Path| !dir.as_os_str().is_empty() && !disk.exists(dir).unwrap_or(false);
@@ -339,9 +341,11 @@ fn is_about_member(method: &str, path: &str) -> bool {
 }
 
 /// Returns index and term at which the log of a backup begins, given that the database contains all
-/// entries up to `index`. The log begins just before the next v3 request, which still has to be
-/// applied to the database. So the log never begins at 0, where the entries of the initial members
-/// are.
+/// entries up to `index`.
+///
+/// The log begins just before the next v3 request, which still has to be applied to the database.
+/// If there is no such request, it begins at the last entry. The result is never index 0, because
+/// the first entries of a cluster add its members and are not v3 requests.
 fn start_after(past: &Past, index: LogIndex) -> Result<(LogIndex, Term), BackupError> {
     // If the log does not contain the database's last entry, the two do not belong together.
     past.term_at(index).ok_or_else(|| past.apart_from(index))?;
