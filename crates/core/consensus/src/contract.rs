@@ -3,8 +3,8 @@
 //! Owns:       nothing; all values here are plain data.
 //! Uses:       `types`, `proto::raftpb`.
 //! Never:      behaviour.
-//! Invariants: if one effect must wait for another, a field says so (`number`, `then`,
-//!             `must_sync`).
+//! Invariants: if one effect must wait for another, a field (`number`, `then`, `must_sync`) or the
+//!             effect's documentation says so.
 //! Source:     internals/raft-library.md 3.
 
 use bytes::Bytes;
@@ -183,8 +183,8 @@ pub enum Input {
     TransferLeader(NodeId),
     /// Start an election now.
     Campaign,
-    /// Drop the log up to and including the given index. The entries up to this index
-    /// must already be applied.
+    /// Drop the log up to and including the given index, or further if the rest would exceed half
+    /// of [`ByteLimits::log_bytes`]. Entries that are not applied yet are always kept.
     Compact(LogIndex),
     /// This member is confirmed to belong to the cluster; ends the passive state that
     /// [`crate::Driver::become_passive`] began.

@@ -71,9 +71,10 @@ pub struct Driver {
     /// The term in which the leader asked this member to take over while it could not start an
     /// election yet.
     asked_to_lead: Option<Term>,
-    /// The configuration change that must be applied before this member may decide that it is the
-    /// only voter and skip the election timeout. At first this is the last change recovered as
-    /// committed, later any change that removes a member. `None` once decided.
+    /// A sole voter may skip the election timeout, but only if its configuration is up to date.
+    /// This is the index that must be applied before that is checked: at first the last
+    /// configuration change recovered as committed, later the last removal of a member. `None`
+    /// after the check.
     sole_voter_change: Option<LogIndex>,
     pre_vote: bool,
     /// The last term in which this member stopped following its leader before the election timeout.
@@ -180,8 +181,8 @@ impl Driver {
             self.observe();
         }
 
-        // These steps act on what the loop left behind: a commit index that no write recorded,
-        // committed entries, and raft's requests for data that is not in memory.
+        // Finish what the loop left open: write the commit index if it cannot wait, release the
+        // committed entries, and request the entries and snapshots that raft found missing.
         self.record_commit();
         self.release_apply();
         self.ask_for_entries();
@@ -244,7 +245,7 @@ impl Driver {
         }
         self.observe();
 
-        // The heartbeats of the last round may have been lost.
+        // Reads that are still unconfirmed get new heartbeats, in case the last ones were lost.
         self.start_round();
 
         self.notify_of_removal();
@@ -277,8 +278,8 @@ impl Driver {
         }
     }
 
-    /// Stops following a leader whose process has exited, and asks for pre-votes without waiting
-    /// for the election timeout. Followers that also noticed the exit grant the pre-votes. A
+    /// Stops following a leader that has exited or was removed, and asks for pre-votes without
+    /// waiting for the election timeout. Followers that also noticed this grant the pre-votes. A
     /// follower that still receives heartbeats from the leader refuses, and the leader's next
     /// heartbeat makes this member follow it again. This happens at most once per term, so that
     /// wrong hints cannot cause repeated elections.

@@ -199,7 +199,8 @@ impl MemoryLog {
     /// in memory up to the index `last`.
     pub(crate) fn index_leaving_before(&self, last: LogIndex, bytes: u64) -> LogIndex {
         let from = self.offset_after(last.max(self.last_evicted)).saturating_sub(bytes);
-        // Only a few entries exceed the limit, so this is faster than a binary search.
+        // Eviction follows each apply, so only a few entries at the front exceed the limit, and a
+        // linear scan is faster than a binary search.
         let excess = self.offsets.iter().take_while(|offset| **offset < from).count();
         LogIndex(self.last_evicted.0 + excess as u64)
     }

@@ -61,8 +61,8 @@ impl Node {
         Ok(node)
     }
 
-    /// Processes a message. A message from the network must have passed `admit`. Fails if the
-    /// sender is unknown or a proposal is refused.
+    /// Processes a message. A message from the network must have passed `admit`. Fails for a
+    /// response from an unknown member, and for a refused proposal.
     pub(crate) fn step(&mut self, message: eraftpb::Message) -> raft::Result<()> {
         self.raw.step(message)
     }

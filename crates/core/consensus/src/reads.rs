@@ -20,7 +20,7 @@ use crate::jitter;
 /// Ticks after which a pending round is repeated. raft silently drops a round when there is no
 /// leader, and the network may lose one. etcd waits 500 ms.
 const READ_RETRY_TICKS: usize = 5;
-/// Limit for pending heartbeat rounds. Reads above it wait and share the next round.
+/// Limit for pending rounds. Further reads wait, and share the next round.
 const ROUNDS_MAX: usize = 4;
 /// Limit for waiting reads; more are refused with `too many requests`.
 const READS_MAX: usize = 65_536;
@@ -40,8 +40,8 @@ pub(crate) struct ReadRounds {
     ticks: usize,
 }
 
-/// One heartbeat round for the reads in `requests`. `first` is the number of the first context
-/// whose response completes these reads.
+/// A batch of reads that share one read index request. The response to the context with the number
+/// `first`, or to any later context, completes these reads.
 struct Round {
     first: u64,
     requests: Vec<RequestId>,
@@ -103,8 +103,8 @@ impl ReadRounds {
         let Ok(context) = context.try_into().map(u64::from_be_bytes) else { return Vec::new() };
         let number = context.wrapping_sub(self.base);
 
-        // A context that was not issued here belongs to another member or an earlier run. Any
-        // other context completes the rounds that began no later than it was issued.
+        // A context that was not issued here belongs to another member or an earlier run. A valid
+        // context completes its own round and all earlier rounds, whose reads arrived before it.
         let mut done = Vec::new();
         if number < self.issued {
             let count = self.rounds.partition_point(|round| round.first <= number);

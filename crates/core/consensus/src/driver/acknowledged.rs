@@ -4,8 +4,8 @@
 //! Owns:       the last committed entry that each member has acknowledged.
 //! Uses:       raft's progress.
 //! Never:      lowers what it has recorded for a member. When a member restarts, only raft's
-//!             progress is reset; the record tells that member what it has lost
-//!             (`driver::log_check`).
+//!             progress is reset. The record is sent to the restarted member, which compares it
+//!             with its log to detect lost entries (`driver::log_check`).
 //! Invariants: an entry reported to a member as acknowledged was acknowledged by that member.
 //! Source:     docs/decisions/0039.
 

@@ -4,8 +4,8 @@
 //! Uses:       `node`.
 //! Never:      retries a proposal. The driver either reports that a proposal is certainly not in
 //!             the log, or leaves it to the caller to find out the outcome.
-//! Invariants: all proposals between two calls of `Driver::drain` become one message, and so do all
-//!             reads.
+//! Invariants: the requests of all `Input::Propose` between two calls of `Driver::drain` become one
+//!             message, and so do those of all `Input::ReadIndex`.
 //! Source:     internals/peer-protocol.md, internals/raft-library.md 3 and 4 (trap 6).
 
 use super::*;
@@ -72,7 +72,8 @@ impl Driver {
             self.propose_normal(of_clients);
         }
 
-        // The leader's own proposals are not subject to the driver's backlog limit.
+        // The backlog limit throttles clients. It does not apply to the leader's own proposals,
+        // such as lease revocations and checkpoints. raft-rs's limit on uncommitted bytes does.
         if let RoleState::Leader(leader) = &mut self.role {
             let own = std::mem::take(&mut leader.proposals);
             self.propose_normal(own);
@@ -94,7 +95,8 @@ impl Driver {
             message.entries.iter().any(|entry| entry.entry_type != eraftpb::EntryType::EntryNormal);
 
         if !is_change {
-            // To its sender, a proposal that does not fit in the queue looks like a lost message.
+            // While the backlog is full, the proposal is dropped. To its sender, that looks like a
+            // lost message.
             if !self.is_backlog_full() {
                 self.pass_on(message);
             }
@@ -159,8 +161,8 @@ impl Driver {
         }
     }
 
-    /// Starts a heartbeat round for the queued reads. At the first commit of a term, sends all
-    /// pending reads to raft again, because the last leader may have dropped them.
+    /// Sends one read index request for the queued reads. After the first commit of a term, the
+    /// request covers all pending reads, because the previous leader may have dropped them.
     pub(super) fn flush_reads(&mut self) {
         let can_respond = self.node.leader().is_some() && self.node.has_committed_in_term();
         let context = if can_respond && self.reads_term != self.node.term() {

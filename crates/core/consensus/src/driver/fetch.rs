@@ -2,9 +2,9 @@
 //!
 //! The *tail* is the newest applied entries, which stay in memory up to `ByteLimits::tail_bytes`.
 //!
-//! Owns:       which followers wait for such a read.
-//! Invariants: only entries that are applied and durable are evicted, so none is overwritten; an
-//!             entry from the files is sent only if it has the term that the log remembers.
+//! Owns:       the set of followers that wait for a fetch.
+//! Invariants: only entries that are applied and durable are evicted, so no evicted entry is ever
+//!             overwritten; a fetched entry is sent only if it has the term that the log remembers.
 //! Source:     docs/decisions/0066.
 
 use super::*;
@@ -14,8 +14,8 @@ use crate::{Fetch, ProgressState};
 /// under full load, every brief lag would cause WAL reads.
 const SLOW_FOLLOWER_TAILS: u64 = 8;
 
-/// Number of offsets that the log remembers for each tail's worth of evicted bytes. The offsets
-/// give the approximate sizes of entries that are no longer in memory.
+/// The log remembers the byte offsets of some evicted entries, to estimate the size of a range.
+/// It records about this many offsets per `tail_bytes` of evicted data.
 const OFFSETS_PER_TAIL: u64 = 16;
 
 impl Driver {

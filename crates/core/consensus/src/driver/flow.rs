@@ -1,7 +1,7 @@
 //! Byte limits for appends and pending entries, which raft-rs limits only by count.
 //!
-//! Invariants: a merged append is no larger than one that raft-rs makes, and its entries follow its
-//!             index.
+//! Invariants: a merged append is no larger than an append that raft-rs may make, and its entries
+//!             continue from its `index` field without a gap.
 //! Source:     internals/raft-library.md 3 and 4 (trap 11).
 
 use super::*;
@@ -82,8 +82,8 @@ impl Driver {
         let mut changed = Vec::new();
         for (id, progress) in self.node.peers() {
             let is_behind = self.node.log().bytes_after(progress.matched) > bytes_max;
-            // The limit is set again each time, because raft-rs may have recreated the follower's
-            // progress.
+            // A follower that stays behind gets its limit set again on each call, because raft-rs
+            // may have recreated the follower's progress with the default limit.
             if is_behind || leader.far_behind.contains(&id) {
                 changed.push((id, is_behind));
             }

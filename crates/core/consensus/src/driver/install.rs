@@ -20,7 +20,8 @@ pub(super) struct Snapshots {
     /// Index of the last received snapshot. raft's configuration is at least as recent as this
     /// snapshot.
     floor: LogIndex,
-    /// The configuration before that snapshot. The caller may still apply changes to it.
+    /// The configuration before that snapshot. The caller may still be applying older configuration
+    /// changes, which are then applied to this copy instead of raft's configuration.
     replaced: ConfState,
     asked_for: Option<NodeId>,
 }
@@ -241,8 +242,8 @@ impl Driver {
             // heartbeats.
             self.peer_exited(NodeId(change.node_id));
             self.last_removed = Some(NodeId(change.node_id));
-            // After a start, `sole_voter_change` may be a higher index: that of a change which is
-            // already committed and must be applied too.
+            // This member may be the only voter that is left. Keep a higher index from the start:
+            // it belongs to a later committed change, which must be applied before the check too.
             self.sole_voter_change = self.sole_voter_change.max(Some(index));
         }
 

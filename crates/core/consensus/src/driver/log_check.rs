@@ -71,9 +71,8 @@ enum Query {
 
 /// What another member's replies have shown.
 struct PeerLog {
-    /// The other member's term and the end of its log when it first replied, or lower values if its
-    /// log was truncated since then. The other member had all entries up to this position before
-    /// this member started.
+    /// The lowest term and the lowest log end that the other member has reported, normally those of
+    /// its first reply.
     term: Term,
     end: LogEnd,
     /// The tick at which the last message of the other member arrived.
@@ -101,7 +100,7 @@ pub(super) struct LogCheck {
     /// The end of a corrupt log that this member discarded. Kept until the new log reaches that
     /// position.
     given_up: Option<LogEnd>,
-    /// A lower bound for the log of any leader, known from before the start.
+    /// An entry that the start check found to be committed; see [`Driver::expect_entry`].
     expected: LogEnd,
     skips_terms_when_admitted: bool,
 }
@@ -128,8 +127,8 @@ impl LogCheck {
         }
     }
 
-    /// The end of the best log among the members heard from recently. Other members are ignored,
-    /// because they may never return.
+    /// The end of the most up-to-date log among the members heard from recently. Members that have
+    /// fallen silent are ignored, because they may never return.
     fn best(&self) -> LogEnd {
         let is_recent =
             |reply: &&PeerLog| reply.heard + SILENT_TIMEOUTS_MAX * self.timeout >= self.ticks;
@@ -153,8 +152,8 @@ impl LogCheck {
             return;
         }
 
-        // Keep the lowest values. What the other member has gained since its first reply cannot
-        // depend on anything that this member promised before its start.
+        // The check only has to cover what this member promised before its start, and the first
+        // reply does that. So later replies may lower the values, but never raise them.
         let heard = self.ticks;
         let response = self.replies.entry(from).or_insert(PeerLog { term, end, heard });
         response.term = response.term.min(term);
@@ -184,8 +183,8 @@ impl Driver {
     /// Raises the term of a member that has just started by a random amount. If a majority with old
     /// data reused a term, raft could not tell the new entries of that term from the original ones.
     pub fn skip_terms(&mut self) {
-        // The bootstrap term marks a restored member that its peers have not admitted yet. Such a
-        // member keeps that term until it is admitted.
+        // A member that was restored from a snapshot stays passive until a peer admits it, and is
+        // recognised by still being in the bootstrap term. So it skips terms only once admitted.
         if self.node.term() > BOOTSTRAP_TERM || !self.has_peers() {
             self.raise_term();
         } else {
@@ -344,8 +343,10 @@ impl Driver {
     }
 
     fn reply(&mut self, to: NodeId, run_id: RunId, their_end: LogEnd) {
-        // Do not report a better log if this member cannot become leader: the asking member would
-        // wait for it forever. During a replay, it is not yet known whether this member can lead.
+        // The asking member refuses every candidate whose log is behind the best reported log. If
+        // that log belongs to a learner or a removed member, no candidate may ever match it, so
+        // such a member does not report it. While this member is still replaying its configuration
+        // changes, it does not know whether it is a voter, and replies.
         let cannot_lead = self.other_voters().is_some() && !self.node.is_voter();
         if cannot_lead && self.node.log_end() > their_end {
             return;

@@ -156,8 +156,9 @@ impl Driver {
         };
         let mut committed =
             std::iter::once(anchor).chain(entries).take_while(|theirs| theirs.index <= last);
-        // A snapshot beyond the commit index shows a difference only through its term jumps: the
-        // positions at which the leader's log skips terms, which the message lists.
+        // A snapshot beyond the commit index has no entry to compare. But its message lists the
+        // indexes at which the leader's log skips terms. If that log jumps from term 3 to term 9
+        // at index 50, for example, it cannot contain this member's entry 60 of term 4.
         let is_excluded = snapshot.is_some()
             && types::TermJumps::decode(&message.context).excludes(last, node.term_at(last));
         let first = committed.find(differs).map(|theirs| theirs.index);
@@ -172,9 +173,9 @@ impl Driver {
         true
     }
 
-    /// Becomes a candidate soon after refusing a vote to a candidate with a shorter log. If only
-    /// these two voters are left, the one with the shorter log can never win, and both would wait
-    /// for an election timeout.
+    /// Starts an election early after refusing a vote to a candidate whose log is behind. If that
+    /// candidate needs this member's vote, it can never win, and the cluster would have no leader
+    /// until this member's election timeout.
     pub(super) fn campaign_instead_of(&mut self, candidate: NodeId, end: LogEnd) {
         let is_vacant = self.node.follows() && self.node.leader().is_none();
         let is_ahead = end < self.node.log_end();
@@ -192,7 +193,8 @@ impl Driver {
             return;
         }
 
-        // The request holds only for the term in which it was made. Raft gets it a second time.
+        // The leader's request is valid only in the term in which it was made. The original
+        // `MsgTimeoutNow` is gone, so build an equal message for raft.
         if self.asked_to_lead.take() == Some(self.node.term()) && self.node.follows() {
             let mut message = eraftpb::Message::default();
             message.set_msg_type(MessageType::MsgTimeoutNow);

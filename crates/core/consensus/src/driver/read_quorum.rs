@@ -1,8 +1,9 @@
 //! Confirms the leadership with a quorum for each read index request.
 //!
-//! The leader numbers its rounds of heartbeats, and followers return the number. raft-rs would use
-//! the context of the request instead. But a request can arrive twice, and then late responses to
-//! the first copy would confirm the second one, along with all requests queued before it.
+//! A *round* is one heartbeat to every follower. The leader numbers its rounds, and followers send
+//! the number back. raft-rs would use the context of the read request instead. But a request can
+//! arrive twice, and then late responses to the first copy would confirm the second copy, along
+//! with all requests queued before it.
 //!
 //! Owns:       the unconfirmed requests; the last round that each member has responded to.
 //! Invariants: a read index is used only if a quorum was in the leader's term, or an earlier one,
@@ -60,9 +61,9 @@ impl Driver {
         let context = message.entries[0].data.clone();
         let request = Request { from, context, index, round: leader.reads.last_round + 1 };
 
-        // The leader and the sender need no round if they are a quorum. A follower that has moved
-        // to a later term drops the response. So a follower that uses it implicitly confirms the
-        // leader's term, though only for this request.
+        // If the leader and the sender form a quorum, as with three voters, no heartbeats are
+        // needed. A follower that has moved to a later term drops the response. So if the follower
+        // uses the response, both members were still in this term after the read began.
         let can_respond_at_once = is_quorum && index == committed;
         if can_respond_at_once {
             self.respond_to_read(request);
@@ -74,8 +75,8 @@ impl Driver {
 
     /// Whether this member and the sender of a request are a quorum.
     fn is_quorum_with(&self, sender: NodeId) -> bool {
-        // A member that has restarted may have lost its term with its log. It counts again when it
-        // has acknowledged an append.
+        // A restarted member may have lost data, and with it the knowledge of a later term. Its
+        // match index is reset then, and it counts again once it has acknowledged an append.
         let is_known =
             self.node.progress(sender).is_some_and(|progress| progress.matched > LogIndex(0));
         is_known && self.node.is_quorum([self.id, sender])

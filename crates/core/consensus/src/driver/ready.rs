@@ -26,11 +26,11 @@ pub(super) struct Writes {
     recorded: HardState,
     /// Whether the commit index must not wait for the next write.
     is_commit_demanded: bool,
-    /// The latest write that overwrote entries of an earlier write before that one was durable.
-    /// Until this latest write is durable, finishing an earlier write does not mark any entry as
-    /// durable.
+    /// Number of the latest write that replaces entries of an earlier, still pending write, as
+    /// after a change of leader. Until this write is durable, finished writes are not reported to
+    /// raft, because the entries that they stored may no longer be those in raft's log.
     overwrite: u64,
-    /// The last write that contained a new term or vote; `ballot` holds that term and vote.
+    /// Number of the last write with a new term or vote; `ballot` holds that term and vote.
     ballot_number: u64,
     ballot: (Term, NodeId),
     /// The last write that records the commit of a member's removal. Nothing is applied until this
@@ -92,8 +92,9 @@ impl Writes {
         }
     }
 
-    /// Whether a crash could make this member forget what the message promises. Messages of earlier
-    /// terms have waited for earlier writes.
+    /// Whether a crash could make this member forget the vote or the entries that the message
+    /// promises. Only messages of the current term are checked: a message of an earlier term
+    /// depends on earlier writes, and not on those that are pending now.
     fn is_premature(&self, message: &Message) -> bool {
         let is_durable = match message.message_type {
             MessageType::Vote | MessageType::VoteResp => self.is_ballot_durable(),
@@ -132,7 +133,11 @@ impl Writes {
         self.ballot_number <= self.durable
     }
 
-    /// Remembers the write `number` if it changes the term or the vote.
+    /// Records that the write `number` carries a new term or vote, if `hard_state` has one.
+    ///
+    /// A member that forgot its term or vote in a crash could vote twice in one term. So messages
+    /// that rely on them wait until that write is durable; see [`Self::is_ballot_durable`]. A hard
+    /// state that only advances the commit index holds no message back.
     fn note_ballot(&mut self, number: u64, hard_state: &eraftpb::HardState) {
         let ballot = (Term(hard_state.term), NodeId(hard_state.vote));
         if std::mem::replace(&mut self.ballot, ballot) != ballot {
@@ -151,8 +156,8 @@ impl Writes {
         self.last = number;
     }
 
-    /// Records that all writes up to `number` are durable. Returns whether raft may count their
-    /// entries as durable, and adds the messages that have waited to `then`.
+    /// Records that all writes up to `number` are durable, and adds the messages that have waited
+    /// for them to `then`. Returns whether the writes may be reported to raft; see `overwrite`.
     fn complete(&mut self, number: u64, then: &mut Vec<Message>) -> bool {
         assert!(
             number <= self.last,
@@ -194,17 +199,19 @@ impl Driver {
         self.node.log_mut().append(&entries);
         self.limit_appends_in_flight();
 
-        // Send what need not wait for the disk. A new term or vote holds messages back, so it
-        // must be noted first.
+        // Send the messages that need not wait for the disk. `send_early` checks whether the term
+        // and vote are durable, so it must already know if this `Ready` changes them.
         if let Some(hard_state) = ready.hs() {
             self.writes.note_ballot(number, hard_state);
         }
         let then = self.send_early(&mut ready);
 
-        // Queue the committed entries before the write, because a removal forces a write.
+        // Queue the committed entries before calling `write`. If one of them removes a member,
+        // `write` must store the commit index even if raft has nothing else to store.
         for entry in ready.take_committed_entries().into_iter().map(translate::entry_out) {
             if entry.entry_type != raftpb::EntryType::Normal {
-                // A restart takes the configuration from the entries that it knows to be committed.
+                // After a restart, only the changes up to the stored commit index are applied to
+                // the configuration. So this commit index must not wait for the next write.
                 self.writes.demand_commit();
                 if is_removal(&entry) {
                     self.writes.removal_number = number;
@@ -334,8 +341,8 @@ impl Driver {
             return;
         }
 
-        // This number is unused: a write for that `Ready` would already have recorded the commit
-        // index.
+        // A write needs a number, so take that of the last `Ready`. No write has it yet: if that
+        // `Ready` had caused a write, the commit index would already be recorded.
         let number = self.writes.last_ready;
         self.writes.push(number, None);
 

@@ -105,7 +105,7 @@ impl Driver {
         }
 
         // The proposal gets this member's ID as its sender. The original sender may be the new
-        // leader, and earlier versions refuse proposals with their own ID as the sender.
+        // leader, and earlier releases of etch refuse a proposal that names themselves as sender.
         proposal.from = self.id.0;
         if self.is_between_leaders() {
             self.held_proposals.push(proposal);
@@ -149,8 +149,8 @@ impl Driver {
         // Stepping down resets raft's progress, so the progress had to be copied first.
         self.node.become_follower(removed_leader.term);
 
-        // A member that does not know the commit index yet can win an election at once, and then
-        // commits the removal again.
+        // Ask a successor to take over right away. If it has not yet learned that the removal is
+        // committed, it can campaign at once, and then commits the removal itself as the leader.
         if let Some(timeout_now) = removed_leader.timeout_now(self.id) {
             self.effects.push(Effect::Send(vec![timeout_now]));
         }

@@ -102,9 +102,10 @@ fn effective_hard_state(recovered: &Recovered) -> Result<HardState, StartError> 
         });
     }
 
-    // A leader appends a configuration change only when the one before is committed. A torn write
-    // can lose that commit index, and a member that is two changes behind could win an election
-    // with a quorum that does not overlap the current one.
+    // A torn write can keep two configuration changes but lose the commit index. This member would
+    // then be two changes behind, and could win an election with a quorum that does not overlap the
+    // current one. A leader appends a change only after the previous change is committed, so the
+    // second to last change in the log counts as committed.
     let mut changes = entries.iter().filter(|entry| entry.entry_type != raftpb::EntryType::Normal);
     let second_last_change = changes.nth_back(1).map_or(snapshot.index, |entry| entry.index);
     let commit = hard_state.commit.max(consistent_index.0).max(second_last_change);

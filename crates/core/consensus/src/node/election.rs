@@ -18,8 +18,9 @@ impl Node {
         }
     }
 
-    /// Counts a tick, but stops one short of the timeout, so that the election starts as soon as it
-    /// is allowed. Assumes that a tick does nothing else on a member that does not lead.
+    /// Counts a tick while no election may start. The timer stops one tick short of the timeout, so
+    /// the first ordinary tick starts the election. Assumes that on a member that does not lead,
+    /// raft-rs's tick does nothing but run this timer.
     pub(crate) fn tick_without_election(&mut self) {
         if self.ticks_before_timeout() == 0 {
             // A member that still recognises a leader ignores all candidates.

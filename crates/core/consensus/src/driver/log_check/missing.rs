@@ -6,11 +6,11 @@ use super::*;
 pub(super) struct Missing {
     /// The member that reported the missing entries.
     pub(super) from: NodeId,
-    /// The last missing entry. If a heartbeat reported it, its exact term is unknown and this is a
-    /// lower bound.
+    /// The last missing entry. A heartbeat does not carry that entry's term. If a heartbeat
+    /// reported the loss, this holds the leader's term, which is an upper bound.
     pub(super) end: LogEnd,
-    /// The term of the leader, if a heartbeat since the last tick has shown that the leader still
-    /// relies on acknowledgements from before this member's restart.
+    /// The leader's term, if a heartbeat since the last tick had a commit index beyond this
+    /// member's log. Such a leader still relies on acknowledgements from before the restart.
     shown_in: Option<Term>,
     /// Ticks since the entries were found missing, or since the last attempt to depose a leader
     /// that relies on the old acknowledgements.
@@ -66,8 +66,8 @@ impl Driver {
         let Some(missing) = &mut self.log_check.missing else { return };
         missing.ticks += 1;
 
-        // Such heartbeats stop once the leader discards the acknowledgements from before this
-        // member's restart, even if resending the missing entries takes a long time.
+        // A leader that has handled the query sends no commit index beyond this member's log, even
+        // if resending the entries takes long. Then `shown_in` stays empty, and the leader stays.
         let Some(leads_in) = missing.shown_in.take() else { return };
 
         // A leader that understands the query gets an election timeout to react to it.

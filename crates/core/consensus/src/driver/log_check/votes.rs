@@ -44,8 +44,9 @@ impl Driver {
         self.campaign_instead_of(candidate, end);
     }
 
-    /// Restarts the check with an unknown candidate if no other member has replied. This member's
-    /// data may be so old that all the members it knows have been replaced.
+    /// This member's data may be so old that all the members it knows have been replaced. So if
+    /// nobody has replied and an unknown candidate asks for a vote, the check starts again, and
+    /// includes that candidate.
     fn ask_if_unknown(&mut self, candidate: NodeId) {
         let is_unknown =
             |known: BTreeSet<NodeId>| known.len() < MEMBERS_MAX && !known.contains(&candidate);
