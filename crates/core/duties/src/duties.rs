@@ -3,7 +3,7 @@
 //!
 //! Owns:       the knowledge whether this member is the leader, and when each task is due next.
 //! Uses:       `style` to build the log entries.
-//! Never:      raises the version of a cluster that already has one.
+//! Never:      raises an existing cluster version, except the placeholder 3.0 of a Go leader.
 //! Invariants: the members are asked for their versions at most once per interval; no task is due
 //!             while another member is the leader.
 //! Source:     internals/peer-protocol.md.
@@ -65,7 +65,8 @@ pub enum Input {
     V2Clock {
         /// The current monotonic time in milliseconds.
         now_ms: u64,
-        /// The current Unix time in nanoseconds, which is written to the SYNC entry.
+        /// The Unix time in nanoseconds for the SYNC entry. It is the current time, or an earlier
+        /// time if more nodes have expired than one entry may remove.
         unix_ns: i64,
         /// Whether any v2 node has a TTL.
         has_ttl: bool,

@@ -7,8 +7,8 @@
 //!             is due or other writes are in flight.
 //! Source:     docs/decisions/0077-compact-before-quota.md.
 
-/// From this share of the quota on, in percent, live data counts as filling it. Each compaction
-/// would read the whole database to make room for a few writes.
+/// If live data takes this percentage of the quota or more, no compaction is attempted: each one
+/// would read the whole database, only to make room for a few writes.
 const FULL_PERCENT: u64 = 95;
 
 /// Without a Go member, the leader compacts at three quarters of the ceiling, or later if the
@@ -19,7 +19,7 @@ const START_QUARTERS: u64 = 3;
 const GO_START_DIVISOR: u64 = 3;
 /// With a Go member, writes wait once history fills a further sixteenth of the room.
 const GO_HOLD_DIVISOR: u64 = 16;
-/// A compaction gives up a fifth of the history that fits under the start size.
+/// A compaction frees a fifth of the history that the database holds at `start_bytes`.
 const FREED_DIVISOR: u64 = 5;
 
 /// The space that a database may use.
@@ -46,8 +46,8 @@ pub struct HistoryBudget {
 }
 
 impl HistoryBudget {
-    /// Divides the space beside `live_bytes`, which no compaction can free. Returns `None` if
-    /// giving up history would not keep writes going.
+    /// Computes the budget for a database with `live_bytes` of live data. Returns `None` if the
+    /// live data leaves too little room for compactions to help.
     #[must_use]
     pub fn new(space: Space, live_bytes: u64) -> Option<Self> {
         let ceiling = space.ceiling_bytes;
@@ -78,8 +78,9 @@ impl HistoryBudget {
         self.start_bytes.midpoint(self.hold_bytes)
     }
 
-    /// Returns how many bytes of history a database that was just surveyed should give up. It
-    /// compacts somewhat under the start size too, or the next few writes would cause a new survey.
+    /// Returns how many bytes of history to free after a survey, or `None` if no compaction is
+    /// needed. A database slightly under `start_bytes` is compacted too, because the next few
+    /// writes would otherwise cause another survey.
     #[must_use]
     pub fn excess_bytes(&self, size: u64) -> Option<u64> {
         let threshold_bytes = self.target_bytes.midpoint(self.start_bytes);
