@@ -40,7 +40,8 @@ pub(crate) enum Address {
         /// The member whose settings these are.
         place: NodeId,
     },
-    /// The data knows no address in the settings.
+    /// The data has no member at this process's peer URLs, and no voter at a URL in
+    /// `--initial-cluster`.
     New,
     /// Like `New`, and another process with the member's ID has responded since the start.
     Copied,
@@ -60,7 +61,8 @@ impl Address {
 
         // The only member of a cluster disturbs nobody, wherever it starts.
         let is_alone = listed.is_empty() && members.iter().all(|member| member.id == own.id);
-        // A listed learner proves nothing, because a cluster may be moved to its standby's site.
+        // A learner in `--initial-cluster` does not show that the data is still at its old site,
+        // because the cluster may have been moved to the site of its standby.
         let is_learner =
             |member: &Identity| membership.learners().any(|learner| learner.id == member.id);
         let is_in_settings = |member: &Identity| {
@@ -89,7 +91,8 @@ impl Address {
     }
 }
 
-/// Returns the other member whose name and peer URL a process has.
+/// Returns the member whose name and peer URL the process uses, if that member's ID differs from
+/// the process's ID. The process then runs on another member's volume.
 pub(crate) fn place_of(process: &Identity, membership: &Membership) -> Option<NodeId> {
     let has_these_settings = |member: &&Member| {
         member.id != process.id

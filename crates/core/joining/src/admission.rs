@@ -55,7 +55,7 @@ pub enum AdmissionError {
 }
 
 impl AdmissionError {
-    /// Whether it ends once it has lasted for [`SILENCE`].
+    /// Whether the newcomer may proceed once this error has lasted for [`SILENCE`].
     #[must_use]
     pub fn is_timed(&self) -> bool {
         matches!(self, Self::Silent(_) | Self::IdleLearners(_))
@@ -119,15 +119,15 @@ fn check_direct_vote(
     waited: Duration,
 ) -> Result<(), AdmissionError> {
     let voters = membership.voters().count();
-    // The quorum stays the same, so even a voter that never starts does no harm. This is the usual
+    // With an even number of voters, one more does not raise the quorum: four voters need three
+    // votes, and so do five. So even a newcomer that never starts does no harm. This is the usual
     // case after the removal of a predecessor.
-    // Four voters need a quorum of three, for example, and so do five.
     if newcomer.wants_vote && voters.is_multiple_of(2) {
         return Ok(());
     }
 
-    // The quorum grows by one. The voters that work and reach each other must form that quorum
-    // even if the newcomer never starts.
+    // With an odd number of voters, one more raises the quorum. The newcomer may never start, so
+    // the voters that are running and connected to each other must form the new quorum without it.
     let presence = |member: &Member| present.iter().find(|presence| presence.id == member.id);
     let working = membership.voters().filter(|voter| voter.is_started()).filter_map(presence);
     let working: Vec<_> = working.filter(|voter| !voter.is_stopping).collect();

@@ -39,8 +39,9 @@ impl Conflict {
         Self { has_diverged: has_diverged && !rivals.is_empty(), rivals, data: None }
     }
 
-    /// Returns the conflict that concerns this data. A conflict is stored outside the directory
-    /// `member`, so it outlives the data if the operator replaces only that directory.
+    /// Ties the conflict to `data`, or returns no conflict if it was recorded for other data. That
+    /// happens if the operator replaces only the directory `member`, because the conflict is stored
+    /// outside that directory.
     pub(crate) fn concerning(self, data: DataVersion) -> Self {
         let is_replaced = self.data.is_some_and(|recorded| recorded != data);
         if is_replaced || self.rivals.is_empty() {

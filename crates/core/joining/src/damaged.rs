@@ -8,7 +8,8 @@ use crate::protocol::{Hello, Listed, Reply, Round, State};
 use crate::recovery::LostMajority;
 use crate::resident::{Action, Ending, Resident};
 
-/// For this many rounds, an unlisted member with data can still prevent a recovery.
+/// Rounds to wait before this member assumes that no intact data is left. A member with data that
+/// is missing from `--initial-cluster` needs this time to say hello.
 const LISTEN_ROUNDS: u32 = 6;
 
 /// The state of such a member.
@@ -56,7 +57,7 @@ impl Damaged {
     pub fn decide(&mut self, round: &Round) -> Action {
         let replies = || round.values().flatten();
 
-        // Ask the cluster's voters in the next round, because the list may lack them.
+        // Ask the cluster's voters in the next round, because `--initial-cluster` may lack them.
         for voter in replies().filter_map(Reply::active).flat_map(|state| &state.voters) {
             self.resident.ask_next(voter);
         }
@@ -104,7 +105,8 @@ impl Damaged {
     }
 
     fn describe(&self) -> Reply {
-        // The empty list keeps the other members from bootstrapping a new cluster.
+        // This member replies like an empty member, but with an empty `--initial-cluster`. That
+        // marks it as damaged, and keeps the other members from bootstrapping a new cluster.
         let listed = Listed::new();
         let obstacle = Some(self.description.clone());
         let salvageable = self.salvageable;

@@ -22,8 +22,9 @@ impl Running {
 
     /// Whether this member's cluster was restored or recovered from the history of `old`.
     pub(crate) fn is_made_from(&self, old: &Self) -> bool {
-        // Repeating an earlier restore gives the same history again. The operator then wants to go
-        // back, so such data is newer than the clusters that were made from its first run.
+        // Suppose that cluster A was restored from a snapshot, and cluster B was later made from A.
+        // If the operator restores the same snapshot again, the new data has A's history, and would
+        // look like the source of B. But it is newer than B, so newly restored data is no source.
         let is_source = self.source_log.source_fingerprint == old.source_log.fingerprint
             && !old.is_newly_restored();
         self.origin == Some(old.cluster) && (is_source || old.has_no_data())

@@ -3,7 +3,9 @@
 //!
 //! In a *round*, a member sends a hello to the others, collects their replies, and then decides. A
 //! *volume* is the storage that holds one member's data directory. A *plan* names a cluster, its
-//! members, and the source of an empty member's first data. A *standby* must stay a learner.
+//! members, and the source of an empty member's first data. A *standby* must stay a learner. A
+//! member is *listed* if `--initial-cluster` names it. To *set data aside* is to move it to a
+//! backup directory and start empty.
 //!
 //! Owns:       the messages between members, and the state of a member between rounds.
 //! Uses:       `membership`.

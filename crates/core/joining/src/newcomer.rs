@@ -38,8 +38,9 @@ pub struct Newcomer {
     pub obstacle: Option<String>,
     /// Whether it has `--archive-url`.
     pub has_archive: bool,
-    /// `--set-aside`, until none of these members is found to be active. Joining them would keep
-    /// the history that the operator wants to discard.
+    /// The IDs in `--set-aside`. This member does not join while one of them is active, because it
+    /// would copy the history that the operator wants to discard. The list is cleared after the
+    /// first round in which none of them is active.
     pub discarded: Vec<NodeId>,
     listed: Listed,
     /// Members with data that have sent a hello but are not in `--initial-cluster`.
@@ -49,9 +50,11 @@ pub struct Newcomer {
     leader: Option<Identity>,
     /// The ID with which each listed member has last said hello.
     seen: BTreeMap<String, NodeId>,
-    /// Whether this member told a peer with a new volume during this round that it is empty. That
-    /// peer may bootstrap on this basis, so any plan still in flight from the peer's old volume
-    /// must be ignored.
+    /// Whether a listed peer has said hello with a new ID during this round.
+    ///
+    /// That peer may have lost its volume. It has just been told that this member is empty, and may
+    /// plan a new cluster on that basis. A reply of this round may still carry a plan from the
+    /// peer's old volume, so this member must not take its first plan from this round.
     is_round_stale: bool,
 }
 
@@ -225,7 +228,10 @@ impl Newcomer {
                 && self.plan.as_ref().is_none_or(|own| own.cluster == plan.cluster)
         });
 
+        // A member can be offered several plans for the same cluster, for example if it is an
+        // initial member and the others are already running. The lowest rank wins.
         offered.chain(self.plan.clone()).min_by_key(|plan| match plan.source {
+            // The member builds its first log from the plan alone, and depends on nobody for it.
             Source::Nothing => 0,
             // Prefer the leader to the archive: if a member starts late, retention may already have
             // deleted the restore point.
@@ -344,8 +350,9 @@ impl Newcomer {
 
 /// Returns the ID that `member add` has reserved for an empty member, and the plan to join with it.
 ///
-/// A member that lags may not know that the ID has been used since. So the leader must confirm the
-/// reservation, or else all other voters: adding a voter can cost a cluster its quorum.
+/// A member that lags may offer an ID that has been used since, so one offer is not enough: the
+/// leader must confirm the reservation. But adding a voter can cost the cluster its quorum, and
+/// with it the leader. So a confirmation by all other voters counts too.
 fn reserved_place(round: &Round) -> Option<(NodeId, Plan)> {
     let offers = || {
         round.values().flatten().filter_map(|reply| {

@@ -26,26 +26,30 @@ pub(crate) fn precautions(survey: &Survey<'_>, membership: &Membership) -> Preca
         })
     };
 
-    // Only a voter can bring its entries back, by winning an election.
+    // Find the latest committed entry that a voter reports. Raft will refuse candidates that lack
+    // it. Learners do not count: a learner cannot become leader, so an entry that only a learner
+    // has would block every election.
     let voters = || peers().filter(|(reply, state)| state.has_voter(reply.from.id));
     let committed = voters()
         .filter(|(_, state)| !local.is_ahead_of(state))
         .map(|(_, state)| position(state))
         .fold(position(local), Ord::max);
 
-    // Any member that has not been heard may have later entries. So may the members of a cluster
-    // that has grown from a sole voter, whom that voter's old data does not know.
+    // This member's data may be old if another member has not replied, or reports a committed
+    // entry beyond `committed`.
     let is_heard = |id| {
         id == own.id
             || peers().any(|(reply, state)| reply.from.id == id && position(state) <= committed)
     };
+    // A sole voter's data may date from before its cluster grew, and then names nobody to ask.
     let may_have_grown = local.voters.len() == 1 && local.committed_term > BOOTSTRAP_TERM;
     // The same snapshot may have been restored before, and that cluster has used the first terms.
     let may_be_old = may_have_grown
         || local.is_newly_restored()
         || !membership.members.keys().copied().all(is_heard);
 
-    // Old data can reuse a term only in an election, which takes a quorum that has no leader yet.
+    // Only an election can reuse a term. This member expects one if it forms a quorum with the
+    // responders, and none of the voters among them has a leader.
     let own_reply = Reply::of(own, local);
     let may_elect = local.has_voter(own.id)
         && local.has_quorum_in(peers().map(|(reply, _)| reply).chain([&own_reply]))

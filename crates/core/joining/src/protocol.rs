@@ -141,7 +141,8 @@ pub struct Running {
     /// The former members.
     #[serde(default)]
     pub removed: BTreeSet<NodeId>,
-    /// Whether several members have served clients, which a mere restore has not.
+    /// Whether several members have published their client URLs. That tells a cluster that has
+    /// served from one that has only been restored.
     #[serde(default)]
     pub is_established: bool,
     /// Whether the responder's `--initial-cluster` lacks the sender.
@@ -153,12 +154,13 @@ pub struct Running {
     /// How much of the log of `origin` went into this cluster.
     #[serde(default)]
     pub source_log: SourceLog,
-    /// By member of `origin`: the last write that the operator gave up by choosing another
-    /// survivor. Empty except on the recovered member; see [`Offer`](crate::Offer).
+    /// The writes that the operator knowingly gave up by recovering from this member: for each
+    /// member of `origin`, the position of its last write. Empty on all other members; see
+    /// [`Offer`](crate::Offer).
     #[serde(default)]
     pub waived: BTreeMap<NodeId, (Term, LogIndex)>,
-    /// No entry of the responder's log with a higher term or index can hold a write. etch 0.5 sends
-    /// `None`.
+    /// An upper bound for the position of the last write in the responder's log, committed or not.
+    /// etch 0.5 does not send it.
     #[serde(default)]
     pub last_write: Option<(Term, LogIndex)>,
     /// Whether the responder has passed its start check.
@@ -189,7 +191,8 @@ impl Reservation {
             return None;
         }
 
-        // The members that a leader adds by itself have a name from the beginning.
+        // A member from `member add` has no name until it starts. A member that a leader has added
+        // automatically has a name from the beginning, so it is not mistaken for a reservation.
         let urls = BTreeSet::from_iter(&hello.from.peer_urls);
         let is_reserved = |member: &&Member| {
             !member.is_started() && BTreeSet::from_iter(&member.peer_urls) == urls
@@ -245,7 +248,8 @@ impl Running {
 
     /// Whether this member knows of a promotion or a removal that `other` does not know of.
     pub(crate) fn is_ahead_of(&self, other: &Self) -> bool {
-        // If `other` has already removed a voter, that voter shows that this member is behind.
+        // A voter that `other` lacks was either promoted later, or has been removed since. Only the
+        // first case shows that this member is ahead.
         let is_new =
             |voter: &Identity| !other.has_voter(voter.id) && !other.removed.contains(&voter.id);
         self.shares_history(other)

@@ -10,11 +10,12 @@ use types::{ClusterId, LogIndex, NodeId, Term};
 
 use crate::protocol::{Identity, Reply, Round, Running, State};
 
-/// The survivors that a member has listed in its message as choices for `--recover-from`.
+/// The survivors that a member has named in its log as the choices for `--recover-from`.
 ///
-/// If the operator then chooses that member, the writes of the others are given up knowingly. A
-/// flag that was left set from a drill has no such meaning, although it names the same ID. The two
-/// cases differ in whether the member's volume has stored an offer.
+/// An operator who sees these choices and picks this member knowingly gives up the writes of the
+/// other survivors. But the flag may also be left over from a rehearsal, and then nobody has chosen
+/// anything. To tell the two cases apart, the member stores the offer on its volume, and only the
+/// writes in a stored offer count as given up.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Offer {
     /// The cluster to recover.
@@ -24,8 +25,8 @@ pub struct Offer {
 }
 
 impl Offer {
-    /// Returns the offer to store after this one. A survivor that has stopped responding since the
-    /// `stored` offer was still among the choices.
+    /// Merges the `stored` offer into this one. A survivor that has stopped responding stays in the
+    /// offer, because the operator has already been shown that choice.
     #[must_use]
     pub fn added_to(mut self, stored: Option<&Self>) -> Self {
         if let Some(stored) = stored.filter(|stored| stored.cluster == self.cluster) {

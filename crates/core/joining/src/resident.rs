@@ -11,7 +11,8 @@ use crate::recovery::{LostMajority, Offer};
 use crate::rivals::Standing;
 use crate::survey::Survey;
 
-/// The operator's decisions. Following a decision changes the ID that it names, so it acts once.
+/// The operator's decisions. Each flag names member IDs, and a member that obeys gets a new ID. So
+/// a flag acts only once, even if it stays set.
 #[derive(Clone, Debug, Default)]
 pub struct Orders {
     /// `--recover-from`.
@@ -94,15 +95,16 @@ impl Resident {
         Self { own, listed, orders, accepted_offer, unlisted: Listed::new() }
     }
 
-    /// Responds with `state`. Notes the sender, because `--initial-cluster` can be as old as the
-    /// data.
+    /// Responds with `state`. A sender with data may also be added to the next round, because this
+    /// member's `--initial-cluster` can be as outdated as its data.
     pub fn reply(
         &mut self,
         Hello { from, is_empty, .. }: &Hello,
         membership: &Membership,
         state: Running,
     ) -> Reply {
-        // Raft itself hears from voters, and a member's ID at another address is a copy.
+        // Two kinds of sender are not asked back: a known voter, which raft hears from anyway, and
+        // a process with a member's ID at another address, which runs on a copy of that member.
         let is_known = membership
             .members
             .get(&from.id)
@@ -111,8 +113,9 @@ impl Resident {
             self.ask_next(from);
         }
 
-        // The sender's list may be outdated and name an unrelated cluster. It can tell that from
-        // whether this member lists the sender too.
+        // The sender's `--initial-cluster` may be outdated, and name this member although the two
+        // are in unrelated clusters. To detect that, the sender needs to know whether this member
+        // lists it too; see `Survey::others`.
         let is_listed = self.listed.contains_key(&from.name)
             || self.listed.values().any(|urls| from.has_url_in(urls));
         Reply::of(&self.own, &Running { is_sender_unlisted: !is_listed, ..self.with_offer(state) })
@@ -144,7 +147,8 @@ impl Resident {
         (Hello::with_data(self.own.clone()), receivers)
     }
 
-    /// Whether a linearizable read must precede [`Resident::diagnose`].
+    /// Whether a responder knows a later membership although this member has a leader. This member
+    /// may just lag, so the caller must try a linearizable read before [`Resident::diagnose`].
     #[must_use]
     pub fn seems_behind(&self, local: &Running, round: &Round) -> bool {
         local.leader.is_some() && self.survey(local, round).ahead().next().is_some()
@@ -191,7 +195,8 @@ impl Resident {
             );
         }
 
-        // If the cluster lacks a leader because other members stay out, pass their remedy on.
+        // The cluster may lack a leader because other members refuse to take part. Report their
+        // reason here too, because it tells the operator what to do.
         match survey.others().find_map(|(_, state)| state.fence.and(state.verdict.clone())) {
             Some(Verdict::Pending(reason)) if local.leader.is_none() => Action::Wait(reason),
             _ => Action::Run(Precautions::default()),

@@ -1,5 +1,6 @@
-//! Compares a member's history with those of the others. A *rival* has another
-//! [history](crate::history), or a later state of this one that this member's side has left out.
+//! Compares a member's history with those of the others. A *rival* is a member with another
+//! [history](crate::history), or a member of the same history that knows membership changes or
+//! committed entries which this member's side has missed.
 //!
 //! A *side* is all members that share one history. A side has *forked* if it has continued from an
 //! old state of its cluster. A *fenced* member stays out of its cluster; see [`Fence`].
@@ -41,8 +42,9 @@ impl<'a> Survey<'a> {
     /// Whether a cluster with a leader has taken the place of this member's, and needs none of its
     /// writes.
     pub(crate) fn is_superseded(&self) -> bool {
-        // If the new cluster already has a voter at this address, the operator has replaced that
-        // voter's volume with this moved one, as after a rehearsal. So its data must be kept.
+        // An operator may rehearse a move with copies, and later replace a copy with the final
+        // volume. This member is then a moved volume at the address of one of the new cluster's
+        // voters. It must keep its data, which the operator means to use.
         let is_replacement = |other: &Running| self.is_moved() && other.has_voter_at(self.own);
         // If there is a third history, the operator may yet discard the history that has this
         // member's writes.
@@ -89,12 +91,16 @@ impl<'a> Survey<'a> {
             || 2 * running_voters.len() > newest.voters.len()
     }
 
-    /// Whether this member's side has continued from an old state. `is_current` tells that a quorum
-    /// of that side has confirmed its membership after the round; if not, it may merely lag.
+    /// Whether this member's side has continued from an old state of its cluster.
+    ///
+    /// The sign of a fork is a responder that knows a later membership. But this member may merely
+    /// lag, so more evidence is needed. `is_current` is such evidence: it tells that a linearizable
+    /// read after the round has brought this member up to date with its own side.
     pub(crate) fn has_forked(&self, is_current: bool) -> bool {
         let local = self.local;
 
-        // A voter with the same membership that is in conflict has already found the fork.
+        // If a member of the same side already waits because of a conflict, it has found the fork,
+        // and this member needs no evidence of its own.
         let has_found_fork = |other: &Running| {
             other.fence == Some(Fence::Conflict)
                 && other.has_voter(self.own.id)
@@ -104,8 +110,9 @@ impl<'a> Survey<'a> {
         };
         let is_certain = is_current || self.others().any(|(_, state)| has_found_fork(state));
 
-        // Without a fork, whoever has committed in a later term has all earlier membership changes,
-        // and no committed entry has a term that the other log has skipped.
+        // The logs can prove a fork in two ways. This member has committed in a later term than
+        // `other`, and still lacks a membership change that `other` has. Or the term jumps of
+        // `other` show that its log cannot contain this member's last committed entry.
         let contradicts = |other: &Running| {
             // A committed term of 0 means unknown, and proves nothing.
             let is_local_later = (1..local.committed_term.0).contains(&other.committed_term.0);
@@ -114,7 +121,8 @@ impl<'a> Survey<'a> {
                 || jumps.excludes(local.committed, local.committed_term)
         };
 
-        // If each side has changes of its own, the one with most listed members continues.
+        // If each side has membership changes that the other side lacks, each would find that it
+        // has forked. The side with a majority of the listed members continues.
         let is_majority = self.is_majority(|state| !self.is_rival(state));
         let continues_despite = |other: &Running| is_majority && local.is_ahead_of(other);
 
@@ -173,8 +181,9 @@ impl<'a> Survey<'a> {
 
     /// Returns the members of other clusters that compete with this member's.
     ///
-    /// A member that stays out has yielded, or its volume was put here by mistake. But a moved
-    /// volume of the cluster from which this one was made may be the newer one.
+    /// A fenced member does not compete: it has yielded, or its volume was put here by mistake. The
+    /// exception is a moved volume of the cluster from which this member's cluster was made,
+    /// because that volume may have later writes.
     fn foreign(&self) -> impl Iterator<Item = &'a Running> {
         let is_moved_origin =
             |state: &Running| state.fence == Some(Fence::Moved) && self.local.is_made_from(state);
@@ -206,10 +215,11 @@ impl<'a> Survey<'a> {
             (false, false) => {
                 // Neither side serves. A side that has all writes of the other side prevails.
                 //
-                // A majority prevails only if it was restored later, because otherwise it may
-                // consist of outdated volumes. The only fenced rival here is a moved volume of its
-                // origin. That may be the final data after a rehearsal, so a majority does not
-                // prevail over it.
+                // Otherwise a side with a majority of the listed members prevails, but only if it
+                // was restored later, because a majority may also consist of outdated volumes. It
+                // does not prevail over a moved volume of the cluster from which it was made (the
+                // only fenced rival that gets here). That volume may hold the final data after a
+                // rehearsed move.
                 let strength = |side: &Running, rival: &Running| {
                     let covers_all = self.side(rival).all(|member| self.covers(side, member));
                     let has_most = self.is_majority(|state| state.shares_history(side));
@@ -242,8 +252,9 @@ impl<'a> Survey<'a> {
             || (has_diverged(self.local) && !has_diverged(other))
     }
 
-    /// A conflict with a member ends when that member has other data, or is no longer listed. It
-    /// also ends when this cluster prevails, and another of its members has started.
+    /// Whether the recorded conflict with the member `name` continues. It ends when that member has
+    /// other data, or is no longer listed. It also ends when this member's cluster prevails, and
+    /// another member of that cluster responds and is not fenced.
     fn is_still_rival(&self, name: &str) -> bool {
         // Silence does not end a conflict; only dropping the rival from the list does.
         let Some(Ok(reply)) = self.round.get(name) else { return self.listed.contains_key(name) };

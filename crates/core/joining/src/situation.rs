@@ -42,7 +42,8 @@ pub(crate) enum Situation {
     Conflict(Listed),
     /// Its settings are those of another member. Holds the label of the volume's owner.
     Swapped(String),
-    /// Its data knows no address in its settings, and its cluster has not confirmed its own.
+    /// It was started at an address that its data does not know, and its cluster has not confirmed
+    /// that address.
     Moved,
     /// Its data is older than all voters that respond.
     Outgrown,
@@ -86,8 +87,9 @@ impl Situation {
             return Self::Superseded;
         }
 
-        // A copy at a new address may be a drill: a rehearsal of a recovery beside the original.
-        // It must be able to follow `--recover-from`.
+        // A copy stops here only if its settings match its data. A copy at a new address may be a
+        // rehearsal of a recovery beside the original, so it counts as moved below, and can then
+        // follow `--recover-from`.
         if let (Occupant::Original(url), Address::Known) = (occupant, address) {
             return Self::Copy(url.clone());
         }
@@ -141,8 +143,9 @@ impl Situation {
     }
 }
 
-/// `snapshot restore` derives the IDs from the flags, so an old `--set-aside` can name the new
-/// data. The flag is meant for that data only if some other member has a history to prefer.
+/// Whether `--set-aside` seems to be left over from before a restore. `snapshot restore` derives
+/// the IDs from the flags, so the restored data can have the ID that an old `--set-aside` names.
+/// The flag is taken seriously only if a responder is a rival, or has run since the restore.
 fn is_just_restored(Findings { survey, is_planned, .. }: &Findings<'_>) -> bool {
     !is_planned
         && survey.local.is_newly_restored()
@@ -151,8 +154,9 @@ fn is_just_restored(Findings { survey, is_planned, .. }: &Findings<'_>) -> bool 
             .all(|(_, state)| !survey.is_rival(state) && state.committed_term <= BOOTSTRAP_TERM)
 }
 
-/// Whether a quorum of this member's cluster responds, and its data knows none of them as a voter.
-/// Raft would not wait for them, and so could elect a second leader.
+/// Whether the cluster has replaced the voters that this member's data knows: a quorum of the
+/// current voters responds, and the data has none of them as a voter. Raft would count votes by the
+/// old membership, and so could elect a second leader.
 fn is_outgrown(survey: &Survey<'_>) -> bool {
     let ahead = || survey.ahead().map(|(reply, _)| reply);
     ahead().all(|reply| !survey.local.has_voter(reply.from.id))
@@ -163,8 +167,9 @@ fn is_outgrown(survey: &Survey<'_>) -> bool {
 fn listening(Findings { survey, members, waited, .. }: &Findings<'_>) -> Option<Situation> {
     let Survey { own, local, listed, round } = **survey;
 
-    // A rival that is still running is about to stop, or this member would be in conflict. Until
-    // then it can do harm if it has a leader, or if it passes for a peer because of its cluster ID.
+    // This member's side prevails, or it would be in conflict, so any rival that is still running
+    // is about to stop. Wait for that if the rival could do harm meanwhile: if it has a leader, or
+    // if raft would take it for a peer because it has the same cluster ID.
     let has_to_stop = |state: &Running| {
         let passes_for_peer = state.cluster == local.cluster && !survey.is_own(state);
         state.leader.is_some() || (state.has_started && passes_for_peer)
@@ -185,7 +190,8 @@ fn listening(Findings { survey, members, waited, .. }: &Findings<'_>) -> Option<
         return Some(Situation::Listening(Some(name.clone())));
     }
 
-    // A sole voter needs nobody. But its cluster may have grown, and those members will say hello.
+    // A sole voter could start at once. But its data may date from before the cluster grew, so it
+    // gives the members that it does not know a moment to say hello.
     (local.voters.len() == 1 && *waited < LISTEN_TIME).then_some(Situation::Listening(None))
 }
 

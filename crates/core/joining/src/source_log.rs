@@ -26,8 +26,8 @@ pub struct SourceLog {
 }
 
 impl SourceLog {
-    /// Whether the log has all acknowledged writes of a member of the same cluster, whose last
-    /// write is this entry.
+    /// Whether the source's log contains all acknowledged writes of a member of the old cluster,
+    /// given the term and index of that member's last write.
     pub(crate) fn has_writes_up_to(&self, (term, index): (Term, LogIndex)) -> bool {
         let (committed_term, committed_index) = self.committed;
         let (last_term, last_index) = self.last;
@@ -38,7 +38,8 @@ impl SourceLog {
             || (committed_term == Term(0) && index <= committed_index);
         // By log matching, two logs with entries of one leader agree up to the shorter log's end.
         let is_from_last_leader = index <= last_index && term == last_term;
-        // Neither argument holds if one side has continued from old data.
+        // Both arguments assume a single history. The term jumps show if the source or the member
+        // has continued from old data instead.
         let is_from_other_history = TermJumps::decode(&self.term_jumps).excludes(index, term);
 
         (is_decided || is_from_last_leader) && !is_from_other_history

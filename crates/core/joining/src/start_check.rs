@@ -25,7 +25,7 @@ const LOOKUP_ROUNDS: u64 = 16;
 pub struct Stored {
     /// The last entry that is known to be committed.
     pub position: (Term, LogIndex),
-    /// No later entry can hold a write, whether committed or not.
+    /// An upper bound for the position of the last write in the log, committed or not.
     pub last_write: (Term, LogIndex),
     /// The membership at `position`.
     pub committed: Membership,
@@ -98,8 +98,9 @@ impl StartCheck {
 
     /// Returns the next hello, and its receivers.
     pub fn begin_round(&mut self) -> (Hello, Listed) {
-        // A member that lists nobody may have moved alone, so it asks its stored peers. It does so
-        // only after the first round, which has looked for its original.
+        // A member at a new address whose `--initial-cluster` names only itself may have been moved
+        // without its cluster, so it asks the peers in its data. It could also be a copy, so it
+        // skips them in the first round, which finds out whether its original is running.
         let may_have_moved_alone = self.address == Address::New && self.resident.listed.is_empty();
         if may_have_moved_alone && self.rounds > 0 {
             for member in &self.members {
@@ -147,7 +148,8 @@ impl StartCheck {
             return if is_own && needs_list { reply.from.peer_urls.clone() } else { Vec::new() };
         }
 
-        // Otherwise ask the stored members that no hello reaches.
+        // No responder has a leader. Ask the members in the data that `--initial-cluster` lacks,
+        // because the hellos do not reach them.
         let Resident { own, listed, .. } = &self.resident;
         let is_unlisted = |member: &&Identity| {
             member.id != own.id && !listed.values().any(|urls| member.has_url_in(urls))
@@ -214,11 +216,12 @@ impl StartCheck {
         matches!(self.address, Address::New | Address::Copied)
     }
 
-    /// Returns this member's entry in the lists of the active members of its cluster, if they can
-    /// help it to a quorum.
+    /// Returns this member's entries in the voter lists that active members of its cluster have
+    /// sent. Such an entry confirms that the cluster counts on this member.
     fn confirmations<'a>(&self, round: &'a Round) -> Vec<&'a Identity> {
-        // A learner cannot help to a quorum. But if it lists this member as the only voter, this
-        // member is a quorum by itself, and there is no other voter that could confirm it.
+        // Only a voter's reply counts, because this member cannot form a quorum with a learner. The
+        // exception is a learner that names this member as the only voter: this member is then a
+        // quorum by itself, and no other voter exists to confirm it.
         let helping_state = |reply: &'a Reply| {
             reply.active().filter(|state| state.has_voter(reply.from.id) || state.voters.len() == 1)
         };

@@ -4,7 +4,7 @@ use types::NodeId;
 
 use crate::protocol::{Fence, Identity, Listed, Reply, Round, Running, Verdict};
 
-/// The replies to one hello, and the member that has sent it.
+/// The replies of one round, together with the identity and state of the member that asked.
 pub(crate) struct Survey<'a> {
     pub(crate) own: &'a Identity,
     pub(crate) local: &'a Running,
@@ -14,19 +14,24 @@ pub(crate) struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    /// Returns the responders with data that concern this member. An outdated list may name
-    /// members of an unrelated cluster.
+    /// Returns the responders with data, except those of unrelated clusters. An outdated
+    /// `--initial-cluster` may name an address that another cluster uses by now.
     pub(crate) fn others(&self) -> impl Iterator<Item = (&'a Reply, &'a Running)> {
         self.round.iter().filter_map(|(name, reply)| {
             let reply = reply.as_ref().ok()?;
             let state = reply.running()?;
 
-            // A listed responder counts if anything else links it to this member. An unlisted
-            // responder counts only if its cluster claims this member or this member's address.
+            // A responder's cluster claims this member if it has the same history, or has a voter
+            // at this member's address.
             let claims_this = self.is_own(state) || state.has_voter_at(self.own);
             let counts = if self.listed.contains_key(name) {
+                // Being in this member's `--initial-cluster` is not enough. The responder must
+                // also claim this member, list this member in its own `--initial-cluster`, or be
+                // at the address of a voter in this member's data.
                 claims_this || !state.is_sender_unlisted || self.local.has_voter_at(&reply.from)
             } else {
+                // An unlisted responder must claim this member. A moved volume ignores unlisted
+                // responders altogether.
                 claims_this && !self.is_moved()
             };
             counts.then_some((reply, state))
@@ -61,8 +66,9 @@ impl<'a> Survey<'a> {
         self.local.fence == Some(Fence::Moved)
     }
 
-    /// Whether this member's cluster has removed it. If that cluster has been replaced since, only
-    /// the member's own data can tell.
+    /// Whether this member's cluster has removed it. Normally a member of that cluster says so. If
+    /// a working cluster with another history responds instead, it cannot tell, and the
+    /// list of removed members in this member's own data decides.
     pub(crate) fn is_removed(&self) -> bool {
         self.active().any(|(_, state)| {
             if self.is_own(state) {
@@ -73,8 +79,8 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Whether `matches` holds for most of the listed members and of the unlisted responders, this
-    /// member included.
+    /// Whether `matches` holds for a majority. The total consists of this member, all listed
+    /// members, and the unlisted members in [`Self::others`]. A silent member does not match.
     pub(crate) fn is_majority(&self, matches: impl Fn(&Running) -> bool) -> bool {
         let is_unlisted = |Reply { from, .. }: &Reply| {
             !self.listed.contains_key(&from.name)
