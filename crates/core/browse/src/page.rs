@@ -10,8 +10,8 @@ use crate::view::{STEP_KEYS, Totals, View};
 
 /// A page ends once it reaches this size in bytes.
 const PAGE_BYTES: usize = 1 << 20;
-/// Number of keys read per step when listing a folder. It is small, because a step that enters a
-/// subfolder discards its remaining keys.
+/// Number of keys read per step when listing a folder. It is small, because the keys inside a
+/// subfolder are not listed: a step that reaches a large subfolder reads the rest in vain.
 const CHILDREN_STEP_KEYS: usize = 32;
 
 /// How much a page may hold.
@@ -45,7 +45,7 @@ pub enum Entry {
         /// The position of the match in the value, if the key itself does not match.
         found: Option<Range<usize>>,
     },
-    /// All keys with a prefix that ends with a slash.
+    /// All keys with a prefix that ends with the separator, such as `/app/`.
     Folder {
         /// The prefix.
         prefix: Vec<u8>,
@@ -152,7 +152,8 @@ impl<S: Source> View<'_, S> {
         size: PageSize,
         has_time: &dyn Fn() -> bool,
     ) -> Page {
-        /// The time is checked after this many bytes, or one value, have been searched.
+        /// The time is checked whenever this many bytes have been searched. The search of a single
+        /// value is never interrupted, however large the value is.
         const CHECK_BYTES: usize = 64 * 1024;
 
         let mut page = Page::default();

@@ -27,7 +27,7 @@ pub trait Source {
 /// A key with its value, or a v2 directory.
 #[derive(Clone, Debug)]
 pub enum Row<'a> {
-    /// A pair of the index, which may lack its value.
+    /// A key-value pair from the in-memory index. Its value may be only in the database.
     V3(Cow<'a, Latest>),
     /// A pair that was read from the database.
     Loaded(Pair),
@@ -40,7 +40,8 @@ pub enum Row<'a> {
 pub struct Fields<'a> {
     /// The key; that of a directory ends with a slash.
     pub key: &'a [u8],
-    /// The value. It is in memory if the page shows or searches values.
+    /// The value, or just its size if it is only in the database. [`crate::View::find`] loads the
+    /// value if the page shows or searches values.
     pub value: Value<'a>,
     /// Whether the row is a v2 directory.
     pub is_directory: bool,
@@ -131,7 +132,8 @@ impl Source for v2store::FlatKeys<'_> {
         self.visit_from(&span.from, &mut |node| {
             let key = node.key.as_bytes();
             if span.ends_before(key) || left == 0 {
-                // The scan has to be continued only if the limit has stopped it inside the span.
+                // If the key is still inside the span, then `keys_max` has ended this step, and the
+                // next step begins at this key.
                 next = span.contains(key).then(|| key.to_vec());
                 return None;
             }

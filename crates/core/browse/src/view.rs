@@ -3,7 +3,7 @@
 use crate::source::{Row, Source};
 use crate::span::Span;
 
-/// Number of keys in one step of a long scan. A step blocks writes for about 0.1 ms.
+/// Number of keys in one step of a long scan. It is limited because a step blocks writes.
 pub(crate) const STEP_KEYS: usize = 1024;
 
 /// A store without the keys that its user may not read.
