@@ -1,4 +1,5 @@
-//! What a client adds to the members' findings: it has several endpoints, and reaches client ports.
+//! The findings that only a client can add, because it knows several endpoints and connects to the
+//! members' client ports.
 //!
 //! A *view* is one observer's description of the cluster. A member makes the *inside* view over the
 //! peer ports; the client makes the *outside* view over the client ports.
@@ -10,13 +11,15 @@ use proto::etch::{Finding, MemberState, MembersResponse};
 use crate::finding::{self, Problem, Severity};
 use crate::roster::Participation;
 
-/// The findings that etch members report better over the peer ports than their metrics show.
+/// The kinds of findings that are copied from the inside view even if the outside view is chosen.
+/// The members' reports on the peer ports show these problems better than their metrics do.
 const INSIDE_KINDS: [&str; 6] =
     ["slow-disk", "elections", "damaged", "foreign-peers", "unready", "no-archive-writer"];
 
 const OPEN_V2: &str = "open-v2";
 
-/// An endpoint with whether it belongs to the examined cluster, or with why it does not respond.
+/// An endpoint and the result of contacting it: `Ok(true)` if it belongs to the examined cluster,
+/// `Ok(false)` if it belongs to another cluster, or the error if it does not respond.
 pub type EndpointCheck = (String, Result<bool, String>);
 
 /// Whether a member's view may miss something that the client ports would show: it cannot check all
@@ -40,8 +43,8 @@ pub fn best_view(inside: MembersResponse, mut outside: MembersResponse) -> Membe
 
     // The outside view wins, but some problems show better from inside. Carry those findings over.
     for found in inside.findings {
-        // Keep `open-v2` even if the two views name different members, because it does not affect
-        // `may_fail`.
+        // A view has one `open-v2` finding for all affected members, so it is copied only if the
+        // outside view has none. Unlike the findings below, it does not lower `may_fail`.
         if found.kind == OPEN_V2 && outside.findings.iter().all(|it| it.kind != OPEN_V2) {
             outside.findings.push(found);
             continue;
@@ -78,8 +81,10 @@ fn unchecked(cluster: &MembersResponse) -> usize {
 
 /// Whether an endpoint's view is of the same cluster as the view with the most members.
 ///
-/// `--force-new-cluster` keeps the cluster ID, but drops all other members. Lists of up to two
-/// members may just be one membership change apart.
+/// The cluster ID alone cannot tell: a member that is restarted with `--force-new-cluster` keeps
+/// the ID, but drops all other members. So the views must also share at least two members. A
+/// cluster of up to two members is exempt, because there one ordinary membership change can leave
+/// the views with just one member in common.
 #[must_use]
 pub fn is_same_cluster(view: &MembersResponse, largest: &MembersResponse) -> bool {
     let shared = view
@@ -92,7 +97,8 @@ pub fn is_same_cluster(view: &MembersResponse, largest: &MembersResponse) -> boo
 /// Whether to report a stall, given that requests to the members with these IDs have timed out.
 ///
 /// An isolated or lagging member can time out while the cluster works, so the IDs must include an
-/// active member or a majority of the voters. A critical finding already explains the timeouts.
+/// active member or a majority of the voters. No stall is reported if there is a critical finding
+/// already, because that finding is taken to explain the timeouts.
 #[must_use]
 pub fn timeouts_show_stall(cluster: &MembersResponse, member_ids: &[u64]) -> bool {
     let has_timed_out = |member: &&MemberState| member_ids.contains(&member.id);
@@ -139,7 +145,7 @@ pub fn add_endpoint_findings(cluster: &mut MembersResponse, endpoints: &[Endpoin
     finding::conclude(cluster);
 }
 
-/// Returns the member that alone advertises `endpoint`.
+/// Returns the member that advertises `endpoint`, or `None` if no member or several members do.
 pub(crate) fn owner_of<'a>(
     cluster: &'a MembersResponse,
     endpoint: &str,
@@ -161,7 +167,7 @@ fn advertises(member: &MemberState, endpoint: &str) -> bool {
     member.client_urls.iter().any(|url| address(url) == address(endpoint))
 }
 
-/// An endpoint may lack the scheme.
+/// Strips the scheme and trailing slashes, because users may give an endpoint as just `host:port`.
 fn address(url: &str) -> &str {
     url.split_once("://").map_or(url, |(_, address)| address).trim_end_matches('/')
 }

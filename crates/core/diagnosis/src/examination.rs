@@ -24,16 +24,19 @@ pub struct Examination {
     baseline: Baseline,
 }
 
-/// What later rounds are measured against. Under load, no member is ever level with the current
-/// commit index, but a healthy member soon passes an earlier commit index.
+/// The log positions from earlier rounds against which later rounds measure progress.
+///
+/// In a busy cluster, even a healthy member is usually a little behind the current commit index.
+/// But it soon passes the commit index of the first round, so only a member that fails to do so
+/// counts as lagging.
 #[derive(Debug, Default)]
 pub(crate) struct Baseline {
     /// The highest commit index in the first round.
     pub(crate) commit: Option<LogIndex>,
-    /// By term: the leader's last index when it was first seen.
+    /// For each term, the leader's last index in the first round that saw the leader of that term.
     pub(crate) proposed: BTreeMap<Term, LogIndex>,
-    /// The members that have responded to the leader in any round. Raft resets its own flag at each
-    /// quorum check.
+    /// The members that have responded to the leader in any round. One round cannot tell, because
+    /// the leader clears each follower's `recent_active` flag at every quorum check.
     pub(crate) heard: BTreeSet<u64>,
 }
 

@@ -35,7 +35,8 @@ impl Severity {
     }
 }
 
-/// Sorts the findings, and withdraws the claim that a member may fail if requests fail already.
+/// Sorts the findings, the most urgent first. If a finding is critical, it also sets `may_fail` to
+/// 0, so that a cluster that is already in trouble is not said to tolerate a failure.
 pub(crate) fn conclude(cluster: &mut MembersResponse) {
     cluster.findings.sort_by_key(Severity::of);
     if let Some(quorum) = &mut cluster.quorum
@@ -48,7 +49,7 @@ pub(crate) fn conclude(cluster: &mut MembersResponse) {
 type Member<'a> = &'a MemberState;
 
 pub(crate) enum Problem<'a> {
-    /// With the number of available voters.
+    /// The number is that of the voters that are still available.
     NoQuorum(u32, Quorum),
     NoLeader,
     LoginBlocked,
@@ -61,7 +62,8 @@ pub(crate) enum Problem<'a> {
         waiting: &'a Waiting,
         is_cluster_serving: bool,
     },
-    /// A waiting member cannot know whether it or the other one is in the wrong cluster.
+    /// A waiting member has found another cluster ID at this member's address. It cannot know which
+    /// of the two is in the wrong cluster.
     ClusterMismatch(Member<'a>),
     OpenV2(Vec<Member<'a>>),
     NotStarted(Member<'a>),
@@ -72,10 +74,10 @@ pub(crate) enum Problem<'a> {
     Lag(Member<'a>, u64),
     Unready(Member<'a>, &'a str),
     Unchecked(Member<'a>, String),
-    /// With a learner that could be the third.
+    /// Holds a learner that could be promoted to be the third voter, if there is any.
     TwoVoters(Option<Member<'a>>),
     Corrupt(Vec<Member<'a>>),
-    /// With the members of each snapshot.
+    /// Holds the members, grouped by the snapshot from which they were restored.
     DifferentSnapshots(Vec<Vec<Member<'a>>>),
     NoSpace(Vec<Member<'a>>),
     Quota(Member<'a>, u64),
@@ -94,7 +96,7 @@ pub(crate) enum Problem<'a> {
     EndpointDown {
         url: &'a str,
         error: &'a str,
-        /// Whether the members are known, and none of them advertises it.
+        /// Whether the members' client URLs are known, and this URL is not among them.
         is_unlisted: bool,
     },
     ForeignEndpoint(&'a str),
@@ -112,7 +114,7 @@ const FREE_SPACE: &str = "Delete keys, then run `etcdctl compaction REVISION` an
     or raise --quota-backend-bytes. On etch, --compact-before-quota keeps history from filling it.";
 
 impl Problem<'_> {
-    /// Whether a healthy cluster can show this for a moment.
+    /// Whether this problem can appear briefly in a healthy cluster, and then go away by itself.
     pub(crate) fn may_pass(&self) -> bool {
         // A timeout may be a brief overload. Any other failure is a definite result.
         if let Self::Down(member) | Self::Unchecked(member, _) = self {
@@ -259,16 +261,23 @@ impl Problem<'_> {
     }
 }
 
+/// Describes a member that runs but serves no clients yet. `is_cluster_serving` tells whether other
+/// endpoints work.
 fn waits(endpoint: &str, waiting: &Waiting, is_cluster_serving: bool) -> Finding {
     let remedy = match (waiting.missing().next(), is_cluster_serving) {
+        // No voter is missing. For example, the member has a leader and is still catching up.
         (None, _) => "If this lasts, read its log.",
+        // Other endpoints work, so the first suspect is this member's connection to its peers.
         (Some(_), true) => CHECK_PEERS,
+        // No endpoint works. After a power cut, for example, the first member to start waits until
+        // a majority has started.
         (Some(_), false) => {
             "Start the missing members. If they run, check their peer URLs and the findings about them."
         }
     };
 
-    // While no member serves clients, each missing member has a finding of its own.
+    // If no endpoint works, clients get no service, which is critical. `waiting_cluster` then adds
+    // a finding for each missing member, so this finding need not repeat the connection errors.
     let (severity, detail) =
         if is_cluster_serving { (Warning, waiting.failures()) } else { (Critical, String::new()) };
     draft("waiting", severity, &[])
@@ -332,8 +341,8 @@ fn expiry(certificate: &Certificate, users: &[Member<'_>], has_expired: bool) ->
 fn archive(writer: Member<'_>, progress: &ArchiveProgress) -> Finding {
     let ArchiveProgress { url, error, safe_unix_ms, .. } = progress;
 
-    // The published message `ArchiveProgress` cannot get a field for this case, so it is recognised
-    // by the error message.
+    // `ArchiveProgress` has no field that says that the archive holds competing histories. So this
+    // case is recognised by the start of the writer's error message.
     if error.starts_with("several histories") {
         return draft("archive-ambiguous", Warning, &[writer])
             .cause("a restore from the archive would not take this cluster's history")

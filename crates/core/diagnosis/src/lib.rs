@@ -1,7 +1,7 @@
 //! Decides from the members' reports which of them take part, and what is wrong with a cluster.
 //!
 //! Owns:       the thresholds, and the English cause and remedy of each finding.
-//! Uses:       the messages of `etch.Browse/Members`, which it completes.
+//! Uses:       the response of `etch.Browse/Members`, to which it adds the quorum and the findings.
 //! Never:      sends a request or reads a clock: a member or `etcdctl` collects the reports.
 //! Invariants: a member that could not be checked yields a finding, and never adds to `may_fail`.
 //! Source:     docs/guides/doctor.md; decision 0074.

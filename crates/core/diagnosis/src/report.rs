@@ -44,7 +44,8 @@ pub struct Report {
     pub applied: LogIndex,
     /// The members to which it has a working raft connection; `None` if unknown.
     pub connected: Option<Vec<u64>>,
-    /// The members that send it messages over connections of their own, for want of a stream.
+    /// The members that have recently sent it raft messages with `POST /raft`. They do so while it
+    /// cannot open a stream to them.
     pub inbound: Vec<u64>,
     /// A leader's view of replication, with an entry for the leader itself.
     pub followers: Vec<Follower>,
@@ -52,7 +53,7 @@ pub struct Report {
     pub sync_ms: Option<u64>,
     /// The leader changes that it has seen within [`ELECTION_WINDOW`].
     pub elections: u64,
-    /// Whether its scrub has found a corrupt file.
+    /// Whether its last scrub, a background check of its files, found a corrupt or unreadable file.
     pub is_damaged: bool,
     /// The number of panics that its process has survived.
     pub panics: u64,
@@ -73,7 +74,8 @@ impl Report {
         self.sync_ms.filter(|ms| *ms >= SLOW_SYNC_MS)
     }
 
-    /// Whether a quorum may depend on this member. A vote from a slow disk can miss each election.
+    /// Whether this member counts towards `may_fail`. A slow disk rules that out: a member must
+    /// sync its vote before sending it, so its vote may come too late in every election.
     pub(crate) fn is_dependable(&self) -> bool {
         self.slow_sync_ms().is_none() && !self.is_damaged && self.unready.is_none()
     }

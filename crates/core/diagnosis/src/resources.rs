@@ -11,10 +11,11 @@ use crate::roster::{Roster, Seat};
 const FREQUENT_ELECTIONS: u64 = 4;
 /// The difference at which Go's etcd logs a warning.
 const CLOCK_SKEW_MAX_MS: i64 = 1_000;
-/// Members log warnings from these two limits on, too.
+/// Members also log a warning once this much of their quota is used.
 const QUOTA_WARNING_PERCENT: u64 = 80;
+/// Members also log a warning once a certificate has less than these 30 days left.
 const CERTIFICATE_WARNING_MS: i64 = 30 * 86_400_000;
-/// The limit for a writer that names none.
+/// How far the archive may lag, if the member that writes it reports no limit of its own.
 const ARCHIVE_LAG_MAX_MS: i64 = 60_000;
 
 pub(crate) fn problems<'a>(cluster: &'a MembersResponse, roster: &Roster<'a>) -> Vec<Problem<'a>> {
@@ -86,8 +87,10 @@ fn quota<'a>(members: &[&'a MemberState]) -> Option<Problem<'a>> {
     (percent >= QUOTA_WARNING_PERCENT).then_some(Problem::Quota(member, percent))
 }
 
-/// Compares each clock with the median clock. Only the gap between their bounds counts, so a slow
-/// response is not taken for skew.
+/// Compares each member's clock with the median clock.
+///
+/// A request takes time, so each clock's offset is known only as an interval. Only the gap between
+/// two intervals counts as skew, so that a slow response is not mistaken for a wrong clock.
 fn clocks<'a>(roster: &Roster<'a>) -> Vec<Problem<'a>> {
     let bounds = |seat: &Seat<'a>| {
         Some((seat.member, seat.observation?.clock_offset_ms.clone()?.into_inner()))
@@ -105,7 +108,8 @@ fn clocks<'a>(roster: &Roster<'a>) -> Vec<Problem<'a>> {
     clocks.into_iter().filter_map(skew).collect()
 }
 
-/// A certificate that several members use is one problem.
+/// Finds the certificates that have expired or expire soon. A certificate that several members use
+/// is reported once.
 fn certificates<'a>(members: &[&'a MemberState], now_ms: i64) -> Vec<Problem<'a>> {
     let mut expiring = BTreeMap::new();
     for member in members {

@@ -1,5 +1,5 @@
 //! Which members take part in the cluster, and how many of them may fail. Progress is measured
-//! against the [`Baseline`], the positions that earlier looks at the cluster have recorded.
+//! against the [`Baseline`], the log positions that earlier rounds of the examination recorded.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::report::{Observation, Report};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Participation {
     Active,
-    /// Follows the leader, but has not stored or applied the baseline.
+    /// Follows the leader, but has not both stored and applied the baseline's commit index.
     Lagging,
     /// Does not follow the leader, or the leader does not hear it.
     Isolated,
@@ -49,7 +49,7 @@ pub(crate) struct Seat<'a> {
     pub(crate) member: &'a MemberState,
     /// `None` unless the member itself has responded.
     pub(crate) observation: Option<&'a Observation>,
-    /// Who has responded in its place.
+    /// If another server has responded at the member's address: how it differs from the member.
     impostor: Option<String>,
     pub(crate) participation: Participation,
     pub(crate) lag: u64,
@@ -64,8 +64,9 @@ impl<'a> Seat<'a> {
         let cluster_id = cluster.cluster_id;
         let report = seen.and_then(|seen| seen.report.as_ref());
 
-        // `--force-new-cluster` keeps both IDs, so it shows only as a leader that tracks no member
-        // but itself. With two voters, that may also be a single membership change.
+        // A member that is restarted with `--force-new-cluster` keeps its cluster ID and member ID.
+        // The only sign is that it leads, but tracks no member except itself. In a cluster of two
+        // voters that proves nothing, because removing the other voter looks the same.
         let has_seceded = report.is_some_and(|report| report.followers.len() == 1)
             && cluster.members.iter().filter(|member| !member.is_learner).count() > 2;
         let other_cluster = seen.and_then(|seen| seen.cluster_id).filter(|id| *id != cluster_id);
@@ -143,8 +144,9 @@ impl<'a> Roster<'a> {
         self.reports().find(|it| Some(it.id) == self.leader)
     }
 
-    /// Followers remember a leader for a while after it is gone. So the member that they name
-    /// counts only if it names itself as the leader too or, without a report from it, seems to run.
+    /// Returns the current leader. Followers keep naming a leader for a while after it is gone, so
+    /// their word is not enough. The named member must report that it is the leader too. If there
+    /// is no report from that member, it must at least seem to run.
     fn find_leader(&self) -> Option<u64> {
         let leads = |seat: &Seat<'_>| {
             seat.report().map_or(self.runs(seat), |report| report.leader == report.id)
@@ -158,8 +160,9 @@ impl<'a> Roster<'a> {
             .map(|report| report.leader)
     }
 
-    /// A member that the observer cannot reach may still work with the others. It is given the
-    /// benefit of the doubt if nobody reports connections.
+    /// Whether a member seems to run. A member that the observer cannot reach may still work with
+    /// the other members, so their connections count as evidence too. If no member reports its
+    /// connections, every member is assumed to run.
     fn runs(&self, seat: &Seat<'_>) -> bool {
         let sends_to_others = || self.reports().any(|it| it.inbound.contains(&seat.member.id));
         let connections_are_unknown = || self.reports().all(|it| it.connected.is_none());
@@ -218,8 +221,11 @@ impl<'a> Roster<'a> {
         self.seats.iter().filter(|seat| !seat.member.is_learner)
     }
 
-    /// Any majority of voters that are all connected to each other can elect a leader and commit.
-    /// So `may_fail` leaves out the worst connected voters until no broken link remains.
+    /// Counts the voters, and computes how many of them may fail.
+    ///
+    /// A majority is sure to elect a leader and commit only if its voters are all connected to each
+    /// other (decision 0074). So the voter with the most broken links is left out repeatedly, until
+    /// the rest are fully connected. `may_fail` is the number by which the rest exceed a majority.
     pub(crate) fn quorum(&self) -> Quorum {
         let mut linked: Vec<_> =
             self.voters().filter(|seat| seat.participation == Active).collect();
@@ -249,7 +255,8 @@ impl<'a> Roster<'a> {
         let mut problems = Vec::from_iter(self.quorum_problem());
         problems.extend(self.seats.iter().filter_map(Self::member_problem));
 
-        // Every member lacks a connection to a member that is down, which is not a partition.
+        // Report broken links only to members that run. Otherwise a member that is down would
+        // cause a `partition` finding for each of the other members.
         for seat in &self.seats {
             let cut = self.seats.iter().filter(|other| self.runs(other) && seat.is_cut_from(other));
             let others: Vec<_> = cut.map(|other| other.member).collect();
@@ -258,8 +265,8 @@ impl<'a> Roster<'a> {
             }
         }
 
-        // A majority of two voters is both, so such a cluster survives no failure.
-        // While a member does not run, that member's own finding is reported instead.
+        // With two voters, a majority needs both, so the cluster survives no failure. If a member
+        // does not run, only that member's own finding is reported.
         if self.voters().count() == 2 && self.seats.iter().all(|seat| self.runs(seat)) {
             let learner =
                 self.seats.iter().map(|seat| seat.member).find(|member| member.is_learner);

@@ -15,7 +15,7 @@ pub const WAITING_PATH: &str = "/etch/waiting";
 pub struct Waiting {
     /// The reason, in the words of its log.
     pub reason: String,
-    /// All members, including itself, while it knows no leader. Otherwise empty.
+    /// All members, including the waiting member. The list is empty if that member knows a leader.
     pub members: Vec<Peer>,
 }
 
@@ -97,10 +97,12 @@ impl Waiting {
     }
 }
 
-/// Describes a cluster of which no endpoint serves clients, from the endpoints that say why.
+/// Describes a cluster in which no endpoint serves clients. `endpoints` has the endpoints that have
+/// reported why they wait.
 ///
-/// This never reports `no-quorum`: the missing members may work without the waiting ones, and the
-/// remedy for a lost quorum would then split the cluster.
+/// This never reports `no-quorum`. The missing members may be unreachable from here and yet have a
+/// quorum among themselves. The remedy for a lost quorum, `etcdutl recover`, would then split the
+/// cluster in two.
 #[must_use]
 pub fn waiting_cluster(endpoints: &[(String, Waiting)]) -> MembersResponse {
     let mut cluster = MembersResponse::default();
@@ -138,8 +140,8 @@ pub fn waiting_cluster(endpoints: &[(String, Waiting)]) -> MembersResponse {
 /// findings that only say that the endpoint or its member gives no useful response.
 pub fn add_waiting(cluster: &mut MembersResponse, endpoint: &str, waiting: &Waiting) {
     let owner = crate::endpoints::owner_of(cluster, endpoint);
-    // The `down` finding is replaced only if its failure is `other`, which names no cause. A
-    // specific failure, such as that of a TLS handshake, is the reason why the member waits.
+    // The failure `other` names no cause, so a `down` finding with it is replaced. A finding with a
+    // specific failure, such as a failed TLS handshake, stays: it may explain why the member waits.
     let rejecting = owner.filter(|member| member.failure == "other").map(|member| member.id);
     let owner = owner.map(|member| member.id);
 
