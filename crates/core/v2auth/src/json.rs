@@ -1,5 +1,6 @@
-//! Parses JSON as Go does: field names match in any case, `null` leaves a field unchanged, a
-//! repeated field is applied again, and anything after the first value is ignored.
+//! Parses JSON as Go does: field names match in any case, a repeated field is applied again, and
+//! anything after the first value is ignored. `null` clears a list or an optional field, and leaves
+//! any other field unchanged.
 
 use std::fmt;
 

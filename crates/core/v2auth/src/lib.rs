@@ -5,7 +5,8 @@
 //!             `/2`.
 //! Never:      hashes passwords, reads the store or handles requests. Password hashes are passed in
 //!             as strings.
-//! Invariants: user `root` always has role `root`. After a grant or a revocation, lists are sorted
+//! Invariants: the user `root` gets the role `root` whenever it is created or parsed, so revoking
+//!             that role has no lasting effect. After a grant or a revocation, lists are sorted
 //!             and have no duplicates. No input causes a panic, unlike in Go, where an empty
 //!             pattern does.
 //! Source:     etcd 3.4 `etcdserver/api/v2auth`.

@@ -47,8 +47,8 @@ pub struct RoleChange {
 /// A request to access a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyAccess<'a> {
-    /// The path as the client sent it after `/v2/keys`. For the root without a slash it is empty,
-    /// so no path pattern matches it.
+    /// The path as the client sent it after `/v2/keys`. For a request to `/v2/keys` without a
+    /// trailing slash it is empty, so that not even the pattern `/*` matches it.
     pub key: &'a str,
     /// Whether the request writes.
     pub writes: bool,
@@ -119,7 +119,7 @@ impl Role {
     /// # Errors
     /// The reason why the change is refused.
     pub fn apply(&self, old: Option<&Self>) -> Result<RoleChange, AuthError> {
-        // A request that grants and revokes nothing creates the role.
+        // A request with neither grants nor revocations creates the role.
         if !self.is_change() {
             return match old {
                 Some(_) => Err(AuthError::RoleExists(self.name.clone())),
@@ -138,7 +138,8 @@ impl Role {
         }
         let role = Self { name: old.name.clone(), permissions, grant: None, revoke: None };
 
-        // As in Go, a request also changes a role if it only sorts a list or creates a missing one.
+        // The new lists are sorted and never `null`. As in Go, a request therefore counts as a
+        // change even if it only sorts a stored list, or turns `null` into `[]`.
         if role == *old {
             return Err(AuthError::RoleUnchanged);
         }

@@ -112,8 +112,8 @@ impl User {
             roles: Some(roles.into_iter().map(str::to_owned).collect()),
         };
 
-        // As in Go, a request also changes a user if it only sorts the list of roles or creates a
-        // missing one.
+        // The new list of roles is sorted and never `null`. As in Go, a request therefore counts as
+        // a change even if it only sorts the stored list, or turns `null` into `[]`.
         if changed == *self { Err(AuthError::UserUnchanged) } else { Ok(changed) }
     }
 }
