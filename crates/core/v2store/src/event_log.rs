@@ -1,5 +1,9 @@
 //! The range of events that are kept as database rows, and the deletion of older rows.
 //!
+//! An event *expires* when the history's limits push it out of the range; this has nothing to do
+//! with TTLs. Its row is deleted later. The database may also hold rows of an *earlier history*,
+//! which a member abandons when it has to rebuild its tree from a `.snap` file.
+//!
 //! Owns:       [`EventLog`], the range of events in the database.
 //! Uses:       `event_rows` for the rows, `history` for the events in a `.snap` file.
 //! Never:      keeps rows or the size of each row in memory. Instead it keeps marks: the total size
@@ -24,9 +28,9 @@ const STATE_BYTES: usize = 179;
 /// Size of the six 64-bit numbers that follow the format byte in the state row.
 const STATE_NUMBERS_BYTES: usize = 48;
 
-/// Maximum number of old rows that each new event deletes. Deleting one row per event would keep
-/// the number of rows constant. The additional deletions gradually remove rows that a higher limit
-/// or an earlier history has left.
+/// Maximum number of old rows that each new event deletes. Deleting one row per event would only
+/// keep the number of rows constant. The additional deletions gradually remove the surplus after a
+/// limit was lowered, and the rows of an earlier history.
 const SWEEP_ROWS: usize = 8;
 /// Approximate number of marks in memory. A mark records the total size of all rows before an
 /// event. A new mark is set whenever `1 / PARTS` of a limit has been used since the last mark.
@@ -87,9 +91,10 @@ impl EventLog {
     pub fn new(limits: HistoryLimits, index: u64, rows: Range<u64>) -> Self {
         let next = index + 1;
 
-        // If the old rows end before `next`, Go's server wrote events in between, which have no
-        // rows. Then there is nothing to delete directly before `next`, and the old rows are
-        // removed as `leftover`.
+        // Old rows that reach up to `next` lie directly before the new history, so they are deleted
+        // like expired rows, from `swept` on. If they end earlier, for example because Go's etcd
+        // ran in between and wrote no rows, that sweep would have to cross a gap without rows. So
+        // they are deleted as `leftover` instead.
         let swept = if rows.is_empty() || rows.end < next { next } else { rows.start.min(next) };
 
         let mut log = Self {
@@ -138,9 +143,8 @@ impl EventLog {
     pub fn push(&mut self, event: &Event, ops: &mut Vec<Op>) {
         let index = event.node.modified_index;
         if index != self.next {
-            // Events are missing between the last event and this one. This store skips no index, so
-            // another server implementation must have processed them. Without them, the earlier
-            // events are useless.
+            // The store skips no index, but the events from a corrupt `.snap` file might. A watcher
+            // must not miss events unnoticed, so the history starts again after the gap.
             self.first = index;
             self.next = index;
             self.marks.clear();
@@ -185,8 +189,8 @@ impl EventLog {
         let first_by_count = self.next.saturating_sub(self.limits.events.max(events_min));
         self.first = self.first.max(first_by_count);
 
-        // Sizes are known only at the marks, so the size limit drops events a whole mark at a time.
-        // This loop also drops the marks whose events the count limit has removed.
+        // Sizes are known only at the marks, so the size limit drops all events between two marks
+        // at once. This loop also drops the marks whose events the count limit has removed.
         while let [Some(oldest), Some(second)] = [self.marks.front(), self.marks.get(1)] {
             let is_too_large =
                 self.total - oldest.total > self.limits.bytes && second.index <= always_kept_from;
@@ -217,7 +221,7 @@ impl EventLog {
         self.shorten_leftover();
     }
 
-    /// Removes rows from `leftover` that new events have overwritten.
+    /// Takes the rows that new events have overwritten out of `leftover`.
     fn shorten_leftover(&mut self) {
         // Leftover rows that end before `next` are older than this history, so no new row has
         // overwritten them.
@@ -371,8 +375,9 @@ impl EventLog {
         assert!(self.first <= oldest, "events in memory are older than {}", self.first);
 
         assert!(self.marks.front().is_none_or(|mark| mark.index <= self.first), "{self:?}");
-        // After a restart, the distance between marks may be only half as large, and each of the
-        // newest 1000 events may have a mark.
+        // Each of the two limits accounts for up to `PARTS` marks. `restore_marks` halves
+        // intervals, so after a restart there can be twice as many. In addition, each of the newest
+        // 1000 events may have a mark, because they are kept even beyond the size limit.
         assert!(self.marks.len() as u64 <= 4 * PARTS + CAPACITY as u64, "{}", self.marks.len());
     }
 }

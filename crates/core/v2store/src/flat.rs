@@ -50,14 +50,15 @@ impl FlatKeys<'_> {
         // because `visit_node` skips the keys before `from`.
         let first = rest.utf8_chunks().next().map_or("", |chunk| chunk.valid());
 
-        // Directory `a` sorts before `a-b` by name, but after it as the key `a/`. So a scan from
-        // `a-b` must also visit `a`, and any other prefix of `first` that is followed by a
-        // character below the slash.
+        // The directory `a` sorts before `a-b` by name, but its key `a/` sorts after `a-b`, because
+        // `-` comes before `/`. So a scan from `a-b` must also visit `a`. In general, it must visit
+        // each prefix of `first` whose next character sorts before `/`.
         let prefix_ends = first.char_indices().filter(|(_, letter)| *letter < '/');
         let earlier = prefix_ends.filter_map(|(at, _)| children.get_key_value(&first[..at]));
         let later = children.range::<str, _>((Bound::Included(first), Bound::Unbounded));
 
-        // For the same reason, a directory waits on this stack until a later key appears.
+        // For the same reason, `a/` must not be visited before `a-b`. So each directory is held
+        // back on this stack until a name with a higher key comes up.
         let mut waiting: Vec<(String, &Node)> = Vec::new();
         for (name, node) in earlier.chain(later) {
             if !self.shows_hidden && path::is_hidden(name) {

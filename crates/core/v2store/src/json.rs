@@ -5,7 +5,8 @@ use types::V2Error;
 
 use crate::{Event, NodeView, Stats, path, time};
 
-/// Maximum size of an event without keys, values and children.
+/// Bytes reserved for the JSON of an event, besides its keys and values. The buffer grows if the
+/// event needs more.
 const FRAME_BYTES: usize = 256;
 
 /// The JSON body of a successful reply, or of an event for a watcher. Keys are written without the
@@ -23,7 +24,8 @@ pub fn event_body(event: &Event, now_unix_ns: i64) -> String {
     out
 }
 
-/// The [`event_body`] of a read, in chunks that end with a node.
+/// Yields the [`event_body`] of a read in chunks, so that a large reply need not be held as one
+/// string. A chunk never ends inside a key or a value.
 pub struct Chunks {
     /// For each open list: its remaining nodes, and the text that follows them.
     lists: Vec<(std::vec::IntoIter<NodeView>, String)>,

@@ -7,7 +7,7 @@
 //!             expiration times, and nothing expires before a SYNC request tells the time.
 //! Invariants: `/0` and `/1` always exist. No index of a node is higher than the store's. The set
 //!             of deadlines contains exactly the nodes with an expiration. A failed request changes
-//!             only a counter.
+//!             only counters.
 //! Source:     etcd 3.4 `server/etcdserver/api/v2store`.
 
 pub mod path;

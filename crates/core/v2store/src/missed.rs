@@ -23,7 +23,7 @@ impl Shape {
         Self(Arc::clone(&store.root))
     }
 
-    /// Applies the next event; returns the paths that it removed, deepest first.
+    /// Applies the next event. Returns the paths that it removed, children before their parents.
     pub fn follow(&mut self, event: &Event) -> Vec<String> {
         let path = &*event.node.key;
         let mut removed = Vec::new();

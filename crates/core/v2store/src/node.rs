@@ -133,7 +133,7 @@ impl Node {
         for element in path::elements(parent) {
             end += 1 + element.len();
             let children = node.children_mut()?;
-            // Allocates names only for new nodes.
+            // `entry` would need an owned name, and so allocate even if the directory exists.
             if !children.contains_key(element) {
                 made.push(path::until(parent, end).to_owned());
                 children.insert(element.into(), Arc::new(Self::directory(index)));

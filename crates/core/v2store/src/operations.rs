@@ -223,8 +223,8 @@ impl Store {
             }
         }
 
-        // List the deepest nodes first, because Go removes nodes and notifies their watchers in
-        // this order.
+        // List children before their parents, because Go removes nodes and notifies their watchers
+        // in this order.
         removed.reverse();
 
         let key: Arc<str> = path.into();

@@ -8,9 +8,8 @@ use types::{V2Code, V2Error};
 pub const CLUSTER: &str = "/0";
 /// The namespace of user keys; the HTTP layer removes it from replies.
 pub const KEYS: &str = "/1";
-/// Maximum number of elements in a path; longer paths are refused with code 210. Go has no such
-/// limit, but its JSON parser fails on trees with some thousand levels. Here it makes recursion
-/// over the tree safe.
+/// Maximum number of elements in a path; longer paths are refused with code 210. The limit keeps
+/// recursion over the tree from overflowing the stack. Go's etcd has no such limit.
 pub const DEPTH_MAX: usize = 256;
 /// Maximum length of a path in bytes; longer paths are refused with code 210. A path is a row key,
 /// and the database allows keys of up to 32,768 bytes.
@@ -59,7 +58,8 @@ pub fn into_clean(path: String) -> String {
 /// `true` only for clean ones.
 fn is_surely_clean(path: &str) -> bool {
     let path = path.as_bytes();
-    // An empty, `.` or `..` element begins with `//` or `/.`, unless it is a trailing slash.
+    // Every `.` or `..` element shows as `/.`, and every empty element as `//` or as a trailing
+    // slash. A clean path such as `/.config` fails this test too, and takes the slow way.
     let is_plain = |pair: &[u8]| pair[0] != b'/' || !matches!(pair[1], b'/' | b'.');
     path.len() > 1
         && path.starts_with(b"/")

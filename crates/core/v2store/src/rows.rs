@@ -89,7 +89,7 @@ fn insert_row(
     if path::clean(path) != path {
         return Err("a clean path");
     }
-    // The error is replaced, so the index that it would report does not matter.
+    // The 0 is a store index that appears only in the error, which is discarded here.
     path::check_limits(path, 0).map_err(|_| "a path within the limits")?;
 
     let node = decode(row).ok_or("a node")?;

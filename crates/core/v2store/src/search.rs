@@ -71,7 +71,8 @@ impl<T> Searches<T> {
             return served;
         }
 
-        // Unlike for new events, hidden nodes get no special treatment (internals/api-quirks.md).
+        // A recursive watcher gets no live events of hidden nodes under its key. But as in etcd, it
+        // does find such events in the history (internals/api-quirks.md).
         for path in prefixes(event.path) {
             let is_own = path == event.path;
             self.take_at(path, index, &mut served, |search| is_own || search.recursive);

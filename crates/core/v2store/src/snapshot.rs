@@ -210,7 +210,7 @@ struct NodeJson {
 impl NodeJson {
     /// Converts the node at the path `here`, with everything below it.
     fn into_node(self, here: &str, store_index: u64) -> Result<Node, SnapshotError> {
-        // The error is replaced, so the index that it would report does not matter.
+        // The 0 is a store index that appears only in the error, which is discarded here.
         path::check_limits(here, 0).map_err(|_| corrupt(here, "a path within the limits"))?;
         if self.created_index > self.modified_index || self.modified_index > store_index {
             return Err(corrupt(here, "indexes no higher than the store's"));

@@ -60,8 +60,8 @@ pub struct Applied {
     /// The events for watchers, in order; only SYNC has more than one. Events that only renew a TTL
     /// are marked as `refresh` and must not be sent to watchers.
     pub events: Vec<Arc<Event>>,
-    /// For each event, the paths of all nodes that it removed. A watcher of such a path receives
-    /// the event, whatever its key is.
+    /// For each event, the paths of all nodes that it removed. Deleting `/a` also lists `/a/b`, so
+    /// that a watcher of `/a/b` receives the event, although the event's key is `/a`.
     pub removed: Vec<Vec<String>>,
     /// The changed rows of the database.
     pub changes: Vec<RowChange>,
@@ -183,8 +183,9 @@ impl Store {
         let batch_end =
             self.deadlines.iter().take(max).next_back().map(|(expiration, _)| *expiration)?;
 
-        // A SYNC entry removes every node that has expired by its time, while all other writes
-        // wait. So the time is the only means to limit the work of one entry (decision 0015).
+        // A SYNC entry removes every node that has expired by its time, and all other writes wait
+        // meanwhile. The entry has no field for a count, so the only way to limit its work is to
+        // give it an earlier time (decision 0015).
         let exceeds_batch = self.deadlines.len() > max;
         Some(if exceeds_batch { batch_end.min(now_unix_ns) } else { now_unix_ns })
     }

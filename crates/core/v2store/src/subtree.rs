@@ -44,7 +44,8 @@ impl Store {
         found
     }
 
-    /// Continues [`Store::get_within`], and so does not count as another read.
+    /// Takes a snapshot of the node at `path`, for a response that [`Store::get_within`] has found
+    /// too large. That call has counted the read in the statistics, so this call does not.
     ///
     /// # Errors
     /// As [`Store::get`].
@@ -85,7 +86,7 @@ pub(crate) fn event(node: &Node, path: &str, depth: Depth, index: u64) -> Event 
     Event { action: Action::Get, node, prev_node: None, index, is_created: false, refresh: false }
 }
 
-/// Subtracts the size of a listing from `budget`, and stops as soon as that is used up.
+/// Returns `budget` minus the size of a listing, or `None` as soon as the listing exceeds `budget`.
 fn bytes_left(node: &Node, path_bytes: usize, depth: Depth, budget: usize) -> Option<usize> {
     let left = budget.checked_sub(size_of::<NodeView>() + path_bytes + node.value().len())?;
     if depth == Depth::Nothing {

@@ -10,8 +10,8 @@ const SECOND: i64 = 1_000_000_000;
 /// Go's zero time, which means "no expiration" in snapshots.
 pub const GO_ZERO: &str = "0001-01-01T00:00:00Z";
 
-/// Seconds until `expiration`, rounded up; zero or negative if it has passed. A difference beyond
-/// `i64` nanoseconds counts as the largest one, as in Go.
+/// Seconds until `expiration`, rounded up; zero or negative if it has passed. As in Go, the
+/// difference saturates if it does not fit into an `i64` of nanoseconds.
 #[must_use]
 pub fn ttl_seconds(expiration: i64, now: i64) -> i64 {
     let left = expiration.saturating_sub(now);

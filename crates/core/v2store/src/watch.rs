@@ -176,8 +176,8 @@ impl Hub {
     }
 
     /// Returns the deliveries for a new event. `removed` are the paths of all nodes that it removed
-    /// ([`crate::Applied::removed`]). A stream on a removed node, or a recursive watcher on it,
-    /// appears twice, because etcd notifies it twice (internals/api-quirks.md).
+    /// ([`crate::Applied::removed`]). If the event removes `/a`, a stream that watches `/a` itself
+    /// gets two deliveries, because etcd notifies it twice (internals/api-quirks.md).
     #[must_use]
     pub fn notify(&mut self, event: &Event, removed: &[String]) -> Vec<Delivery> {
         let mut deliveries = Vec::new();
@@ -240,8 +240,9 @@ pub(crate) fn prefixes(key: &str) -> impl Iterator<Item = &str> {
     std::iter::once("/").chain(inner).chain(own)
 }
 
-/// Whether an element between the watched path and the path of the event is hidden. A watcher below
-/// the event, which learns of the removal of a parent directory, is always notified.
+/// Whether `event_key` has a hidden element after the watched path. For example, `/a/_b/c` is
+/// hidden from a watcher of `/a`, but not from a watcher of `/a/_b`. The removal of a directory is
+/// never hidden from the watchers of the nodes under it.
 fn is_hidden_from(watched: &str, event_key: &str) -> bool {
     let Some(below) = event_key.get(watched.len()..) else { return false };
     path::elements(below).any(path::is_hidden)
