@@ -87,7 +87,7 @@ pub enum Data {
         port: u16,
         target: Name,
     },
-    /// The whole text, not yet cut into pieces.
+    /// The whole text, not yet split into the strings of up to 255 bytes that a packet holds.
     Txt(Arc<[u8]>),
 }
 
@@ -124,7 +124,8 @@ impl SetBuilder {
         self.limit_ttl(ttl);
     }
 
-    /// Counts the TTL of a record whose data the set already stands for.
+    /// Lowers the set's TTL to `ttl` without adding data. A record that is left out as a duplicate
+    /// must still limit how long the set is cached.
     pub(crate) fn limit_ttl(&mut self, ttl: u32) {
         self.ttl = Some(self.ttl.map_or(ttl, |shortest| shortest.min(ttl)));
     }

@@ -6,8 +6,8 @@ use std::ops::Bound;
 
 use crate::parsed::{InvalidRecordError, Parsed};
 
-/// A record's memory overhead besides its key, name, text and group: its slot in a half-full node,
-/// and allocation headers.
+/// A record's memory overhead besides its key, name, text and group: its slot in a B-tree node that
+/// is assumed to be half full, and allocation headers.
 const RECORD_BYTES: usize = 2 * size_of::<(Box<[u8]>, Parsed)>() + 48;
 
 /// Statistics about the records.
@@ -15,7 +15,7 @@ const RECORD_BYTES: usize = 2 * size_of::<(Box<[u8]>, Parsed)>() + 48;
 pub struct Counts {
     /// The keys in the zones.
     pub records: usize,
-    /// Those among them that have a [`InvalidRecordError`].
+    /// The number of these keys that have an [`InvalidRecordError`].
     pub broken: usize,
     /// The memory that they take.
     pub bytes: usize,
@@ -27,7 +27,8 @@ pub struct Counts {
 pub(crate) struct Index {
     /// By [`index_key`].
     records: BTreeMap<Box<[u8]>, Parsed>,
-    /// How often each tag occurs, so that a query for a missing name needs no scan.
+    /// How many times each tag occurs. Any missing name might be of the form `TAG.SERVICE`. With
+    /// this map, the service's records are scanned only if the first label is a known tag.
     tags: BTreeMap<Box<[u8]>, usize>,
     counts: Counts,
     bytes_max: usize,
@@ -131,9 +132,10 @@ pub(crate) fn index_key(path: &[u8]) -> Cow<'_, [u8]> {
     [&labels.collect::<Vec<_>>().join(&b'/').to_ascii_lowercase()[..], b"\0", path].concat().into()
 }
 
-/// Returns the first part of an [`index_key`]. Both parts have the same length.
+/// Returns the path by which queries find an [`index_key`], without the appended original path.
 fn name_path(key: &[u8]) -> &[u8] {
-    // So the zero byte between them is exactly in the middle. A key without one is a plain path.
+    // Both paths have the same length, so the zero byte between them is exactly in the middle. If
+    // there is no zero byte, nothing was appended.
     let (first, second) = key.split_at(key.len() / 2);
     if second.first() == Some(&0) { first } else { key }
 }

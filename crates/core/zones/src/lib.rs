@@ -4,7 +4,8 @@
 //! Uses:       `skydns` for the layout of keys and records.
 //! Never:      I/O, clocks or randomness; DNS packets; keys outside the zones.
 //! Invariants: an answer depends only on the keys, the settings and [`Now`], not on the order of
-//!             earlier changes or queries, as long as the records fit into their memory.
+//!             earlier changes, as long as the records fit into their memory limit. A cached answer
+//!             is reused within the same second, even if the other fields of [`Now`] differ.
 //! Source:     discovery.md; RFC 1034, 2181 and 2782; CoreDNS's plugin `etcd` for the keys.
 
 mod answer;

@@ -43,8 +43,9 @@ impl<'a> Lookup<'a> {
             _ if self.is_incomplete || self.selector.visits >= VISITS_MAX => {
                 return Answer { code: Code::Failure, ..Answer::default() };
             }
-            // The zone and its name server always exist. So do the names between them, because
-            // resolvers apply NXDOMAIN for a name to all names under it (RFC 8020).
+            // The apex and the name server `ns.dns.ZONE` exist even without keys. So must
+            // `dns.ZONE`, because resolvers apply NXDOMAIN for a name to all names under it (RFC
+            // 8020).
             None if !zone.server.is_within(name) => Code::NoSuchName,
             _ => Code::NoError,
         };
@@ -74,16 +75,18 @@ impl<'a> Lookup<'a> {
                 .find_map(|kind| self.find(name, zone, kind, additionals)?.into_iter().next())
                 .map(|first| vec![first])
                 .or_else(|| self.find(name, zone, Kind::Other, additionals)),
-            // There is no such data, but NXDOMAIN would deny the data of other types too.
+            // No record yields data of these types here. If the name exists, the answer must be
+            // empty rather than NXDOMAIN, which would tell resolvers that the name has no data of
+            // any type.
             Kind::Ns | Kind::Soa | Kind::Other => {
                 self.selector.has_name(name, &zone.name).then(Vec::new)
             }
         }
     }
 
-    /// Answers PTR from the record at the name, and from its direct children, where external-dns
-    /// writes. Children whose label looks like part of an address belong to another name and are
-    /// skipped.
+    /// Answers PTR from the record at the name, and from the records one level under it, which is
+    /// where external-dns stores them. A child whose label looks like part of an address, such as
+    /// `7` under `0.0.10.in-addr.arpa`, is a reverse name of its own and is skipped.
     fn pointers(&mut self, name: &Name, zone: &Zone) -> Option<Vec<Set>> {
         let own = name.path();
         let is_own = |path: &[u8]| match path.strip_prefix(&*own) {
@@ -133,8 +136,9 @@ impl<'a> Lookup<'a> {
         let mut found = match kind {
             // The name servers of a zone are stored under its key `dns/ns`.
             Kind::Ns => selector.within(&zone.server.path())?,
-            // Every record of the zone is under the apex, so the apex has a key of its own for its
-            // addresses. `--dns-apex-fallback` decides what counts if that key has no records.
+            // A name normally resolves to all records under it, which for the apex is the whole
+            // zone. So the apex's own addresses are stored under `dns/apex`. If there are none,
+            // `--dns-apex-fallback` chooses between the whole zone and the record at the apex.
             Kind::A | Kind::Aaaa if *name == zone.name => {
                 match selector.within(&[&zone.path[..], b"/dns/apex"].concat()) {
                     Some(found) => found,
@@ -158,7 +162,8 @@ impl<'a> Lookup<'a> {
     fn ttl(&self, record: &Parsed) -> u32 {
         match (record.ttl, record.lease) {
             (0, 0) => TTL_DEFAULT_SECONDS,
-            // A lease never lowers a TTL below `LEASE_MIN_SECONDS`, so a short TTL needs no lookup.
+            // A lease never lowers a TTL below `LEASE_MIN_SECONDS`. So if the record's TTL is no
+            // longer than that, the lease's remaining time need not be looked up.
             (ttl, 0) | (ttl @ 1..=LEASE_MIN_SECONDS, _) => ttl,
             (ttl, lease) => {
                 // Only the leader knows the remaining time. Other members assume the minimum, so

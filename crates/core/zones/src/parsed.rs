@@ -7,7 +7,7 @@ use skydns::{Record, RecordError};
 
 use crate::name::Name;
 
-/// Maximum size of a value. Any text in it fits into an answer over TCP.
+/// Maximum size of a value. It ensures that the record's text fits into an answer over TCP.
 const VALUE_MAX_BYTES: usize = 32 << 10;
 /// A tag's memory overhead, here and in the index.
 const TAG_BYTES: usize = 64;
@@ -116,7 +116,8 @@ impl Parsed {
         self.ttl = record.ttl.min(TTL_MAX_SECONDS);
 
         // The target comes last, so that a bad key or number keeps the record only out of SRV, MX
-        // and NS answers. These answers need a name, so an address takes the name of its key.
+        // and NS answers. These answers must point to a DNS name. If the host is an IP address, the
+        // name is derived from the key: `/lan/shop/web/x1` gives `x1.web.shop.lan`.
         let name = match &self.host {
             None => return Ok(()),
             Some(Host::Name(name)) => name.clone(),
@@ -178,8 +179,8 @@ impl Target {
     }
 }
 
-/// Returns the name of a key without its first `strip` labels, unless that would leave the zone.
-/// As in CoreDNS, a dot in a key separates labels too.
+/// Returns the DNS name of a key without its first `strip` labels. If the shortened name would be
+/// outside the zone, no label is stripped. As in CoreDNS, a dot in a key separates labels too.
 fn name_of_key(path: &[u8], zone_labels: usize, strip: i64) -> Option<Name> {
     if path.contains(&0) {
         return None;

@@ -64,8 +64,8 @@ impl<'a> Selector<'a> {
         let (parent, label) = split_last(path).filter(|(parent, _)| parent.len() >= zone_bytes)?;
         let is_in_service = parent.len() > zone_bytes;
 
-        // Resolvers ask for each parent of a name, and stop at NXDOMAIN (RFC 8020). So `_tcp` and
-        // `_udp` must exist, or a resolver would never ask for `_SERVICE._tcp`.
+        // Some resolvers ask for each parent of a name first, and stop at NXDOMAIN (RFC 8020). So
+        // `_tcp` and `_udp` must exist, or such a resolver would never ask for `_SERVICE._tcp`.
         if is_protocol(label) && (!is_in_service || self.exists(parent)) {
             return Some(Vec::new());
         }
@@ -109,8 +109,8 @@ impl<'a> Selector<'a> {
     /// Returns the path of the wildcard that would cover a missing name: the `*` under its closest
     /// existing ancestor (RFC 4592).
     fn stored_wildcard(&mut self, mut path: &[u8], zone: &Name) -> Option<Vec<u8>> {
-        // The zone's path is one byte shorter than its name, so this holds while `path` is under
-        // the apex. The apex is thus the last ancestor that is tried.
+        // The zone's path is one byte shorter than its name in wire format. So the loop runs while
+        // `path` is longer than the zone's path, and the apex is the last ancestor that it tries.
         while path.len() >= zone.as_bytes().len() {
             path = &path[..path.iter().rposition(|byte| *byte == b'/')?];
             if self.exists(path) {
@@ -134,10 +134,12 @@ impl<'a> Selector<'a> {
     }
 }
 
-/// Keeps only the records of the group that the shortest key has, and those without a group. If two
-/// groups have equally short keys, all records stay.
+/// Applies the records' `group` field. The record whose key has the fewest labels (the *shortest*
+/// key) sets the group, and the records of other groups are dropped. Records without a group stay.
+/// If two groups have equally short keys, all records stay.
 ///
-/// As in CoreDNS, the search for the shortest key ends at a shorter one that has no group.
+/// As in CoreDNS, the search for the shortest key stops early when it meets a record that has a
+/// shorter key than all records before it, but no group.
 pub(crate) fn keep_one_group(found: &mut Vec<Found<'_>>) {
     if found.iter().all(|(_, record)| record.group.is_empty()) {
         return;

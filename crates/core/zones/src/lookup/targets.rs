@@ -1,6 +1,7 @@
 //! Answers SRV, MX and NS, with the addresses of their targets.
 //!
-//! Invariants: each target in the zone has an address, or is an alias that leads somewhere.
+//! Invariants: a target inside the queried zone is listed only if it has an address, or is an alias
+//!             that is not a dead end. The root zone is exempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -77,6 +78,7 @@ impl Lookup<'_> {
                 Host::Address(address) => {
                     let of_target = addresses.entry((kind_of(address), target.name.clone()));
                     of_target.or_default().add(Data::Address(*address), ttl);
+                    // The record's TTL counts even if the record is left out as a duplicate below.
                     set.limit_ttl(ttl);
 
                     // With `targetstrip`, several records share a target. SRV lists each pair of
@@ -99,7 +101,9 @@ impl Lookup<'_> {
         // Nothing is known about a name outside the zones, so assume that it resolves.
         let Some(zone) = self.zone_of(target) else { return true };
 
-        // With the zone `.`, the target may be any name of the internet.
+        // A target without addresses is dropped only if it is inside the queried zone. The root
+        // zone `.` (whose path is empty) is exempt: it contains every name of the internet, so a
+        // missing key proves nothing there.
         let mut resolves = !target.is_within(&asked.name) || asked.path.is_empty();
         for kind in [Kind::A, Kind::Aaaa] {
             let sets = self.follow(target, zone, kind, &mut Vec::new()).unwrap_or_default();
