@@ -4,8 +4,8 @@
 //!
 //! Owns:       [`V2Watchers`], which holds the senders to the client connections, and the hub that
 //!             selects the watchers of an event.
-//! Uses:       `line` to send events to a connection; `v2store::Hub`; `v2_history` for events that
-//!             are no longer in memory.
+//! Uses:       `line` to send events to a connection; `v2store::Hub`; `history` for events that are
+//!             no longer in memory.
 //! Never:      waits for a client; a watcher that falls behind is disconnected.
 //! Invariants: a watcher is registered between applying two entries. So there is no gap between the
 //!             index reported to the client, the searched history and the events that follow.
@@ -39,7 +39,8 @@ pub use line::V2Leave;
 pub enum V2Next {
     /// An event. A watcher that is not a stream receives only one.
     Event(Arc<V2Notice>),
-    /// No more events will come, because the watcher asked for a single event and has received it.
+    /// No more events will come, because the watcher asked for a single event and has received it,
+    /// or because an earlier call has returned [`V2Next::Cut`].
     End,
     /// No more events will come, but the watcher may have missed some, because the server stops,
     /// the client was too slow, or this member does not know all events. The client must create a
@@ -97,7 +98,7 @@ impl V2Events {
             return V2Next::End;
         }
 
-        // An event from the history comes before any live event.
+        // If the history had a matching event, there is nothing to wait for.
         let next = match self.first.take() {
             Some(first) => Some(first),
             None => self.receive().await,
@@ -190,7 +191,7 @@ impl V2Watchers {
         oldest: u64,
         watch: &Watch,
     ) -> Result<V2Registered, V2Error> {
-        // This watcher counts on a counter of its own, not in the member's statistics.
+        // The slot gets a throwaway counter, so this watcher is not in the member's statistics.
         let slot = Slot(Arc::new(AtomicUsize::new(1)));
         self.register_in(store, oldest, watch, slot)
     }
@@ -254,8 +255,9 @@ impl V2Watchers {
     }
 
     /// Sends the events of one log entry to their watchers. Each event comes with the paths of all
-    /// v2 nodes that it removed. A stream that had read all earlier events receives all events of
-    /// the entry.
+    /// v2 nodes that it removed. One entry can yield many events, for example when many keys
+    /// expire. A stream may then exceed its usual limit of unread events, but is still disconnected
+    /// if the excess is more than [`limits::V2_WATCHER_BURST_MAX`].
     pub fn notify<E: Into<Arc<Event>>>(
         &mut self,
         burst: impl IntoIterator<Item = (E, impl AsRef<[String]>)>,
@@ -272,7 +274,7 @@ impl V2Watchers {
     }
 
     /// Sends one event to its watchers, and disconnects those that have too many unread events.
-    /// `position` is that of the event among the events of the same log entry.
+    /// `position` is the number of earlier events from the same log entry or snapshot.
     fn deliver(
         &mut self,
         event: Arc<Event>,

@@ -35,9 +35,10 @@ pub(super) struct EventSender {
 }
 
 impl EventSender {
-    /// Returns whether one more event may be sent to the watcher. `position` is that of the
-    /// event among the events of the same log entry. The earlier events of that entry do not count
-    /// against the client, because it could not have read them yet.
+    /// Returns whether one more event may be sent to the watcher. `position` is the number of
+    /// earlier events from the same log entry. The client cannot have read these yet, because a
+    /// [`Batch`] sends them all at the end. So the limits on the number of unread events are raised
+    /// by `position`, up to [`EVENTS_MAX`].
     pub(super) fn has_room(&self, position: usize) -> bool {
         let events = self.waiting.events.load(Ordering::Relaxed);
         let bytes = self.waiting.bytes.load(Ordering::Relaxed);
@@ -60,7 +61,8 @@ pub(super) struct EventReceiver {
 }
 
 impl EventReceiver {
-    /// Returns the next event, or `None` when the registry has removed the watcher.
+    /// Returns the next event, or `None` once the registry has removed the watcher and all queued
+    /// events have been read.
     pub(super) async fn receive(&mut self) -> Option<Arc<V2Notice>> {
         let notice = self.receiver.recv().await?;
         self.waiting.events.fetch_sub(1, Ordering::Relaxed);
@@ -100,8 +102,9 @@ struct Delivery {
     waiting: Arc<Waiting>,
 }
 
-/// The events of one log entry. Their sizes are added to the watchers' unread bytes only after the
-/// last event of the entry, because no client can read in between.
+/// Collects the events of one log entry, and sends them after the last event. No client can read
+/// them before that, so only then do their sizes count as unread bytes. Otherwise one large entry
+/// could disconnect a client that keeps up.
 #[derive(Default)]
 pub(super) struct Batch(Vec<Delivery>);
 
@@ -121,7 +124,8 @@ impl Batch {
         for Delivery { notice, sender, waiting } in self.0 {
             // Count the bytes before sending, because the receiver subtracts them on arrival.
             waiting.bytes.fetch_add(notice.text_bytes(), Ordering::Relaxed);
-            // Sending fails if the client has disconnected. Its watcher is removed in any case.
+            // Sending fails if the client has disconnected. That needs no handling here, because
+            // dropping the receiver removes the watcher.
             drop(sender.send(notice));
         }
     }
