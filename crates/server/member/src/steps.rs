@@ -1,6 +1,6 @@
-//! The steps of a member. Each owns its state, receives [messages](crate::message), and does a
-//! bounded piece of work when its driver runs it. A step may wait for the disk, but never for
-//! another step.
+//! The steps of a member. Each step owns its state, receives [messages](crate::message), and does a
+//! bounded piece of work each time it is run: on a thread in production, or under virtual time in
+//! the simulation. A step may wait for the disk, but never blocks on another step.
 
 mod apply;
 mod archive;
@@ -119,7 +119,7 @@ pub struct Steps {
     pub catch_up: CatchUp,
     pub v2_search: V2Search,
     pub scrub: Scrub,
-    /// Only with an archive.
+    /// `None` unless `--archive-url` is set.
     pub archive: Option<(Archive, Bases)>,
 }
 
@@ -127,7 +127,7 @@ pub struct Steps {
 pub struct Setup {
     /// The settings from flags.
     pub options: Options,
-    /// The settings without flags.
+    /// The limits for batches and queues, most of which have no flag.
     pub tuning: Tuning,
     /// What the member does for the v2 API while it leads.
     pub duties: ::duties::Settings,
@@ -138,8 +138,10 @@ pub struct Setup {
 }
 
 impl Steps {
-    /// Divides the opened files and the restored state among the steps. `connect` creates the host,
-    /// and a value for the caller.
+    /// Divides the opened files and the restored state among the steps.
+    ///
+    /// `connect` gets the shared state, and creates the [`Host`] through which the steps send their
+    /// messages. Its second result is returned to the caller unchanged.
     pub fn new<T>(
         booted: Booted,
         Setup { options, tuning, duties, attributes, clock }: Setup,

@@ -3,7 +3,7 @@
 //! Applied rows wait in the overlay, in memory, until `Flush` commits them to the database. Entries
 //! arrive with a receipt, which states how far the local log is durable.
 //!
-//! Invariants: jobs are done in order. While one waits for another step, so do all later ones.
+//! Invariants: jobs are done in order. While a job waits for another step, all later jobs wait too.
 
 mod commits;
 mod delete_events;
@@ -38,7 +38,8 @@ use crate::waiters::ApplyEnd;
 use large_delete::LargeDeletes;
 use snapshot_trigger::SnapshotTrigger;
 
-/// Longest time for which the replicated state is locked to apply entries.
+/// Once applying entries has held the state lock for this long, the lock is released before the
+/// next entry. A single slow entry can hold it for longer.
 const CHUNK_TIME: Duration = Duration::from_millis(1);
 /// Maximum number of v2 watchers registered per acquisition of the state lock. Each registration
 /// may search a thousand events.
@@ -54,8 +55,8 @@ pub struct Apply {
     jobs: VecDeque<ApplyJob>,
     waiting: Option<Waiting>,
     large_deletes: Option<LargeDeletes>,
-    /// The events of revisions that are not passed on yet, in order. Only a large delete keeps
-    /// them for long.
+    /// The watch events that are not yet published, in the order of their revisions. They stay here
+    /// for long only while a large delete with an earlier revision is unfinished.
     events: Vec<(Revision, Vec<Event>)>,
     snapshots: SnapshotTrigger,
     /// Counts the installed snapshots, to recognize compaction jobs for a replaced database.
@@ -127,7 +128,8 @@ impl Step for Apply {
         })
     }
 
-    /// Nothing can be committed while a delete lacks tombstones, not even the writes after it.
+    /// Completes the large deletes. While a delete is unfinished, `Flush` commits nothing, so its
+    /// final commit would otherwise be skipped.
     fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         self.finish_deletes(host);
         Ok(())
@@ -179,7 +181,8 @@ impl Apply {
 
         let Some(job) = self.jobs.pop_front() else { return Ok(()) };
         match job {
-            // Nothing else slows down apply when the database falls behind.
+            // If the database is slower than apply, the overlay would grow without limit. So jobs
+            // that add rows wait until `Flush` has taken the pending rows.
             ApplyJob::Entries(..) | ApplyJob::CompactRows(..) if self.is_overlay_full() => {
                 self.jobs.push_front(job);
                 self.waiting = Some(Waiting::Room);
@@ -187,8 +190,10 @@ impl Apply {
             }
             ApplyJob::Entries(entries, receipt) => self.entries(entries, receipt, host)?,
             ApplyJob::Install(snapshot, receipt) => self.begin_install(snapshot, receipt, host),
-            // A snapshot has replaced the database since this job was made. The new database may
-            // still have older rows, and deleting a tombstone before them would revive its key.
+            // A snapshot has replaced the database since this job was made. The job may delete a
+            // key's tombstone while the new database still has older puts of that key, which would
+            // bring the key back after a restart. So the job is skipped, and `Compact` starts
+            // again.
             ApplyJob::CompactRows(.., generation) | ApplyJob::CompactFinish(_, generation)
                 if generation != self.generation =>
             {
@@ -209,7 +214,8 @@ impl Apply {
         Ok(())
     }
 
-    /// Applies the first of the entries, and queues the rest again.
+    /// Applies one configuration change or one chunk of normal entries from the front of
+    /// `entries`, and queues the rest again.
     fn entries(
         &mut self,
         mut entries: vec::IntoIter<Entry>,
@@ -269,7 +275,8 @@ impl Apply {
                 let mut applied = machine.apply(entry, &OverlayHistory { overlay, view })?;
                 overlay.extend(std::mem::take(&mut applied.ops));
 
-                // The clock is read once per entry: the end of one is the start of the next.
+                // The clock is read once per entry: an entry's end time is the next entry's start
+                // time.
                 let ended = shared.clock.now();
                 let took = ended - started;
                 started = ended;
@@ -302,7 +309,8 @@ impl Apply {
     /// Passes entries to the archive. Call it before unlocking the state, so that every entry that
     /// the archive sees as applied has been passed on.
     fn feed_archive(&self, entries: &[Entry], results: &[apply::Applied], host: &dyn Host) {
-        // While a v2 key has a TTL, the leader proposes a SYNC twice a second.
+        // While a v2 key has a TTL, the leader proposes a SYNC entry twice a second. A SYNC that
+        // expires nothing is not urgent, or an idle cluster would archive as often as a busy one.
         let is_idle = |applied: &apply::Applied| {
             applied.kind == Some(apply::RequestKind::V2Sync) && applied.v2_events.is_empty()
         };

@@ -1,8 +1,9 @@
 //! The step that writes applied entries to the archive.
 //!
-//! It works in rounds. A round notes the time, has a quorum confirm that this member has everything
-//! that was acknowledged by then, and writes the entries up to there. The last object records that
-//! time. Between rounds, it checks that the store still has what a restore needs.
+//! It works in rounds. A round notes the current time, and makes a linearizable read, after which
+//! this member has applied every write that was acknowledged before that time. The round then
+//! stores the applied entries, and records that the archive is complete up to that time. Between
+//! rounds, the step checks that the store still has everything that a restore needs.
 //!
 //! A history is an unbroken stretch of one log in the store. It consists of bases (copies of the
 //! database), segments of entries, and marks (the time up to which it is known to be complete).
@@ -60,7 +61,7 @@ enum Round {
         goal: Goal,
         began: Instant,
     },
-    /// Checks get one step after each round, even if rounds are due all the time.
+    /// The round has ended. `has_checked` tells whether a check of the store has run since then.
     Over {
         began: Instant,
         had_quorum: bool,
@@ -114,7 +115,9 @@ impl Archive {
                 let round_due = began + self.interval(had_quorum);
                 let check_due = self.writer.check_due(now);
 
-                // Under load the next round is always due, so a check gets one step even then.
+                // Under load the next round is always due, which would starve the checks of the
+                // store. So one step of a check may run after each round, even if it delays the
+                // next.
                 let may_check = now < round_due || !has_checked;
                 if may_check && check_due.is_some_and(|due| due <= now) {
                     self.round = Round::Over { began, had_quorum, has_checked: true };

@@ -1,5 +1,5 @@
-//! Queries to the driver. The asking step is woken when a query completes, with or without a
-//! response.
+//! Lets a step send queries, mostly to other members, without blocking. The [`Host`] carries them
+//! out, and the step is woken when a query completes, with or without a response.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -109,8 +109,8 @@ impl Asker {
 }
 
 impl<T> Asked<T> {
-    /// Takes the response; `None` if there will be none. This value must be dropped once it is
-    /// ready.
+    /// Takes the response, or `Ready(None)` if there will be no response. Do not call this again
+    /// after it has returned `Ready`.
     pub(super) fn poll(&mut self) -> Poll<Option<T>> {
         Pin::new(&mut self.response).poll(&mut Context::from_waker(&self.waker)).map(Result::ok)
     }

@@ -124,8 +124,8 @@ impl Bases {
                 self.requests.extend(self.shared.archiving.take_base_requests());
                 schedule.rivals.run(&self.shared.archiving, &self.options, self.shared.clock.now());
 
-                // Under constant load a base may always be due, and a store may forbid deletes.
-                // Neither job may starve the other.
+                // Under constant load a base may always be due, so retention runs first. But a
+                // store may forbid deletes, so an error from retention must not prevent the base.
                 let next = self.expire(schedule);
                 let Some(content) = self.due(schedule) else {
                     return next.inspect(|_| self.shared.archiving.report(Work::Bases, None));
@@ -168,12 +168,14 @@ impl Bases {
             return Some(Content::Base);
         }
 
-        // A recent base keeps the replay of a restore short. Without new entries it would not help.
-        // Without a base in the chain, nothing is due until the writer finds or requests a base.
+        // A restore replays all entries after its base, so a new base is due when the last base is
+        // old or many entries follow it. If the chain has no base, nothing is due here until the
+        // writer has found a base or requested one.
         let base = schedule.own_base.into_iter().fold(self.chain.base?, BaseId::max);
         let period =
             self.options.retention.into_iter().fold(self.options.pace.base_period, Duration::min);
-        // A wrong clock only makes a base come early.
+        // A base that seems to be from the future also counts as old, so that a clock that was set
+        // back cannot postpone the next base for long.
         let is_old = self.shared.clock.unix_ms().abs_diff(base.unix_ms) >= millis(period);
         let has_grown = self.entry_bytes >= schedule.base_at_bytes;
         if base.index < self.appended && (is_old || has_grown) {
@@ -196,8 +198,8 @@ impl Bases {
             schedule.own_base = Some(id);
             schedule.base_at_bytes = self.next_base_bytes();
 
-            // Check for rival histories before the base is reported, so that no state is called
-            // safe without that check.
+            // Once the writer hears of the base, the status may report the archive as restorable.
+            // A rival history would make that untrue, so the check for rivals comes first.
             let now = self.shared.clock.now();
             schedule.rivals = RivalCheck::new(history, now);
             schedule.rivals.run(&self.shared.archiving, &self.options, now);
@@ -232,8 +234,8 @@ impl Bases {
         let mut backoff = self.options.pace.backoff;
         let may_retry = matches!(&self.stage, Stage::Uploading(upload) if upload.may_retry());
 
-        // An upload holds a view, whose pages the database cannot reuse. So after a few failures it
-        // is given up, and the next attempt waits longer.
+        // An upload holds a view of the database, whose pages cannot be reused meanwhile. So after
+        // a few failures the upload is abandoned, and the next attempt waits longer.
         if !may_retry {
             let stage = std::mem::replace(&mut self.stage, Stage::Idle);
             self.respond(&Err(error.clone()));

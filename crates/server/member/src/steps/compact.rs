@@ -26,13 +26,13 @@ use crate::steps::handles::CompactHandles;
 
 /// How often a compaction checks whether the reads that it waits for have ended.
 const READERS_POLL: Duration = Duration::from_millis(10);
-/// How long a compaction waits for watch streams to read the previous values of their queued events.
-/// A stream whose client is slower gets those events without them, as in etcd.
+/// How long a compaction waits for watch streams to read the previous values of their queued
+/// events. If a client is slower than this, it gets those events without `prev_kv`, as in etcd.
 const WATCH_QUEUES_TIMEOUT: Duration = Duration::from_secs(1);
 /// A batch ends with the row that takes it over this size, however few rows it has.
 const BATCH_BYTES_MAX: usize = 8 << 20;
-/// After batches of this total size have deleted rows, a compaction waits for a commit. A deletion is
-/// small in the overlay, but its commit reads the row and rewrites those that share a page with it.
+/// After batches of this total size have deleted rows, a compaction waits for a commit. A deletion
+/// is small in the overlay, but committing it reads the row and rewrites the rest of its page.
 const UNCOMMITTED_BYTES_MAX: usize = 32 << 20;
 
 /// Reads the rows of compactions in batches, and passes them to apply, which deletes them.
@@ -41,7 +41,7 @@ pub struct Compact {
     /// Revisions of the unfinished compactions. The first one is in progress.
     scheduled: VecDeque<Revision>,
     stage: Stage,
-    /// Whether the stage begins only after [`ToCompact::Continue`].
+    /// Whether a request to another step is outstanding. [`ToCompact::Continue`] is the response.
     is_waiting: bool,
     began: Instant,
     /// Since when the compaction has waited for nothing but the queues of watch streams.
@@ -139,12 +139,14 @@ impl Compact {
             self.hash = None;
         }
 
-        // In a large store, most rows are kept. So each row is hashed where it lies in its page, and
-        // apply, which holds up writes, gets only the rows that it must delete.
+        // In a large store, most rows survive a compaction. So this step hashes the rows in place,
+        // without copying them, and passes only the obsolete rows to `Apply`, where work delays
+        // writes.
         let mut obsolete = HistoryRows::new();
         let rows_max = self.shared.options.compaction.batch_rows;
         let scanned = Batch::scan(view.as_ref(), from, at, rows_max, &mut |row| {
-            // The lock is taken for each row, because the scan may wait for the disk between two.
+            // The scan may wait for the disk between rows, so the state is locked for one row at a
+            // time.
             let is_kept = self.shared.state.read().machine.store().compaction_keeps(
                 row.key,
                 row.revision,
@@ -244,7 +246,8 @@ impl Step for Compact {
 
                 self.ask(host, ApplyJob::CompactFinish(at, self.generation), Stage::CommitEnd)
             }
-            // Otherwise a restart could resume a compaction that the client was told is done.
+            // The end is committed before it is reported. Otherwise a restart could resume a
+            // compaction that the client was told is done.
             Stage::CommitEnd => self.ask(host, CaptureFor::Compaction, Stage::Report),
             Stage::Report => {
                 self.shared.stats.compactions.observe(now - self.began);

@@ -1,5 +1,5 @@
-//! The step that does background work. Each duty has a file; `proposer` and `timer` are their
-//! tools.
+//! The step that does background work, such as expiring leases and compacting automatically. Each
+//! such task is a *duty* and has its own module. `proposer` and `timer` are helpers for the duties.
 //!
 //! Invariants: a duty has a bounded number of proposals and queries in flight, and has no timer
 //!             while it is off or only waits for a state change. Each duty returns its next
@@ -48,8 +48,8 @@ use quota_alarm::QuotaAlarm;
 use quota_compaction::QuotaCompaction;
 use restored::Admission;
 
-/// While the state keeps changing, or a proposal is under way, the duties run this often and are not
-/// woken for each change. No duty may ignore a change for longer.
+/// While the state keeps changing, or a proposal is under way, the duties run this often and are
+/// not woken for each change. No duty may ignore a change for longer.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A member's background work. Most of it runs only on the leader.
@@ -69,7 +69,7 @@ pub struct Duties {
     joins: Joins,
     priority: Option<LeaderPriority>,
     hash_checks: HashChecks,
-    /// When the duties run again, because of the last change that they have seen.
+    /// [`REVIEW_INTERVAL`] after the last change that the duties have seen. They run again then.
     review_at: Instant,
 }
 
@@ -142,8 +142,8 @@ impl Step for Duties {
             self.review_at = now + REVIEW_INTERVAL;
         }
 
-        // A member that has published itself has caught up with the log. Before that, it would act
-        // on downgrades and alarms that ended long ago.
+        // While a member replays its log, it passes through downgrades and alarms that ended long
+        // ago, and must not act on them. Once its own attributes are applied, it has caught up.
         if self.publish.is_done() {
             self.downgrade.run(shared, proposer);
         }
@@ -169,13 +169,14 @@ impl Step for Duties {
             self.promotion.as_mut().and_then(|duty| duty.run(shared, proposer, asker)),
             self.priority.as_mut().and_then(|duty| duty.run(shared, asker, host)),
             self.hash_checks.run(shared, proposer, asker)?,
-            // Nothing else notices that a proposal has timed out.
+            // No message announces that a proposal has timed out, so pending proposals are polled.
             proposer.has_pending().then(|| now + REVIEW_INTERVAL),
             (now < self.review_at).then_some(self.review_at),
         ];
 
-        // Under load, waking for each change would be wasteful, and the review comes anyway. Only
-        // when no review is planned must the next change wake this step.
+        // Under load, waking for each state change would be wasteful. While a run is planned for
+        // `review_at`, that run will see the changes. Otherwise the next change must wake this
+        // step.
         if now >= self.review_at {
             shared.changes.wait(asker.waker());
         }

@@ -86,8 +86,8 @@ impl Flush {
         let published = &mut *self.shared.state.write();
         self.shared.state.clear_urgency();
 
-        // A commit now would record the delete as applied without all its rows. The delete requests
-        // a commit when it finishes.
+        // A large delete is unfinished. A commit now would record its entry as applied, although
+        // some tombstones are missing. `Apply` requests a commit when the delete finishes.
         if published.machine.store().unfinished_delete().is_some() {
             return;
         }
@@ -259,8 +259,9 @@ impl Step for Flush {
         }
 
         self.take_rows();
-        // Taking the rows makes room, so `Apply` need not wait for the commit, which can be long.
-        // It is notified even if it has not asked, because its request for room may be in flight.
+        // Taking the rows makes room in the overlay, so `Apply` need not wait for the slow commit.
+        // `Apply` is notified every time, because it may have begun to wait just now, and its
+        // request for room may not have arrived yet.
         if self.taken.is_some() {
             host.send(Message::Apply(ToApply::RoomMade));
         }
@@ -290,8 +291,9 @@ fn measure(
     sizes: Sizes,
 ) {
     shared.state.set_sizes(sizes);
-    // `count_waiting` stores the new, smaller size of the uncommitted rows. It comes after the
-    // quota's measurement, so that a write that looks for space misses none of the committed rows.
+    // A write that checks the quota adds the committed size and the uncommitted size. The
+    // committed size is raised before `count_waiting` lowers the uncommitted size. In the other
+    // order, the rows of this commit would briefly be missing from both.
     shared.quota.measure(machine, sizes);
     shared.state.count_waiting(overlay);
     shared.changes.note();

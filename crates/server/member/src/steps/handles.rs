@@ -1,4 +1,4 @@
-//! The parts of [`Shared`] that each step gets. It cannot reach any other part.
+//! The parts of [`Shared`] that each step gets. A step cannot reach any other part.
 
 use std::sync::{Arc, OnceLock};
 
@@ -48,10 +48,12 @@ macro_rules! type_of {
 }
 
 handles! {
-    /// Never `state`: a long entry holds its lock, and heartbeats would wait for that.
+    /// Must not include `state`: applying a slow entry holds its lock, which would delay
+    /// heartbeats.
     RaftHandles: local, options, tuning, clock, stats, raft, releases, summary, leasing, logins,
         ids, quota;
-    /// Never `state`: acknowledgements would wait for a long entry.
+    /// Must not include `state`: applying a slow entry would delay the acknowledgements to the
+    /// leader.
     LogHandles: clock, stats, raft;
     FetchHandles: options;
     ApplyHandles: local, options, tuning, clock, stats, state, summary, raft, releases, quota,

@@ -66,7 +66,7 @@ impl Log {
     /// Checks the log files' invariants.
     ///
     /// # Panics
-    /// If one is broken.
+    /// If an invariant is broken.
     pub fn check_invariants(&self) {
         self.wal.check_invariants();
     }
@@ -123,7 +123,8 @@ impl Log {
         Ok(())
     }
 
-    /// Makes a group durable and sends what has waited for that. Returns the number for raft.
+    /// Makes a group durable, and sends the messages that have waited for that. Returns the number
+    /// of raft's last write in the group, if there is one.
     fn sync(
         &mut self,
         (group, began): (Group, Instant),
@@ -132,8 +133,8 @@ impl Log {
         let stats = &self.shared.stats;
         if group.must_sync {
             self.wal.flush(true)?;
-            // In etcd, the sync time includes transferring the data to the device. Here that is
-            // part of the write.
+            // In etcd, this metric includes transferring the data to the device. Here that happens
+            // during the write, so the time is measured from the start of the write.
             stats.wal_syncs.observe(self.shared.clock.now() - began);
         }
         stats.wal_bytes.set(self.wal.written_bytes());

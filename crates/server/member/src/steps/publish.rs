@@ -13,7 +13,7 @@ use crate::watch::{Table, Waiting};
 /// Maximum number of revisions sent per acquisition of the watcher table's lock.
 const CHUNK_REVISIONS: usize = 64;
 
-/// Sends new events to v3 watchers, so that apply need not.
+/// Sends new events to v3 watchers, so that many watchers do not slow down `Apply`.
 pub struct Publish {
     shared: PublishHandles,
     taken: Waiting,

@@ -37,13 +37,15 @@ impl Purge {
         Self { delay, due: Some(now + delay), deleted: VecDeque::new() }
     }
 
-    /// Plans a purge. The log has released its segments by then.
+    /// Plans a purge after the delay, which gives the `Log` step time to unlock the old segments.
     pub(crate) fn plan(&mut self, now: Instant) {
         self.due.get_or_insert(now + self.delay);
     }
 
-    /// Does what is due, and returns when to continue. No file from the snapshot `recorded` on is
-    /// deleted, because a restart would begin from it. A failure is only logged.
+    /// Does what is due, and returns when to continue. A failure is only logged.
+    ///
+    /// `recorded` is the index of the newest snapshot that has its record in the log. A restart
+    /// would begin from that snapshot, so its files and all later files are kept.
     pub(crate) fn run(
         &mut self,
         options: &Options,
@@ -53,7 +55,8 @@ impl Purge {
         if self.due.take_if(|due| *due <= now).is_some() {
             let before = self.deleted.len();
             let truncate_later = |file: Arc<dyn BlockFile>| {
-                // Truncating a file that still has another link would destroy somebody's backup.
+                // The segment is deleted from the WAL directory, but a backup made with hard links
+                // may still name the same file. Truncating it would destroy that backup.
                 if self.deleted.len() < DELETED_MAX && !file.has_name() {
                     self.deleted.push_back((file, now + READERS_GRACE));
                 }
@@ -72,8 +75,8 @@ impl Purge {
         self.due.into_iter().chain(self.deleted.front().map(|(_, at)| *at)).min()
     }
 
-    /// Frees the next part of the oldest deleted segment. With `discard`, freeing a whole segment
-    /// at once would stall the log's syncs.
+    /// Frees the next part of the oldest deleted segment. On a file system that is mounted with
+    /// `discard`, freeing a whole segment at once would stall the log's syncs.
     fn truncate(&mut self, now: Instant) {
         let Some((file, due)) = self.deleted.front() else { return };
         if *due > now {
@@ -108,8 +111,9 @@ fn purge_files(
 
     let snaps = SnapStore::new(options.disk.clone(), &options.paths.snap);
     if options.max_snapshots > 0 {
-        // Keep all files from `recorded` on: after a crash, the later ones may have no record in
-        // the log.
+        // Files newer than `recorded` may have no record in the log, for example after a crash, and
+        // a restart cannot use them. They must not push out the file at `recorded`, so the limit is
+        // raised to cover all of them.
         let max = limit(options.max_snapshots).max(snaps.count_from(recorded)?);
         log_names(&wal::purge_snaps(disk, &options.paths.snap, ".snap", max)?);
     }

@@ -44,13 +44,15 @@ pub struct Raft {
     receipt: Receipt,
     election_timeout: Duration,
     ticker: Ticker,
-    /// Whether the ticks skipped during sleep have been delivered.
+    /// Whether raft has received the ticks that this step has slept through since its last run.
     is_awake: bool,
-    /// When the commit index began to wait for a log write to piggyback on.
+    /// Since when the commit index has been ahead of the commit index in the log. It gets no write
+    /// of its own at first, because the next write of entries will include it.
     unrecorded_since: Option<Instant>,
-    /// The record of a snapshot, until the commit index is on its way to the log.
+    /// The log record of a new snapshot. It waits here until the commit index was sent to `Log`.
     snapshot_record: Option<WalSnapshot>,
-    /// Index, database and term jumps of the snapshot that raft was given since the last run.
+    /// The snapshot for a follower that raft was given since the last run: its index, its database,
+    /// and the positions where the log has skipped terms, which identify the cluster's history.
     offered: Option<(LogIndex, Arc<dyn View>, types::TermJumps)>,
     /// When the leader last changed or was lost. Cleared once all proposals made before that have
     /// been completed.
@@ -103,8 +105,8 @@ impl Step for Raft {
             }
         };
 
-        // Ignore a peer's message if it comes from a stranger, or if nothing is left of it once the
-        // v2 writes that some member cannot apply are removed.
+        // A peer's message is ignored if its sender is unknown (see `is_stranger`), or if it
+        // forwards only v2 writes while some member cannot apply them.
         if let Input::Message(message) = &mut input
             && (self.is_stranger(NodeId(message.from))
                 || !drop_forwarded_v2_writes(&self.shared, message))
@@ -166,9 +168,11 @@ impl Step for Raft {
 }
 
 impl Raft {
-    /// Whether this member is a voter with a leader, and does not know the sender. If the two
-    /// members have continued from different states of the cluster, the sender would overwrite the
-    /// log before the divergence is reported.
+    /// Whether messages from `from` must be ignored because this member does not know the sender.
+    ///
+    /// With automatic membership, an unknown sender may have continued from a different state of
+    /// the cluster, and could overwrite this member's log before the divergence is reported. Only a
+    /// voter with a complete log and another leader ignores such a sender.
     fn is_stranger(&self, from: NodeId) -> bool {
         let checks_sender = self.shared.options.policies.is_automatic
             && self.shared.raft.view().leader.is_some_and(|leader| leader != from)
@@ -233,9 +237,9 @@ impl Raft {
         let sole_term = if self.driver.has_peers() { None } else { self.driver.sole_term() };
         self.shared.raft.sole_member.set_sole_term(sole_term, self.driver.committed());
 
-        // Publish the commit index in this process before other members learn of it. As soon as
-        // they know it, they may confirm a lease to a client. A query about this lease must then
-        // wait here until the entry that granted it is applied.
+        // Once a follower learns the commit index, it may apply a lease grant and confirm it to a
+        // client. If that client then asks this leader about the lease, the request must wait until
+        // the grant is applied here. So the commit index is published before any message is sent.
         self.shared.raft.set_committed(self.driver.committed());
 
         self.execute(effects, host)
@@ -342,9 +346,11 @@ impl Raft {
         }
     }
 
-    /// Returns the member that should take over from a leader with a slow disk. There is such
-    /// a member only if the others have committed entries without this leader. Only then can they
-    /// also elect a new leader without this member's vote, which waits for the same disk.
+    /// Returns the voter that should take over from this leader, whose disk is slow.
+    ///
+    /// This leader's vote would wait for the same slow disk, so the others must be able to elect
+    /// the successor without it. They have shown that if they have committed entries that this
+    /// leader has not yet written. Otherwise the result is `None`.
     fn successor(&self) -> Option<NodeId> {
         let voters = self.driver.conf_state().voters;
         let status = self.driver.status();
@@ -443,8 +449,9 @@ impl Raft {
         self.waiters.write_began(number, (LogIndex(first.index), LogIndex(last.index)));
         self.slow_log.began(number, LogIndex(last.index), self.shared.clock.now());
 
-        // A faster follower may acknowledge a lease grant or revocation before the leader has
-        // applied it. The leader records these entries so that it does not contradict the follower.
+        // A faster follower may confirm a lease grant or revocation to a client before the leader
+        // has applied it. So the leader notes these entries, and withholds any response that would
+        // contradict them.
         if self.shared.raft.view().is_leader {
             self.shared.raft.leases.appended(entries);
         }

@@ -1,4 +1,5 @@
-//! The step that checks the files for corruption, while the peers still have the data.
+//! The step that scans this member's files for corruption in the background. Corruption is thus
+//! found early, while the peers still have the data for a repair.
 //!
 //! Never:      writes, or stops the member.
 //! Source:     docs/decisions/0047-self-repair.md.
@@ -45,7 +46,8 @@ enum ScrubError {
 
 impl Scrub {
     pub(super) fn new(shared: &ScrubHandles, snaps: SnapStore) -> Self {
-        // Startup has just read everything.
+        // Startup has just verified the files that it needs, so the first pass waits a full
+        // interval.
         Self { shared: shared.clone(), snaps, stage: Stage::Pause, due: next_pass(shared) }
     }
 
@@ -80,7 +82,8 @@ impl Scrub {
         let Some(finding) = finding else { return };
         tracing::error!(error = with_causes(&finding), "scrub found a corrupt or unreadable file");
 
-        // A restart repairs corruption. Any other read error is only logged.
+        // The server can repair corruption by restarting and fetching the data from its peers, so
+        // it is told about corruption. Any other read error is only logged.
         let is_damage = match finding {
             ScrubError::Wal(error) => error.is_damage(),
             ScrubError::Database(error) => error.is_damage(),

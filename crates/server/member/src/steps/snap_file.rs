@@ -1,4 +1,4 @@
-//! Writes `.snap` files, for snapshots and for received snapshots.
+//! Writes `.snap` files, both for local snapshots and for snapshots received from the leader.
 
 use proto::raftpb::Snapshot;
 use wal::snap::SnapStore;

@@ -21,13 +21,13 @@ use crate::steps::handles::SnapshotsHandles;
 use crate::steps::purge::Purge;
 use crate::steps::snap_file;
 
-/// Writes snapshots, makes snapshots for followers, and deletes old files. Encoding a large v2 tree
-/// is slow, but here it delays nothing else.
+/// Saves local snapshots, builds snapshots for followers, and deletes old files. Encoding a large
+/// v2 tree is slow, so it has a step of its own, where it delays neither raft nor apply.
 pub struct Snapshots {
     shared: SnapshotsHandles,
     snaps: SnapStore,
     jobs: VecDeque<ToSnapshots>,
-    /// Index of the newest snapshot or installed snapshot.
+    /// Index of the newest snapshot, whether it was saved locally or received from the leader.
     newest: LogIndex,
     /// Index and size in bytes of the last `.snap` file that this step has written.
     saved: (LogIndex, u64),
@@ -60,8 +60,9 @@ impl Snapshots {
         let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
         self.saved = (frozen.index, snapshot.data.len() as u64);
 
-        // The file counts only with its record in the log. The record goes through `Raft`, because
-        // startup ignores a record above the commit index in the log.
+        // Startup uses the file only if the log has a record of it, and ignores a record above the
+        // log's commit index. So the record goes through `Raft`, which writes the commit index
+        // first.
         host.send(Message::Raft(ToRaft::SnapshotRecord(Box::new(record))));
         Ok(())
     }

@@ -16,7 +16,7 @@ use crate::watch::Table;
 /// Maximum number of watchers of closed streams removed per acquisition of the watcher table's
 /// lock. Removing this many takes about a millisecond.
 const REMOVED_AT_ONCE: usize = 1000;
-/// Maximum number of previous pairs looked up under one lock of the store, which blocks writes.
+/// Maximum number of `prev_kv` lookups per acquisition of the state lock, which blocks writes.
 const LOOKUPS_AT_ONCE: usize = 2000;
 
 /// Sends past events to v3 watchers chunk by chunk, and removes the watchers of closed streams.

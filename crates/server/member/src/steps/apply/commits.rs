@@ -13,8 +13,8 @@ use crate::host::Host;
 use crate::message::{Message, ToFlush};
 use crate::shared::state::Urgency;
 
-/// Only a commit measures how much quota the rows use, so a commit is requested when the pending
-/// rows reach the remaining space divided by this number.
+/// The quota sees new rows only once they are committed. So a commit is requested when the pending
+/// rows reach the free part of the quota divided by this number.
 const QUOTA_ROOM_PARTS: i64 = 8;
 /// The whole quota, as the percentage that `Quota::is_below` takes.
 const WHOLE_QUOTA_PERCENT: i64 = 100;
@@ -27,7 +27,8 @@ impl Apply {
         let shared = &self.shared;
         let urgency = {
             let overlay = &shared.state.read().overlay;
-            // This call also stores the size, which requests read without locking the state.
+            // `count_waiting` also publishes this size, so that requests can read it without the
+            // lock.
             let waiting = i64::try_from(shared.state.count_waiting(overlay)).unwrap_or(i64::MAX);
             let is_near_quota = || {
                 !shared
@@ -36,8 +37,8 @@ impl Apply {
             };
 
             if at_once || self.fills_commits(overlay.active(), 1) {
-                // Either the caller insists, or the rows already fill a commit. If they kept
-                // growing, apply would have to stop: see `is_overlay_full`.
+                // The caller needs the commit at once, or the rows already fill a commit. If they
+                // kept growing, apply would have to stop: see `is_overlay_full`.
                 Urgency::Now
             } else if overlay.active().bytes() >= shared.tuning.flush_bytes || is_near_quota() {
                 // The rows are worth a commit, or the quota needs a new measurement. `Soon` leaves

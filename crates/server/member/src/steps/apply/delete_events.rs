@@ -8,6 +8,9 @@ use mvcc::Event;
 use types::RangeSet;
 
 /// The events of one revision, collected from the steps of its delete.
+///
+/// An event's position is its sub revision. Steps normally run in the order of positions, but a key
+/// is deleted early if a later entry puts that key before the steps have reached it.
 pub(super) struct DeleteEvents {
     /// The keys whose events are kept; `None` for all.
     watched: Option<Arc<RangeSet>>,
@@ -18,7 +21,8 @@ pub(super) struct DeleteEvents {
     total: usize,
     /// The events of keys that were deleted early, by position.
     early: BTreeMap<usize, Event>,
-    /// The other changes of a transaction. They fill the positions that no step has.
+    /// The events of the transaction's other changes, which were applied at once. They fill the
+    /// positions between those of the deferred keys.
     immediate: vec::IntoIter<Event>,
 }
 
@@ -60,7 +64,8 @@ impl DeleteEvents {
 
     fn push(&mut self, event: Event) {
         if self.watched.as_ref().is_none_or(|keys| keys.contains(&event.key)) {
-            // Growing a long list would stall writes, and untouched capacity takes no memory.
+            // Reallocating a long list would stall writes, so the first kept event reserves room
+            // for all remaining events. Capacity that is never written takes no physical memory.
             self.kept.reserve_exact(self.total - self.next);
             self.kept.push(event);
         }

@@ -54,7 +54,8 @@ impl Apply {
         let (machine, mut restored) = Machine::restore(&source, self.settings.clone(), base)?;
         host.observe(Observed::Installed(&machine, &restored.notes));
 
-        // These rows must describe this member, not the sender.
+        // The received database has the sender's rows about how its data directory was created and
+        // which releases its peers run. The next commit overwrites them with this member's values.
         restored.ops.push(boot::adoption_op(self.is_adopted));
         self.shared.releases.database_replaced();
 
@@ -69,8 +70,8 @@ impl Apply {
         self.snapshots.advance(index);
         host.send(Message::Snapshots(ToSnapshots::Installed(index)));
 
-        // `Flush` has committed nothing meanwhile, because the old state would have ended up in the
-        // new file.
+        // `Flush` has been paused since it replaced the file, because a commit would have written
+        // the old state into the new file. The new state is in place, so commits can continue.
         host.send(Message::Flush(ToFlush::Resume));
 
         // Compaction jobs that were made for the old database must not run on the new database.
@@ -105,7 +106,8 @@ impl Apply {
         let shared = &self.shared;
         let state = &self.shared.state;
 
-        // The view and all copies of the state change under the same lock as the state itself.
+        // The database view, and everything that is derived from the state, change while the state
+        // is locked. A reader that holds the lock thus never sees a mix of old and new.
         let old = {
             let mut published = state.write();
             state.set_view(Arc::clone(&view));

@@ -21,8 +21,8 @@ use crate::shared::state::Published;
 
 /// Pause before each step, in which readers get the lock.
 const PAUSE: Duration = Duration::from_micros(200);
-/// Nothing is committed to the database during the delete. So other entries wait for it to finish
-/// once they have accumulated this many commits' worth of rows.
+/// Nothing is committed to the database during a large delete, so the rows of other writes pile up
+/// in memory. Once they would fill this many commits, further entries wait for the delete.
 const HELD_COMMITS_MAX: usize = 10;
 /// Entries also wait once their rows take this many times the memory limit of the overlay.
 const HELD_OVERLAYS_MAX: usize = 2;
@@ -31,7 +31,7 @@ const DELETES_MAX: usize = 256;
 
 /// The deletes that have their revisions, but not all their tombstones.
 pub(super) struct LargeDeletes {
-    /// Never empty.
+    /// The events so far of each unfinished delete, by its revision. The map is never empty.
     events: BTreeMap<Revision, DeleteEvents>,
     pub(super) step_at: Instant,
     /// Whether the next job waits for more steps.
@@ -45,7 +45,8 @@ impl LargeDeletes {
 }
 
 impl Apply {
-    /// Schedules the steps of an entry that has deferred `keys` keys, and has made `events` at once.
+    /// Schedules the steps of a delete that has yet to write tombstones for `keys` keys. `events`
+    /// are the changes that its entry has already made.
     #[cold]
     pub(super) fn begin_delete(&mut self, revision: Revision, keys: usize, events: Vec<Event>) {
         let deletes = self.large_deletes.get_or_insert_with(|| LargeDeletes {
@@ -64,7 +65,9 @@ impl Apply {
             return;
         }
 
-        // Puts cut a delete into short steps. With a pause after each, they would slow it down.
+        // Puts into the deleted range split it into small parts, and a step handles only one part.
+        // A pause after each part would slow the delete down, so steps repeat until they have
+        // deleted a full batch of keys.
         let mut keys = 0;
         while keys < self.settings.store.keys_at_once.max(1)
             && let Some(deleted) = self.delete_step(None, host)
@@ -100,7 +103,7 @@ impl Apply {
             (machine.store().is_unfinished(step.applied.revision), step)
         };
 
-        // A step for one key runs ahead of the others, because a put needs that key's tombstone.
+        // With a `key`, the step ran out of order, because a put needs that key's tombstone first.
         let Applied { revision, events, .. } = applied;
         let deleted = Some(events.len());
         let mut all = deletes.events.remove(&revision).expect("the delete was scheduled");
@@ -115,7 +118,8 @@ impl Apply {
             return deleted;
         }
 
-        // `Flush` commits nothing while a delete is unfinished, and relies on this request.
+        // `Flush` has skipped its commits while deletes were unfinished, and does not retry by
+        // itself. So the last delete asks for a commit.
         if deletes.events.is_empty() {
             self.large_deletes = None;
             host.send(Message::Flush(ToFlush::Hurry));

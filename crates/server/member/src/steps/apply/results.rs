@@ -23,7 +23,8 @@ const ALARM_INTERVAL: Duration = Duration::from_millis(100);
 const UNREPORTED_ENTRIES_MAX: u64 = limits::APPLIED_LAG_MAX / 2;
 
 impl Apply {
-    /// Passes on the results of entries. If `urgent`, raft waits for them.
+    /// Passes on the results of entries. `urgent` means that raft is waiting to hear that they are
+    /// applied, and must be woken at once.
     pub(super) fn pass_on_results(&mut self, results: Vec<Applied>, urgent: bool, host: &dyn Host) {
         let Some(last) = results.last().map(|applied| applied.index) else { return };
         self.shared.state.set_applied(last);
@@ -35,8 +36,9 @@ impl Apply {
             let Applied { request_id, revision, term, .. } = applied;
             for local in applied.local {
                 match local {
-                    // The first entry of a term makes earlier proposals fail if they have no
-                    // outcome yet. So the outcomes known so far are delivered first.
+                    // The first entry of a term fails the proposals that still wait for a leader
+                    // that has exited or was removed. Earlier entries of this batch may have
+                    // completed such proposals, so their outcomes are delivered first.
                     Local::FirstEntryOfTerm => self.waiters.settle(outcomes.split_off(0)),
                     Local::SelfRemoved => is_removed = true,
                     _ => {}
@@ -50,7 +52,8 @@ impl Apply {
                 .iter()
                 .any(|event| event.node.key.starts_with(v2auth::paths::SPACE));
             if changes_v2_auth {
-                // The client may rely on auth checks as soon as it has the reply.
+                // A client that changes v2 auth expects the change to hold for its next request.
+                // So the flags that requests check are updated before the reply is sent.
                 let state = &self.shared.state;
                 state.copy_flags(self.shared.local, &state.read().machine);
                 self.shared.logins.notify();
@@ -88,9 +91,11 @@ impl Apply {
         }
     }
 
-    /// Keeps compactions from deleting the rows that a reply has yet to read. The protection comes
-    /// in time, because no compaction of a later entry is scheduled yet. If no client waits on this
-    /// member, the outcome is dropped at once, and the protection with it.
+    /// Keeps compactions from deleting the rows that a reply still has to read.
+    ///
+    /// No compaction can get there first, because results are handled in log order, and `Compact`
+    /// has not yet heard of any later entry. If no client waits on this member, the outcome is
+    /// dropped at once, which ends the protection.
     #[inline]
     fn protect_unread(&self, reply: &Reply) -> Option<Box<OpenRevision>> {
         let Reply::V3(Ok(Response::Unread(unread))) = reply else { return None };
@@ -137,7 +142,7 @@ impl Apply {
                 self.waiters.member_removed(id);
                 host.send(Message::Peers(ToPeers::Remove(id)));
             }
-            // This is reported after the client that requested the removal has its reply.
+            // `pass_on_results` reports this, after it has delivered the replies.
             Local::SelfRemoved => {}
             Local::ProposeNoSpaceAlarm => self.propose_alarm(host),
             Local::CompactionScheduled(at) => host.send(Message::Compact(ToCompact::Schedule(at))),
@@ -154,17 +159,23 @@ impl Apply {
             Local::ClusterVersionSet(version) => {
                 tracing::info!(%version, "updated cluster version");
             }
+            // An older release stops if it replays the entry that set the higher version. A new
+            // snapshot lets the next start skip that entry.
             Local::ClusterVersionLowered => self.snapshots.demand(),
             Local::AlarmsChanged => tracing::warn!("the set of alarms changed"),
         }
     }
 
-    /// Nothing waits for the outcome: if the proposal fails, a later write proposes it again.
+    /// Proposes the NOSPACE alarm. Nothing waits for the outcome: if the proposal fails, a later
+    /// write proposes the alarm again.
     fn propose_alarm(&mut self, host: &dyn Host) {
         let shared = &self.shared;
         let now = self.shared.clock.now();
 
-        // A member that catches up applies writes faster than it compacts them.
+        // A member that catches up applies writes faster than it compacts them, and may exceed its
+        // quota for a while. An alarm would then stop the writes of the whole cluster. So with
+        // `--compact-before-quota`, the alarm is raised only if live data fills the quota, which is
+        // when the gate is lifted.
         if shared.options.policies.compacts_before_quota && !shared.quota.gate.is_lifted() {
             return;
         }

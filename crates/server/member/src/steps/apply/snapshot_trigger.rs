@@ -2,9 +2,10 @@
 
 use types::{LogIndex, limits};
 
-/// If the v2 tree is small, a snapshot is due after the maximum log size divided by this number.
+/// If the v2 tree is small, a snapshot is due once the log has grown by `log_bytes_max` divided by
+/// this number.
 const LOG_PARTS: u64 = 8;
-/// With a larger tree, it is due after this many times the size of the tree.
+/// With a larger tree, a snapshot is due once the log has grown by this many times the tree's size.
 const LOG_PER_TREE: u64 = 4;
 
 /// What is known about the last snapshot.
@@ -73,8 +74,9 @@ impl SnapshotTrigger {
 }
 
 /// Whether the log has grown enough since the last snapshot to justify writing the whole v2 tree
-/// again. For a large tree this is the case when the log is as large as the tree, or after `times`
-/// times the usual number of entries (decision 0038).
+/// again. A small tree is always worth writing. A large tree is written once the log is as large as
+/// the tree, or after [`limits::SNAP_DELAY_MAX`] intervals of `--snapshot-count` entries. `times`
+/// is the number of such intervals since the last snapshot (decision 0038).
 fn is_worth_it(snap_bytes: u64, log_bytes: u64, times: u64) -> bool {
     snap_bytes <= limits::SNAP_LIGHT_BYTES
         || log_bytes >= snap_bytes

@@ -5,7 +5,8 @@
 //! log up to that entry.
 //!
 //! Invariants: each segment begins where the last one ended. It ends with an entry that has data,
-//!             because only such an entry identifies a log.
+//!             because only such an entry identifies a log. The exception is a run of more than
+//!             `EMPTY_ENTRIES_MAX` empty entries.
 
 use std::sync::Arc;
 
@@ -75,8 +76,8 @@ impl Appender {
     /// Writes at most one object. After an error, the same step can be repeated.
     pub(super) fn step(&mut self, log: &mut Log, goal: &Goal) -> Result<Appended, StoreError> {
         if self.in_doubt.is_some() {
-            // The last attempt failed, but may have reached the store. A name stands for one
-            // content, so the same bytes are sent again.
+            // The last attempt failed, but may have reached the store. An object's name must always
+            // stand for the same content, so the retry sends the same bytes.
             self.store_segment()
         } else if let Some(count) = self.segment_len() {
             self.in_doubt = Some(self.seal(count, log, goal)?);
@@ -124,7 +125,9 @@ impl Appender {
 
     /// Returns how many of the waiting entries make the next segment, if any do.
     fn segment_len(&self) -> Option<usize> {
-        // A segment ends with an entry that has data, because only such an entry identifies a log.
+        // A later writer recognizes its own log by the last entry of a segment. An empty entry can
+        // be equal in two different logs, but an entry with data has a unique request ID. So
+        // trailing empty entries wait for the next segment, unless there are too many.
         if let Some(last) = self.entries.iter().rposition(|entry| !entry.data.is_empty()) {
             return Some(last + 1);
         }
@@ -143,7 +146,8 @@ impl Appender {
         let index = LogIndex(self.end.index.0 + count as u64);
         let (seen, revision) = log.times(first..=index);
 
-        // Only the segment that reaches the goal may name the goal's time.
+        // The time in a segment's name promises that all writes acknowledged before it are
+        // archived. That holds for the goal's time only once the segment reaches the goal.
         let end = if self.taken() == goal.index {
             let until_ms = goal.confirmed.map_or(self.end.until_ms, |time| time.unix_ms);
             Mark { index, until_ms, revision: goal.revision }

@@ -1,7 +1,8 @@
 //! Remembers across restarts which history has this member's log.
 //!
 //! Owns:       the file `archive-history.tmp` in the WAL's directory. Restores do not copy it.
-//! Invariants: losing it is harmless, except that a history after a gap has no known predecessor.
+//! Invariants: losing the file is harmless, with one exception: if the log has also lost entries
+//!             that the archive lacks, the next history cannot name the history that it follows.
 
 use std::io;
 

@@ -1,11 +1,12 @@
-//! Chooses between continuing a history and beginning one, and labels it.
+//! Decides whether the writer continues an existing history or begins a new history, and which
+//! labels the chosen history needs.
 //!
 //! A history is an unbroken stretch of one log in the store. Its labels are empty objects whose
 //! names state facts about it, such as its keys or the history that it follows.
 //!
-//! Invariants: a history is continued only if this member's log has its last entry, and only with
-//!             the same keys and at one of its addresses. An encrypted history is never followed by
-//!             plaintext.
+//! Invariants: a history is continued only if this member's log has the history's last entry, the
+//!             encryption keys are the same, and a member runs at one of the history's addresses.
+//!             An encrypted history is never followed by plaintext.
 
 use archive::{HistoryId, Label, Labels, Mark, Origin, Store, StoreError, Tail};
 use bytes::Bytes;
@@ -37,7 +38,7 @@ pub(super) struct Choice {
     /// The stored part of the history, which ends at `end`.
     pub(super) tail: Tail,
     pub(super) end: Mark,
-    /// All its labels, and those that the store lacks.
+    /// All labels of the history. `new_labels` lists those that still have to be stored.
     pub(super) labels: Labels,
     pub(super) new_labels: Vec<Label>,
 }
@@ -47,8 +48,9 @@ pub(super) struct Chooser {
     shared: ArchiveHandles,
     options: ArchiveOptions,
     cluster: ClusterId,
-    /// The history that this member last wrote, with its labels, and the last one that any member
-    /// wrote. They identify this log's histories once the entries to compare have been purged.
+    /// The history that this process last wrote, with its labels. `bookmark` is the last history
+    /// that this member wrote or saw a peer write, and survives a restart. Both tell that a history
+    /// has this log even after the log has purged the entries that could prove it.
     pub(super) own: Option<(HistoryId, Labels)>,
     bookmark: Option<HistoryId>,
     /// The index of an entry that the log has lost. No history that lacks it can be continued.
@@ -87,7 +89,7 @@ impl Chooser {
         }
     }
 
-    /// Lists the histories of this cluster, and of the one that it was restored from.
+    /// Lists the histories of this cluster, and of the cluster that it was restored from.
     pub(super) fn survey(&self, store: &dyn Store) -> Result<Vec<Candidate>, StoreError> {
         let source = self.origin().map(|origin| ClusterId(origin.source));
         let mut ids = archive::histories(store)?;
@@ -101,6 +103,7 @@ impl Chooser {
     }
 
     /// Chooses a history. The candidates must have been listed before the goal was confirmed.
+    /// Otherwise a history of this log could end after the goal, and would be taken for foreign.
     pub(super) fn choose(
         &mut self,
         candidates: &[Candidate],
@@ -128,7 +131,8 @@ impl Chooser {
         let furthest =
             ours.max_by_key(|it| (it.last_index(), is_here(it), self.has_same_keys(it), it.id));
 
-        // A forgotten flag must not put plaintext into an archive that was encrypted.
+        // If the operator forgets `--archive-recipient`, this member must not add plaintext to an
+        // archive that was encrypted.
         let predecessor = furthest.or(candidates.first());
         if !self.options.sealer.encrypts() && predecessor.is_some_and(|it| !self.has_same_keys(it))
         {
@@ -151,8 +155,10 @@ impl Chooser {
         }
         for (id, end) in self.relatives(&owners) {
             if elsewhere.contains(&id) {
-                // This may be a copy whose original is alive. Following the original's history
-                // would hide it from restores, and let this member's retention delete it.
+                // This cluster may be a copy, and the original may still be running. A `Follows`
+                // label would hide the original's history from restores, and would let this
+                // member's retention delete it. So a new history only records where its data came
+                // from.
                 let is_new_history = choice.tail.last.is_none();
                 if is_new_history {
                     choice.add(Label::Recovered(self.cluster, end));
@@ -163,8 +169,9 @@ impl Chooser {
             {
                 choice.add(Label::Follows(id, goal.index));
 
-                // The operator's choice (`etcdutl archive choose`) must outlive the retention of
-                // the followed history, so the chosen history inherits that label.
+                // `etcdutl archive choose` records the operator's choice as a label. Retention will
+                // eventually delete the followed history, so its successor gets a copy of the
+                // label.
                 let followed = candidates.iter().find(|it| it.id == id);
                 if let Some((_, label)) = followed.and_then(|it| it.labels.last_choice())
                     && furthest.is_none_or(|it| it.id == id)
@@ -197,7 +204,8 @@ impl Chooser {
         Ok(())
     }
 
-    /// Returns where the members run.
+    /// Returns the hashed addresses of all members. This member's URLs come from its flags, because
+    /// in a copied data directory the membership still has the URLs of the original.
     fn addresses(&self) -> Vec<u64> {
         let mut members = self.shared.state.read().machine.membership().members.clone();
         if let Some(own) = members.get_mut(&self.shared.local) {
@@ -221,7 +229,10 @@ impl Chooser {
                 || self.own.as_ref().is_some_and(|(own, _)| *own == candidate.id);
         }
 
-        // etch 0.4 recorded no addresses. After the first start elsewhere, only a label shows the move.
+        // A history from etch 0.4 has no address labels. It counts as written here, unless the
+        // cluster is known to have moved. On the first start at a new address, a single member
+        // knows that from its changed peer URLs. On later starts, only the `Recovered` label of the
+        // history that began at the new address shows the move.
         let moved = Label::Recovered(self.cluster, candidate.tail.index());
         let is_alone = self.shared.state.read().machine.membership().members.len() == 1;
         let has_moved = (self.options.has_moved && is_alone)
@@ -241,7 +252,9 @@ impl Chooser {
             return Owner::Foreign;
         }
 
-        // A copy of a data directory has the same log at first, and so continues the same history.
+        // A copy of a data directory starts with the same log, so the copy and the original may
+        // both have appended to this history. Their segments then overlap. If any of these segments
+        // differs from this log, the history is not ours alone, and must not be continued.
         let mut overlapping = candidate.tail.overlapping.iter().rev().take(OVERLAPS_MAX);
         if overlapping.any(|segment| log.owner_of(segment, goal) == Owner::Foreign) {
             return Owner::Foreign;
@@ -250,8 +263,9 @@ impl Chooser {
         candidate.tail.last.map_or(Owner::Unknown, |last| log.owner_of(&last, goal))
     }
 
-    /// Whether another log has this cluster's ID and origin, because the same snapshot was restored
-    /// before with the same flags. A volume that was rolled back looks the same, but has a bookmark.
+    /// Whether the same snapshot was restored before with the same flags, so that another log has
+    /// this cluster's ID and origin. A volume that was rolled back also finds such a foreign
+    /// history, but unlike a fresh restore, it has a bookmark.
     fn is_restored_again(&self, owners: &[(&Candidate, Owner)]) -> bool {
         let Some(origin) = self.origin().as_ref().map(Origin::label) else { return false };
         let is_earlier_restore = |(candidate, owner): &(&Candidate, Owner)| {
@@ -334,8 +348,8 @@ impl Chooser {
         };
         tracing::info!(history = %id, index = goal.index.0, "beginning a new history in the archive");
 
-        // Start just before the newest request, so that the history has a segment right away.
-        // Another member needs one to continue this history.
+        // Another member can continue a history only by comparing its last segment with the log. So
+        // the history starts just before the newest request, and gets a segment right away.
         let index = log.newest_request(goal).map_or(goal.index, |first| LogIndex(first.0 - 1));
 
         let forced = self.forced_at.map(|index| Label::Recovered(self.cluster, index));
@@ -381,7 +395,8 @@ impl Choice {
         }
     }
 
-    /// Whether a history that ends at this index belongs to the cluster before `--force-new-cluster`.
+    /// Whether a history that ends at this index belongs to the cluster before
+    /// `--force-new-cluster`.
     fn was_forced_from(&self, end: LogIndex) -> bool {
         let is_later = |label: &Label| match *label {
             Label::Recovered(cluster, index) => {

@@ -13,14 +13,14 @@ use crate::options::archive::ArchivePace;
 use crate::steps::asker::{Asker, Round};
 use crate::steps::handles::ArchiveHandles;
 
-/// A clock counts as right if it is off by fewer milliseconds.
+/// A clock counts as correct if it is off by less than this.
 const TOLERANCE_MS: u64 = 1_000;
 
 #[derive(Default)]
 pub(super) struct Clocks {
     polled_at: Option<Instant>,
     poll: Option<Round<PeerArchive>>,
-    /// The median of the clocks at an instant.
+    /// The median of the members' wall clocks in Unix milliseconds, and when it was measured.
     median: Option<(u64, Instant)>,
     /// By how much this member's clock was behind the median at that instant.
     behind_ms: i64,
@@ -40,7 +40,8 @@ impl Clocks {
                 responses.iter().filter_map(|(id, response)| Some((*id, (*response)?.unix_ms?))),
             );
 
-            // A response that has waited, as during a slow upload, says little about its clock.
+            // If this step was busy, for example with a slow upload, the responses are old. Their
+            // times then say little about the peers' clocks, and are ignored.
             let age_max = 2 * pace.backoff;
             if !times.is_empty() && self.polled_at.is_some_and(|at| now < at + age_max) {
                 self.compare(&times, shared.clock.unix_ms(), now);
@@ -48,8 +49,9 @@ impl Clocks {
         }
 
         let is_due = self.polled_at.is_none_or(|at| at + pace.poll_interval <= now);
-        // The releases of the other members may not have been known at the last poll. So while few
-        // peers are known, look for more without waiting for the interval.
+        // Only peers whose release is known to archive are asked, and right after a start their
+        // releases may be unknown. So while fewer than two peers are asked, each call looks for
+        // more.
         let has_few_peers = self.peers.len() < 2;
         if self.poll.is_none() && (is_due || has_few_peers) {
             let mut peers = shared.state.read().machine.membership().members.clone();
@@ -72,14 +74,16 @@ impl Clocks {
     }
 
     fn compare(&mut self, times: &[(NodeId, u64)], unix_ms: u64, now: Instant) {
-        // Each clock was read at some point during the poll. Assume the smallest difference.
+        // A peer read its clock at some moment between the request and now. So a time within that
+        // span counts as equal to this member's clock, and only the distance to the span as skew.
         let asked_ms = unix_ms.saturating_sub(millis(now - self.polled_at.unwrap_or(now)));
         let ahead = |time: u64| time.wrapping_sub(time.clamp(asked_ms, unix_ms)).cast_signed();
 
-        // Each member votes with the lead of its clock over this member's clock, which votes 0.
+        // Each vote says how far a member's clock is ahead of the local clock. This member votes 0.
         let mut votes = Vec::from_iter(times.iter().map(|(_, time)| ahead(*time)).chain([0]));
         if votes.len() % 2 == 0 && self.doubt_ms == 0 {
-            // The last majority breaks a tie.
+            // An even number of clocks may split into two halves. If the previous poll had a clear
+            // result, its median, advanced by the elapsed time, casts the deciding vote.
             votes.extend(self.behind_median(unix_ms, now));
         }
 
@@ -105,7 +109,9 @@ impl Clocks {
 
     /// Returns the record for an entry that is seen now, when the wall clock shows `unix_ms`.
     pub(super) fn seen(&self, local: NodeId, index: LogIndex, unix_ms: u64, now: Instant) -> Seen {
-        // A jump forward may be real: the monotonic clock stops while a machine is suspended.
+        // The median is advanced with the monotonic clock, which stops while the machine is
+        // suspended. After a suspension, a correct wall clock would seem to have jumped ahead. So
+        // this clock never counts as further ahead than the last poll has measured.
         let behind_ms =
             self.behind_median(unix_ms, now).map(|it| significant(it.max(self.behind_ms.min(0))));
 
@@ -115,7 +121,8 @@ impl Clocks {
         let all = all.map(|(id, behind_ms)| Skew { member: id.0 & 0xffff, behind_ms });
         let is_unique =
             |skew: &Skew| all.clone().filter(|it| it.member == skew.member).count() == 1;
-        // Two members may share those bits. Their stamps then get only a warning.
+        // If two members share those bits, their stamps cannot be told apart. Their skew is then
+        // recorded as 0, so that a restore warns about these stamps but does not correct them.
         let skews = all.clone().filter(|it| it.behind_ms != 0);
         let skews = skews.map(|it| if is_unique(&it) { it } else { Skew { behind_ms: 0, ..it } });
 

@@ -49,7 +49,8 @@ pub(super) struct Log {
     pace: ArchivePace,
     lookup: Lookup,
     pub(super) clocks: Clocks,
-    /// When entries were first seen applied, with the revision there.
+    /// Samples of the progress: when an index was first seen applied, and the revision at that
+    /// index.
     seen: VecDeque<(Seen, u64)>,
     seen_at: Instant,
 }
@@ -96,14 +97,16 @@ impl Log {
         self.seen.drain(..self.seen.partition_point(|(seen, _)| seen.index < first.0));
         let within = self.seen.partition_point(|(seen, _)| seen.index <= last.0);
 
-        // Include the first timestamp after the range, which covers the range's last entries.
+        // A sample says that all entries up to its index were applied by its time. So the last
+        // entries of the range are covered by the first sample after it, which is included.
         let mut times: Vec<Seen> =
             self.seen.iter().take(within + 1).map(|(seen, _)| seen.clone()).collect();
         if times.last().is_none_or(|seen| seen.index < last.0) {
             times.push(self.seen_now(last));
         }
 
-        // A new writer sees its first entries before the other members have told their times.
+        // A new writer takes its first samples before it has compared its clock with the peers'
+        // clocks. Such samples keep their time, and get the skews that are known now.
         for seen in times.iter_mut().filter(|seen| seen.behind_ms.is_none()) {
             *seen = Seen { unix_ms: seen.unix_ms, ..self.seen_now(LogIndex(seen.index)) };
         }
@@ -121,8 +124,8 @@ impl Log {
         queued.or_else(|last| self.read(first..=last, goal))
     }
 
-    /// Compares a segment with this log. It must have been listed before the goal was confirmed,
-    /// so that a segment of this cluster cannot be ahead of the goal.
+    /// Compares a segment with this log. The segment must have been listed before the goal was
+    /// confirmed, so that a segment of this cluster cannot be ahead of the goal.
     pub(super) fn owner_of(&mut self, segment: &SegmentId, goal: &Goal) -> Owner {
         assert!(goal.confirmed.is_some(), "without a quorum, this log may be behind");
 

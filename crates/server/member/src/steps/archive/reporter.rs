@@ -69,7 +69,8 @@ impl Reporter {
 
     fn publish(&mut self, chain: ChainReport) {
         self.chain = chain;
-        // The status comes first, because it accepts rivals only for the history that it names.
+        // `Bases` reacts to this message by looking for rival histories. The status ignores that
+        // result unless it already names the same history, so the status is updated first.
         self.archiving.note_chain(&chain, self.bases_written);
         self.host.send(Message::Bases(ToBases::Chain(chain)));
     }

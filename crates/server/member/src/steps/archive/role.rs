@@ -1,7 +1,8 @@
 //! Decides whether this member writes the archive.
 //!
-//! The members with an archive are ranked: the leader first, then by ID. A member writes unless a
-//! higher-ranked one can. Two may write for a while, which does no harm.
+//! The members with an archive are ranked: first the leader, then the others by ascending ID. A
+//! member writes if no member of a higher rank is able to. Two members may both write for a while,
+//! which does no harm, because their committed entries are identical.
 
 use std::time::Instant;
 
@@ -59,7 +60,8 @@ impl Role {
             self.evaluate(leader, &responses);
         }
 
-        // Raft replaces a leader that is gone, but only a poll shows that its deputy is gone.
+        // If the leader is the writer and dies, an election tells this member. If a follower writes
+        // in its place and dies, only a poll shows that, so polls are more frequent then.
         let interval = if self.needs_deputy { pace.backoff } else { pace.poll_interval };
         if let Some(polled_at) = self.polled_at
             && now < polled_at + interval
@@ -70,7 +72,8 @@ impl Role {
         if self.poll.is_none() {
             let members = shared.state.read().machine.membership().members.clone();
             if !members.contains_key(&leader) {
-                // A joining member has no peers to ask, and would assume that it ranks first.
+                // A joining member has not applied the membership yet. It would find nobody to ask,
+                // and wrongly conclude that it must write.
                 return now + pace.backoff;
             }
 
@@ -85,7 +88,8 @@ impl Role {
     }
 
     fn evaluate(&mut self, leader: NodeId, responses: &[(NodeId, Option<PeerArchive>)]) {
-        // Raft replaces a leader that is gone, so its silence is no reason to take over.
+        // A silent follower counts as unable to write. A silent leader still counts as able,
+        // because raft will replace it if it is really gone.
         let able = responses.iter().filter(|(id, response)| match response {
             Some(status) => !status.is_failing,
             None => *id == leader,

@@ -14,7 +14,8 @@
 //!                              Refilling <-----'
 //! ```
 //!
-//! Invariants: a state is called safe only after a confirmed round with an intact chain.
+//! Invariants: the status reports an index as safe, which means restorable, only after a confirmed
+//!             round with an intact chain.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -54,7 +55,7 @@ enum State {
 struct Open {
     appender: Appender,
     chain: ChainState,
-    /// Earlier bases may be encrypted to other keys.
+    /// The lowest index of a usable base. Earlier bases may be encrypted to other keys.
     base_index_min: LogIndex,
     /// How many bases this member had written when the last scan began.
     bases_written: u64,
@@ -197,7 +198,8 @@ impl Writer {
         match &mut open.chain {
             ChainState::Scanning(scan) => match scan.step(store)? {
                 Scanned::Pending => {}
-                // Only a round with an intact chain can call the state safe, so start one at once.
+                // The status reports a restorable index only after a round with an intact chain,
+                // so the next round starts at once.
                 Scanned::Intact(chain) => {
                     self.reporter.intact(chain.base);
                     open.chain = ChainState::Intact { chain, check_at: next_check };
@@ -223,7 +225,8 @@ impl Writer {
                         return Ok(self.start_over());
                     }
                 }
-                // The store may have been replaced, or the log may still have what is missing.
+                // Part of the chain has vanished. The whole store may have been replaced, so the
+                // writer begins again with a survey. The scan after it repairs the break.
                 Err(why) => {
                     self.reporter.broken(why);
                     return Ok(self.start_over());
@@ -264,7 +267,8 @@ impl Open {
         shared.archiving.note_safe(self.appender.end, time.instant);
     }
 
-    /// Starts to repair a break from the log, which leaves no gap. Returns whether it can.
+    /// Starts to write missing entries again from the log. Unlike a new base, this leaves no gap in
+    /// the history. Returns whether that is possible.
     fn refill(&mut self, log: &mut Log, why: &Break) -> bool {
         let Break::Missing(index) = why else { return false };
         // If rewritten entries vanish again, a new base is written instead.

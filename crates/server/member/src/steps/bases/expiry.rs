@@ -22,7 +22,8 @@ impl Expiry {
         Self { clock: Arc::clone(clock), stopwatch, current: None }
     }
 
-    /// Deletes what is due. Returns when to call again; `None` if there is no history or no retention.
+    /// Deletes what is due. Returns when to call again; `None` if there is no history or no
+    /// retention.
     pub(super) fn run(
         &mut self,
         chain: &ChainReport,

@@ -1,5 +1,5 @@
-//! Checks, with the code of a restore, that a restore would take the history that is being written.
-//! A rival is another history that keeps a restore from taking it.
+//! Checks that a restore would choose the history that this member writes, by running the same code
+//! as a restore. A rival is another history in the store that prevents this choice.
 
 use std::time::Instant;
 
@@ -8,8 +8,9 @@ use archive::{HistoryId, StoreError};
 use crate::options::archive::ArchiveOptions;
 use crate::shared::archiving::{Archiving, Work};
 
-/// The schedule of the check for rival histories. Comparing takes several requests per history, so
-/// it is done at every interval only while something is changing.
+/// The schedule of the check for rival histories. Each check lists the histories. Comparing them
+/// takes several requests per history, so it runs at every check only for a while after a change,
+/// and otherwise once per `lag_max`.
 pub(super) struct RivalCheck {
     own: HistoryId,
     pub(super) due: Instant,

@@ -1,5 +1,5 @@
-//! Writes one base from a view of the database: first the parts, which hold the rows; then the head,
-//! which makes the base complete; last the digest, a hash of the rows.
+//! Writes one base from a view of the database: first the parts, which hold the rows; then the
+//! head, which makes the base complete; last the digest, a hash of the rows.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(super) struct Upload {
     content: Content,
     history: HistoryId,
     id: BaseId,
-    /// Each is `None` once it is sealed, or if it is not wanted.
+    /// `digest` and `head` are `None` once their objects are built, or if this upload omits them.
     digest: Option<Digest>,
     head: Option<Head>,
     view: Arc<dyn View>,
@@ -66,7 +66,8 @@ impl Upload {
             content,
             history,
             id: BaseId { index, revision, unix_ms: shared.clock.unix_ms(), writer: shared.local.0 },
-            // No digest during a compaction, because the rows depend on how far it has got.
+            // An unfinished compaction has deleted only some of its rows, so the same index could
+            // have different digests. No digest is written then.
             digest: (scheduled == finished).then(Digest::default),
             head: (content == Content::Base).then(|| Head {
                 term: frozen.term.0,
@@ -94,13 +95,14 @@ impl Upload {
         self.failures < FAILURES_MAX
     }
 
-    /// Releases the view, and deletes the parts. On a full volume, the attempts would otherwise take
-    /// all the room that retention makes.
+    /// Releases the view, and deletes the uploaded parts. On a full volume, the parts of failed
+    /// uploads would otherwise use up all the space that retention frees.
     pub(super) fn abandon(self, options: &ArchiveOptions) {
         let Self { history, id, head, view, .. } = self;
         drop(view);
 
-        // Once the head was sent, the base may be complete, and the writer may rely on it.
+        // `head` is `None` once an attempt was made to store it. The base may then be complete, and
+        // the writer may rely on it, so its parts must stay.
         if head.is_some() {
             // If this fails too, retention deletes the parts later.
             drop(archive::delete_unfinished_base(options.store.as_ref(), &history, id));

@@ -1,5 +1,5 @@
-//! Lets the leader promote each learner that is less than an election timeout behind, and reaches
-//! the voters that the leader reaches.
+//! Lets the leader promote learners automatically. A learner qualifies if it is less than an
+//! election timeout behind, and is connected to every voter that the leader is connected to.
 
 use std::task::Poll;
 use std::time::Instant;
@@ -19,7 +19,7 @@ pub(super) struct AutoPromotion {
     timer: Timer,
     /// The commit index when the timer was started.
     committed: LogIndex,
-    /// The learners that had all those entries when the timer fired, and whose turn has not come.
+    /// The learners that had reached `committed` when the timer fired, and are not yet examined.
     caught_up: Vec<NodeId>,
     stage: Stage,
     /// The learners whose missing connection has been logged.

@@ -1,5 +1,8 @@
-//! Restores the cluster version after a downgrade was cancelled through a member of Go's etcd. Go
-//! leaves that to its leader, which sees only the lowered version that etch announces.
+//! Restores the cluster version after a downgrade was cancelled through a member of Go's etcd.
+//!
+//! Go's etcd expects its leader to raise the cluster version again, to the lowest version that any
+//! member announces. But an etch member follows the cluster version, and so announces the lowered
+//! version. The version would stay low, so etch proposes the earlier version itself.
 
 use membership::ClusterVersion;
 use proto::etcdserverpb::InternalRaftRequest;

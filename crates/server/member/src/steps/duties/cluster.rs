@@ -36,7 +36,7 @@ pub(super) struct ClusterDuties {
     /// The SYNC entry, which removes expired v2 nodes. There is one at a time, so that other writes
     /// wait only briefly even if many nodes expire together.
     sync_entry: Option<Pending>,
-    /// Whether that entry leaves expired nodes for the next one.
+    /// Whether the last SYNC entry had a full batch, and so left expired nodes for the next entry.
     sync_is_full: bool,
     /// The Unix time in nanoseconds at which a tick has last looked for expired v2 nodes.
     swept_ns: i64,
@@ -71,7 +71,7 @@ impl ClusterDuties {
 
         // The proposals in flight are valid only in the term in which they were made.
         if std::mem::replace(&mut self.led_term, led_term) != led_term {
-            // As in etcd, a new leader sets the version of a new cluster before clients connect.
+            // A new leader ticks at once, so that a new cluster gets its version without delay.
             self.tick_at = now;
             self.version_entry = None;
             self.sync_entry = None;

@@ -1,5 +1,5 @@
-//! Lets the leader admit empty members, one change at a time. Each attempt starts from the
-//! membership as it is, so that any later leader can continue.
+//! Lets the leader admit members that start without data, one membership change at a time. Each
+//! attempt depends only on the current membership, so any later leader can continue the admission.
 
 use bytes::Bytes;
 use joining::Presence;
@@ -100,8 +100,8 @@ fn attempt(
             Some(proposer.propose_change(term, ConfChangeType::AddNode, voter.id, context))
         }
         Err(obstacle) => {
-            // Some obstacles end once they have lasted long enough, so their start is kept for the
-            // next attempt.
+            // Some obstacles end after a waiting time, such as a silent member that may only be
+            // restarting. The start of the wait is kept for the next attempt.
             let since = obstacle.is_timed().then_some(since);
             shared.applicants.report(identity.id, Some(obstacle.to_string()), since);
             None

@@ -1,6 +1,7 @@
 //! Lets a follower with a higher `--leader-priority` than its leader ask for the leadership.
 //!
-//! It checks itself once per election timeout, and asks after a number of good checks in a row.
+//! Once per election timeout, the follower checks whether it is fit to lead. It asks for the
+//! leadership after a number of successful checks in a row.
 
 use std::time::Instant;
 
@@ -97,7 +98,9 @@ impl LeaderPriority {
             return;
         };
 
-        // A leader that runs Go's etcd reports no commit index.
+        // This member keeps up if it has applied what was committed at the previous check. A leader
+        // that runs Go's etcd reports no commit index, so this member's own commit index counts
+        // too.
         let committed = leader.committed.max(own.committed);
         let keeps_up = shared.state.applied() >= std::mem::replace(&mut self.committed, committed);
 
@@ -106,7 +109,8 @@ impl LeaderPriority {
             && !was_slow
             && !own.is_stopping
             && is_well_connected(shared, own, leader)
-            // This member may be the corrupt one, and a leader's snapshots replace the others' data.
+            // During a CORRUPT alarm, this member may have the corrupt data. As the leader, it
+            // could spread that data to the others through snapshots.
             && !shared.state.read().machine.alarms().iter().any(|it| it.alarm() == AlarmType::Corrupt);
         self.checks = if is_good { self.checks + 1 } else { 0 };
 

@@ -19,9 +19,12 @@ use crate::steps::asker::{Asked, Asker};
 use crate::steps::handles::DutiesHandles;
 use crate::waiters::Outcome;
 
-/// Proposes entries, and has [`Responded`](crate::message::ToDuties::Responded) sent for each
-/// outcome. The limits for client requests do not apply, because the duties limit their proposals
-/// themselves.
+/// Proposes entries, and wakes the step with [`Responded`](crate::message::ToDuties::Responded) for
+/// each outcome.
+///
+/// These proposals skip the admission checks for client requests, because each duty limits its own
+/// proposals. Raft's backlog limit still applies to [`Proposer::propose`], though not to the
+/// entries of [`Proposer::propose_in`].
 pub(super) struct Proposer {
     shared: Arc<DutiesHandles>,
     host: Arc<dyn Host>,
@@ -73,8 +76,8 @@ impl Proposer {
         })
     }
 
-    /// Proposes a request as a client with the permissions of `root` would, through any leader.
-    /// With the result `NoLeader`, raft has not taken it.
+    /// Proposes a request with the permissions of `root`. A follower forwards it to the leader. The
+    /// result `NoLeader` means that raft has not accepted the request, so it is safe to retry.
     pub(super) fn propose(&self, request: InternalRaftRequest) -> Pending {
         self.propose_encoded(|id| self.shared.logins.encode_own(id, request))
     }
@@ -111,7 +114,7 @@ impl Proposer {
 }
 
 impl Pending {
-    /// Returns the result if there is one. The proposal must be dropped then.
+    /// Returns the result once there is one. Do not call this again after that.
     pub(super) fn result(&mut self) -> Option<Result<(), EtcdError>> {
         match self.outcome.poll() {
             Poll::Pending if self.shared.clock.now() < self.deadline => None,

@@ -62,8 +62,9 @@ impl PublishMember {
         loop {
             self.stage = match &mut self.stage {
                 Stage::Due(at) if now < *at => return Some(*at),
-                // The entry's format depends on the peers' releases. Once there is a leader, at
-                // least its release is known, and it gets the entry first.
+                // The entry's format depends on the releases that the peers run, which are unknown
+                // right after a start. Once there is a leader, at least the leader's release is
+                // known.
                 Stage::Due(_) if shared.raft.view().leader.is_none() => return None,
                 // After a start, the member may have a long backlog to apply. A proposal is applied
                 // only after that backlog, and could time out meanwhile.
@@ -77,8 +78,8 @@ impl PublishMember {
                 Stage::Proposed(pending) => match pending.result()? {
                     Ok(()) => self.succeed(shared),
                     // Raft also limits the backlog in bytes, which a few large entries can exceed.
-                    // Retry as soon as they are applied. Without a lag, there is nothing to wait
-                    // for, and the retry needs the backoff.
+                    // If committed entries wait to be applied, retry as soon as they are. If none
+                    // wait, that retry would spin, so the next arm backs off instead.
                     Err(EtcdError::RequestTooManyRequests) if lag(shared) > 0 => {
                         replay(shared, asker)
                     }

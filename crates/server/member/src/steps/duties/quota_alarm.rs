@@ -80,8 +80,9 @@ fn has_space(shared: &DutiesHandles, cost: i64) -> bool {
         return true;
     }
 
-    // The tombstones of the last delete can be compacted only after another write. So once all
-    // other history is gone, `--compact-before-quota` lets in any write that fits.
+    // The tombstones of the last delete can be compacted only after another write, but the alarm
+    // blocks puts. So with `--compact-before-quota`, once all other history is compacted, the alarm
+    // is disarmed as soon as the database is below the quota at all.
     shared.options.policies.compacts_before_quota
         && !has_history
         && shared.quota.is_below(WHOLE_QUOTA_PERCENT, 0)

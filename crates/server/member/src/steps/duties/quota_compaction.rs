@@ -37,7 +37,8 @@ const BACKOFF_FACTOR: u32 = 10;
 pub(super) struct QuotaCompaction {
     /// The part of [`Reading::size`] that the last survey found no compaction could free.
     live_bytes: u64,
-    /// The revision and size at which live data filled the quota. A survey would find the same.
+    /// The revision and size at which a survey found that live data fills the quota. Until either
+    /// changes, another survey would find the same.
     full_at: Option<(Revision, u64)>,
     not_before: Instant,
     round: Option<Round>,
@@ -86,7 +87,8 @@ impl QuotaCompaction {
         proposer: &Proposer,
         host: &dyn Host,
     ) -> Result<Option<Instant>, HistoryError> {
-        // Only a commit shows whether a waiting write needs a compaction.
+        // A write is waiting for space. The size of uncommitted rows is only estimated, so a commit
+        // is needed to learn whether the write fits or needs a compaction.
         let needs_commit =
             shared.quota.gate.wanted_bytes() > 0 && shared.state.uncommitted_bytes() > 0;
         if needs_commit && shared.state.raise_urgency(Urgency::Soon) {
@@ -94,7 +96,8 @@ impl QuotaCompaction {
         }
 
         if self.packing.poll_end() {
-            // The last survey has counted the unused space within pages as live data.
+            // Earlier surveys have counted the gaps within pages as live data. Packing has freed
+            // these gaps, so the results of those surveys are discarded.
             self.live_bytes = 0;
             self.full_at = None;
             self.not_before = shared.clock.now();
@@ -114,7 +117,8 @@ impl QuotaCompaction {
         };
 
         let hold_bytes = self.budget(reading).map(|budget| budget.hold_bytes);
-        // Until the packing has ended, it is not known that live data fills the quota.
+        // Without a budget, live data seems to fill the quota, and writes no longer wait. But a
+        // running packing may still free space, so until it ends, writes wait at the quota.
         let while_packing = self.packing.is_running().then_some(reading.space.quota_bytes);
         shared.quota.gate.hold_at(hold_bytes.or(while_packing));
         Ok(next)

@@ -1,8 +1,11 @@
-//! Keeps a member out if its restored data has a different history than its cluster.
+//! Keeps a member out of its cluster if only this member's data was restored from a snapshot.
+//!
+//! A restore begins a new log. Its indexes and terms can match those of the running cluster while
+//! its data differs, so raft would not notice the divergence.
 //!
 //! Never:      changes the data directory.
 //! Invariants: a member that starts from a restored snapshot stays passive until a peer confirms
-//!             that it has never run in their cluster.
+//!             that the member has never run in the cluster.
 //! Source:     docs/decisions/0039.
 
 use std::time::{Duration, Instant};

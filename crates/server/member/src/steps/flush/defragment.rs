@@ -1,4 +1,5 @@
-//! Defragments the database in rounds, with a commit of new rows between two rounds.
+//! Defragments the database while it is in use. A step rewrites a bounded number of pages, and a
+//! round is a series of steps. Between two rounds, `Flush` commits the newly applied rows.
 
 use backend::{Engine, EngineError, Sizes};
 use bolt::{Defragmenter, Progress};
@@ -13,8 +14,8 @@ const STEP_BYTES_MAX: u64 = 64 << 20;
 /// Each step reads all branch pages, so a step of fixed size would make the total work quadratic.
 /// Within the limits above, a step is the size of the database divided by this.
 const STEPS_PER_DATABASE: u64 = 256;
-/// Minimum number of steps in a round. Each commit frees pages, and it takes a few steps until they
-/// can be cut off.
+/// Minimum number of steps in a round. Each commit between rounds frees more pages, and it takes a
+/// few steps before those pages can be cut off the end of the file.
 const STEPS_MIN: usize = 8;
 
 type Client = oneshot::Sender<Defragmented>;
@@ -22,9 +23,11 @@ type Client = oneshot::Sender<Defragmented>;
 /// The work on the pages of the database.
 #[derive(Default)]
 pub(super) struct Defragment {
-    /// What clients have asked for. It can wait long for a reader of the database.
+    /// Defragmentations that clients have requested. They may wait a long time for a reader, such
+    /// as a snapshot transfer, to release the old pages.
     shrinking: Jobs,
-    /// What the quota needs. It goes first, because writes may be waiting for it.
+    /// Packings that `--compact-before-quota` has requested. They go first, because writes may be
+    /// waiting for the space.
     packing: Jobs,
     /// Number of steps in the current round; `None` between rounds.
     steps: Option<usize>,
@@ -56,8 +59,9 @@ impl Jobs {
     }
 
     fn begin_if_ready(&mut self, store: &mvcc::Store, begin: impl FnOnce() -> Defragmenter) {
-        // A request waits for the compactions before it, whose space it is meant to free. That
-        // revision is fixed at the first look, so later compactions cannot put it off forever.
+        // A request is meant to free the space of earlier compactions, so it waits for them to
+        // finish. It records the compacted revision only once, so that later compactions cannot
+        // postpone it forever.
         let is_ready = |request: &mut Request| {
             let compacted = *request.compacted.get_or_insert(store.compacted_revision());
             self.running.is_none() && store.finished_compaction() >= compacted
@@ -77,8 +81,8 @@ impl Defragment {
         self.packing.add(client);
     }
 
-    /// Begins the requested jobs if the compactions before them have deleted their rows. All changes
-    /// of `store` must be committed before the next round.
+    /// Begins the requested jobs if the compactions before them have deleted their rows. All
+    /// changes of `store` must be committed before the next round.
     pub(super) fn begin_if_ready(&mut self, store: &mvcc::Store, sizes: Sizes) {
         let bytes = (sizes.in_use_bytes / STEPS_PER_DATABASE).clamp(STEP_BYTES_MIN, STEP_BYTES_MAX);
         self.shrinking.begin_if_ready(store, || Defragmenter::new(bytes));
@@ -99,7 +103,8 @@ impl Defragment {
         self.is_wanted() || self.shrinking.requested.is_some() || self.packing.requested.is_some()
     }
 
-    /// Whether the round continues. It ends when the next commit is due.
+    /// Whether the round continues. It ends when the next commit is due, but not before it has run
+    /// `STEPS_MIN` steps.
     pub(super) fn is_due(&self, is_commit_due: bool) -> bool {
         self.steps.is_some_and(|steps| steps < STEPS_MIN || !is_commit_due)
     }

@@ -30,7 +30,8 @@ impl Schedule {
     pub(super) fn plan(&mut self, urgency: Urgency, now: Instant) {
         let wanted = match urgency {
             Urgency::None => None,
-            // A change reported right after a commit may have waited since the commit began.
+            // A change that is reported right after a commit may have been applied while that
+            // commit ran. So its interval counts from the start of the commit.
             Urgency::Later if !self.has_paused(now) => self.began.checked_add(self.interval),
             Urgency::Later => now.checked_add(self.interval),
             Urgency::Soon => self.ended.checked_add(self.pause),

@@ -1,5 +1,6 @@
-//! A leader's work on leases that must go on during a long entry, and so cannot be a duty: it keeps
-//! the lease clock running, reports stalls to it, and proposes checkpoints.
+//! The leader's work on leases: it keeps the lease clock running, reports stalls to that clock, and
+//! proposes checkpoints. This work must go on while a slow entry holds the state lock. The `Duties`
+//! step would wait for that lock, so the work runs in the `Raft` step.
 //!
 //! A checkpoint records the remaining TTL of a lease in the log, for the next leader. A review is
 //! the periodic call that advances the lease clock and reports stalls and committed checkpoints.
@@ -27,7 +28,7 @@ pub(super) struct LeaseKeeper {
     term: Term,
     reviewed_at: Instant,
     may_have_leases: bool,
-    /// Whether a renewal has asked for a batch since the last one was chosen.
+    /// Whether a renewal or a review has asked for a batch since the last batch was chosen.
     is_batch_wanted: bool,
     uncommitted: Option<Batch>,
     applied: LogIndex,
@@ -122,15 +123,18 @@ impl LeaseKeeper {
     }
 
     fn next_batch(&mut self, shared: &RaftHandles) -> Option<Input> {
-        // A Go leader without checkpoints would renew a lease only up to its last checkpoint.
+        // A Go member that has checkpoints turned off does not clear them on a renewal. If it
+        // became the leader, it would renew a lease only by the TTL that remained at the last
+        // checkpoint.
         let is_all_etch = shared.summary.membership().members.keys().all(|id| {
             *id == shared.local || matches!(shared.releases.of(*id), Some(Release::Etch(_)))
         });
         let are_wanted = shared.options.policies.checkpoints_leases && is_all_etch;
         let mut checkpoints = shared.leasing.next_checkpoints(are_wanted);
 
-        // After its revocation, the ID may belong to a new lease, which must not inherit a TTL. A
-        // remaining TTL of 0 only clears a checkpoint, and so may pass.
+        // If a lease's revocation is already in the log, a new lease may get the same ID before the
+        // checkpoint is applied, and would inherit the old remaining TTL. So such checkpoints are
+        // dropped. A remaining TTL of 0 only clears a checkpoint, and is harmless.
         let is_revoked = |id| shared.raft.leases.is_pending(LeaseChange::Revoke(id), self.applied);
         checkpoints.retain(|(id, remaining)| *remaining == 0 || !is_revoked(*id));
         if checkpoints.is_empty() {

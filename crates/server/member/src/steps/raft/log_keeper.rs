@@ -1,9 +1,9 @@
 //! Decides when the log is truncated, after which a follower that is behind needs a snapshot.
 //!
 //! Never:      reads a clock.
-//! Invariants: the entries after a follower's snapshot stay in the log until it has caught up,
-//!             unless they take too much room. Otherwise the follower would need another snapshot,
-//!             and under steady load would never catch up.
+//! Invariants: the entries after a follower's snapshot stay in the log during the transfer and for
+//!             a fixed time after it, unless they take too much room. Otherwise the follower would
+//!             need another snapshot, and under steady load would never catch up.
 //! Source:     internals/peer-protocol.md: etcd does not truncate the log during a transfer and for
 //!             30 s after it.
 
@@ -15,11 +15,12 @@ use types::{LogIndex, NodeId, limits};
 /// Timeout for creating and sending a snapshot to a follower. After this time the log may be
 /// truncated, even if the leader never learns how the transfer ended.
 const TRANSFER_MAX: Duration = Duration::from_secs(900);
-/// The log is kept for a follower that is behind while a snapshot would be this many times larger.
-/// Otherwise, with a large database, a restart or an installation would outlast the log.
+/// With a large database, the log could be truncated before a follower has restarted or installed a
+/// snapshot. So the log is kept for a lagging follower while the snapshot that it would need is
+/// more than this many times the size of the log.
 const SNAPSHOT_TO_LOG: u64 = 16;
-/// A shorter log counts as this long. A snapshot of up to 256 MiB is quick to send, so for such a
-/// database the flags alone decide.
+/// In that comparison, a smaller log counts as this size. A database of up to 256 MiB (16 times
+/// 16 MiB) is quick to send, and so never delays a truncation.
 const SMALL_LOG_BYTES: u64 = 16 << 20;
 
 /// How much of the log is kept.
@@ -115,7 +116,8 @@ impl LogKeeper {
                 return None;
             }
 
-            // For a lagging follower, the log would be much cheaper to send than the database.
+            // A follower lacks these entries, and sending them is much cheaper than sending it the
+            // database.
             if snapshot_bytes(index) > SNAPSHOT_TO_LOG * log_bytes.max(SMALL_LOG_BYTES) {
                 return None;
             }

@@ -53,9 +53,9 @@ impl ReleaseFilter {
         self.withheld.take()
     }
 
-    /// Whether a follower may get a snapshot. Go etcd 3.6 stops when it receives a snapshot with v2
-    /// data. Later releases drop that data, and so would each member that gets a snapshot
-    /// from them.
+    /// Whether a follower may get a snapshot. Go's etcd 3.6 stops when it receives a snapshot with
+    /// v2 data. Later releases silently drop that data, and if such a member became the leader, its
+    /// snapshots would erase the data on other members too.
     pub(super) fn allows_snapshot(&mut self, shared: &RaftHandles, to: NodeId) -> bool {
         let Some(release) = shared.releases.of(to).filter(|it| !it.has_v2()) else { return true };
         if !shared.summary.has_v2_data() {
@@ -77,8 +77,9 @@ impl ReleaseFilter {
     }
 }
 
-/// Drops the v2 writes from a forwarded proposal while a member cannot apply them: the sender runs
-/// Go etcd, or has not heard from that member yet. Returns whether anything is left of the message.
+/// Drops the v2 writes from a forwarded proposal while some member cannot apply them. A follower
+/// forwards such writes if it runs Go's etcd, or does not know that member's release yet. Returns
+/// whether anything is left of the message.
 pub(super) fn drop_forwarded_v2_writes(shared: &RaftHandles, message: &mut Message) -> bool {
     let is_restricted = message.message_type == MessageType::Prop
         && shared.releases.any_limited()
@@ -87,7 +88,8 @@ pub(super) fn drop_forwarded_v2_writes(shared: &RaftHandles, message: &mut Messa
         return true;
     }
 
-    // The v2 requests about members must pass, or a 3.5 member could never publish itself.
+    // A 3.5 member publishes its name and client URLs with a v2 request, so requests about members
+    // do not count as v2 writes.
     message.entries.retain(|entry| !membership::is_v2_write(entry));
     !message.entries.is_empty()
 }

@@ -1,8 +1,8 @@
 //! Tracks how long log writes take, and decides when a leader's disk is too slow to lead with.
 //!
-//! A leader sends entries while it writes them, so its followers can commit them first. The time
-//! until then measures their disks on the same entries. If those are slow too, no other leader
-//! would do better.
+//! A leader sends entries to its followers while it is still writing them, so the followers can
+//! commit them first. The time until that commit shows how fast the followers' disks write the same
+//! entries. If their disks are slow too, no other leader would do better.
 //!
 //! Never:      reads a clock.
 //! Source:     in etcd the raft loop waits for each write, so a leader with a slow disk misses its
@@ -29,7 +29,7 @@ const RETRY_TIMEOUTS: u32 = 5;
 
 /// The writes of entries that the `Log` step has not finished yet.
 pub(super) struct SlowLog {
-    /// The election timeout, or [`TIMEOUT_MIN`].
+    /// The election timeout, but at least [`TIMEOUT_MIN`].
     timeout: Duration,
     pending: VecDeque<Write>,
     /// When the last finished write began, and when it finished.
@@ -44,7 +44,7 @@ struct Write {
     number: u64,
     last: LogIndex,
     began: Instant,
-    /// The time after which the other members had committed its entries.
+    /// How long after `began` the entries were committed; `None` until then.
     commit_time: Option<Duration>,
 }
 

@@ -1,12 +1,13 @@
 //! Decides when raft gets its ticks, and for which of them the step wakes.
 //!
 //! Never:      reads a clock.
-//! Invariants: ticks that were slept through and ticks that are late never start an election
-//!             together, so a member that was suspended first reads what its leader has sent.
+//! Invariants: the ticks that a member catches up on after a delay never add up to an election
+//!             timeout. So a member that was suspended first reads what its leader has sent.
 
 use std::time::{Duration, Instant};
 
-/// Maximum number of missed ticks delivered after a delay. More would only start elections.
+/// Maximum number of missed ticks that are delivered after a delay. With all of them, a follower
+/// would start an election before it has read the heartbeats that arrived meanwhile.
 const LATE_TICKS_MAX: u32 = 3;
 
 /// The ticks not yet delivered to raft.
@@ -24,7 +25,8 @@ impl Ticker {
 
     /// Returns the time of the first tick to wake for, if the next `quiet` ticks may be deferred.
     pub(super) fn plan_wake_up(&mut self, quiet: usize) -> Instant {
-        // Leave room for late ticks, so that slept and late ticks together never start an election.
+        // The wake-up may be late, which adds up to `LATE_TICKS_MAX` ticks. The sleep is shorter by
+        // that many ticks, so that the total stays within `quiet` and starts no election.
         self.asleep_for = u32::try_from(quiet).unwrap_or(0).saturating_sub(LATE_TICKS_MAX);
         self.next + self.asleep_for * self.length
     }

@@ -14,7 +14,8 @@ use types::{Bucket, RevKey, Revision, limits};
 use crate::shared::history::read_error;
 use crate::shared::state::{Published, State};
 
-/// Reads the events from revision `from` on, for as many revisions as fit into one response.
+/// Reads the events from revision `backlog.from` on, for as many revisions as fit into one
+/// response.
 pub(super) fn read_chunk(
     state: &State,
     mut backlog: Backlog,
@@ -24,12 +25,13 @@ pub(super) fn read_chunk(
     let (flushing, active, view, horizon) = {
         let Published { machine, overlay, .. } = &*state.read();
         let active = rows_between(overlay.active(), (from, to));
-        // The view of the database is taken after reading the overlay (the changes not yet
-        // committed to disk), so that no row is missing in both.
+        // A commit moves rows from the overlay to the database. The view is taken after the overlay
+        // is read, so that a row that moves meanwhile is in at least one of the two.
         (overlay.flushing().cloned(), active, state.view(), machine.store().horizon())
     };
 
-    // One revision can have a million rows, so these are copied without the lock.
+    // The rows of the running commit no longer change. One revision can have a million rows, so
+    // they are copied after the lock is released.
     let older = flushing.map(|rows| rows_between(&rows, (from, to))).unwrap_or_default();
     let (rows, last) = join(older, active);
 

@@ -1,7 +1,7 @@
 //! Asks `Flush` to pack the database when compactions have left many half-empty pages.
 //!
-//! A compaction frees a page only if it deletes nearly all its rows. The quota counts whole pages, so
-//! the gaps between live rows would fill it, and no further compaction could help.
+//! A compaction frees a page only if it deletes nearly all its rows. The quota counts whole pages,
+//! so the gaps between live rows would fill it, and no further compaction could help.
 
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -10,7 +10,7 @@ use types::Revision;
 use crate::host::Host;
 use crate::message::{Defragmented, Message, ToFlush};
 
-/// The database is packed if at least this fraction of its used pages holds no keys or values.
+/// The database is packed if gaps take at least one in this many bytes of its used pages.
 const GAPS_ONE_IN: u64 = 8;
 
 #[derive(Default)]
@@ -21,7 +21,8 @@ pub(super) struct Packing {
 }
 
 impl Packing {
-    /// Begins to pack if that is worthwhile for `row_bytes` in pages of `used_bytes`.
+    /// Begins to pack if the pages in use (`used_bytes`) are much larger than the rows in them
+    /// (`row_bytes`), at most once per compaction.
     pub(super) fn begin_if_sparse(
         &mut self,
         (used_bytes, row_bytes): (u64, u64),

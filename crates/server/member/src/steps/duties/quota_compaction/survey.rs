@@ -15,7 +15,7 @@ use crate::shared::state::State;
 
 /// The number of samples in a full database. It keeps the error under about 1 % of its size.
 const SAMPLES: u64 = 16_384;
-/// One run reads this much, so that leases still expire on time.
+/// One batch reads this many bytes. Lease expiry runs in the same step, and must not wait long.
 const BATCH_BYTES: u64 = 4 << 20;
 /// The size of a row's header in its page.
 const ROW_HEADER_BYTES: usize = 16;
@@ -23,11 +23,13 @@ const ROW_HEADER_BYTES: usize = 16;
 /// One pass through the committed rows. It holds no view between batches.
 pub(super) struct Survey {
     next: RevKey,
-    /// One byte in each stretch of this length is sampled.
+    /// The rows are treated as one stream of bytes, cut into strides of this length. One byte of
+    /// each stride is picked, and the row that contains it stands for the whole stride.
     stride_bytes: u64,
     read_bytes: u64,
     strides: u64,
-    /// The sampled rows that are history. When the pass ends, they are sorted by `freed_at`.
+    /// The sampled rows that a compaction could delete. When the pass ends, they are sorted by
+    /// `freed_at`.
     samples: Vec<Sample>,
 }
 
@@ -96,7 +98,8 @@ impl Survey {
         let first = self.strides;
         let stride = self.stride_bytes;
 
-        // The offset varies, or a periodic workload could hide one kind of row.
+        // The picked byte has a pseudo-random offset in its stride. With a fixed offset, a workload
+        // that repeats at the length of a stride would always have the same kind of row sampled.
         let offset = |number: u64| (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % stride;
         while self.strides * stride + offset(self.strides) < self.read_bytes {
             self.strides += 1;
