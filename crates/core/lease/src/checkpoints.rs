@@ -1,12 +1,17 @@
 //! Chooses the leases whose remaining time the leader writes to the log, so that the next leader
 //! does not restart their TTLs.
 //!
-//! Such a record is a *checkpoint*. It would shorten a lease that is renewed, so a renewal is
-//! confirmed only after another entry has *cleared* the checkpoint. A checkpoint is *forgotten* if
-//! this member may have lost it in a restart: below cluster version 3.6, the database omits it.
+//! Such a record is a *checkpoint*. If the lease is renewed after its checkpoint, the next leader
+//! would still continue from the recorded time, and expire the lease early. So the renewal is
+//! confirmed only after another entry has *cleared* the checkpoint.
 //!
-//! Invariants: a lease that was renewed in this term gets no checkpoint. So at most one of its
-//!             renewals per term needs a log entry, and delayed renewals cause no further entries.
+//! Below cluster version 3.6, the database does not store checkpoints. A member that has loaded its
+//! leases from a database may therefore lack checkpoints that other members still have. Such a
+//! checkpoint is *forgotten*. The member cannot tell which leases have one, so as the leader it
+//! clears the checkpoints of all the leases that it has loaded.
+//!
+//! Invariants: once a lease was renewed in this term, it gets no further checkpoint in this term.
+//!             So a lease needs at most one clearing entry per term, however late its renewals are.
 //! Source:     etcd's v3 API; docs/decisions/0010-lease-expiry.md.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,18 +27,20 @@ const CLEARED_SECONDS: i64 = 0;
 const BATCH_LEASES: usize = 1_024;
 /// Shortest interval between batches that no renewal waits for, in milliseconds.
 const BATCH_INTERVAL_MS: u64 = 200;
-/// Entries that renewals wait for form a burst if they are less than this many milliseconds apart.
+/// The clearing entries that renewals wait for form a *burst* if each follows the commit of the
+/// previous one within this many milliseconds.
 const BURST_GAP_MS: u64 = 1_000;
 /// Once a burst has this many entries, each entry also clears checkpoints that no renewal waits
 /// for yet. Those checkpoints are written again when they are next due.
 const BURST_ENTRIES_MIN: u32 = 8;
-/// The first checkpoint is due after the TTL divided by this. Clients renew after a third.
+/// The first checkpoint is due after the TTL divided by this. Clients renew after a third of the
+/// TTL, so a lease with a healthy client normally gets no checkpoint.
 const FIRST_DIVISOR: i64 = 2;
 /// Each further checkpoint is due after the TTL divided by this.
 const FURTHER_DIVISOR: i64 = 10;
 /// The shortest time until a lease's next checkpoint.
 const INTERVAL_MIN_SECONDS: i64 = 5;
-/// The longest time until a lease's next checkpoint. etcd always uses this interval.
+/// The longest time until a lease's next checkpoint. etcd uses this interval whatever the TTL is.
 const INTERVAL_MAX_SECONDS: i64 = 300;
 
 /// The checkpoints of one term of leadership. Times are those of its [`crate::LeaseClock`].
@@ -43,7 +50,7 @@ pub struct Checkpoints {
     due_ms: BTreeMap<LeaseId, u64>,
     /// The same leases by that time, with their TTLs in seconds.
     agenda: BTreeMap<(u64, LeaseId), i64>,
-    /// The leases that have a checkpoint in the log.
+    /// The leases that have a checkpoint in the log, or in a batch that is not committed yet.
     recorded: BTreeSet<LeaseId>,
     /// The leases that may have a checkpoint on other members only.
     forgotten: BTreeSet<LeaseId>,
@@ -51,7 +58,7 @@ pub struct Checkpoints {
     awaited: BTreeSet<LeaseId>,
     next_batch_ms: u64,
     burst_until_ms: u64,
-    /// The number of awaited entries that have followed each other within [`BURST_GAP_MS`].
+    /// The number of entries in the current burst; see [`BURST_GAP_MS`].
     burst_entries: u32,
 }
 
@@ -63,7 +70,9 @@ impl Checkpoints {
         let mut checkpoints = Self { forgotten, ..Self::default() };
         for (id, lease) in table.iter() {
             if lease.has_checkpoint() {
-                // The lease has already gone without renewal for its first interval.
+                // A checkpoint shows that the lease has gone without renewal for the long first
+                // interval in an earlier term, so the next checkpoint is due after the shorter
+                // interval.
                 checkpoints.recorded(id);
                 checkpoints.schedule(0, id, lease.ttl_seconds, FURTHER_DIVISOR);
             } else {
@@ -90,8 +99,11 @@ impl Checkpoints {
         self.recorded.insert(id);
     }
 
-    /// Records a renewal, and returns whether it may be confirmed. Otherwise the next leader might
-    /// use a checkpoint instead of the TTL, and one of the next batches clears that checkpoint.
+    /// Records a renewal, and returns whether it may be confirmed to the client.
+    ///
+    /// The result is `false` if the lease may have a checkpoint, which the next leader would use
+    /// instead of the full TTL. One of the next batches clears that checkpoint, and the caller must
+    /// try again after that batch is committed.
     #[must_use]
     pub fn renewed(&mut self, id: LeaseId) -> bool {
         self.unschedule(id);
@@ -113,16 +125,17 @@ impl Checkpoints {
     ) -> Vec<(LeaseId, i64)> {
         // Clients are waiting for this entry, so the interval between batches does not apply.
         if !self.awaited.is_empty() {
-            // A client that renews its leases one at a time would wait for a log sync for each.
-            // Such a client causes a burst of entries that renewals wait for.
+            // A client that renews 1,000 leases one at a time would wait for 1,000 log syncs. Such
+            // a client shows as a burst of clearing entries, so those entries are counted.
             if now_ms >= self.burst_until_ms {
                 self.burst_entries = 0;
             }
             self.burst_entries = self.burst_entries.saturating_add(1);
             let is_burst = self.burst_entries >= BURST_ENTRIES_MIN;
 
-            // The rest of the entry clears forgotten checkpoints, which must go anyway. During a
-            // burst it also clears the known ones, so that the next renewals need not wait.
+            // The remaining room in the entry is used for forgotten checkpoints, which must be
+            // cleared anyway. During a burst, the entry also clears the recorded checkpoints of
+            // other leases, so that the client's next renewals need not wait.
             let recorded_max = if is_burst { usize::MAX } else { 0 };
             let recorded = self.recorded.iter().take(recorded_max);
             let others =
@@ -170,8 +183,9 @@ impl Checkpoints {
 
             // A lease with less than a second left is about to expire, and gets no checkpoint.
             if let Some(remaining @ 1..) = deadlines.remaining_seconds(now_ms, id) {
-                // The checkpoint counts before it is committed, because a renewal that is confirmed
-                // in the meantime would be lost when the next leader applies the checkpoint.
+                // If a renewal were confirmed while this checkpoint is on its way through the log,
+                // the next leader would apply the checkpoint and expire the lease early. So the
+                // checkpoint is treated as recorded from now on, not from its commit.
                 self.recorded(id);
                 // Rounding up ensures that the next leader does not expire the lease early.
                 batch.push((id, remaining.saturating_add(1)));

@@ -24,8 +24,8 @@ use crate::table::{Lease, Table};
 pub const RETRY_MS: u64 = 3_000;
 /// A new leader with at least this many leases spreads their deadlines over time.
 const SPREAD_FROM_LEASES: usize = 1_000;
-/// Number of leases that expire per second after a new leader has spread the deadlines. As in etcd,
-/// this gives their holders time to find the new leader.
+/// Number of leases that expire per second after a new leader has spread the deadlines. This is
+/// etcd's rate: three quarters of the 1,000 revocations per second that etcd allows.
 const SPREAD_PER_SECOND: u64 = 750;
 
 /// The result of an attempt to renew a lease.
@@ -67,10 +67,12 @@ impl Deadline {
 impl Deadlines {
     /// Starts a term at time 0, after its first entry has been applied.
     ///
-    /// The previous leader may go on confirming renewals for `grace_ms`, so a lease gets that on
-    /// top of its TTL. If there are many leases, their deadlines are also spread. A lease with a
-    /// checkpoint cannot have been renewed since, and gets its recorded time, but at least
-    /// `grace_ms` for its holder to find this leader.
+    /// The previous leader may go on confirming renewals for `grace_ms`, so a lease gets `grace_ms`
+    /// on top of its TTL. If there are many leases, their deadlines are also spread over time.
+    ///
+    /// A lease with a checkpoint has had no confirmed renewal since that checkpoint, so it gets
+    /// only the recorded time. It still gets at least `grace_ms`, so that its holder can find this
+    /// leader.
     #[must_use]
     pub fn new(table: &Table, grace_ms: u64) -> Self {
         let delays = spread(table);
@@ -112,8 +114,9 @@ impl Deadlines {
             return Renewal::Undecided;
         }
 
-        // During the grace, the previous leader may confirm a later renewal, which promises the
-        // client a full TTL. So this renewal must not take away the grace that the lease has.
+        // During the grace, the previous leader may still confirm a renewal and promise a full TTL.
+        // With a grace of 2 s and a TTL of 10 s, such a promise can last until 12 s. So a renewal
+        // here at 1 s must not move the deadline from 12 s back to 11 s.
         let earliest_ms = expires_ms.min(after(self.grace_ms, ttl_seconds));
         self.put(id, Deadline::new(ttl_seconds, after(now_ms, ttl_seconds).max(earliest_ms)));
         Renewal::Renewed(ttl_seconds)
@@ -143,8 +146,8 @@ impl Deadlines {
         self.leases.get(&id).is_some_and(|deadline| deadline.expires_ms <= now_ms)
     }
 
-    /// Returns at most `max` expired leases for revocation, the longest overdue first. Each is
-    /// returned again after [`RETRY_MS`] if it still exists.
+    /// Returns at most `max` expired leases for revocation, in the order in which they became due.
+    /// A returned lease is due again after [`RETRY_MS`] if it still exists.
     pub fn due(&mut self, now_ms: u64, max: usize) -> Vec<LeaseId> {
         let mut due = Vec::new();
         while due.len() < max
@@ -168,8 +171,8 @@ impl Deadlines {
         self.agenda.first().map(|(look_ms, _)| *look_ms)
     }
 
-    /// All leases with their expiry times in milliseconds. They are not sorted, so that a caller
-    /// which holds a lock can release it before sorting.
+    /// All leases with their expiry times in milliseconds. They are not sorted by time, so that a
+    /// caller which holds a lock can release it before sorting.
     #[must_use]
     pub fn expiries(&self) -> Vec<(u64, LeaseId)> {
         self.leases.iter().map(|(id, deadline)| (deadline.expires_ms, *id)).collect()
@@ -202,15 +205,17 @@ fn after(start_ms: u64, seconds: i64) -> u64 {
     start_ms.saturating_add(u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000))
 }
 
-/// Computes for each lease the delay in milliseconds that keeps the number of leases expiring in
-/// one second below [`SPREAD_PER_SECOND`]. The formula is etcd's, but in milliseconds.
+/// Computes by how many milliseconds to delay each lease's deadline, so that only about
+/// [`SPREAD_PER_SECOND`] leases expire in one second. Leases without a delay are omitted. The
+/// formula is etcd's, but in milliseconds.
 fn spread(table: &Table) -> BTreeMap<LeaseId, u64> {
     let mut delays = BTreeMap::new();
     if table.iter().len() < SPREAD_FROM_LEASES {
         return delays;
     }
 
-    // Leases with a checkpoint are left out, because it includes the delay from an earlier term.
+    // Leases with a checkpoint are left out, because their recorded time already includes any delay
+    // from an earlier term.
     let restarted = table.iter().filter(|(_, lease)| !lease.has_checkpoint());
     let mut leases: Vec<(u64, LeaseId)> =
         restarted.map(|(id, lease)| (after(0, lease.ttl_seconds), id)).collect();

@@ -3,8 +3,9 @@
 //! An *attempt* passes renewals to the leader. A renewal is *undecided* until an attempt yields its
 //! response, and *overdue* once it has been undecided for [`ORDER_TIMEOUT_MS`].
 //!
-//! Invariants: each attempt includes all undecided renewals. So no renewal waits for another before
-//!             it extends its lease, and the responses for one lease keep their order.
+//! Invariants: each attempt includes all undecided renewals. So a renewal that has to be repeated
+//!             does not keep later renewals from extending their leases, and the responses for one
+//!             lease keep their order.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,8 +15,9 @@ use crate::deadlines::Renewal;
 
 /// Maximum number of renewals in a [`RenewalQueue`]. Further ones stay unread in the connection.
 pub const RENEWALS_MAX: usize = 1_024;
-/// How long an undecided renewal holds back later responses, in milliseconds. Clients give up on a
-/// lease that gets no response, so order matters less after that.
+/// How long an undecided renewal holds back later responses, in milliseconds. A client gives up on
+/// a lease whose renewals get no response, so one stuck renewal must not delay the responses for
+/// other leases for long. After this time, those responses are sent out of order.
 const ORDER_TIMEOUT_MS: u64 = 1_000;
 /// The shortest backoff between attempts, which keeps a new renewal from retrying in a busy loop.
 const BACKOFF_MIN_MS: u64 = 1;
@@ -72,8 +74,9 @@ impl RenewalQueue {
         self.0.iter().filter(|queued| queued.response.is_none()).map(|queued| queued.id).collect()
     }
 
-    /// Records the results for the first leases of [`RenewalQueue::undecided`], and the revision
-    /// from before the attempt.
+    /// Records the results of an attempt, which are in the order of [`RenewalQueue::undecided`].
+    /// Renewals beyond the end of `results` stay undecided. `revision` is the store's revision from
+    /// before the attempt, for the response headers.
     pub fn record(&mut self, results: &[Renewal], revision: Revision) {
         let undecided = self.0.iter_mut().filter(|queued| queued.response.is_none());
         for (queued, result) in undecided.zip(results) {
@@ -92,8 +95,8 @@ impl RenewalQueue {
         }
     }
 
-    /// Merges the undecided renewals of each lease into the first, which then stands for all their
-    /// responses.
+    /// Merges the undecided renewals of each lease into one queue entry, at the position of the
+    /// first. The client still gets one response for each merged renewal.
     fn merge_repetitions(&mut self) {
         let mut counts = BTreeMap::new();
         for queued in self.0.iter().filter(|queued| queued.response.is_none()) {

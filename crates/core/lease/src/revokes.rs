@@ -14,10 +14,11 @@ use types::LeaseId;
 
 use crate::deadlines::Deadlines;
 
-/// Shortest interval between two checks of the deadlines, in milliseconds.
+/// Shortest interval between two regular checks of the deadlines, in milliseconds.
+/// [`Revokes::next`] checks sooner if the last check has left expired leases behind.
 pub const CHECK_INTERVAL_MS: u64 = 500;
-/// Size of the queue of expired leases. Further leases stay in [`Deadlines`] until the queue is
-/// empty.
+/// Size of the queue of expired leases. Further leases stay in [`Deadlines`] until a later check
+/// finds room for them.
 const QUEUED_MAX: usize = 500;
 /// Maximum number of revokes that are proposed but not yet applied. They share log syncs, and a
 /// client's write waits for at most this many revokes.
@@ -39,8 +40,8 @@ impl Revokes {
         Self::default()
     }
 
-    /// Fills the queue with expired leases. Must be called within [`CHECK_INTERVAL_MS`] of
-    /// [`Deadlines::next_due_ms`].
+    /// Fills the queue with expired leases. Must be called at most [`CHECK_INTERVAL_MS`] after the
+    /// time that [`Deadlines::next_due_ms`] returns.
     pub fn check(&mut self, now_ms: u64, deadlines: &mut Deadlines) {
         let waiting: BTreeSet<LeaseId> = self.queued.iter().copied().collect();
         let room = QUEUED_MAX.saturating_sub(waiting.len());
@@ -56,7 +57,8 @@ impl Revokes {
     /// no longer expired are skipped: they may have been revoked and granted again.
     pub fn next(&mut self, now_ms: u64, deadlines: &mut Deadlines) -> Option<LeaseId> {
         while self.in_flight.len() < IN_FLIGHT_MAX {
-            // Waiting for the next regular check would cap the rate at one queue per interval.
+            // The last check ran out of room. Waiting for the next regular check would limit the
+            // revokes to `QUEUED_MAX` per `CHECK_INTERVAL_MS`, so the queue is refilled at once.
             if self.queued.is_empty() && self.has_more {
                 self.check(now_ms, deadlines);
             }

@@ -9,7 +9,8 @@ use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use crate::table::Table;
 
 /// A handle to a [`Table`]. Permission checks need the keys of a lease, and must not wait for a
-/// log entry that takes seconds. So the table is locked for single changes, never for a whole entry.
+/// log entry that takes seconds to apply. So the table is locked for single changes, never for a
+/// whole entry.
 #[derive(Clone, Debug)]
 pub struct SharedTable(Arc<RwLock<Table>>);
 

@@ -1,7 +1,8 @@
 //! The table of leases.
 //!
-//! A large delete detaches its keys from their leases in steps. Until then the keys are *hidden*:
-//! still attached, but not listed as keys of their leases.
+//! A delete of many keys takes effect at once, but detaches the keys from their leases later, in
+//! steps. In between, the keys are *hidden*: they are still attached, but [`Table::keys`] omits
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -17,7 +18,7 @@ pub const TTL_MAX_SECONDS: i64 = 9_000_000_000;
 pub struct Lease {
     /// The granted TTL in seconds.
     pub ttl_seconds: i64,
-    /// The remaining TTL in seconds at the last checkpoint, or 0 if there was none.
+    /// The remaining TTL in seconds at the last checkpoint, or 0 if the lease has no checkpoint.
     pub remaining_ttl_seconds: i64,
     keys: BTreeSet<Bytes>,
 }
@@ -34,7 +35,8 @@ pub struct Table {
     leases: BTreeMap<LeaseId, Lease>,
     /// The keys in these ranges are deleted, but not detached yet.
     hidden: RangeSet,
-    /// The keys in `hidden` that were attached after their deletion.
+    /// The keys in the `hidden` ranges that were put and attached again after the delete. They are
+    /// not hidden.
     recreated: BTreeSet<Bytes>,
 }
 
@@ -148,7 +150,8 @@ impl Table {
         self.get(id).map_or(0, |lease| lease.keys.len())
     }
 
-    /// Leaves the keys that are now in these ranges out of [`Table::keys`].
+    /// Hides the keys that are in these ranges at the time of the call: [`Table::keys`] omits them.
+    /// A key that is attached later is not hidden.
     pub fn hide(&mut self, ranges: impl Iterator<Item = KeyRange>) {
         let ranges: RangeSet = ranges.collect();
         // The new delete also covers the keys that were recreated after an earlier delete.
