@@ -2,8 +2,9 @@
 //!
 //! Owns:       nothing but the list.
 //! Uses:       `types`.
-//! Never:      blocks for a time that grows with the length of the list. The list is stored in
-//!             blocks, so that adding a change or removing the first one moves at most one block.
+//! Never:      moves the whole list in memory, which would stall the store for a key with many
+//!             revisions. The list is stored in blocks, so that adding a change or removing the
+//!             first one moves at most one block.
 //! Invariants: there is at least one change; all blocks in `older` are full.
 //! Source:     etcd's v3 API.
 
@@ -27,9 +28,10 @@ pub(crate) struct Change {
 /// What a change has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A pair without a lease. The index can tell all its fields except the value.
+    /// A put without a lease. The index can reconstruct all fields of its pair except the value.
     Put = 0,
-    /// A pair with a lease, which only its row names once the key has changed again.
+    /// A put with a lease. Once the key has changed again, the index no longer has the lease ID,
+    /// which must then be read from the database.
     LeasedPut = 1,
     Tombstone = 2,
 }
@@ -135,7 +137,8 @@ impl Changes {
             self.older.get_or_insert_default().blocks.push_back(full);
         }
 
-        // Most deleted keys do not return, so a tombstone reserves no room for further changes.
+        // The first push would allocate room for several changes. Most deleted keys are never put
+        // again, so for a tombstone only the one slot that is needed is allocated.
         if change.is_tombstone() && self.newer.is_empty() {
             self.newer.reserve_exact(1);
         }

@@ -77,7 +77,8 @@ fn check_key(key: &[u8]) -> Result<(), EtcdError> {
 fn check_ops(request: &TxnRequest, ops_max: usize, levels: usize) -> Result<(), EtcdError> {
     let levels = levels.checked_sub(1).ok_or(EtcdError::TooManyOps)?;
 
-    // The longest of the three lists counts, and nested transactions get what is left.
+    // The longest of the three lists counts against the limit. Each nested transaction may have as
+    // many operations as are left after that.
     let ops = request.compare.len().max(request.success.len()).max(request.failure.len());
     let left = ops_max.checked_sub(ops).ok_or(EtcdError::TooManyOps)?;
 
@@ -177,8 +178,9 @@ impl Ranges {
             return;
         }
 
-        // `contains` checks a single range, so the ranges must stay disjoint. The new range absorbs
-        // an earlier range that reaches its start, and then all ranges that start within it.
+        // `contains` looks only at the last range that starts at or before a key, so the ranges
+        // must stay disjoint. The new range absorbs an earlier range that reaches its start, and
+        // then all ranges that start within it.
         let before = self.0.range(..=start.clone()).next_back();
         if let Some((other, other_end)) = before.filter(|(_, other_end)| **other_end >= start) {
             end = end.max(other_end.clone());

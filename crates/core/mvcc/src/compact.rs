@@ -89,9 +89,11 @@ impl Store {
             || key.is_empty() && self.raise_at(at) == Some(revision)
     }
 
-    /// The oldest revision at which a new compaction would delete the row of `key` at `revision`;
-    /// `None` if none would yet. A tombstone of the current revision counts as freed there, although
-    /// it stays until a compaction after the next write.
+    /// The oldest revision at which a new compaction would delete the row of `key` at `revision`,
+    /// or `None` if no compaction that is possible now would delete that row.
+    ///
+    /// The result is inexact for a tombstone of the current revision. It is the current revision,
+    /// although only a compaction after the next write can delete that tombstone.
     #[must_use]
     pub fn freed_at(&self, key: &[u8], revision: RevKey) -> Option<Revision> {
         let entry = self.index.get(key)?;
@@ -124,8 +126,8 @@ impl Store {
     }
 
     /// Records that the compaction at revision `at` has deleted all its rows, and returns the
-    /// database operations that store this. A later compaction from an installed snapshot is not
-    /// overwritten.
+    /// database operations that store this. A snapshot that was installed in the meantime may have
+    /// brought a later finished compaction, so the recorded revision never decreases.
     pub fn compact_finish(&mut self, at: Revision) -> Vec<Op> {
         self.finished_compaction = self.finished_compaction.max(at.min(self.compacted_revision));
         vec![put_marker(FINISHED, self.finished_compaction)]

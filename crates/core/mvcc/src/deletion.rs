@@ -43,18 +43,20 @@ impl Store {
     }
 
     /// If a delete covers this key but has not written its tombstone yet, returns the revision of
-    /// that delete's next tombstone.
+    /// the next tombstone of the part that has the key. The main revision is that of the delete;
+    /// the key's own sub revision may be higher.
     #[inline]
     pub(crate) fn pending_tombstone(&self, entry: &KeyEntry) -> Option<RevKey> {
-        // A span also contains the keys that already have tombstones, and these get no second one.
+        // A span's range can include keys that were deleted earlier. They get no second tombstone.
         if self.unfinished_delete().is_none() || entry.latest().is_none() {
             return None;
         }
         self.deletions.covering(entry.key())
     }
 
-    /// If `key` lies in a range of an unfinished delete that comes before `end`, returns the
-    /// last entry of that range that lacks its tombstone. A list can skip to there.
+    /// If `key` lies in a span whose delete comes before the revision `end`, returns the last entry
+    /// of the span that lacks its tombstone. A read that sees the delete finds no live key in the
+    /// span, so it can skip to that entry.
     pub(crate) fn end_of_pending(&self, key: &[u8], end: RevKey) -> Option<&KeyEntry> {
         let (_, span) = self.deletions.span_around(key).filter(|(part, _)| part.next < end)?;
         self.index.nth_live(self.index.rank(span.end.as_deref()).checked_sub(1)?)
@@ -66,8 +68,8 @@ impl Store {
         self.count_without_deletes(from, until, Revision::MAX)
     }
 
-    /// The number of keys in `from..until` that have no tombstone, and get none from the unfinished
-    /// deletes up to the revision `through`.
+    /// The number of keys in `from..until` that have no tombstone, minus the keys that are covered
+    /// by unfinished deletes at or before the revision `through`.
     pub(crate) fn count_without_deletes(
         &self,
         from: &[u8],
@@ -117,8 +119,8 @@ impl Store {
         self.index.range(Bound::Included(&span.start), end, Wanted::LIVE)
     }
 
-    /// Leaves the live keys of a range to later steps, and returns their number. `first` is the
-    /// revision of the first tombstone.
+    /// Marks the live keys of a range as deleted, and returns their number. Later steps write their
+    /// tombstones; `first` is the revision of the first tombstone.
     pub(crate) fn defer_range(&mut self, range: &KeyRange, first: RevKey) -> usize {
         // A key that an earlier delete covers belongs to that delete. So each gap between the
         // existing spans becomes a part, and the keys in lists are not counted.
@@ -132,7 +134,8 @@ impl Store {
         total
     }
 
-    /// Leaves these keys, which must be live, to later steps.
+    /// Like [`Store::defer_range`], for the keys of a lease, which must be live. `next` is the
+    /// revision of the first tombstone.
     pub(crate) fn defer_keys(&mut self, keys: BTreeSet<Bytes>, next: RevKey) {
         let count = keys.len();
         let keys = Keys::List(List::new(keys));
@@ -190,8 +193,10 @@ impl Store {
     }
 
     /// Writes the next tombstones of the oldest unfinished delete, visiting at most
-    /// [`Limits::keys_at_once`](crate::Limits) keys. With a `key`, instead takes only that key out of
-    /// a delete that covers it. Returns `None` if there is no such delete. The `reply` of the
+    /// [`Limits::keys_at_once`](crate::Limits) keys. With a `key`, writes only the tombstone of
+    /// that key instead, so that the key can be put again.
+    ///
+    /// Returns `None` if no delete is unfinished, or if none covers `key`. The `reply` of the
     /// outcome is the revision of the step's first row and event.
     pub fn delete_step(&mut self, key: Option<&Bytes>) -> Option<Outcome<RevKey>> {
         let id = match key {
@@ -242,7 +247,8 @@ impl Store {
 
     /// Like [`Store::take_first`], for one key that the part covers. The key need not exist.
     fn take_key(&mut self, part: Part, key: &Bytes) -> (RevKey, Vec<Bytes>) {
-        // A slice would keep the whole request in memory.
+        // `key` may share the buffer of its request, and storing it would keep that buffer in
+        // memory.
         let key = Bytes::copy_from_slice(key);
         let Part { keys, next, count } = part;
 

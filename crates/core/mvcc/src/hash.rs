@@ -43,8 +43,8 @@ pub struct HashReply {
 pub struct HashPlan {
     revision: Revision,
     compacted: Revision,
-    /// Which revisions at or before `compacted` to include: those that a compaction at `revision`
-    /// would keep.
+    /// The rows at or before `compacted` that the hash includes: the puts that a compaction at
+    /// `revision` would keep.
     keep: Vec<RevKey>,
     /// The next key of the index to visit; `None` when the plan is complete.
     next: Option<Vec<u8>>,
@@ -87,8 +87,9 @@ impl Store {
         let compacted = self.compacted_revision;
         let raise = self.raise_at(revision);
 
-        // The index only has to tell which compacted rows count. If nothing is compacted, every row
-        // counts, and the plan needs no steps. Neither does a negative revision, which has no rows.
+        // The steps search the index for the rows at or before the compacted revision that the hash
+        // includes. Without a compaction, it includes every row, so the plan needs no steps. A
+        // negative revision has no rows, and needs no steps either.
         let is_compacted = compacted > Revision::ZERO;
         let needs_steps = is_compacted && revision > Revision::ZERO;
 
@@ -104,8 +105,8 @@ impl Store {
     }
 }
 
-/// Computes the pre-compaction hash at a compaction's revision, from the rows that the compaction
-/// reads anyway.
+/// Computes the hash that [`Store::hash_kv`] would have returned for a compaction's revision just
+/// before that compaction. It uses the rows that the compaction reads anyway.
 #[derive(Clone, Copy, Debug)]
 pub struct CompactionHash {
     reply: HashReply,
@@ -127,8 +128,9 @@ impl CompactionHash {
 
     /// Takes the next row into account. `is_kept` is what [`Store::compaction_keeps`] says about it.
     pub fn add(&mut self, revision: RevKey, tombstone: bool, value: &[u8], is_kept: bool) {
-        // This follows `HashPlan::covers`: of the rows that the previous compaction has left, only
-        // those count that are still live at the hashed revision.
+        // The rule is that of `HashPlan::covers`. A row after the previous compaction always
+        // counts. An older row counts only if it is a put that is still visible at the hashed
+        // revision.
         let is_live = is_kept && !tombstone;
         if is_live || revision.main > self.reply.compact_revision {
             self.reply.hash = with_row(self.reply.hash, revision, tombstone, value);
@@ -145,7 +147,8 @@ impl CompactionHash {
         self.reply
     }
 
-    /// Whether etcd is sure to have the same hash. It may differ if no key exists at the revision.
+    /// Whether Go's etcd is sure to compute the same hash, that is, whether the hash is
+    /// unambiguous.
     #[must_use]
     pub fn is_comparable(&self) -> bool {
         !self.reply.may_be_ambiguous
@@ -238,8 +241,8 @@ impl HashPlan {
     }
 
     /// Whether the hash includes the row at `revision`. Rows that a compaction may have deleted on
-    /// some member are excluded. This includes every tombstone at or before the compacted revision,
-    /// because older releases delete these tombstones.
+    /// some member are excluded. So is every tombstone at or before the compacted revision: newer
+    /// releases of etcd keep a tombstone at exactly that revision, but older releases delete it.
     ///
     /// etcd differs in one case: if a compaction at the hashed revision would keep nothing, it
     /// includes all rows that still exist. Its hash then changes while the compaction runs, so this

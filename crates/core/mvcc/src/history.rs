@@ -3,7 +3,7 @@
 //! Owns:       nothing.
 //! Uses:       `types`.
 //! Never:      reads anything itself; the callers of this crate implement both traits.
-//! Invariants: a fault never becomes a result that a client sees.
+//! Invariants: a failed read is a fault of this member, never the result of a client's request.
 //! Source:     ARCHITECTURE.md (rules that hold everywhere).
 
 use std::ops::ControlFlow;

@@ -11,8 +11,8 @@
 //!
 //! Owns:       the revisions of one key.
 //! Uses:       `changes`, `kv`, `latest`, `types`.
-//! Never:      keeps values of older revisions; keeps a larger buffer in memory by pointing into
-//!             it.
+//! Never:      keeps values of older revisions; holds a slice of a larger buffer, which would keep
+//!             that whole buffer in memory.
 //! Invariants: there is at least one change, and changes ascend. `latest` exists exactly if the
 //!             last change is a put. A tombstone never follows a tombstone. `Single` is used
 //!             wherever possible.
@@ -196,10 +196,13 @@ impl KeyEntry {
 
     /// The create revision and the version of the put at `position`.
     pub(crate) fn origin(&self, position: usize) -> Origin {
-        // If the key was not deleted after `position`, the version of its latest pair has counted
-        // the later puts. Subtracting them saves a walk through the changes. A create revision
-        // before the put proves that; an equal one does not, because one transaction can put a key,
-        // delete it and put it again.
+        // Each put raises the version by one. So if the key was not deleted after `position`, the
+        // version at `position` is the latest version minus the number of later puts, which saves a
+        // walk through the changes.
+        //
+        // The key was not deleted since if its latest pair has a create revision before the put. An
+        // equal revision is no proof, because one transaction can put a key, delete it and put it
+        // again.
         let later_puts = self.len() - 1 - position;
         if let Some(view) = self.latest().map(Latest::without_value)
             && (later_puts == 0 || view.create_revision < self.change(position).main)
@@ -240,8 +243,8 @@ impl KeyEntry {
         }
     }
 
-    /// Replaces the latest pair with its [stub](Latest::stub), and updates `held_bytes`, which
-    /// includes this entry.
+    /// Replaces the latest pair with its [stub](Latest::stub), which has no value. `held_bytes` is
+    /// a total that includes this entry's pair, and is adjusted to the size of the stub.
     pub(crate) fn drop_value(&mut self, held_bytes: &mut usize, memory_bytes: usize) {
         let revision = self.last().revision();
         let latest = match self {
@@ -492,8 +495,7 @@ impl KeyEntry {
             assert_eq!(chain.first, Origin::default(), "origin of tombstone of key {key:?}");
         }
 
-        // A restore that raises the revision (`--bump-revision`) adds a row with an empty value
-        // (internals/disk-formats.md).
+        // A deleted key has no latest pair to compare with its changes.
         let Some(latest) = chain.latest.as_ref().filter(|latest| latest.bytes() > 0) else {
             return;
         };

@@ -1,5 +1,8 @@
 //! The multi-version key-value store: key index, revisions, ranges, transactions, compaction, hash.
 //!
+//! A *row* is an entry of the database's `key` bucket: one put or tombstone, stored under its
+//! revision. A *pair* is an encoded `KeyValue` message, which is what the row of a put contains.
+//!
 //! Owns:       the key index (each key with its revisions and its latest pair) and the store's
 //!             revisions.
 //! Uses:       `types`, the request messages of `proto`, `prost`'s varints, `crc32c`.

@@ -11,9 +11,10 @@ const SMALL_RESERVE_DIVISOR: usize = 4;
 pub struct Limits {
     /// While the latest pairs take more bytes than this, new values are kept only in the database.
     pub memory_bytes: usize,
-    /// A request that deletes more keys is carried out in steps of this many; see
-    /// [`Store::delete_step`](crate::Store::delete_step). The ranges within a write visit this many
-    /// keys, and leave the rest [unread](crate::Unread).
+    /// A request that deletes more keys than this is carried out in steps of this many keys; see
+    /// [`Store::delete_step`](crate::Store::delete_step). The range operations of a writing
+    /// transaction together also visit about this many keys at most. The rest is [read
+    /// later](crate::Unread).
     pub keys_at_once: usize,
 }
 

@@ -35,8 +35,9 @@ pub fn first_of(name: &[u8]) -> RangeRequest {
     }
 }
 
-/// Returns the request for the contender that was created at a revision, and for its predecessor.
-/// `queue` is from [`first_of`].
+/// Returns the request for the two newest keys of a queue that were created at or before
+/// `max_create_revision`. Given the create revision of a contender's key, these are that key and
+/// its predecessor. `queue` is from [`first_of`].
 #[must_use]
 pub fn last_two(queue: &RangeRequest, max_create_revision: Revision) -> RangeRequest {
     let sort_order = SortOrder::Descend.into();

@@ -59,8 +59,8 @@ pub enum CursorStep {
 pub struct RangeCursor {
     range: KeyRange,
     read_revision: Revision,
-    /// For a range between two changes of a transaction: the first change of `read_revision` that
-    /// the range does not see.
+    /// A range in a writing transaction sees only the changes of the operations before it. This is
+    /// the sub revision of the first change of `read_revision` that such a range does not see.
     unseen_sub: Option<i64>,
     header_revision: Revision,
     limit: Option<usize>,
@@ -89,7 +89,8 @@ enum Shape {
     CountOnly,
     /// Pairs without their values. Only an old pair with a lease must be read from its row.
     Keys,
-    /// Like `Keys`, but pairs that are in memory keep their values, which saves a copy.
+    /// For a caller that ignores values. Like `Keys`, but a pair that is in memory is returned with
+    /// its value, because removing the value would take a copy.
     Fields,
     /// Like `Keys`, but the values are read for sorting and then removed.
     KeysByValue,
@@ -136,8 +137,8 @@ impl Store {
         match stepped.map(|cursor| cursor.assemble(history, &Unlimited)) {
             Err(error) => Ok(Err(error)),
             Ok(Ok(reply)) => Ok(Ok(reply)),
-            // The store is locked, so no compaction can have deleted a row since the range began. A
-            // missing row is therefore a fault of this member.
+            // The store cannot change during this call, so no compaction has deleted a row since
+            // the range began. A missing row is therefore a fault of this member.
             Ok(Err(Interrupted::Missing(at))) => Err(HistoryError(format!("no row at {at:?}"))),
             Ok(Err(other)) => other.into_result(),
         }
@@ -173,8 +174,8 @@ impl Store {
         let order = Order::of(request);
         let filters = Filters::of(request);
 
-        // For a request without a sort order, etcd applies the limit first: it selects the first
-        // pairs in key order, and then sorts these by the sort target (`txn/range.go`).
+        // For a request without a sort order or filters, etcd reads only the first `limit + 1`
+        // pairs in key order. It then sorts just these by the sort target (`txn/range.go`).
         let is_cut_first = request.sort_order == i32::from(SortOrder::None) && !filters.any();
 
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
@@ -228,8 +229,9 @@ impl RangeCursor {
         self.read_revision
     }
 
-    /// Hides the change `next` and all later ones from a range of the transaction that makes them.
-    /// The cursor can then continue after that transaction.
+    /// Makes a range inside a writing transaction ignore that transaction's change `next` and all
+    /// later changes. The cursor then gives the same result even if it continues after the
+    /// transaction.
     pub(crate) fn stop_before(&mut self, next: RevKey) {
         // A range at an older revision sees none of the transaction's changes anyway.
         if self.read_revision == next.main {
@@ -237,8 +239,9 @@ impl RangeCursor {
         }
     }
 
-    /// The newest revision of which the range sees all changes. It needs no rows that a compaction
-    /// at this revision deletes.
+    /// The newest revision of which the range sees all changes: `read_revision`, or the revision
+    /// before it if the range sees only a part of a transaction. A compaction at this revision
+    /// deletes no row that the range needs.
     fn whole_revision(&self) -> Revision {
         self.read_revision - i64::from(self.unseen_sub.is_some())
     }
@@ -278,8 +281,9 @@ impl RangeCursor {
         store: &Store,
         keys_max: usize,
     ) -> Result<(CursorStep, usize), EtcdError> {
-        // A compaction only delays its deletions for this read. Once they have begun, the index may
-        // lack keys of this revision, and the result would be incomplete.
+        // A compaction waits for reads of older revisions, but only for a limited time. Once it has
+        // begun to delete rows, the index may lack keys of this revision, and the result would be
+        // incomplete.
         if self.whole_revision() < store.trimmed_revision {
             return Err(EtcdError::Compacted);
         }
@@ -314,8 +318,8 @@ impl RangeCursor {
         let mut entries = store.entries(&range, after.as_deref(), wanted);
 
         // If the range sees every change in the index, the latest pair of each key is the answer.
-        // While a transaction makes its changes, the index is at `header_revision`, one revision
-        // ahead of `current_revision` of the store.
+        // `current_revision` alone cannot tell that: while a transaction makes its changes, the
+        // index already has changes of the next revision, which is then `header_revision`.
         let is_newest = whole >= store.current_revision.max(self.header_revision);
         let sees_delete = store.unfinished_delete().is_some_and(|at| at <= self.read_revision);
         let is_plain_list = self.shape == Shape::Full
@@ -448,7 +452,8 @@ impl RangeCursor {
         self.assemble(history, memory).map_or_else(Interrupted::into_result, |reply| Ok(Ok(reply)))
     }
 
-    /// Returns the pairs of a range without a sort or limit, and reads none of them.
+    /// Returns the collected pairs without reading any from the database. Only for a range without
+    /// a sort or a limit.
     pub(crate) fn into_pairs(self) -> impl Iterator<Item = PairRef> {
         self.items.into_iter().map(|item| item.pair)
     }
@@ -497,8 +502,8 @@ impl RangeCursor {
         self.items.push(item);
     }
 
-    /// Whether the remaining keys are counted without visiting each. The index can do that only
-    /// for whole revisions.
+    /// Whether the remaining keys are counted without visiting each. The index can count like that
+    /// only at the end of a revision, not between two changes of a transaction.
     fn counts_in_bulk(&self) -> bool {
         self.only_counts() && self.unseen_sub.is_none()
     }

@@ -153,7 +153,8 @@ impl ReadTxn {
     ) -> Result<Result<ReadBranch, EtcdError>, HistoryError> {
         let mut succeeded = true;
         for (compare, cursor) in self.compares.iter().zip(self.cursors) {
-            // One value at a time is enough, however large the range is.
+            // The pairs are loaded and compared one at a time, so a large range needs little
+            // memory.
             let mut is_compacted = false;
             let pairs = cursor.into_pairs().map_while(|pair| {
                 let pair = pair.load(history).transpose();

@@ -121,6 +121,7 @@ impl Restorer {
         store.compacted_revision = compacted;
         store.trimmed_revision = compacted;
 
+        // The current revision normally comes from the last row, but that may be a tombstone.
         // The compaction may have deleted the newest rows, but the revision must not go back.
         store.current_revision = store.current_revision.max(compacted);
         Self { store, runs: Vec::new() }
@@ -215,7 +216,8 @@ impl Run {
         let first = self.bounds.map_or(revision, |(first, _)| first);
         self.bounds = Some((first, revision));
 
-        // A restore that raises the revision adds a row without a key, which no read may find.
+        // Restoring a snapshot with `--bump-revision` adds a row without a key. No read may find
+        // that row, so it stays out of the index.
         if view.key.is_empty() && !tombstone {
             self.raises.push(revision);
             return Ok(());
@@ -272,8 +274,9 @@ impl Run {
         merge(&mut chunk);
         self.held_bytes += held_bytes(&chunk);
 
-        // The sort has mixed the chunk's items with and without values, so dropping values must
-        // resume no later than at the start of the chunk.
+        // Values are dropped from the front, and `without_values` marks how far that has come. The
+        // sort has mixed the chunk's items with and without values, so the mark must not lie inside
+        // the chunk.
         self.without_values = self.without_values.min(self.sorted);
 
         if self.items.is_empty() {
@@ -327,8 +330,8 @@ fn merge_runs(mut runs: Vec<Run>) -> impl Iterator<Item = KeyEntry> {
     })
 }
 
-/// Sorts the entries by key and joins those of the same key. `items` must be in the order of
-/// revisions. The sort is stable, so the entries of a key stay in this order; it is also fast for
+/// Sorts the entries by key and joins those of the same key. The entries of each key must be in the
+/// order of their revisions. The sort is stable, so they stay in this order; it is also fast for
 /// chunks that are already sorted.
 fn merge(items: &mut Vec<Item>) {
     items.sort_by(Item::compare);

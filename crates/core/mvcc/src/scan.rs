@@ -89,8 +89,9 @@ impl Store {
             .collect()
     }
 
-    /// The position of a key's newest change at the compacted revision. A tombstone that is not
-    /// written yet comes after the last position.
+    /// The position of a key's oldest change that is not compacted away: its newest change at or
+    /// before the compacted revision, or else its first change. If that change is a tombstone that
+    /// a large delete has not written yet, the result is one past the last position.
     fn oldest_kept(&self, entry: &KeyEntry) -> usize {
         if self.pending_tombstone(entry).is_some_and(|at| at.main <= self.compacted_revision) {
             return entry.len();

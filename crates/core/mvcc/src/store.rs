@@ -27,9 +27,10 @@ pub const NEVER_COMPACTED: Revision = Revision(-1);
 #[derive(Clone, Debug)]
 pub struct Store {
     pub(crate) index: Tree<KeyEntry>,
-    /// The revisions of the rows without a key, ascending. A restore that raises the revision
-    /// writes such a row. etcd compacts and hashes these rows as changes of the empty key, and so
-    /// does this store; but they are not in the index, so no read can find them.
+    /// The revisions of the rows without a key, ascending. Restoring a snapshot with
+    /// `--bump-revision` writes such a row to raise the revision. etcd compacts and hashes these
+    /// rows as changes of the empty key, and so does this store; but they are not in the index, so
+    /// no read can find them.
     pub(crate) raises: Vec<RevKey>,
     pub(crate) current_revision: Revision,
     pub(crate) compacted_revision: Revision,
@@ -45,7 +46,8 @@ pub struct Store {
     pub(crate) deletions: Deletions,
 }
 
-/// Two stores are equal if their data is equal. The progress of compactions is not compared.
+/// Two stores are equal if they have the same index entries, revision bumps, and current, compacted
+/// and finished revisions. `trimmed_revision`, the limits and unfinished deletes are not compared.
 impl PartialEq for Store {
     fn eq(&self, other: &Self) -> bool {
         self.index.iter().eq(other.index.iter())

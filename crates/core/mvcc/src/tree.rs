@@ -109,7 +109,7 @@ impl<E, const MAX: usize> Default for Tree<E, MAX> {
 }
 
 impl<E: Entry, const MAX: usize> Tree<E, MAX> {
-    /// The number of entries, including dead ones.
+    /// The number of entries, including those that are not live.
     pub(crate) fn len(&self) -> usize {
         self.counts.all
     }
@@ -248,8 +248,9 @@ fn insert_child<E: Entry, const MAX: usize>(
         return None;
     }
 
-    // As with leaves, an insert at the end leaves the old node nearly full. In that case the cut
-    // must be below `at`, or the child would go into the full node and leave the new node empty.
+    // As with leaves, an insert at the end leaves the old node nearly full, so that ascending keys
+    // fill the nodes. The cut is then at `MAX - 1`: with a cut at `MAX`, `at > cut` would be false,
+    // and the child would go into the full node.
     let cut = if at == MAX { MAX - 1 } else { MAX / 2 };
     let mut right = split(children, cut);
     if at > cut {
@@ -346,8 +347,8 @@ fn join<E>(children: &mut Vec<Child<E>>, left: usize) {
         }
         (Node::Inner(inner), Node::Inner(mut more)) => {
             let more = more.children_mut();
-            // The lower bound of this child was ignored while it was the first, but counts from
-            // here on.
+            // The first child of the right node has no valid lower bound, because that of a first
+            // child is ignored. After the join it needs one, and takes the bound of the right node.
             if let Some(first) = more.first_mut() {
                 first.low = right.low;
             }

@@ -239,8 +239,9 @@ impl Store {
 
     /// Checks all operations of the selected branches.
     ///
-    /// The error of any put comes before that of a range, as in etcd 3.5. etcd 3.7 takes the first
-    /// error in the order of the operations; either way, nothing is written.
+    /// All puts are checked before all ranges, so if both a put and a range are invalid, the client
+    /// gets the put's error, as in etcd 3.5. etcd 3.7 returns the first error in the order of the
+    /// operations. Either way, nothing is written.
     #[inline]
     fn check_all(&self, path: &Path<'_>, leases: &dyn LeaseView) -> Result<(), EtcdError> {
         self.check_path(path, &|store, op| store.check_put_op(op, leases))?;
@@ -284,8 +285,10 @@ impl Store {
         if known { Ok(()) } else { Err(EtcdError::LeaseNotFound) }
     }
 
-    /// Checks the revision of a range inside a transaction. Only revision 0 means the latest one
-    /// here; after any compaction, a negative revision is refused as compacted.
+    /// Checks the revision of a range inside a transaction. As in etcd, a negative revision is
+    /// compared with the compacted revision like any other, although it means "latest" outside a
+    /// transaction. So it is refused as compacted, except for -1 in a store that was never
+    /// compacted.
     pub(crate) fn check_range_op(&self, op: &Request) -> Result<(), EtcdError> {
         let Request::RequestRange(range) = op else { return Ok(()) };
         match range.revision {
@@ -341,7 +344,8 @@ fn execute(
                     revision: Revision::ZERO,
                 })
             }
-            // An operation without content. Every etcd release refuses it before it is proposed.
+            // An operation without content. `check_txn` refuses it before it is proposed, as etcd
+            // does.
             None => continue,
         };
         replies.push(reply);

@@ -1,8 +1,10 @@
 //! The parts of a write's reply that are read after the write.
 //!
-//! Every member applies a write, also after each restart, but at most one has a client that waits
-//! for the reply. So the write itself reads no value for it, and scans only a few keys. For each
-//! operation that needs more, it leaves a cursor that shows the store as that operation saw it.
+//! Every member applies a write, and may apply it again after a restart, but at most one member has
+//! a client that waits for the reply. So applying a write reads no value from the database for the
+//! reply, and scans only a limited number of keys. For each operation whose reply needs more, the
+//! write leaves a cursor that shows the store as that operation saw it. Only the member with the
+//! client runs these cursors.
 //!
 //! Owns:       the cursors of one reply.
 //! Uses:       `range`.

@@ -3,7 +3,7 @@
 //! ```text
 //!              start is not published yet          no room, or skipped revisions
 //!   create ──┬──────────────────────────▶ synced ──────────────────────────────────────┐
-//!            │                              ▲   next is behind what is published        ▼
+//!            │                              ▲   has received all that is published      ▼
 //!            └──────────────────────────────┴─────────────────────────────────────── behind
 //!              start is in the past                                                     │
 //!                                                  the history it needs is deleted      ▼
@@ -11,8 +11,11 @@
 //! ```
 //!
 //! A revision is *published* once its events were offered to the synced watchers, which happens
-//! some time after it is applied. A watcher that is behind is *blocked* while its stream has no
-//! room. A revision is *narrowed* if it comes with the events of only some keys.
+//! some time after it is applied. A watcher is *behind* if it still needs a published revision;
+//! etcd calls that unsynced. Such a watcher is *blocked* while its stream has no room for events.
+//!
+//! To save memory, a large delete may keep events only for the keys that were watched when it
+//! began. Its revision is then *narrowed*.
 //!
 //! Owns:       all watchers of a member, the last published revision, and the newest revisions in
 //!             memory.
@@ -53,8 +56,7 @@ const RECENT_AT_REST_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Synced,
-    /// Needs past events and waits for its turn. The watcher that was served longest ago comes
-    /// first.
+    /// Needs past events, and waits in the queue `Watchers::waiting` for its turn.
     Behind {
         /// The value of `Watchers::round` when the watcher joined the queue.
         served: u64,
@@ -73,8 +75,8 @@ struct Watcher {
     state: State,
     /// Whether the watcher has received no event since the last check for progress notifications.
     is_quiet: bool,
-    /// Whether the watcher was synced, and its stream has had room since; see
-    /// [`Backlog::has_kept_up`].
+    /// Whether the watcher has been synced, and its stream has not been full since. If such a
+    /// watcher is behind, the member is the cause, not the client; see [`Backlog::has_kept_up`].
     has_kept_up: bool,
 }
 
@@ -105,21 +107,23 @@ pub struct Watchers {
     streams: BTreeMap<u64, Stream>,
     /// The synced watchers.
     index: Index<WatcherKey>,
-    /// Watchers that need past events and are not blocked, starting with the one that was served
-    /// longest ago.
+    /// The queue of the watchers that are behind and not blocked. It is sorted by the value that
+    /// `round` had when each watcher joined, so the watcher that has waited longest comes first.
     waiting: BTreeSet<(u64, WatcherKey)>,
     /// The number of blocked watchers.
     blocked: usize,
-    /// Counts the times that past events were served. It orders the watchers in `waiting`.
+    /// A counter that grows with each delivery of past events. It serves as the timestamp in
+    /// `waiting`.
     round: u64,
-    /// The number of backlogs that were planned.
+    /// Counts the calls of `plan_backlog`, which alternates between two ways to choose watchers.
     backlogs: u64,
     /// The newest revisions, consecutive up to `published`.
     recent: VecDeque<Recent>,
     recent_bytes: usize,
     recent_bytes_max: usize,
     published: Revision,
-    /// The unpublished revisions that come with the events of only these keys.
+    /// The narrowed revisions that are not published yet, each with the keys for which it has
+    /// events.
     narrowed: BTreeMap<Revision, Arc<RangeSet>>,
 }
 
@@ -188,8 +192,10 @@ impl Watchers {
             })
     }
 
-    /// Whether a watcher that has kept up may still need rows that a compaction at `at` deletes.
-    /// The delay is short, because the watcher either gets its events or its stream fills up.
+    /// Whether a compaction at `at` must wait before it deletes rows, because a watcher that has
+    /// [kept up](Backlog::has_kept_up) may still need them. A slow client cannot prolong the wait:
+    /// its watcher either gets the events, or fills its stream and no longer counts as having kept
+    /// up.
     #[must_use]
     pub fn hold_back(&self, at: Revision) -> bool {
         // The revisions up to `at` are not all published. If `skip_to` drops their events, the
@@ -202,8 +208,9 @@ impl Watchers {
         waiting.any(|watcher| watcher.has_kept_up && watcher.next <= at)
     }
 
-    /// Returns the keys that are watched now, and lets [`Watchers::publish`] get only their events
-    /// for `revision`. A later watcher of other keys reads that revision from history.
+    /// Marks `revision` as narrowed, and returns the keys that are watched now. The caller then
+    /// needs to pass only the events of these keys to [`Watchers::publish`]. If a watcher of other
+    /// keys is created in the meantime, it reads the revision from history.
     pub fn narrow(&mut self, revision: Revision) -> Arc<RangeSet> {
         let ranges = self.watchers.values().map(|watcher| watcher.spec.range.clone());
         let keys = Arc::new(ranges.collect());
@@ -371,8 +378,9 @@ impl Watchers {
         }
     }
 
-    /// Records that a stream has dropped all its events for a watcher from `first` on, which must
-    /// begin a response. They are delivered again after [`Watchers::unblock`].
+    /// Records that a stream has discarded the queued events of a watcher, from the event `first`
+    /// on. `first` must be the first event of a response, so that no revision is delivered in part.
+    /// The watcher is blocked, and gets the events again after [`Watchers::unblock`].
     ///
     /// # Panics
     /// If `first` is not an event that a [`Sink`] has received.
@@ -391,13 +399,15 @@ impl Watchers {
         }
     }
 
-    /// The revision up to which all watchers of a stream have received everything. `None` while one
-    /// of them is behind or waits for a future revision, and for a stream without watchers.
+    /// The revision up to which all watchers of a stream have received everything. `None` if one of
+    /// them is behind, has ended or waits for a future revision, and for a stream without watchers.
     #[must_use]
     pub fn progress_of(&self, stream: u64) -> Option<Revision> {
         let Stream { ids, synced, ahead, .. } = self.streams.get(&stream)?;
         let are_synced = !ids.is_empty() && *synced == ids.len();
         // A client that resumed after `published` would get events from before a future start.
+        // For example, a watcher starts at 100, and progress at 50 is reported. After a disconnect,
+        // the client would watch from 51, and get the unwanted revisions 51 to 99.
         let have_begun = ahead.last().is_none_or(|(next, _)| *next <= self.published + 1);
         (are_synced && have_begun).then_some(self.published)
     }
@@ -435,8 +445,9 @@ impl Watchers {
         let mut found = Vec::new();
         for event in events {
             self.index.visit(&event.key, |key| found.push(key));
-            // A large delete would otherwise list each watcher once for each key. Waiting for twice
-            // the number of watchers ensures that each sort removes at least half of the list.
+            // A delete of a million keys would list a watcher of that range a million times, so
+            // repeats are removed on the way. With a list of over twice the number of watchers,
+            // each sort removes at least half of the list.
             let found_max = 2 * self.watchers.len();
             if found.len() > found_max {
                 remove_repeats(&mut found);
@@ -462,7 +473,8 @@ impl Watchers {
         if revision < watcher.next {
             return;
         }
-        // Several events are already filtered, but a single event is not.
+        // `publish` applies the watcher's filters only if the revision has several events. For a
+        // revision with a single event, they are applied here.
         let is_wanted = events.first().is_some_and(|event| watcher.spec.wants(event.kind));
         if !is_wanted {
             return;
@@ -495,7 +507,7 @@ impl Watchers {
 
             self.index.insert(&watcher.spec.range, key);
         } else {
-            // The current round puts the watcher after those that have waited since earlier rounds.
+            // The watcher joins the queue after those that joined when `round` was lower.
             watcher.state = State::Behind { served: self.round };
             self.waiting.insert((self.round, key));
         }
@@ -546,7 +558,8 @@ impl Watchers {
         self.recent_bytes += bytes;
         self.recent.push_back(Recent { revision, bytes, events });
 
-        // The full budget is worth its memory only while it can spare a watcher a database read.
+        // The recent revisions spare watchers that are behind a read of the database. While no
+        // watcher is behind, a smaller budget is enough.
         let wanted_bytes = if self.behind() == 0 { RECENT_AT_REST_BYTES } else { usize::MAX };
         let bytes_max = self.recent_bytes_max.min(wanted_bytes);
         while self.recent.len() > limits::WATCH_RECENT_REVISIONS || self.recent_bytes > bytes_max {

@@ -52,7 +52,8 @@ impl From<HistoryError> for Abort {
 pub(crate) struct Writer<'a> {
     store: &'a mut Store,
     main: Revision,
-    /// The number of changes of this revision that earlier or later steps make.
+    /// The number of sub revisions of this revision that this writer does not use itself, because
+    /// other steps of a large delete write their tombstones.
     other_changes: i64,
     ops: Vec<Op>,
     events: Vec<Event>,
@@ -120,7 +121,8 @@ impl<'a> Writer<'a> {
     }
 
     pub(crate) fn commit<R>(mut self, reply: R) -> Outcome<R> {
-        // A step of a large delete adds to an older revision, which must not set the store back.
+        // A step of a large delete adds tombstones to a revision that later writes may have passed.
+        // The store's revision must not go back to it.
         self.store.current_revision = self.store.current_revision.max(self.revision());
         self.keep_within_budget();
 
@@ -152,7 +154,8 @@ impl<'a> Writer<'a> {
     pub(crate) fn range(&mut self, request: &RangeRequest) -> Result<RangeReply, Abort> {
         let mut cursor = self.store.cursor_at(request, self.revision())?;
 
-        // The ranges of a transaction share the limit, but each can read a single key.
+        // All ranges of a transaction share the limit. Once it is used up, each further range may
+        // still visit one key, so that a read of a single key is complete at once.
         let keys_max = self.store.limits.keys_at_once.saturating_sub(self.visited_keys).max(1);
         let (step, visited) = cursor.advance(self.store, keys_max)?;
         self.visited_keys += visited;
@@ -168,11 +171,12 @@ impl<'a> Writer<'a> {
         Ok(RangeReply::default())
     }
 
-    /// Returns a cursor that finds the pairs which a range of keys has at this point of the
-    /// request. Later changes do not affect its result.
+    /// Returns a cursor that reads the given keys as they are at this point of the request, for
+    /// `prev_kv`. Later changes do not affect its result.
     #[cold]
     fn cursor_for_previous(&self, key: &[u8], range_end: &[u8]) -> RangeCursor {
-        // A slice would keep the whole request in memory.
+        // The cursor outlives the request. Sharing the request's buffer would keep all of it in
+        // memory.
         let key = Bytes::copy_from_slice(key);
         let range_end = Bytes::copy_from_slice(range_end);
         let request = RangeRequest { key, range_end, ..RangeRequest::default() };
@@ -183,7 +187,8 @@ impl<'a> Writer<'a> {
         cursor
     }
 
-    /// Counts an operation. `unread` finds the pairs that its reply lacks.
+    /// Counts a finished operation. If its reply lacks pairs, `unread` is the cursor that reads
+    /// them.
     #[inline]
     fn end_operation(&mut self, unread: Option<RangeCursor>) {
         if let Some(cursor) = unread {
@@ -246,7 +251,8 @@ impl<'a> Writer<'a> {
         let before =
             request.prev_kv.then(|| self.cursor_for_previous(&request.key, &request.range_end));
 
-        // The ranges of a transaction share the limit, but a single key is deleted at once.
+        // All changes of a transaction count against one limit, beyond which a delete is deferred.
+        // A delete of a single key gets the full limit, so that it is carried out at once.
         let limit = self.store.limits.keys_at_once;
         let room = limit.saturating_sub(self.replaced.len());
         let room = if request.range_end.is_empty() { limit } else { room };
@@ -260,8 +266,9 @@ impl<'a> Writer<'a> {
                 return self.reserve(count);
             }
 
-            // The request also puts a key in this range. A deferred delete covers every live key of
-            // its range, whichever operation came first, so the range is deleted at once instead.
+            // The request also puts a key in this range. A deferred delete records only its range,
+            // so its steps would delete that key even if the put came after the delete. Such a
+            // range is deleted at once, however large it is.
             keys = self.store.live_keys(&range, usize::MAX);
         }
 
@@ -276,10 +283,11 @@ impl<'a> Writer<'a> {
         DeleteReply { deleted, prev_kvs: in_memory.unwrap_or_default(), revision: self.revision() }
     }
 
-    /// Deletes keys, or leaves many to later steps.
+    /// Deletes the keys of a lease. If there are too many, later steps write their tombstones.
     pub(crate) fn delete_keys(&mut self, mut keys: BTreeSet<Bytes>) -> DeleteReply {
-        // A key stays attached to its lease until its tombstone is written. If an earlier delete
-        // covers the key, that delete has already reserved a sub revision for it.
+        // A key stays attached to its lease until its tombstone is written, so `keys` may include
+        // keys that an unfinished delete covers. That delete has reserved sub revisions for them,
+        // so they must not be deleted a second time.
         if self.store.unfinished_delete().is_some() {
             keys.retain(|key| !self.store.is_being_deleted(key));
         }
@@ -350,8 +358,8 @@ impl<'a> Writer<'a> {
     }
 
     /// The previous pair that watchers receive: the pair of `key` before this request. It differs
-    /// from the pair that a change replaced if nested transactions of the request put and delete
-    /// the same key (internals/api-quirks.md).
+    /// from the pair that a change replaced if the request changes the key twice, as when nested
+    /// transactions put and delete the same key (internals/api-quirks.md).
     fn before_request<'s>(&'s self, key: &Bytes, latest: Option<&'s Latest>) -> Option<&'s Latest> {
         if self.replaced.is_empty() {
             return latest;

@@ -2,8 +2,9 @@
 //!
 //! The parent module defines the terms *part*, *span*, *list* and *taken early*.
 //!
-//! Invariants: every part has a key. Spans do not overlap, and no key is in two lists. A listed key
-//!             can lie in a span; the list is then older, and the key belongs to it.
+//! Invariants: every part has at least one key. Spans do not overlap, and no key is in two lists. A
+//!             key in a list can also lie in a span. The list is then the older of the two, and
+//!             writes the key's tombstone.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -131,7 +132,8 @@ impl Deletions {
         gaps
     }
 
-    /// Counts the keys in `from..until` in the lists up to the revision `through`.
+    /// Counts the keys in `from..until` that still wait in a list, for the deletes at or before the
+    /// revision `through`.
     pub(super) fn listed(&self, from: &[u8], until: Option<&[u8]>, through: Revision) -> usize {
         let lists = self.lists().take_while(|(id, _)| id.main <= through);
         lists.map(|(_, list)| list.count(from, until)).sum()

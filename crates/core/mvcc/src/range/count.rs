@@ -1,4 +1,5 @@
-//! Counts the keys of a range at a revision, without visiting those that have existed ever since.
+//! Counts the keys of a range at a revision. The index knows how many keys exist now, so only the
+//! keys that may have been created or deleted since that revision are visited.
 //!
 //! Source:     docs/decisions/0024-key-index.md.
 
@@ -16,9 +17,9 @@ pub(super) struct Counted<'a> {
 }
 
 impl Store {
-    /// Counts the next keys after the key `after` that exist at `revision`: those that exist now,
-    /// corrected by the creations and deletions since. Visits at most `keys_max` keys, which must
-    /// not be zero.
+    /// Counts the keys after the key `after` that existed at `revision`, as far as one step gets.
+    /// The result is the number of keys that exist now, corrected by the creations and deletions
+    /// since `revision`. Visits at most `keys_max` keys, which must not be zero.
     pub(super) fn count_step<'a>(
         &'a self,
         range: &'a KeyRange,
@@ -32,8 +33,9 @@ impl Store {
         let mut visited = 0;
         let mut last = None;
         let mut entries = self.entries(range, after, Wanted::UnstableAfter(revision));
-        // If no key was created or deleted since, the current count needs no correction. During a
-        // transaction, the index is ahead of `current_revision`, so only the index can tell.
+        // If no key was created or deleted after `revision`, the current count needs no correction.
+        // Comparing `revision` with `current_revision` would not prove that, because a running
+        // transaction has changed the index without raising `current_revision`.
         if self.index.stable_since() > revision {
             for entry in entries.by_ref().take(keys_max) {
                 existed += usize::from(entry.visible_at(revision).is_some());
@@ -54,8 +56,9 @@ impl Store {
         Counted { keys: live + existed - exist, visited, last }
     }
 
-    /// Returns a key after which a range has only its last `keep` keys at `revision`, and the number
-    /// of keys up to there. `None` if the index cannot tell without visiting keys.
+    /// Finds where to start reading in order to get only the last `keep` keys of a range at
+    /// `revision`. Returns the last key to skip and the number of skipped keys. Returns `None` if
+    /// there is nothing to skip, or if the index cannot tell without visiting keys.
     pub(super) fn skip_to_last(
         &self,
         range: &KeyRange,

@@ -1,7 +1,7 @@
 //! Reads the values that a reply needs from the database, within the memory that the caller grants.
 //!
-//! Invariants: if memory runs out, the caller learns the exact size that the reply needs, and
-//!             nothing more is kept in memory.
+//! Invariants: once memory runs out, no further pair is kept. Unless the reply can never fit, the
+//!             read goes on to measure it, so that the caller learns how much memory a retry needs.
 //! Source:     docs/decisions/0050-values-beyond-the-memory-budget.md.
 
 use types::{EtcdError, RevKey};
@@ -15,7 +15,8 @@ use crate::pair_ref::PairRef;
 const PAIR_HEAD_BYTES: usize = 16;
 /// The smallest distance between two block sizes of the allocator.
 const SIZE_STEP_MIN_BYTES: usize = 16;
-/// The size of a page. Untouched pages cost nothing, so no block wastes more than this.
+/// The size of a memory page. Pages that are never touched take no memory, so rounding up an
+/// allocation wastes at most this much.
 const PAGE_BYTES: usize = 4096;
 
 /// The memory for the pairs that one request reads from the database.
@@ -29,9 +30,9 @@ pub trait ReplyMemory {
 pub enum Room {
     /// The reply may grow.
     Now,
-    /// The read continues only to measure the rest of the reply.
+    /// The reply does not fit now, but may fit later. The read continues only to measure the rest.
     Later,
-    /// The read stops, because the reply is too large already.
+    /// The reply needs more than this [`ReplyMemory`] will ever grant, so the read stops.
     Never,
 }
 
@@ -94,10 +95,13 @@ impl Loader<'_> {
             return Ok(());
         }
 
-        // In the order of the file, rows that share a page also share a read.
+        // The database stores rows in revision order. Reading them in that order lets rows on the
+        // same page share one disk read.
         rows.sort_unstable();
 
-        // Most sizes are known, so a reply that must wait usually reads nothing.
+        // The index knows the size of each key's latest pair, so the memory for those pairs is
+        // reserved up front. If there is no room, the read usually fails without touching the
+        // database.
         let sizes = rows.iter().map(|(_, position)| items[*position].pair.size());
         let mut room = self.memory.reserve(sizes.filter(|size| *size > 0).map(allocated).sum());
 

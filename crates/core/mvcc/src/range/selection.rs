@@ -57,7 +57,8 @@ impl Selection {
 
     /// Compares the unread values one at a time, and returns the selected items in sort order.
     pub(super) fn finish(mut self, loader: &Loader<'_>) -> Result<Vec<Item>, Interrupted> {
-        // In the order of the file, rows that share a page also share a read.
+        // The database stores rows in revision order. Reading them in that order lets rows on the
+        // same page share one disk read.
         let mut unread = std::mem::take(&mut self.unread);
         unread.sort_unstable();
 

@@ -1,7 +1,8 @@
 //! Key heads: a few bytes of each key in a node, stored contiguously.
 //!
-//! Reading a key costs a cache miss. Searching the heads first reduces the key reads per node from
-//! six to one.
+//! The keys themselves are in separate allocations, so reading one costs a cache miss. A binary
+//! search of a node with 64 items would read six keys. Searching the heads first usually reduces
+//! that to one.
 
 use super::common_len;
 
@@ -38,7 +39,8 @@ impl Heads {
     ) -> Result<usize, usize> {
         let Some(last) = items.len().checked_sub(1) else { return Err(0) };
 
-        // If the key is here and the heads differ, this is the only key that the search reads.
+        // Usually the node's heads all differ. If the node has the key, `near` is then that key,
+        // and the search reads no other.
         let head = head_of(key, self.prefix_len);
         let first = self.heads.partition_point(|other| *other < head);
         let near = key_of(&items[first.min(last)]);

@@ -26,7 +26,8 @@ impl Wanted {
     fn may_be_in(self, counts: Counts) -> bool {
         match self {
             Self::All => true,
-            // A subtree without live entries may have had some, if a deletion came later.
+            // A subtree that has no live entries now may have had some at `revision`, if one of its
+            // entries was deleted after that revision.
             Self::LiveAt(revision) => counts.live > 0 || counts.stable_since > revision,
             Self::UnstableAfter(revision) => counts.stable_since > revision,
             Self::ChangedAfter(revision) => counts.changed_at > revision,
@@ -82,7 +83,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         self.rank(until).saturating_sub(self.rank(Some(from)))
     }
 
-    /// Counts the live entries before a key, or all of them.
+    /// Counts the live entries before a key, or all live entries for `None`.
     pub(crate) fn rank(&self, key: Option<&[u8]>) -> usize {
         let Some(key) = key else { return self.counts.live };
 

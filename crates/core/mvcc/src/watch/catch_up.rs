@@ -1,10 +1,20 @@
-//! Serves the watchers that are behind, in groups that share one read of the history.
+//! Delivers past events to the watchers that are behind.
 //!
-//! A *backlog* is such a group, with the revisions that it needs. A *chunk* holds the events of the
-//! first of those revisions, about as many as fit into one response. A *round* is one call of
-//! `serve`; the watchers wait in the order of the round in which they joined the queue.
+//! Reading the history once for each watcher would be slow if thousands of them are behind. So the
+//! watchers wait in a queue, and those at its front share one read:
 //!
-//! Invariants: a watcher gets the events of a chunk only if the chunk was read for it.
+//! 1. A *backlog* is planned: a group of waiting watchers, and the revisions that they need.
+//! 2. The events of the first of those revisions are read, about as many as fit into one response.
+//!    They form a *chunk*, and come from memory if the revisions are recent, or from the database.
+//! 3. Each watcher of the group gets its events from the chunk. It then becomes synced, or goes to
+//!    the back of the queue if it is still behind.
+//!
+//! For example, watchers A and B need the revisions from 100 and from 150 on, and 900 is published.
+//! Their backlog is 100 to 900. If the chunk ends at 400, A gets its events from 100 to 400 and B
+//! from 150 to 400. Both then wait for a chunk that starts at 401.
+//!
+//! Invariants: a chunk from the database has only the events that its group needed when the backlog
+//!             was planned. So a watcher that has changed since then gets nothing from that chunk.
 //! Source:     docs/decisions/0019-watch-delivery.md.
 
 use std::borrow::Borrow;
@@ -27,11 +37,11 @@ impl Watchers {
     }
 
     /// Chooses the watchers for the next chunk of history, or returns `None` if none needs any.
-    /// Call [`Watchers::catch_up_recent`] first.
+    /// Call [`Watchers::catch_up_recent`] first, which may make a read of the database unnecessary.
     pub fn plan_backlog(&mut self) -> Option<Backlog> {
-        // A read from the oldest revision can serve the watchers at later revisions too. But it may
-        // take many chunks to reach them, so every second read is for the watcher that has waited
-        // longest.
+        // Starting at the oldest revision that a watcher needs lets the most watchers share the
+        // read. But if that revision is far back, watchers at later revisions wait for many chunks.
+        // So every second read starts at the revision of the watcher that has waited longest.
         self.backlogs += 1;
         let first = if self.backlogs.is_multiple_of(2) {
             self.next_waiting().min_by_key(|(_, watcher)| watcher.next)
@@ -70,9 +80,10 @@ impl Watchers {
             }
             size.add(recent.events.len(), recent.bytes + bytes_on_disk(&recent.events));
 
-            // The previous pairs of a revision are older than that revision, so a compaction at it
-            // hides them. A watcher that has kept up gets them anyway, as it would have if the
-            // member had not delayed its events.
+            // An event's previous pair is the key's state one revision earlier. If the event is at
+            // or before the compacted revision, that state is compacted, and the pair is omitted. A
+            // watcher that has kept up gets the pair anyway, as it would have if the member had not
+            // delayed its events.
             let is_visible = backlog.has_kept_up || recent.revision > compacted;
             let events = &recent.events;
             let events = if is_visible { Arc::clone(events) } else { without_previous(events) };
@@ -113,11 +124,13 @@ impl Watchers {
         keys.filter_map(|(_, key)| Some((*key, &**self.watchers.get(key)?)))
     }
 
-    /// Returns the backlog of a watcher, and of the watchers that can share its events.
+    /// Returns a backlog that starts at the next revision of the watcher `first`. It includes the
+    /// other watchers at the front of the queue that need the same or a later revision.
     fn backlog_of(&self, first: &Watcher) -> Backlog {
         let Watcher { next: from, has_kept_up, .. } = *first;
 
-        // `has_kept_up` decides how far back a read may go, so it must be the same for the group.
+        // Watchers that have kept up may read below the compacted revision, and others may not. One
+        // read has one such limit, so a group does not mix the two kinds.
         let watchers = self
             .next_waiting()
             .filter(|(_, watcher)| watcher.next >= from && watcher.has_kept_up == has_kept_up)
@@ -125,8 +138,10 @@ impl Watchers {
         Backlog { from, to: self.published, has_kept_up, watchers: watchers.collect() }
     }
 
-    /// Whether a watcher still waits as it did when its backlog was planned. Meanwhile its client
-    /// may have replaced it with another of the same ID, or its stream may have dropped events.
+    /// Whether a watcher is still in the state that it had when its backlog was planned. The
+    /// watchers are not locked while a chunk is read. In that time, the client may have cancelled
+    /// the watcher and reused its ID, or the stream may have discarded queued events, which moves
+    /// `next` back.
     fn is_unchanged(&self, lagging: &Lagging, has_kept_up: bool) -> bool {
         self.watchers.get(&lagging.key).is_some_and(|watcher| {
             matches!(watcher.state, State::Behind { .. })
@@ -136,18 +151,20 @@ impl Watchers {
         })
     }
 
-    /// Delivers events to the watchers of a backlog, and removes these from it. Stops after a
-    /// certain amount of work, so that the caller does not hold its lock for long.
+    /// Delivers events to the watchers of a backlog, and removes each handled watcher from the
+    /// backlog. Stops after a certain amount of work, so that the caller does not hold its lock for
+    /// long.
     fn serve<E: Borrow<Event>>(
         &mut self,
         backlog: &mut Backlog,
         events: &EventList<E>,
         sink: &mut dyn Sink,
     ) {
-        /// Moving a watcher takes about as long as copying this many events.
+        /// The bookkeeping for one served watcher takes about as long as copying this many events.
         const WATCHER_COST: usize = 32;
 
-        // With a new round, the watchers that are served here queue up behind those that are not.
+        // `waiting` is sorted by the value of `round` at which a watcher joined. Raising it sends
+        // the watchers that are served here, but are still behind, to the back of the queue.
         self.round += 1;
 
         let mut work = 0;
@@ -165,7 +182,9 @@ impl Watchers {
             let wanted = events.select(&spec, next);
             work += WATCHER_COST + wanted.len();
 
-            // Some clients resume after the header's revision, so it must not be past the chunk.
+            // After a disconnect, some clients resume after the revision in the last response
+            // header. With a revision beyond the end of the chunk, they would miss the events in
+            // between.
             let header_revision = backlog.to;
             let is_stream_full =
                 !wanted.is_empty() && !sink.events(key, spec.prev_kv, header_revision, &wanted);

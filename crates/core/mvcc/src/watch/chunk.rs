@@ -1,9 +1,12 @@
 //! A chunk of history, converted to the events that a group of watchers needs.
 //!
-//! It is built in three steps, and only the second needs a lock on the store. [`Chunk::read`] reads
-//! rows from a read view of the database, which the caller must open at the moment when it reads
-//! the compacted revision. [`Chunk::look_up`] finds the rows of the previous pairs.
-//! [`Chunk::fetch`] reads those pairs.
+//! A chunk is built in three steps, so that the store need not be locked while the database is
+//! read:
+//!
+//! 1. [`Chunk::read`] turns rows of the database into events.
+//! 2. [`Chunk::look_up`] searches the store's index for the rows of the events' previous pairs, for
+//!    watchers with `prev_kv`. Only this step needs a lock on the store.
+//! 3. [`Chunk::fetch`] reads those previous pairs from the database.
 //!
 //! Owns:       nothing.
 //! Uses:       `history`, `kv`, `index`, the store's index.
@@ -26,7 +29,8 @@ use crate::pair_ref::PairRef;
 use crate::store::Store;
 use crate::txn::{Event, EventKind};
 
-/// A chunk also ends after this many rows or bytes of any keys, so that other watchers get a turn.
+/// If few rows match the watchers, filling a chunk could take a scan of the whole history. So a
+/// chunk also ends after this many rows or bytes were scanned, and other watchers get a turn.
 const SCANNED_ROWS_MAX: usize = 65_536;
 const SCANNED_BYTES_MAX: usize = 16 << 20;
 
@@ -68,8 +72,9 @@ impl Chunk {
     /// Reads complete revisions of the backlog, about as many as fit into one response. The chunk
     /// ends with the revision that takes it over `bytes_max`.
     ///
-    /// Read `horizon` from the store under the same lock that opens `history`. Watchers that need
-    /// older revisions are ended.
+    /// The caller must read `horizon` and open the view `history` under one lock on the store.
+    /// Otherwise a compaction could delete rows in between, and events would be missing unnoticed.
+    /// Nothing is read for watchers that need revisions before the horizon.
     ///
     /// # Errors
     /// If the rows cannot be read.
@@ -136,8 +141,8 @@ impl Chunk {
         kind: EventKind,
         row: &[u8],
     ) -> Result<bool, HistoryError> {
-        // A restore that raises the revision (`--bump-revision`) adds a row with an empty value
-        // (internals/disk-formats.md).
+        // Restoring a snapshot with `--bump-revision` adds a row with an empty value
+        // (internals/disk-formats.md). That row changes no key, so it has no event.
         if row.is_empty() {
             return Ok(false);
         }
@@ -178,8 +183,8 @@ impl Chunk {
         !self.without_previous.is_empty()
     }
 
-    /// Finds the rows of the previous pairs for at most `events_max` further events. Pairs that were
-    /// compacted after [`Chunk::read`] are omitted.
+    /// Finds the rows of the previous pairs for at most `events_max` further events. An event gets
+    /// no previous pair if the revision before the event is compacted by the time of this call.
     pub fn look_up(&mut self, store: &Store, events_max: usize) {
         let oldest = store.horizon().oldest(self.backlog.has_kept_up);
         let first = self.without_previous.len().saturating_sub(events_max);
@@ -187,7 +192,8 @@ impl Chunk {
         for position in self.without_previous.drain(first..) {
             let (revision, event) = &mut self.events[position];
             let before = *revision - 1;
-            // Below `oldest`, the result would depend on how far the compaction has come.
+            // The revision before the event is compacted. The index may still have the previous
+            // pair, depending on how far the compaction has come, so the pair is always omitted.
             if before < oldest {
                 continue;
             }

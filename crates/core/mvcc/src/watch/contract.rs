@@ -63,8 +63,10 @@ pub struct Backlog {
     pub from: Revision,
     /// The last revision.
     pub to: Revision,
-    /// Whether the watchers are behind only because the member had not kept their events in memory.
-    /// etcd would have sent those events already, so a later compaction must not delete their rows.
+    /// Whether the watchers have *kept up*: they were synced, and fell behind only because the
+    /// member did not keep their events in memory, not because their clients were slow. etcd would
+    /// have sent those events already, so a compaction must not end these watchers. It waits for
+    /// them before it deletes rows, and they may read below the compacted revision until then.
     pub has_kept_up: bool,
     /// The watchers that have not been served yet, starting with the next.
     pub(super) watchers: VecDeque<Lagging>,
