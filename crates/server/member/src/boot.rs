@@ -93,7 +93,9 @@ pub struct Booted {
 }
 
 impl Booted {
-    /// Passes the result of the start check to raft.
+    /// Tells raft what the startup check (`joining::StartCheck`) has learned from the peers. The
+    /// data directory may be an old copy, so raft must know an entry that is certainly committed,
+    /// and whether it could reuse a term.
     pub fn take_precautions(&mut self, precautions: joining::Precautions) {
         self.driver.expect_entry(precautions.committed);
         if precautions.skips_terms {
@@ -152,16 +154,16 @@ pub fn has_log(options: &Options) -> std::io::Result<bool> {
 /// Opens the data directory of a member. If the directory is empty, creates the files first.
 ///
 /// # Errors
-/// See [`BootError`]. After an error the files are unchanged, except for repairs that etcd makes as
-/// well.
+/// See [`BootError`]. A failed start may have changed files already, for example by cutting a torn
+/// record off the log or by continuing a repair.
 pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Booted, BootError> {
     let disk = Arc::clone(&options.disk);
     for dir in [&options.paths.snap, &options.paths.wal] {
         create_durably(disk.as_ref(), dir)?;
     }
 
-    // A repair that has begun replaces the files, so it must finish that before any is opened.
-    // Its promises are the term, the vote and the last log position from the corrupt files.
+    // If an earlier start has decided on a repair, the corrupt files are replaced before any file
+    // is opened. The promises are the term, vote and last log position saved from those files.
     let promises = Promises::resume(options)?;
 
     let snaps = SnapStore::new(Arc::clone(&disk), &options.paths.snap);
@@ -189,7 +191,9 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
     });
     let (OpenLog { mut wal, mut replay, snapshot }, mut database) = opened?;
 
-    // Opening the log synced it, so a crash cannot lose this snapshot's record.
+    // A crash may have interrupted the installation of a received snapshot. The database may be
+    // replaced only once the snapshot's record in the log is durable, which opening the log has
+    // ensured.
     if let Some(snapshot) = &snapshot {
         database = catch_up_database(options, &snaps, database, LogIndex(snapshot.metadata.index))?;
     }
@@ -232,10 +236,12 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
     let mut booted = assemble(options, found, log, snaps, database, keys)?;
 
     if let Some(Promises { last_entry: (term, index), voters, is_adopted, .. }) = promises {
-        // The new log lacks entries that this member may have acknowledged. If it voted by that
-        // log, it could help to elect a leader that lacks them too. The new database is also
-        // missing the adoption mark of the old one.
+        // The member is under repair, so its new log lacks entries that it may have acknowledged.
+        // If it compared candidates with that short log, it could help to elect a leader that lacks
+        // those entries too. So it votes as if it still had the old log.
         booted.driver.recall_log(term, index, &voters);
+
+        // The row that marks the directory as adopted was set aside with the old database.
         booted.restored.ops.extend(is_adopted.then(|| adoption_op(true)));
     } else if let Found::Existing { is_adopted } = &mut booted.found {
         // This must follow the database check, which ensures that all rows are readable.
@@ -429,8 +435,9 @@ fn assemble(
     };
     let driver = Driver::new(driver_options(options, metadata.node_id), recovered)?;
 
-    // A crash may have lost the last commit index. Raft derives it from the files and does not
-    // write it again, but the next start ignores snapshots above the commit index in the log.
+    // A crash may have lost the last commit index, in which case raft has just derived a higher one
+    // from the files. Raft itself does not write that index to the log. It is written here, because
+    // the next start would ignore a snapshot above the commit index in the log.
     if replay.hard_state.commit < driver.committed().0 {
         let status = driver.status();
         let state = HardState { term: status.term.0, vote: status.vote.0, commit: status.commit.0 };
@@ -502,9 +509,10 @@ fn force_new_cluster(
     conf_state: &ConfState,
     consistent: LogIndex,
 ) -> Result<(), BootError> {
-    // A crash may have lost the last commit index, but whatever was applied is committed. Of the
-    // later entries, this drops those that a clean stop has recorded as never acknowledged.
-    // `bootstrap::force_new_cluster` also drops all from the first configuration change on.
+    // A crash may have lost the last commit index, but whatever was applied is committed. The
+    // entries after `commit` are dropped here if a clean stop has recorded that they were never
+    // acknowledged. Of those that remain, `bootstrap::force_new_cluster` drops the first
+    // configuration change and everything after it.
     let commit = replay.hard_state.commit.max(consistent.0);
     let tail = CleanStop::split_off_unacknowledged(
         &**disk,

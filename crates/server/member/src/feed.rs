@@ -1,7 +1,7 @@
 //! Lets one reader keep an up-to-date copy of the keys under given prefixes.
 //!
-//! Invariants: the reader does all the work; `Apply` only queues changes, and never waits for more
-//!             than one chunk of keys.
+//! Invariants: the reader does all the work, and `Apply` only queues the changes. A full read
+//!             releases the state lock after each chunk of keys, so it delays `Apply` only briefly.
 //! Source:     docs/decisions/0059-dns-catches-up-before-each-answer.md.
 
 use std::sync::Arc;
@@ -51,8 +51,9 @@ impl Feed {
     /// # Errors
     /// A value could not be read from the database. The next call begins again with all keys.
     pub fn catch_up(&mut self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryError> {
-        // Keys may change during a full read. The second round applies those changes, so that the
-        // copy shows one revision.
+        // A full read is not atomic: keys may change between its chunks. A second round applies
+        // those changes, so that the copy shows one revision. If the second round is a full read
+        // too, the changes during it are left for the next call.
         for _ in 0..2 {
             let Some(news) = self.changed.take() else { break };
             if news.is_everything {

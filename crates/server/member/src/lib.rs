@@ -1,5 +1,8 @@
-//! Everything that a member does between its ports and its disk, as steps that never wait. `runtime`
-//! runs the steps on threads; `sim` runs the same steps under virtual time.
+//! Everything that a member does between its ports and its disk, divided into *steps*. A step owns
+//! its state, receives messages, and does a bounded piece of work each time it is run. It may wait
+//! for the disk, but never for another step.
+//!
+//! A *driver* runs the steps: `runtime` runs them on threads, and `sim` under virtual time.
 //!
 //! Owns:       the [steps], the [messages](message) between them, and what they [publish](Shared)
 //!             for requests.

@@ -19,8 +19,9 @@ impl Shared {
         self.proposal_bytes.load(Ordering::Relaxed)
     }
 
-    /// Applies new limits to the running member. `value_bytes` is the memory for current values. What
-    /// is in memory already stays there, and values on disk stay on disk until they are written.
+    /// Applies new limits to the running member. `value_bytes` is the memory for current values.
+    /// What is in memory already stays there, and values on disk stay on disk until they are
+    /// written.
     pub fn resize(&self, memory: MemoryBudget, value_bytes: usize, host: &dyn Host) {
         self.memory_limit_bytes.store(memory.total_bytes, Ordering::Relaxed);
         self.proposal_bytes.store(memory.proposal_bytes(), Ordering::Relaxed);

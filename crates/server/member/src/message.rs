@@ -10,9 +10,10 @@
 //!                          '--> archive <--> bases
 //! ```
 //!
-//! Invariants: the queues need no limits of their own. Raft limits uncommitted and unapplied
-//!             entries, watchers are counted, and each other message responds to an earlier one or
-//!             belongs to a waiting client or to a finished request to the archive's store.
+//! Invariants: the queues need no limits of their own. Raft limits the uncommitted and unapplied
+//!             entries, and the number of watchers is limited too. Every other message is the
+//!             response to an earlier message, belongs to a waiting client, or follows a finished
+//!             request to the archive's store.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -67,7 +68,7 @@ pub enum Message {
     Bases(ToBases),
     /// To the transport.
     Peers(ToPeers),
-    /// To the driver, for the `Duties` step.
+    /// To the driver, which runs the query for the step that has asked.
     Ask(Query),
     /// To the driver: this member has applied its own removal from the cluster.
     Removed,
@@ -90,8 +91,8 @@ pub enum ToRaft {
     },
     /// A snapshot for a follower, with its database and the term jumps of its log.
     Snapshot(Snapshot, Arc<dyn View>, types::TermJumps),
-    /// Pass this on as [`ToLog::SnapshotRecord`], after the commit index: startup ignores a record
-    /// above the commit index in the log.
+    /// Write the commit index to the log, then pass this record on as [`ToLog::SnapshotRecord`].
+    /// The order matters, because startup ignores a record above the commit index in the log.
     SnapshotRecord(Box<WalSnapshot>),
     /// A renewal waits until the checkpoint of its lease is cleared.
     ClearCheckpoints,
@@ -140,7 +141,8 @@ pub enum ToApply {
     SnapshotSaved(LogIndex, u64),
     /// The connection of this v2 watcher has closed.
     V2Leave(WatcherId),
-    /// The member's memory limit has changed. The number is the memory for current values, in bytes.
+    /// The member's memory limit has changed. The number is the memory for current values, in
+    /// bytes.
     Resize(Box<crate::MemoryBudget>, usize),
 }
 
@@ -224,9 +226,11 @@ pub enum ToSnapshots {
     Installed(LogIndex),
 }
 
-/// The number of snapshots that have replaced the database since the start. Apply skips the jobs of
-/// a compaction that were made for an earlier database: the new one may still have older rows, and
-/// deleting a tombstone before those would bring its key back.
+/// The number of snapshots that have replaced the database since the start.
+///
+/// Each job of a compaction carries this number, and apply skips a job that was made for an earlier
+/// database. The new database may still have older rows of a key. If the job deleted the key's
+/// tombstone before those rows, the key would come back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Generation(pub u64);
 
@@ -248,8 +252,8 @@ pub enum ToDuties {
     CheckSpace,
     /// The role of this member has changed.
     RoleChanged,
-    /// One of the step's proposals or queries has completed, or the state has changed while it
-    /// slept.
+    /// Only wakes the step: one of its proposals or queries has completed, the state has changed
+    /// while it slept, or an empty member has asked to be admitted.
     Responded,
     /// Compare this member's data with its peers' data. The member stops if there is a mismatch and
     /// no majority agrees with it. Otherwise the sender is notified.
@@ -270,8 +274,9 @@ pub enum ToBases {
     Wake,
     /// The writer's chain has changed.
     Chain(ChainReport),
-    /// The writer has stored a segment or opened a history. This does not wake the step, so its
-    /// poll interval limits how often load causes a base.
+    /// The writer has stored a segment or opened a history. Enough new entries make a base due, but
+    /// this message does not wake the step. The step notices at its next poll, which limits how
+    /// often load causes a base.
     Appended {
         /// The last index that the segments cover.
         index: LogIndex,
@@ -280,8 +285,9 @@ pub enum ToBases {
     },
 }
 
-/// A query that would block a step. The driver passes the response to the sender, or drops the
-/// sender if there is none. Both cases send [`ToDuties::Responded`].
+/// A query that would block a step, so the driver runs it. The driver passes the response to the
+/// sender, or drops the sender if there is none. In both cases the asking step is woken, for
+/// example with [`ToDuties::Responded`].
 pub enum Query {
     /// The version that a peer announces.
     Version(Peer, oneshot::Sender<String>),

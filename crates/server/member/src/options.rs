@@ -34,8 +34,9 @@ impl Timing {
         self.tick * u32::try_from(self.election_ticks).unwrap_or(u32::MAX)
     }
 
-    /// Returns the time that a new leader adds to leases. Its predecessor may have been replaced
-    /// early (decision 0025), and renews leases for up to this long until it notices.
+    /// Returns the time that a new leader adds to each lease. The old leader may not know yet that
+    /// it was replaced, and may confirm renewals for up to this long (decision 0025). The new
+    /// leader must not let those leases expire early.
     pub(crate) fn lease_grace(&self) -> Duration {
         2 * self.election_timeout()
     }
@@ -98,7 +99,8 @@ pub struct Policies {
     pub records_authors: bool,
 }
 
-/// The default writes nothing to the log, which is what tools need.
+/// The default turns all background work off, so that a tool can run a member without that work
+/// adding entries to its log.
 impl Default for Policies {
     fn default() -> Self {
         let token_ttl = Duration::from_secs(300);
@@ -166,12 +168,13 @@ pub struct Options {
     pub strict_reconfig_check: bool,
     /// `--force-new-cluster`.
     pub force_new_cluster: bool,
-    /// Version reported to peers and clients unless the cluster version is higher, as
-    /// `major.minor.patch`.
+    /// Version reported to peers unless the cluster version is higher, as `major.minor.patch`.
     pub server_version: String,
-    /// The version that clients are told, if it differs from that for peers.
+    /// Takes the place of `server_version` for clients. With `None`, clients and peers are told the
+    /// same version.
     pub client_version: Option<&'static str>,
-    /// Seed for the random part of election timeouts and of request IDs.
+    /// Seed for random choices, such as the random part of election timeouts and the IDs of raft's
+    /// read requests.
     pub seed: u64,
     /// Target size of a log segment in bytes.
     pub segment_bytes: u64,

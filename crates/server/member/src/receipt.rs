@@ -13,8 +13,8 @@ impl Receipt {
     #[cfg(test)]
     pub(crate) const UNLIMITED: Self = Self(LogIndex(u64::MAX));
 
-    /// Takes the log so that only its owner can issue a receipt: first the startup code, then the
-    /// `Log` step.
+    /// The unused `Wal` argument ensures that only the owner of the log can issue a receipt: first
+    /// the startup code, then the `Log` step.
     pub(crate) fn new(_: &Wal, index: LogIndex) -> Self {
         Self(index)
     }

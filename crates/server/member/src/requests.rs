@@ -56,8 +56,9 @@ pub fn register(
     let Some(leader) = leader else { return accepted };
     waiters.propose(leader, term, waiting);
 
-    // The leader may have changed after it was compared above. In that case `waiters` learned of
-    // the change before these proposals were registered, and will not reject them.
+    // The leader may have changed since `raft.view()` was read above. `waiters` may then have
+    // handled the change before these proposals were registered, and would leave them waiting.
+    // Raft has not seen them yet, so they are rejected here and can be retried.
     if raft.view().leader != Some(leader) {
         let ids: Vec<RequestId> = accepted.drain(..).map(|(id, _)| id).collect();
         waiters.reject(&ids, EtcdError::NoLeader);

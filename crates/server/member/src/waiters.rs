@@ -27,8 +27,8 @@ pub(crate) use raft_end::RaftEnd;
 pub use timeline::StageTimes;
 use timeline::Timeline;
 
-/// Limit for reads that wait until raft has confirmed the commit index, including reads of
-/// disconnected clients. Once it is reached, further reads are refused with `too many requests`.
+/// Limit for the reads that wait for raft or for apply. At the limit, the reads of disconnected
+/// clients are dropped. If that makes no room, further reads are refused with `too many requests`.
 const READS_WAITING_MAX: usize = 65_536;
 
 struct Proposal {
@@ -214,8 +214,9 @@ impl Waiters {
     ) {
         let mut tables = self.0.lock();
         if !tables.stopped {
-            // A client that has given up may have called `forget` already, so nothing would remove
-            // its proposal. It dropped its receiver before that call, which shows here.
+            // A client may give up and call `forget` before its proposal is registered here, and
+            // nothing would remove the proposal afterwards. Such a client has dropped its receiver
+            // first, so proposals with a closed sender are skipped.
             let proposals = waiting
                 .into_iter()
                 .filter(|(_, sender)| !sender.is_closed())
@@ -280,9 +281,9 @@ impl Waiters {
         let applied = self.0.clock.now();
         let tables = self.0.lock();
 
-        // Single reads are not timed. The commit index counts as confirmed when the last completed
-        // reads were parked, if they ended after `taken`. Otherwise it counts as confirmed when the
-        // first waiting reads were parked.
+        // Single reads are not timed, so the time at which raft confirmed this read is estimated.
+        // If parked reads were completed after `taken`, this read was probably among them, and
+        // their parking time is used. Otherwise the first reads that are still parked supply it.
         let responded =
             tables.last_parked.filter(|(_, until)| *until > taken).map(|(since, _)| since);
         let parked = responded.or_else(|| tables.parked.values().next().map(|(since, _)| *since));

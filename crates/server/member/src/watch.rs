@@ -9,8 +9,8 @@
 //! Owns:       the table of watchers, the queues of all streams, the revisions that wait to be
 //!             published.
 //! Uses:       `mvcc::watch` for all decisions.
-//! Never:      delays apply. When too many events wait, they are dropped and read from history
-//!             later.
+//! Never:      makes apply wait until events are sent. When too many events wait, they are dropped
+//!             and read from history later.
 //! Invariants: locks are taken in this order: table of watchers, queue of a stream.
 
 mod item;
@@ -66,7 +66,7 @@ pub(crate) struct Waiting {
     /// If set, the events up to this revision were dropped, and must be read from history.
     pub(crate) skip_to: Option<Revision>,
     pub(crate) revisions: VecDeque<(Revision, Vec<Event>)>,
-    /// The number of revisions after the first batch.
+    /// The number of waiting revisions, not counting the first batch; see [`Waiting::admits`].
     backlog_revisions: usize,
     /// The size of the events of those revisions.
     backlog_bytes: usize,
@@ -83,7 +83,8 @@ pub(crate) struct WatchHub {
     publish_bytes: AtomicUsize,
     streams: AtomicUsize,
     next_stream: AtomicU64,
-    /// Whether a queue may hold more than it is guaranteed.
+    /// Whether some queue may have grown beyond `Tuning::watch_min_bytes`, the size that every
+    /// queue is guaranteed. If not, [`WatchHub::reclaim`] has nothing to free.
     has_long_queues: AtomicBool,
     events_sent: AtomicU64,
 }
@@ -119,9 +120,9 @@ impl WatchHub {
         self.streams.fetch_add(1, Ordering::AcqRel);
         self.lock_table().queues.insert(id, Arc::clone(&queue));
 
-        // The new stream must start after the revisions that were published while there was no
-        // stream. If apply has seen no stream, it may still be recording such a revision. Taking
-        // the lock once waits until that is done.
+        // While there is no stream, `add` drops the events and only records their revision in
+        // `waiting`. Apply may have seen no stream just now, and still be doing that. Taking the
+        // lock once waits until it is done, so that the next run of `Publish` sees that revision.
         drop(self.waiting.lock());
         (id, queue)
     }
@@ -162,11 +163,12 @@ impl WatchHub {
         self.waiting.lock().skip(revision);
     }
 
-    /// Calls [`Watchers::narrow`] for a revision with this many events. Returns `None` if that would
-    /// delay the caller, which must then pass on all events.
+    /// Returns the keys that are watched now, so that a large delete with this many events can pass
+    /// on only the events for those keys; see [`Watchers::narrow`]. Returns `None` if finding the
+    /// keys would take too long. The caller must then pass on all events.
     pub(crate) fn narrow(&self, revision: Revision, events: usize) -> Option<Arc<RangeSet>> {
         let mut table = self.table.try_lock_for(NARROW_TIMEOUT)?;
-        // Narrowing visits every watcher, which is only worth it if there are more events.
+        // Narrowing visits every watcher, so it pays only if there are at least as many events.
         (table.watchers.len() <= events).then(|| table.watchers.narrow(revision))
     }
 
@@ -181,7 +183,8 @@ impl WatchHub {
         }
     }
 
-    /// `free` returns the free memory in bytes, here and below. It is called only when needed.
+    /// Returns the sink through which `mvcc::watch` puts events into the queues. Here and below,
+    /// `free` returns the free memory in bytes, and is called only when needed.
     pub(crate) fn sink<'a>(
         &'a self,
         queues: &'a BTreeMap<u64, Arc<Queue>>,
@@ -213,7 +216,8 @@ impl WatchHub {
         }
     }
 
-    /// Whether a stream has yet to read a previous pair that a compaction at `at` may delete.
+    /// Whether a queued event refers to a previous value (`prev_kv`) that is still on disk, and
+    /// that a compaction at `at` may delete.
     pub(crate) fn needs_rows_before(&self, at: Revision) -> bool {
         self.lock_table().queues.values().any(|queue| queue.needs_rows_before(at))
     }

@@ -69,7 +69,8 @@ pub enum BootError {
         /// The file system error.
         source: std::io::Error,
     },
-    /// The data directory has no log, and no [`super::BootstrapData`] was given from which to create one.
+    /// The data directory has no log, and no [`super::BootstrapData`] was given from which to
+    /// create one.
     #[error("no log in {path} and no cluster to bootstrap")]
     NoBootstrapData {
         /// The directory in which the log was expected.

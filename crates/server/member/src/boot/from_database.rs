@@ -49,8 +49,9 @@ pub(super) fn record_without_tree(
     Ok(records.into_iter().filter(|record| record.index > from).max_by_key(|record| record.index))
 }
 
-/// Writes a snapshot at the last entry of the database, which follows `record` in the log. Returns
-/// the database, which may have been replaced by one from a received snapshot.
+/// Writes a snapshot file for the last entry that was applied to the database. That entry is the
+/// one of `record` or a later one. Returns the database, which may have been replaced by one from a
+/// received snapshot.
 pub(super) fn supply_snapshot(
     options: &Options,
     snaps: &SnapStore,

@@ -37,7 +37,7 @@ pub(crate) fn contradicted(
          data directory is left as it is"
     );
 
-    // With `auto`, the next start names the remedies.
+    // With `--initial-cluster-state=auto`, the next start tells the operator what to do.
     if options.policies.is_automatic {
         return cause;
     }

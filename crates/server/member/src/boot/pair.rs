@@ -86,7 +86,8 @@ impl Pair<'_> {
             return Ok(false);
         }
 
-        // The keys may come from entries before the snapshot, or from an entry that is in the log.
+        // The keys are accounted for if the log starts at a snapshot, because the entries before it
+        // may have written them, or if an applied entry of the log may have written them.
         let starts_at_snapshot = self.log.snapshot.index > 0;
         let mut applied = self.log.entries.iter().take_while(|entry| entry.index <= self.end.0);
         if starts_at_snapshot || applied.any(may_write_keys) {
@@ -115,8 +116,8 @@ impl Pair<'_> {
         let Some(inside) = self.read_log_inside() else { return false };
         let inside_end = inside.entries.last().map_or(inside.snapshot.index, |last| last.index);
 
-        // An old log may have stayed in the data directory when `--wal-dir` was first set. Such a
-        // log soon ends before the last entry applied to the database.
+        // An old log may have stayed in the data directory when `--wal-dir` was first set. The
+        // database has then usually applied entries beyond the end of that log, which rules it out.
         if self.end > LogIndex(inside_end) {
             return false;
         }
@@ -143,8 +144,9 @@ impl Pair<'_> {
         Wal::read(self.disk, &dir, start_of(snapshot.as_ref())).ok()
     }
 
-    /// Whether `other` is a different log and not a copy of the log in use. The first entries
-    /// cannot tell, because logs of two restores with the same members begin with the same entries.
+    /// Whether `other` is a different log and not a copy of the log in use. Two restores with the
+    /// same members create logs that begin alike, so the logs are compared at the last entry that
+    /// was applied to the database.
     fn differs_from(&self, other: &Replay) -> bool {
         // The database has applied no entry after the snapshot, so there is no entry to compare.
         if self.end == LogIndex(other.snapshot.index) {
@@ -181,8 +183,12 @@ impl Pair<'_> {
     }
 }
 
-/// Whether `entry` may have written v3 keys. It may have done so through a v3 request, or through a
-/// v2 key that was migrated later (etcd's migration tool changes only the database, not the log).
+/// Whether `entry` may account for rows in the bucket `key`, which holds the v3 keys. If no entry
+/// does, the member refuses to start, so any doubt counts as `true`.
+///
+/// A v2 request for a user key counts, because `etcdctl migrate` turns v2 keys into v3 keys by
+/// changing only the database, not the log. A v3 delete counts, because its tombstones are rows of
+/// that bucket too.
 fn may_write_keys(entry: &Entry) -> bool {
     match decode_payload(&entry.data) {
         _ if entry.entry_type != EntryType::Normal => false,

@@ -24,15 +24,18 @@ pub(crate) fn replace_database(
 ) -> Result<(), EngineError> {
     let io = |source| BoltError::Io { path: received.to_owned(), source };
 
-    // The engine would create a missing file.
+    // Fail here if the file is missing. Opening it as a database below would create an empty one,
+    // which would then replace the real database.
     options.disk.open(received, OpenMode::Read).map_err(io)?;
 
-    // A snapshot from a Go member does not say since when each password has applied. Without those
-    // revisions, revoked JWTs would be valid again. Only the old database can supply them, so they
-    // are stored before the rename replaces it.
+    // A JWT is refused if it is older than its user's password. A snapshot from a Go member does
+    // not record at which auth revision each password was set, so revoked JWTs would be valid
+    // again. Those revisions are derived from the old database, and stored before the rename
+    // replaces it.
     match passwords.map(|before| store_password_revisions(options, received, old, before)) {
         Some(Err(error)) if !error.is_damage() => return Err(error),
-        // The caller's check reports corruption, under the file name that a repair looks for.
+        // A corrupt file is renamed all the same. The caller then checks it and reports the
+        // corruption for the file `db`, which is the name that a repair looks for.
         _ => {}
     }
 
@@ -74,7 +77,9 @@ fn store_password_revisions(
         return Ok(());
     }
 
-    // Without the adoption row, the password rows would mark the directory as created by etch.
+    // The password rows go into the bucket `etchV2Meta`, and any row there makes `Adoption::look`
+    // conclude that etch created the directory. So the old database's adoption mark is carried
+    // over.
     let is_adopted = !matches!(Adoption::look(old), Ok(Adoption::Ours));
     rows.push(adoption_op(is_adopted));
     database.commit_and_close(&rows.to_batch())

@@ -76,13 +76,14 @@ impl Damaged {
             members: database.as_ref().map(members_in).unwrap_or_default(),
             salvage,
             has_log_end: salvage.has_end() && !is_log_cut,
-            // When in doubt, a repair must not switch the v2 API on.
+            // The v2 API is on by default unless the directory is adopted. If the database is too
+            // corrupt to tell, it counts as adopted, so that a repair cannot switch that API on.
             is_adopted: adoption != Some(Adoption::Ours),
         })
     }
 
-    /// Whether these peers suffice for a repair. One voter is enough if this member still knows its
-    /// vote and last entry. Otherwise a majority is needed.
+    /// Whether these peers suffice for a repair. One running voter is enough if this member still
+    /// knows its vote and last entry. Otherwise a majority of the voters must be running.
     #[must_use]
     pub fn can_repair_from(&self, peers: &Peers) -> bool {
         peers.have_quorum() || (self.has_log_end && peers.running_voters() > 0)
@@ -168,7 +169,8 @@ pub(super) struct Promises {
 }
 
 impl Promises {
-    /// Replaces the files if a repair was begun. Returns the promises of the last repair.
+    /// If a repair was begun, sets the corrupt files aside and creates an empty log. Returns the
+    /// saved promises, or `None` if there is no marker file and so no repair.
     pub(super) fn resume(options: &Options) -> Result<Option<Self>, BootError> {
         let Some(promises) = Self::read(options, BEGUN)? else {
             return Self::read(options, FETCHING);
@@ -218,8 +220,8 @@ impl Promises {
 
     /// Deletes the corrupt files from the previous repair, and writes the file [`BEGUN`].
     fn write(&self, Options { disk, paths, .. }: &Options) -> io::Result<()> {
-        // `set_aside` takes an existing `*.damaged` file for the work of this repair, and would
-        // delete the current file instead of keeping it.
+        // If `set_aside` finds `db.damaged`, it assumes that this repair has renamed `db` already,
+        // and deletes `db`. So the `*.damaged` files of earlier repairs must go first.
         for dir in [&paths.snap, &paths.wal] {
             for name in disk.list(dir)?.iter().filter(|name| name.ends_with(SUFFIX)) {
                 disk.remove_file(&dir.join(name))?;
@@ -262,7 +264,8 @@ impl Promises {
                 return Ok(None);
             }
 
-            // The process that renamed the file may have been killed before this sync.
+            // The process that renamed the file may have been killed before it synced the
+            // directory. The name must be durable before this start acts on it.
             disk.sync_dir(&paths.snap)?;
 
             let len = disk.open(&path, OpenMode::Read)?.read_at(0, &mut bytes)?;
@@ -303,7 +306,8 @@ fn set_aside(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     for name in disk.list(dir)?.iter().filter(is_data) {
         let path = dir.join(name);
         let aside = dir.join(format!("{name}{SUFFIX}"));
-        // If both exist, `path` is left over from an interrupted attempt.
+        // If both exist, an interrupted attempt has set the corrupt file aside already, and `path`
+        // is the new file that the attempt created afterwards.
         if disk.exists(&aside)? { disk.remove_file(&path)? } else { disk.rename(&path, &aside)? }
     }
     disk.sync_dir(dir)

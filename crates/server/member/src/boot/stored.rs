@@ -1,4 +1,5 @@
-//! Works out the membership from the log, before any entry is applied.
+//! Works out what a member's files say about its cluster, before any entry is applied: the
+//! membership, the last committed entry, the last write, and where the data came from.
 
 use apply::Machine;
 use backend::View;
@@ -42,7 +43,8 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
     }
 }
 
-/// Returns what a restored or recovered cluster has of the log from which it was made.
+/// A restored or recovered cluster is made from the data of another cluster. Returns how much of
+/// that other cluster's log the data covers.
 pub(crate) fn source_log(origin: &archive::Origin) -> SourceLog {
     // etch 0.5 did not record `committed_index`. For a snapshot it equals `index`, because a
     // snapshot has only committed entries.
@@ -56,12 +58,15 @@ pub(crate) fn source_log(origin: &archive::Origin) -> SourceLog {
     }
 }
 
-/// Returns an entry after which the data has no write. Members that were stopped one after the other
-/// have logs of different lengths, although no client has written meanwhile.
+/// Returns a log position after which no entry holds a client's write.
+///
+/// The end of the log would not serve to compare the data of members: members that were stopped one
+/// after the other have logs of different lengths, although no client has written meanwhile.
 fn last_write(machine: &Machine, log: &Replay) -> (Term, LogIndex) {
     let last_logged = log.entries.last().map_or(log.snapshot.index, |entry| entry.index);
     if machine.consistent_index().0 > last_logged {
-        // The entry's own term is not in the log, and is at most the member's.
+        // The database is ahead of the log, so the term of its last entry is unknown. The member's
+        // current term is an upper bound.
         return (Term(log.hard_state.term), machine.consistent_index());
     }
 

@@ -1,7 +1,11 @@
 //! The data directory of a member with `--initial-cluster-state=auto`.
 //!
-//! Owns:       the directory `auto`: the file `state`, `staged` for data that will become `member`,
-//!             and `retired-N` for each former `member`.
+//! Such a member picks a random ID while it has no data, and works out a *plan* with its peers:
+//! which cluster it belongs to, and where its first data comes from.
+//!
+//! Owns:       the directory `auto`. In it, the file `state` holds a [`VolumeState`], `staged`
+//!             holds data that will become the directory `member`, and each `retired-N` is a former
+//!             `member` directory.
 //! Never:      deletes a member's data.
 //! Invariants: an ID is durable before another member sees it, and is marked as used before raft
 //!             uses it.
@@ -38,11 +42,11 @@ pub struct VolumeState {
     /// The ID in the data when that was last opened.
     #[serde(default)]
     pub last_id: Option<NodeId>,
-    /// How the member starts or has started.
+    /// How the member gets its first log, or has got it.
     pub plan: Option<Plan>,
     /// Whether the next start creates a single-member cluster from the data.
     pub is_recovering: bool,
-    /// Whether that recovery may do without the log.
+    /// Whether that recovery starts from corrupt files, of which only the database may be readable.
     #[serde(default)]
     pub is_damaged: bool,
     /// The members with another history, which keep this one from starting.
@@ -57,8 +61,9 @@ pub struct VolumeState {
 }
 
 impl VolumeState {
-    /// Begins the check of the opened data. If the data's membership lacks this member and no
-    /// `peers` are known, the plan provides the peers.
+    /// Creates the check that compares the opened data with what the peers report. A member that
+    /// has just joined may not be in its own membership yet. If it knows no `peers` either, they
+    /// are filled in from the plan.
     #[must_use]
     pub fn into_check(
         self,
@@ -163,7 +168,8 @@ impl Volume {
         self.save(&VolumeState { offer, ..state })
     }
 
-    /// Prepares the start that follows an ending. The member's files must be closed.
+    /// Prepares the data directory for the next start, according to why the member has stopped. The
+    /// member's files must be closed.
     pub fn conclude(&self, ending: Ending) -> io::Result<()> {
         match ending {
             // The ID is spent first. Otherwise a crash in between would leave an empty member that

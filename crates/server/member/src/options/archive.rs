@@ -1,8 +1,9 @@
 //! The settings of the archive.
 //!
 //! The archive consists of *bases*, which are copies of the database's rows, and *segments*, which
-//! hold the entries after them. A base and its segments form a *chain*. In each *round*, the writer
-//! saves the new entries with a *mark*: the time up to which a quorum has confirmed them complete.
+//! hold the entries after them. A base and its segments form a *chain*. In each *round*, the member
+//! that writes the archive saves the new entries with a *mark*. The mark is a time, confirmed by a
+//! quorum, such that the archive has every write that was acknowledged before it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,8 +28,8 @@ pub struct ArchiveOptions {
     pub retention: Option<Duration>,
     /// Sizes and intervals.
     pub pace: ArchivePace,
-    /// `--initial-advertise-peer-urls`; empty if not given. In a copied data directory, the member
-    /// list has the original's URLs.
+    /// `--initial-advertise-peer-urls`; empty if not given. The archive uses these URLs and not
+    /// those in the member list, because a copied data directory still lists the original's URLs.
     pub peer_urls: Vec<String>,
     /// `--advertise-client-urls`.
     pub client_urls: Vec<String>,
@@ -54,7 +55,8 @@ pub struct ArchivePace {
     pub group_segments: usize,
     /// Longest time between two bases, if anything has changed.
     pub base_period: Duration,
-    /// A base is taken early once the entries reach this size, or four times the database size.
+    /// A base is taken before `base_period` is over once the entries since the last base reach both
+    /// this size and four times the size of the database.
     pub base_bytes: u64,
 }
 

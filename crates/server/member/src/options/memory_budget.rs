@@ -15,8 +15,8 @@ const IN_FLIGHT_DIVISOR: u64 = 32;
 /// Each buffer of rows or watch events may take 1/64 of the memory.
 const BUFFER_DIVISOR: u64 = 64;
 
-/// Limits in bytes. Each is a share of the memory, capped by a constant in `types::limits`. That
-/// constant documents what happens at the limit.
+/// Limits in bytes. The backlog, the appends in flight and each buffer get a share of the memory,
+/// capped by a constant in `types::limits`. That constant documents what happens at the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
     /// The memory of the process, of which clients get their shares.

@@ -13,8 +13,8 @@ pub struct Tuning {
     /// Maximum time a change waits for a database commit, which bounds the work replayed at
     /// startup. It is etcd's `--backend-batch-interval`.
     pub flush_interval: Duration,
-    /// Minimum delay before a commit that [`Tuning::flush_bytes`] or the quota asks for. It makes
-    /// the batches grow with the load.
+    /// Minimum time between the last commit and one that [`Tuning::flush_bytes`] or the quota asks
+    /// for. It makes the batches grow with the load.
     pub flush_pause: Duration,
     /// When this many changed rows wait, a commit starts before the interval is over. When twice as
     /// many wait, no more entries are applied until a commit has taken them.

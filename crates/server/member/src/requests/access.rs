@@ -3,8 +3,8 @@
 //! Owns:       the user of a call, and the auth revision at its last check.
 //! Uses:       a [`Context`], through which the server and the simulation supply their member.
 //! Never:      decides what a role permits (`auth` does that), or reads credentials.
-//! Invariants: a client is told nothing that its user could not have read at some moment since it
-//!             was written.
+//! Invariants: a client receives data only if its user was permitted to read that data at some
+//!             moment since the data was written.
 //! Source:     etcd's v3 API.
 
 use std::collections::BTreeSet;
@@ -56,7 +56,8 @@ pub trait Context: Copy {
     /// Whether the member knows a leader.
     fn has_leader(self) -> bool;
 
-    /// Waits until the member has applied all that was acknowledged before.
+    /// Waits, as a linearizable read does, until the member has applied every write that was
+    /// acknowledged before this call.
     fn linearize(self) -> impl Future<Output = Verdict> + Send;
 }
 
@@ -110,8 +111,9 @@ impl Checks {
         self.authorize_locally(context, &check)
     }
 
-    /// Checks the user's current permissions during a long call, whose token may have expired.
-    /// After the user was deleted or got a new password, the credentials must be valid again.
+    /// Checks the user's current permissions during a long call, such as a watch. The call may
+    /// outlive its token, so the credentials are normally not checked again. They are checked again
+    /// only if the user was deleted or got a new password, or if the call has no user yet.
     pub fn still_may(
         &self,
         context: impl Context,
@@ -131,8 +133,9 @@ impl Checks {
             Some(user) => Some(user.clone()),
             // The user was deleted or has a new password.
             None if self.user.is_some() => context.identify(revision)?,
-            // The call began before auth was enabled. If its certificate names no user, the client
-            // may have a password.
+            // The call began before auth was enabled. The client's certificate may name a user that
+            // does not exist, while the client logs in with a password. Such a name is ignored, so
+            // that the check fails with `UserEmpty`, which makes the client log in.
             None => {
                 context.identify(revision)?.filter(|user| context.password(&user.name).is_some())
             }
@@ -143,8 +146,11 @@ impl Checks {
         check_as(context, user.map(|user| User { revision: u64::MAX, ..user }).as_ref(), check)
     }
 
-    /// Identifies the user again, without a check. Credentials that were up to date during this
-    /// call do not become outdated through changes that leave them valid.
+    /// Identifies the user again, without checking a permission.
+    ///
+    /// The authorizer refuses credentials from before the last change of users or roles, even if
+    /// the change concerns another user. That must not fail a call in progress. So credentials that
+    /// were up to date at the last check, and still identify a user, count as up to date again.
     pub fn refresh_user(&mut self, context: impl Context) -> Verdict {
         let current = context.auth_revision();
         if let Some(revision) = current {
@@ -173,7 +179,8 @@ impl Checks {
     /// Checks one renewal of a keep-alive stream, which outlives its token as a watch does.
     pub async fn authorize_renewal(&mut self, context: impl Context, lease: LeaseId) -> Verdict {
         let mut attempt = || {
-            // Each use extends the life of a simple token.
+            // Identifying the user extends the life of a simple token. The error is ignored,
+            // because the stream stays valid after its token has expired.
             let _may_have_expired = self.refresh_user(context);
             self.still_may(context, |may| may.login().and_then(|()| may.write_lease(lease)))
         };
@@ -182,7 +189,8 @@ impl Checks {
         }
 
         // This member may lag behind a login or a grant that another member has acknowledged. A
-        // denial makes clients give up their lease, so it needs a quorum.
+        // denial makes a client give up its lease. So unlike in `authorize`, the member must catch
+        // up first even if it has no leader at the moment.
         Box::pin(context.linearize()).await?;
         attempt()
     }

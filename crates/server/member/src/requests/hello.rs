@@ -17,15 +17,16 @@ pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
     let member = membership.members.get(&from.id);
     let reservation = Reservation::find(&membership, hello);
 
-    // An empty sender may come from an old copy of a volume. Its ID is spent if a member has
-    // started with it, which the published client URLs show, or if it was added for other URLs.
+    // A sender without data may run from an old copy of its volume, and so present an ID that has
+    // been used since. It must not use that ID again if a member has started with it (a member
+    // publishes its client URLs when it starts), or if the ID was added with other peer URLs.
     let is_spent = member
         .is_some_and(|member| !member.client_urls.is_empty() || member.peer_urls != from.peer_urls);
     let verdict = if membership.removed.contains(&from.id) || (*is_empty && is_spent) {
         Some(Verdict::Removed)
     } else if !is_empty || !view.is_leader || reservation.is_some() {
-        // A sender with data needs no admission, and only the leader admits. A sender with a
-        // reservation was added already, and takes the reserved ID.
+        // A sender with data needs no admission, and only the leader admits. A reservation means
+        // that the operator has run `member add` for the sender, which then takes that member's ID.
         None
     } else if member.is_some() {
         Some(Verdict::Admitted(membership.members.values().map(Identity::of).collect()))
@@ -57,7 +58,8 @@ pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
     }
 }
 
-/// Returns the ending of a member that has stopped because its log contradicts its leader's.
+/// If this member has stopped because its log contradicts its leader's, returns the conflict to
+/// record for the next start. Otherwise returns `None`.
 #[must_use]
 pub fn divergence(shared: &Shared) -> Option<Ending> {
     let membership = shared.summary.membership();

@@ -23,7 +23,8 @@ pub fn check_learner(summary: &Summary, id: NodeId) -> Result<(), EtcdError> {
     }
 }
 
-/// Checks that a learner may be promoted now, and returns the context of the change that does it.
+/// Checks that a learner may be promoted now. Returns the `context` field for the configuration
+/// change that promotes it.
 ///
 /// # Errors
 /// `NotLeader`, `LearnerNotReady`; those of [`check_learner`] and of the strict reconfiguration
@@ -34,8 +35,8 @@ pub fn prepare(
     options: &Options,
     id: NodeId,
 ) -> Result<Bytes, EtcdError> {
-    // Only a leader tracks the progress of members, so a missing row of its own means that this
-    // member does not lead.
+    // Only a leader tracks the progress of members, including its own. So if the status has no
+    // progress for this member, it is not the leader.
     let status = raft.status().ok_or(EtcdError::NotLeader)?;
     let matched = |id| {
         let (_, progress) = status.progress.iter().find(|(member, _)| *member == id)?;

@@ -41,15 +41,17 @@ pub async fn renew(shared: &Shared, host: &dyn Host, ids: &[LeaseId]) -> Option<
 }
 
 fn try_renew(shared: &Shared, ids: &[LeaseId]) -> Option<Attempt> {
-    // The log is checked first: in the other order, an entry could be applied in between.
+    // The pending entries are looked up before the renewal. In the other order, an entry could be
+    // applied in between: the renewal would miss its effect, and it would no longer be pending.
     let applied = shared.state.applied();
     let is_pending = |change| shared.raft.leases.is_pending(change, applied);
     let pending_changes =
         |id: &LeaseId| [LeaseChange::Grant(*id), LeaseChange::Revoke(*id)].map(is_pending);
     let pending: Vec<_> = ids.iter().map(pending_changes).collect();
 
-    // A faster follower may already have acknowledged a grant or a revocation that this leader has
-    // not applied. A result that such an entry would contradict is withheld.
+    // A faster follower may already have applied a grant or a revocation, and responded to its
+    // client, while this leader has not applied it. "Not found" would contradict a pending grant,
+    // and a successful renewal would contradict a pending revocation. Both become `Undecided`.
     let mut attempt = shared.leasing.renew(ids)?;
     for (result, [grant_pending, revoke_pending]) in attempt.results.iter_mut().zip(pending) {
         let may_be_outdated =

@@ -23,7 +23,8 @@ impl WatchStream {
     /// Opens a stream without watchers.
     pub fn open(shared: &Arc<Shared>, host: Arc<dyn Host>) -> Self {
         let (id, queue) = shared.watch.open();
-        // While there was no stream, `Publish` was not run for new revisions. It must skip to them.
+        // While there was no stream, `Publish` was not run, so the table of watchers may be at an
+        // old revision. This run moves it to the current one.
         host.send(Message::Publish);
         Self { shared: Arc::clone(shared), host, id, queue }
     }
@@ -74,8 +75,8 @@ impl WatchStream {
         }
     }
 
-    /// Cancels the watcher of a response that the user may not read. `later` are the responses after
-    /// it that the caller has already taken.
+    /// Cancels the watcher of a response that the user may not read. `later` are the responses
+    /// after it that the caller has already taken.
     pub fn revoke(&self, id: i64, later: &[WatchItem]) {
         // If the client has cancelled that watcher already, its ID may belong to a new watcher.
         let cancels_it = |item: &WatchItem| match *item {
@@ -117,7 +118,8 @@ impl WatchStream {
         watchers.notify_progress(self.id, &mut hub.sink(queues, &|| self.host.free_memory()));
     }
 
-    /// Like [`Self::next_within_budget`], for a reader that reserves no memory.
+    /// Like [`Self::next_within_budget`], for a reader that has no memory budget and accepts
+    /// responses of any size.
     pub async fn next(&self) -> Vec<WatchItem> {
         self.next_within_budget(true).await.map(|(items, _)| items).unwrap_or_default()
     }
@@ -125,8 +127,8 @@ impl WatchStream {
     /// Returns the next responses, up to the size of one chunk. The second value is their size in
     /// bytes, into which their encoding usually fits. The future can be dropped without losing any.
     ///
-    /// The caller must take a view of the database at once if previous pairs are on disk, because a
-    /// compaction no longer waits for them.
+    /// A response may refer to previous pairs on disk. Once it has left the queue, a compaction no
+    /// longer waits for it, so the caller must take a view of the database at once.
     ///
     /// # Errors
     /// If the next response is not small and `is_reserved` is false. The caller reserves the memory
@@ -150,8 +152,8 @@ impl WatchStream {
         }
     }
 
-    /// Ends the watcher of a response that can never be sent, and queues [`WatchItem::TooLarge`] for
-    /// it. The other watchers continue.
+    /// Ends the watcher of a response that can never be sent, and queues [`WatchItem::TooLarge`]
+    /// for it. The other watchers continue.
     pub fn give_up(&self, response: LargeEvents) {
         let mut table = self.hub().lock_table();
         let key = WatcherKey { stream: self.id, id: response.id };

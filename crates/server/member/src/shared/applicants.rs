@@ -20,8 +20,9 @@ pub(crate) struct Applicants(Mutex<VecDeque<Applicant>>);
 #[derive(Clone)]
 pub(crate) struct Applicant {
     pub(crate) identity: Identity,
-    /// Start of the period in which every attempt met an obstacle that ends once it has lasted long
-    /// enough.
+    /// Some obstacles end after `joining::admission::SILENCE`, such as an unreachable member that
+    /// has the applicant's name. This is the time since which every attempt has met such an
+    /// obstacle.
     pub(crate) silent_since: Option<Instant>,
     obstacle: Option<String>,
     asked: Instant,

@@ -44,7 +44,8 @@ pub struct Archiving {
 /// What the steps have reported. The store is never called while this is locked.
 #[derive(Default)]
 struct Status {
-    /// When this member became the writer, or last stored an object; `None` if it is not the writer.
+    /// When this member became the writer, or last stored an object; `None` if it is not the
+    /// writer.
     worked_at: Option<Instant>,
     history: Option<HistoryId>,
     /// The base with which the checked chain begins.
@@ -60,7 +61,8 @@ struct Status {
     /// The current error of each kind of [`Work`].
     errors: [Option<StoreError>; 3],
     failures: u64,
-    /// Whether a panic has stopped the steps `Archive` and `Bases`. Only a restart starts them again.
+    /// Whether a panic has stopped the steps `Archive` and `Bases`. Only a restart starts them
+    /// again.
     has_crashed: bool,
 }
 
@@ -78,8 +80,9 @@ pub struct ArchiveStatus {
     pub history: Option<HistoryId>,
     /// The base from which the newest state can be restored.
     pub base: Option<BaseId>,
-    /// The newest state that this member has known to be restorable; zeros for none. Its time
-    /// follows a jump of the wall clock, so that the difference to `unix_ms` stays true.
+    /// The newest state that this member has known to be restorable; zeros for none. If the wall
+    /// clock has jumped, the mark's time is shifted too, so that `unix_ms` minus that time is still
+    /// the mark's age.
     pub safe: Mark,
     /// The age of that state, by the monotonic clock.
     pub lag: Option<Duration>,
@@ -102,11 +105,13 @@ pub struct ChainReport {
     pub(crate) history: Option<HistoryId>,
     /// The base with which the checked chain begins.
     pub(crate) base: Option<BaseId>,
-    /// Set while the writer cannot open its history because the store rejects writes. It names the
-    /// newest history of this log in the store, where retention can make room meanwhile.
+    /// Set while the writer cannot open its history because the store rejects writes. The store may
+    /// be full, so this names the newest history of this log, in which retention can delete old
+    /// objects meanwhile.
     pub(crate) waits_for_room: Option<HistoryId>,
-    /// The chain needs a base until this many `ToArchive::BaseWritten` have been sent. A flag
-    /// could cross that message, and cause a second base.
+    /// The chain needs a new base while `Bases` has written fewer bases than this, counted by its
+    /// `ToArchive::BaseWritten` messages. A plain flag would not do: a report that still has the
+    /// flag set could arrive just after the base was written, and cause a second base.
     pub(crate) bases_needed: u64,
 }
 
@@ -147,7 +152,7 @@ impl Archiving {
         // silent for half of the permitted lag counts as failing too.
         let hangs = status.worked_at.is_some_and(|at| now - at > self.pace.lag_max() / 2);
 
-        // A failed base does not make the writer fail while the chain can do without a new base.
+        // A failure to write a base counts only if the chain needs that base.
         let [entries_error, bases_error, _] = &status.errors;
         let lacks_needed_base = bases_error.is_some() && status.needs_base;
 
@@ -159,8 +164,8 @@ impl Archiving {
         let errors = crash.into_iter().chain(broken).chain(failure).chain(status.ambiguity());
 
         ArchiveStatus {
-            // After a crash, this member always reports itself as a failing writer. If it becomes the
-            // leader, the other members take over the archive only when they see that report.
+            // After a crash, this member always reports itself as a failing writer. If it becomes
+            // the leader, the other members take over the archive only when they see that report.
             is_writer: status.worked_at.is_some() || status.has_crashed,
             is_failing: hangs || status.has_crashed || entries_error.is_some() || lacks_needed_base,
             is_broken: status.broken.is_some() || !status.rivals.is_empty(),
@@ -237,8 +242,8 @@ impl Archiving {
         self.base_requests.lock().clear();
     }
 
-    /// Records that a panic has stopped the steps `Archive` and `Bases`. Drops the queued entries, and
-    /// fails the clients that wait for a base.
+    /// Records that a panic has stopped the steps `Archive` and `Bases`. Drops the queued entries,
+    /// and fails the clients that wait for a base.
     pub fn note_crash(&self) {
         tracing::error!("{CRASHED}");
         self.status.lock().has_crashed = true;

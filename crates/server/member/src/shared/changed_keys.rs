@@ -64,7 +64,8 @@ impl ChangedKeys {
             queue.news.changes.push((event.kind, Pair::clone(&event.kv)));
         }
 
-        // A large delete is visible immediately, but its events come later.
+        // A large delete is visible immediately, but its events come later. If it covers followed
+        // keys, the feed cannot wait for those events, and must read all its keys again.
         let loses_keys = entries.iter().filter(|entry| entry.deferred_keys > 0).any(|delete| {
             let mut prefixes = self.prefixes.iter();
             prefixes

@@ -1,5 +1,6 @@
-//! The pre-compaction hashes at the most recently compacted revisions. Clients get them for these
-//! revisions, and members compare them to find out whether their data differs.
+//! The hashes of the most recent compactions. Each compaction hashes the history up to its revision
+//! as it was before any row was deleted. A client that asks for the hash at such a revision gets
+//! the stored one, and members compare these hashes to find out whether their data differs.
 //!
 //! Source:     internals/peer-protocol.md.
 
@@ -16,6 +17,8 @@ pub struct CompactionHashes(Mutex<Vec<Kept>>);
 
 struct Kept {
     hash: HashReply,
+    /// False if the compaction hash check is off, or if Go's etcd might compute another hash from
+    /// the same data.
     is_for_peers: bool,
 }
 

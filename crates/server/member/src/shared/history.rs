@@ -85,7 +85,8 @@ impl History for RowReader<'_> {
         let left = self.values_left.get().checked_sub(1);
         self.values_left.set(left.ok_or_else(|| HistoryError("too many values".to_owned()))?);
 
-        // A row never changes, so any copy of it is right.
+        // A row never changes once it is written, so even an old view has the right value if it has
+        // the row at all.
         let cursor = &mut *self.cursor.borrow_mut();
         match self.view.get_with(Bucket::Key, &revision.to_live(), cursor) {
             Ok(None) => self.newer.value(revision),

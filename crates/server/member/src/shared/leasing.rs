@@ -6,11 +6,11 @@
 //! Owns:       the state of the crate `lease` for one term.
 //! Uses:       the role that raft has published.
 //! Never:      proposes a request; waits.
-//! Invariants: each use first discards that state unless this member still leads its term, so no
-//!             caller that knows about a change of the role sees outdated deadlines. Grants and
-//!             revokes are recorded here while the replicated state is locked, so a caller that
-//!             holds that lock sees deadlines that match the lease table. That lock is always taken
-//!             before the locks of this module.
+//! Invariants: before each use, the deadlines are discarded unless this member still leads their
+//!             term. So a caller that has seen a change of the role never sees outdated deadlines.
+//!             Grants and revokes are recorded here while the replicated state is locked, so a
+//!             caller that holds the state lock sees deadlines that match the lease table. The
+//!             state lock is always taken before the locks of this module.
 //! Source:     docs/decisions/0010-lease-expiry.md.
 
 use std::collections::BTreeSet;
@@ -33,7 +33,8 @@ pub struct Leasing {
     raft: watch::Receiver<RaftView>,
     stopwatch: Stopwatch,
     leading: Mutex<Option<Leading>>,
-    /// The leases that were read from a database, which may lack their checkpoints.
+    /// The leases that were read from a database. Below cluster version 3.6 the database omits
+    /// checkpoints, so other members may have a checkpoint of such a lease that this member lacks.
     forgotten: Mutex<BTreeSet<LeaseId>>,
 }
 
@@ -108,7 +109,9 @@ impl Leasing {
                 }
                 Local::LeaseCheckpointed { id, remaining_seconds } => {
                     self.forgotten.lock().remove(&id);
-                    // A former Go leader may have forwarded this checkpoint.
+                    // This leader may not have proposed the checkpoint itself: a former leader that
+                    // runs Go's etcd may have forwarded it. It is recorded, so that the next
+                    // renewal clears it.
                     if remaining_seconds > 0 {
                         self.as_leader(|leading, _| leading.checkpoints.recorded(id));
                     }
@@ -123,7 +126,8 @@ impl Leasing {
         self.as_leader(|_, _| ()).is_some()
     }
 
-    /// Extends the leases that have not expired, including those whose result is undecided.
+    /// Extends the leases that have not expired. A lease is extended even if its result is
+    /// `Undecided`; only the confirmation to the client has to wait.
     pub(crate) fn renew(&self, ids: &[LeaseId]) -> Option<Attempt> {
         self.as_leader(|leading, now_ms| {
             let mut needs_batch = false;
@@ -158,8 +162,8 @@ impl Leasing {
         self.as_leader(|leading, now_ms| leading.revokes.check(now_ms, &mut leading.deadlines));
     }
 
-    /// Returns the least time until [`Leasing::check`] can find a lease; `None` if none has a
-    /// deadline.
+    /// Returns the time until [`Leasing::check`] can find an expired lease, at the earliest; `None`
+    /// if no lease has a deadline.
     pub(crate) fn until_check(&self) -> Option<Duration> {
         self.as_leader(|leading, now_ms| {
             let wait_ms = leading.deadlines.next_due_ms()?.saturating_sub(now_ms);
@@ -179,9 +183,9 @@ impl Leasing {
         self.as_leader(|leading, _| leading.revokes.finished(id));
     }
 
-    /// Records the log's progress, with the checkpoints that were committed since the last call.
-    /// Returns whether there are deadlines, in which case the next call is due within
-    /// [`lease::READ_INTERVAL_MS`].
+    /// Records whether the log is stalled, which stops the lease clock, and the checkpoints that
+    /// were committed since the last call. Returns whether there are deadlines, in which case the
+    /// next call is due within [`lease::READ_INTERVAL_MS`].
     pub(crate) fn review(&self, is_log_stalled: bool, committed: &[(LeaseId, i64)]) -> bool {
         let has_leases = self.as_leader(|leading, now_ms| {
             leading.is_log_stalled = is_log_stalled;

@@ -136,8 +136,8 @@ impl Logins {
         }
     }
 
-    /// Forgets all tokens if `machine` has a different auth revision. A snapshot does not tell whose
-    /// passwords have changed in between.
+    /// Forgets all tokens if `machine` has a different auth revision. A snapshot does not tell
+    /// whose passwords have changed in between.
     pub(crate) fn reset(&self, machine: &Machine) {
         if self.revision.load(Ordering::Acquire) != revision_of(machine.auth()) {
             self.tokens.lock().clear();

@@ -48,7 +48,8 @@ impl Quota {
         self.used_bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether the database stays below `percent` of the quota if `cost` bytes are added.
+    /// Whether the database stays below `percent` of the quota if `cost` bytes are added. Always
+    /// true if there is no quota.
     #[inline]
     pub fn is_below(&self, percent: i64, cost: i64) -> bool {
         let quota = i128::from(self.limit_bytes);
@@ -62,8 +63,8 @@ impl Quota {
         machine.alarms().contains(&alarm)
     }
 
-    /// Returns the size of the write that raised this member's alarm, or 1 if it is unknown. It is
-    /// 0 if the quota has raised no alarm, though an operator may have raised one.
+    /// Returns the size of the write that raised this member's alarm, or 1 if that size is unknown.
+    /// Returns 0 if no write has raised the alarm, which includes an alarm that an operator raised.
     pub fn refused_bytes(&self) -> i64 {
         self.refused_bytes.load(Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! Request IDs that are unique in the cluster.
+//! Request IDs, by which a member recognizes the log entries of its own proposals.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,9 +12,10 @@ const COUNTER_BITS: u32 = 8;
 /// Selects the bits of the start time, in milliseconds, that fit into an ID.
 const TIME_MASK: u64 = (1 << (SUFFIX_BITS - COUNTER_BITS)) - 1;
 
-/// Generates request IDs. An ID combines the member ID, the start time of the process and a counter
-/// in one number (internals/peer-protocol.md). These parts have 16, 40 and 8 bits. Incrementing an
-/// ID counts through the lower 48 bits, so the counter may overflow into the start time.
+/// Generates request IDs. An ID combines the low 16 bits of the member ID, 40 bits of the start
+/// time of the process and an 8-bit counter in one number (internals/peer-protocol.md).
+/// Incrementing an ID counts through the lower 48 bits, so the counter may overflow into the start
+/// time.
 #[derive(Debug)]
 pub(crate) struct RequestIds {
     prefix: u64,

@@ -4,10 +4,12 @@
 //! The *overlay* holds the rows that are applied but not committed to the database yet. A *view* is
 //! a read-only snapshot of the database after a commit.
 //!
-//! Invariants: each row is in the overlay or in the view. A reader takes the view while or after it
-//!             looks at the overlay, and a commit publishes its view before the overlay drops rows.
-//!             One entry can hold the lock for seconds, so no connection's task blocks its thread
-//!             on it: other crates can only await it, or block outside the executor.
+//! Invariants: each row is in the overlay or in the view. To find every row, a reader must take the
+//!             view while or after it looks at the overlay, and a commit publishes its view before
+//!             the overlay drops the committed rows.
+//!             Applying one entry can hold the state lock for seconds. A task that blocked on the
+//!             lock would stall all connections of its thread. So other crates can only await the
+//!             lock, or block on it outside the executor.
 
 use std::ops::{ControlFlow, Deref, DerefMut};
 use std::sync::Arc;
@@ -82,7 +84,8 @@ pub struct State {
     applied: AtomicU64,
     is_learner: AtomicBool,
     is_v2_auth_on: AtomicBool,
-    /// Notified whenever `Flush` finds the rows complete.
+    /// Notified whenever `Flush` is about to take the rows of the overlay, which it does only while
+    /// no large delete is unfinished.
     pub rows_taken: Notify,
 }
 
@@ -154,7 +157,8 @@ impl State {
         archive::Origin::parse(&self.view().get(bucket, key).ok()??, cluster)
     }
 
-    /// Returns the term jumps in the database; none if it cannot be read.
+    /// Returns the positions at which the log has skipped terms, as recorded in the database. The
+    /// list is empty if the database cannot be read.
     pub(crate) fn term_jumps(&self) -> types::TermJumps {
         let source = super::history::ViewSource { view: &*self.view(), threads: 1 };
         apply::read_term_jumps(&source).unwrap_or_default()
@@ -173,8 +177,8 @@ impl State {
         Some((AllRows { overlay: overlay.clone(), view: self.view(), revision }, look(store)))
     }
 
-    /// Returns the size of the database. Rows that wait for a commit count in whole pages, so that
-    /// clients see their writes in it without delay.
+    /// Returns the size of the database. Rows that wait for a commit are included, rounded down to
+    /// whole pages, so that the reported size grows with a client's writes without delay.
     pub fn sizes(&self) -> Sizes {
         let waiting = self.waiting_bytes.load(Ordering::Relaxed) / PAGE_BYTES * PAGE_BYTES;
         let in_use_bytes = self.in_use_bytes.load(Ordering::Relaxed) + waiting;
@@ -237,7 +241,8 @@ impl State {
         all[usize::from(self.urgency.load(Ordering::Acquire))]
     }
 
-    /// Call it while the replicated state is locked for taking the rows.
+    /// Resets the urgency. `Flush` must call this while it holds the state lock to take the rows.
+    /// Otherwise the urgency of rows that were applied in between would be lost.
     pub(crate) fn clear_urgency(&self) {
         self.urgency.store(Urgency::None as u8, Ordering::Release);
     }

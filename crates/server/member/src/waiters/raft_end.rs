@@ -72,10 +72,12 @@ impl RaftEnd {
     }
 
     /// Called three election timeouts after the leader changed or was lost. `leader` is the current
-    /// leader, if there is one. Some proposals were forwarded to an earlier leader or made in
-    /// an earlier term, and are still not applied. Their clients are told that the outcome is
-    /// unknown, and the proposals are never repeated. Proposals that this member made as the leader
-    /// are in its log, so only a later term decides their outcome.
+    /// leader, if there is one.
+    ///
+    /// A proposal that was forwarded to a former leader, or made in an earlier term, is probably
+    /// lost if it is still not applied. Its client is told that the outcome is unknown, and the
+    /// proposal is never repeated. A proposal that this member made as the leader is in its log, so
+    /// it keeps waiting until this member has applied the first entry of a later term.
     pub(crate) fn leader_settled(&self, leader: Option<NodeId>) {
         let mut tables = self.0.lock();
         let local = self.0.local;

@@ -62,7 +62,7 @@ impl Timeline {
     ) {
         let (first_index, last_index) = indexes;
 
-        // A new leader may replace entries.
+        // A new leader may overwrite entries. The writes of the replaced entries are forgotten.
         while self.writes.back().is_some_and(|write| write.last_index >= first_index) {
             self.writes.pop_back();
         }
@@ -103,8 +103,9 @@ impl Timeline {
         }
     }
 
-    /// Returns the stage times of a proposal in the oldest batch that is not applied. For an
-    /// abandoned proposal, that is the batch that was blocking it.
+    /// Returns the stage times of a proposal, taken from the oldest batch that is not applied yet.
+    /// A proposal that is being completed belongs to that batch. If the client has given up
+    /// instead, that batch is what the proposal was waiting behind.
     pub(super) fn passage(&self, taken: Instant, now: Instant) -> StageTimes {
         let (committed, log_write) = match self.commits.front() {
             Some(commit) => (commit.at, commit.log_write),

@@ -99,7 +99,8 @@ impl WatchItem {
         }
     }
 
-    /// The size in bytes of the previous pairs that must be read before this response is sent.
+    /// The size in bytes of the previous pairs (`prev_kv`) that must be read from the database
+    /// before this response is sent.
     #[must_use]
     pub fn bytes_on_disk(&self) -> usize {
         if let Self::Events { events, .. } = self { events.bytes_on_disk() } else { 0 }
@@ -126,7 +127,8 @@ impl WatchItem {
         ITEM_BYTES + events
     }
 
-    /// The memory that this response adds to that of its neighbour in a queue.
+    /// The memory that this response adds to a queue in which it is next to `neighbour`. It counts
+    /// as 0 if both responses share the same events.
     pub(super) fn bytes_beside(&self, neighbour: Option<&Self>) -> usize {
         match (self, neighbour) {
             (Self::Events { events, .. }, Some(Self::Events { events: others, .. }))

@@ -17,7 +17,8 @@ use crate::options::tuning::Tuning;
 /// transport buffers about as much without counting it. With a larger value, the server would
 /// notice too late that a client does not read.
 const TAKEN_BYTES: usize = limits::RESPONSE_SMALL_BYTES;
-/// Go queues this many responses of any size, which a compaction then cannot cancel.
+/// Go's etcd queues this many responses for a stream, whatever their size, and a compaction cannot
+/// cancel what is queued. To match that, the fixed size limit applies only from this length on.
 const GO_RESPONSES: usize = 128;
 
 #[derive(Default)]
@@ -43,7 +44,7 @@ struct Items {
 }
 
 impl Items {
-    /// The size in bytes that the queue may reach, however much memory is free.
+    /// The size in bytes that the queue must not exceed, even if there is plenty of free memory.
     fn fixed_limit(&self) -> usize {
         if self.items.len() < GO_RESPONSES {
             return usize::MAX;
@@ -59,7 +60,8 @@ impl Items {
         self.items.push_back(item);
     }
 
-    /// A watcher that `item` ends needs no memory any more, and its ID may get a new owner.
+    /// Forgets the oversize response if `item` ends its watcher. The watcher needs no memory any
+    /// more, and the client may reuse its ID for a new watcher.
     #[inline]
     fn forget_oversize_of(&mut self, item: &WatchItem) {
         if self.oversize.as_ref().is_some_and(|large| item.ended_watcher() == Some(large.id)) {
@@ -84,8 +86,9 @@ impl Items {
         Some(item)
     }
 
-    /// Removes all that the watcher with this ID has not received. Returns `false` if it has ended
-    /// already; later responses with its ID are then for another watcher, and stay.
+    /// Removes the queued events and progress responses of a watcher. Returns `false` if the queue
+    /// has a response that ends the watcher. The responses after that one stay, because they belong
+    /// to a new watcher with the same ID.
     fn drop_watcher(&mut self, watcher: i64) -> bool {
         let mut position = 0;
         while let Some(item) = self.items.get(position) {
@@ -149,12 +152,14 @@ impl Queue {
         self.changed.notify_one();
     }
 
-    /// Adds a response with events if the queue has room. A reservation admits one of any size.
-    /// `bytes_max` is called only for a queue that exceeds its guaranteed size.
+    /// Adds a response with events if the queue has room. If the reader has reserved memory and the
+    /// queue is within its guaranteed size, the response may have any size. `bytes_max` is called
+    /// only if the queue would exceed its guaranteed size.
     fn offer(&self, item: WatchItem, bytes_max: impl FnOnce() -> usize) -> Offered {
         let mut items = self.lock();
 
-        // The number of responses is the obstacle, so the size does not matter for resuming.
+        // The queue is full by its number of responses, not by its size. `usize::MAX` lets the
+        // watchers resume at any size, as soon as half of the responses are taken.
         if items.items.len() >= self.responses_max {
             items.resume_bytes.get_or_insert(usize::MAX);
             return Offered::Refused;
@@ -178,8 +183,9 @@ impl Queue {
         if std::mem::replace(&mut items.is_woken, true) { Offered::Taken } else { Offered::Tell }
     }
 
-    /// Drops the newest events, down to the guaranteed size or a reserved response. Calls `rewind`
-    /// with the watcher and the first event of each dropped response.
+    /// Frees memory by dropping the newest events, until the queue has its guaranteed size or the
+    /// size of the first response, if the reader has reserved memory for that. Calls `rewind` with
+    /// the watcher and the first event of each dropped response.
     pub(super) fn take_back(&self, mut rewind: impl FnMut(i64, &Event)) {
         let mut items = self.lock();
         let reserved_bytes = match items.items.front() {
@@ -223,7 +229,9 @@ impl Queue {
         // again immediately.
         let before = items.resume_bytes.replace(items.bytes.min(bytes_max) / 2);
 
-        // An empty queue has no backlog to report. If its reader must wait, the pool reports that.
+        // A limit at the guaranteed size means that memory is short. That is reported only when the
+        // queue first runs into this limit. An empty queue reports nothing, because its reader asks
+        // the memory pool for a reservation, and the pool reports any wait itself.
         let lacks_memory = bytes_max == self.min_bytes;
         let is_new_limit = before.is_none_or(|resume_bytes| resume_bytes > bytes_max);
         if lacks_memory && items.bytes > 0 && is_new_limit {
@@ -249,6 +257,8 @@ impl Queue {
         let notice = WatchItem::TooLarge { id, revision, bytes };
         let items = &mut *self.lock();
 
+        // If the response is at the front of the queue, it is dropped with all later events of its
+        // watcher.
         if items.items.front().and_then(WatchItem::as_large) == Some(response) {
             if items.drop_watcher(id) {
                 end();
@@ -367,7 +377,7 @@ pub(crate) struct Queues<'a> {
     last: [Option<SharedEvents>; 2],
     /// Number of events added to queues, and not yet to `events_sent`.
     taken: u64,
-    /// Number of responses added since the table of watchers was locked.
+    /// Number of responses offered to queues through this sink, including refused ones.
     pub(crate) deliveries: u64,
 }
 

@@ -20,7 +20,8 @@ struct Inner {
 }
 
 impl SharedEvents {
-    /// Copies the events, with the previous pairs that a watcher gets. The pairs are shared.
+    /// Copies the events, and includes their previous pairs only with `prev_kv`. The bytes of the
+    /// pairs are shared, not copied.
     #[must_use]
     pub fn new(events: &[&Event], prev_kv: bool) -> Self {
         let copy = |event: &&Event| Event {
@@ -49,8 +50,8 @@ impl SharedEvents {
         self.0.bytes
     }
 
-    /// The size in bytes of the previous pairs that must be read from the database before the events
-    /// are sent.
+    /// The size in bytes of the previous pairs that must be read from the database before the
+    /// events are sent.
     #[must_use]
     pub fn bytes_on_disk(&self) -> usize {
         self.0.bytes_on_disk
@@ -70,8 +71,8 @@ impl SharedEvents {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    /// Whether these are copies of `others`, which must be from the same chunk or revision. No bytes
-    /// are compared: each change has its own pair.
+    /// Whether these are copies of `others`, which must be from the same chunk or revision.
+    /// Comparing pointers is enough, because each change has its own allocation for its pair.
     pub(super) fn are_copies_of(&self, others: &[&Event]) -> bool {
         let is_copy = |(event, other): (&Event, &&Event)| Arc::ptr_eq(&event.kv, &other.kv);
         self.len() == others.len() && self.iter().zip(others).all(is_copy)

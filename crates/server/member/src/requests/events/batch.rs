@@ -12,9 +12,9 @@ use super::Kept;
 const FULL: Amounts = Amounts { rows: 4096, row_bytes: 16 << 20, events: 1000, bytes: 1 << 20 };
 /// Maximum number of rows in a batch.
 pub(super) const ROWS_MAX: usize = 16_384;
-/// A revision that exceeds one of these limits is deferred to the next response. If it is the
-/// batch's first revision, it is reported as a gap. The maximum request size bounds the size of its
-/// rows.
+/// The higher limits for finishing a revision that has begun. A revision that exceeds one of them
+/// is deferred to the next response. If it is the batch's first revision, it is reported as a gap.
+/// `row_bytes` needs no limit, because the maximum request size bounds the rows of one revision.
 const OVERFULL: Amounts =
     Amounts { rows: ROWS_MAX, row_bytes: usize::MAX, events: 5000, bytes: 4 << 20 };
 

@@ -16,20 +16,23 @@ use tokio::sync::{Mutex, MutexGuard};
 const PAGE_FACTOR: u64 = 2;
 /// Writes in flight count this many times, because the other members admit writes too.
 const IN_FLIGHT_FACTOR: u64 = 6;
-/// Writes may use up the space between the size at which they wait and the quota in this time.
+/// Waiting writes are admitted at the rate that would use up the whole reserve in this time.
 const RESERVE_TIME: Duration = Duration::from_secs(30);
-/// A write that takes some of that space delays the next by at most this time.
+/// A write that takes space from the reserve delays the next such write by at most this time.
 const DELAY_MAX: Duration = Duration::from_secs(1);
-/// A write need not wait for a shorter time than this, which a timer could not measure.
+/// A write whose remaining delay is at most this long passes at once, because a timer could not
+/// measure so short a wait.
 const DELAY_MIN: Duration = Duration::from_millis(20);
 
-/// Admits writes in their order of arrival. It is closed until the duties have first run.
+/// Admits writes in their order of arrival. `hold_bytes` starts at 0, so the gate is closed until
+/// the `Duties` step has first set it.
 #[derive(Default)]
 pub struct Gate {
     hold_bytes: AtomicU64,
     in_flight_bytes: Arc<AtomicU64>,
     wanted_bytes: AtomicU64,
-    /// Guards the time until which earlier writes have used up the reserve.
+    /// The lock is the queue of waiting writes. Its value is the time before which the next write
+    /// may not take space from the reserve.
     queue: Mutex<Option<Instant>>,
 }
 
@@ -104,9 +107,9 @@ impl Turn<'_> {
     /// Admits a write although the database has reached the size at which writes wait, if the write
     /// fits well into the quota. Such writes pass at a limited rate.
     ///
-    /// Blocking every write until the compaction ends would be wrong for two reasons. The compaction
-    /// may take longer than the clients wait. And the tombstones of a delete can only be compacted
-    /// after another write.
+    /// Blocking every write until the compaction ends would be wrong for two reasons. The
+    /// compaction may take longer than the clients wait. And the tombstones of a delete can only be
+    /// compacted after another write.
     #[must_use]
     pub fn take_from_reserve(
         &mut self,
@@ -124,8 +127,8 @@ impl Turn<'_> {
         let limit = quota_bytes.saturating_sub(self.bytes * IN_FLIGHT_FACTOR);
         let reservation = self.gate.reserve(self.bytes, sizes, limit)?;
 
-        // The write delays the next one by the same share of `RESERVE_TIME` as it takes of the
-        // reserve.
+        // The delay is proportional to the size: a write that takes 1 % of the reserve delays the
+        // next one by 1 % of `RESERVE_TIME`, which is 300 ms.
         let reserve_bytes =
             quota_bytes.saturating_sub(self.gate.hold_bytes.load(Ordering::Relaxed));
         let nanos =

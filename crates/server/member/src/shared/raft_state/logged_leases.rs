@@ -1,7 +1,8 @@
 //! The lease grants and revocations that are in a leader's log, but may not be applied yet.
 //!
-//! A faster follower applies and acknowledges such an entry before the leader does. The leader must
-//! not contradict it in between.
+//! A faster follower may apply such an entry, and respond to its client, before the leader has
+//! applied it. If the client then renews its new lease, the leader must not respond "not found".
+//! Likewise, it must not renew a lease whose revocation a client has seen succeed.
 //!
 //! Invariants: an entry is recorded before it can be committed. Entries of earlier terms are not
 //!             needed, because a leader renews nothing until it has applied them.

@@ -1,5 +1,6 @@
-//! Detects whether raft was delayed. If it was not, this member can trust its own view
-//! of its role.
+//! Detects whether raft has missed its ticks, for example because the process was suspended. The
+//! other members may have elected a new leader during such a delay, while this member still
+//! believes that it leads. Without a delay, this member can trust its own view of its role.
 //!
 //! Owns:       the time of raft's last tick, and how often it was delayed.
 //! Never:      sends requests to other members; `requests::renewals` asks them when the raft
