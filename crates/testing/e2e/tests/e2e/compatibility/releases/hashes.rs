@@ -10,20 +10,19 @@ for_releases!(an_empty_compacted_store_passes_all_checks);
 
 fn an_empty_compacted_store_passes_all_checks(go: Program) {
     let mut cluster = start_with_checks(go);
-    // If Go 3.4 checks during the delete, it finds that two of its own hashes differ.
-    move_leader(&cluster.connect_all(), 0);
     let ours = cluster.connect(0);
     ours.put("a", "1");
     ours.put("a", "2");
-    ours.ok("kv/compaction", r#"{"revision":3,"physical":true}"#);
+    compact(&cluster, 3);
     ours.ok("kv/deleterange", r#"{"key":`a`}"#);
     assert_no_alarm(&cluster);
+
     for member in cluster.members_mut() {
         member.terminate();
         member.restart();
         member.wait_log("initial corruption checking passed", TIMEOUT);
     }
-    cluster.connect(0).ok("kv/compaction", r#"{"revision":4,"physical":true}"#);
+    compact(&cluster, 4);
     assert_no_alarm(&cluster);
 }
 
@@ -32,7 +31,7 @@ fn a_transaction_that_deletes_and_puts_the_only_key_raises_no_alarm() {
     let cluster = start_with_checks(Program::GoEtcd37);
     let ours = cluster.connect(0);
     ours.put("a", "1");
-    ours.ok("kv/compaction", r#"{"revision":2,"physical":true}"#);
+    compact(&cluster, 2);
     let delete = r#"{"request_delete_range":{"key":`a`,"range_end":"AA=="}}"#;
     ours.ok("kv/txn", format!(r#"{{"success":[{delete},{{"request_put":{{"key":`a`}}}}]}}"#));
     assert_no_alarm(&cluster);
@@ -41,11 +40,8 @@ fn a_transaction_that_deletes_and_puts_the_only_key_raises_no_alarm() {
 #[test]
 fn a_compaction_at_revision_0_raises_no_alarm() {
     let cluster = start_with_checks(Program::GoEtcd37);
-    let members = cluster.connect_all();
-    // A check that Go runs during this compaction could blame even a Go member.
-    move_leader(&members, 0);
-    members[1].put("a", "1");
-    members[1].ok("kv/compaction", r#"{"revision":0,"physical":true}"#);
+    cluster.connect(1).put("a", "1");
+    compact(&cluster, 0);
     assert_no_alarm(&cluster);
 }
 
@@ -62,6 +58,17 @@ fn start_with_checks(go: Program) -> Cluster {
                 .set("compact-hash-check-time", "200ms")
         }
     })
+}
+
+/// Compacts without letting the Go member raise an alarm against itself.
+///
+/// Go's hash of an empty store changes at the moment when Go commits the deletions of a compaction.
+/// If a check by a Go leader spans that moment, two of Go's own hashes differ. So etch leads
+/// meanwhile, and the request goes to the Go member, which commits before it responds.
+fn compact(cluster: &Cluster, revision: i64) {
+    let members = cluster.connect_all();
+    move_leader(&members, 0);
+    members[1].ok("kv/compaction", format!(r#"{{"revision":{revision},"physical":true}}"#));
 }
 
 /// Lets each member lead for three checks. The first may have begun earlier, and an alarm is raised
