@@ -136,6 +136,8 @@ fn cnames_are_followed_within_the_zones() {
         ("a b.z", "a.z", A, "NoError"),
         ("a Example.com.", "a.z", Aaaa, "a.z. example.com."),
         ("a b.y", "a.z", A, "a.z. b.y."),
+        ("a/1 b.com; a/2 b.com 'ttl':9", "a.z", A, "a.z.(9) b.com."),
+        ("a/1 b.com; a/2 c.com 'ttl':9", "a.z", Cname, "a.z. b.com."),
         ("a b.com 'port':80", "a.z", A, "a.z.(0) b.com."),
         ("a/1 b.z 'port':80; a/2 c.z; b ::1; c ::2", "a.z", Aaaa, "a.z. ::1, ::2"),
         ("a/1 b.com; a/2 ::1", "a.z", A, "NoError"),

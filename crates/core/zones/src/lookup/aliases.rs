@@ -2,10 +2,12 @@
 //!
 //! Invariants: no answer has a CNAME and other data for one name, or two CNAMEs (RFC 2181, 10.1).
 
+use std::collections::BTreeMap;
+
 use super::{Lookup, kind_of};
 use crate::answer::{Data, Kind, Set, SetBuilder};
 use crate::name::Name;
-use crate::parsed::{Host, Parsed};
+use crate::parsed::Host;
 use crate::select::Found;
 use crate::zones::Zone;
 
@@ -52,13 +54,12 @@ impl<'a> Lookup<'a> {
         // the target of a CNAME or lend its addresses to the name, but it does not lend its texts.
         let follows_hosts = !name.is_reverse() && (is_alias || kind != Kind::Txt);
         if follows_hosts {
-            for (target, record) in self.host_names(&found) {
+            for (target, ttl) in self.host_names(&found) {
                 chain.push(name.clone());
                 let sets = self.after_cname(target, zone, kind, chain);
                 chain.pop();
                 let Some(mut sets) = sets else { continue };
 
-                let ttl = self.ttl(record);
                 let cname_ttl = if is_service { 0 } else { ttl };
                 sets.insert(0, Set::of_one(name, cname_ttl, Data::Cname(target.clone())));
                 // The last set is where the chain of CNAMEs ends.
@@ -105,13 +106,18 @@ impl<'a> Lookup<'a> {
             && !self.records(name, zone, Kind::Ns).is_some_and(|found| has_address(&found))
     }
 
-    /// Returns the hosts that are DNS names rather than addresses, starting with a random one.
-    fn host_names(&self, found: &[Found<'a>]) -> Vec<(&'a Name, &'a Parsed)> {
-        let named = found.iter().filter_map(|(_, record)| match &record.host {
-            Some(Host::Name(target)) => Some((target, *record)),
-            Some(Host::Address(_)) | None => None,
-        });
-        let mut named: Vec<_> = named.collect();
+    /// Returns the hosts that are DNS names rather than addresses, starting with a random one. Each
+    /// comes with the smallest TTL of the records that name it.
+    fn host_names(&self, found: &[Found<'a>]) -> Vec<(&'a Name, u32)> {
+        let mut targets = Vec::new();
+        let mut ttls = BTreeMap::new();
+        for &(_, record) in found {
+            let Some(Host::Name(target)) = &record.host else { continue };
+            targets.push(target);
+            let smallest = ttls.entry(target).or_insert(u32::MAX);
+            *smallest = self.ttl(record).min(*smallest);
+        }
+        let mut named: Vec<_> = targets.into_iter().map(|target| (target, ttls[target])).collect();
 
         let first = (self.now.choice as usize).checked_rem(named.len()).unwrap_or(0);
         named.rotate_left(first);
