@@ -13,14 +13,16 @@ use v2store::{Action, EventHead, event_rows};
 
 use crate::shared::Shared;
 use crate::v2_watch::history::EventRows;
+use crate::v2_watch::occupant::Occupant;
 
 /// Limit for the events that are searched for one response.
 const SEARCHED_MAX: u64 = 100_000;
 /// Limit for the changes in one response, whose keys may have 32 KB each.
 const LISTED_MAX: usize = CHANGES_MAX / 4;
 
-/// Returns the newest changes that a request asks for, of the keys that `may_read` accepts. A
-/// directory that is deleted counts as a change of all keys under it.
+/// Returns the newest changes that a request asks for, of the keys that `may_read` accepts. The
+/// removal of a directory above the requested key counts as a change of that key, unless the key is
+/// known not to have existed then.
 ///
 /// # Errors
 /// The database cannot be read, or has a malformed row.
@@ -42,6 +44,10 @@ pub fn list(
         None => kept.end,
     };
 
+    // The prefix `/app/` names the same node as the key `/app`.
+    let node = request.key.strip_suffix(b"/").unwrap_or(&request.key);
+    let path = format!("{KEYS}{}", String::from_utf8_lossy(node));
+
     // The newest changes come first, so go backwards. `first..end` remains to be searched. Each
     // chunk gets its own view, because the database cannot reuse the pages of a view while it is
     // being read.
@@ -50,24 +56,19 @@ pub fn list(
     let mut stamps = Reader::new(&stamps, Series::V2);
     while first < end && changes.len() < limit && before - end < SEARCHED_MAX {
         let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS).max(first);
-        let rows =
-            EventRows::pin(&shared.state.blocking_read().overlay, shared.state.view(), start..end);
+        let rows = EventRows::pin_kept(shared, start..end);
+        let mut occupant = Occupant::before(shared, &path, &rows)?;
 
         // The rows of a chunk are visited oldest first, so later matches push out earlier matches.
         let room = limit - changes.len();
         let mut found = VecDeque::new();
         rows.visit(|index, row| {
-            if let Some(key) =
-                shown_key(request, EventHead::parse(row)?).filter(|key| may_read(key))
-            {
-                found.push_front((
-                    index,
-                    Bytes::copy_from_slice(key),
-                    event_rows::decode(index, row)?,
-                ));
+            if let Some(key) = shown_key(request, EventHead::parse(row)?, occupant, may_read) {
+                let event = event_rows::decode(index, row)?;
+                found.push_front((index, Bytes::copy_from_slice(key), event));
                 found.truncate(room);
             }
-            Some(())
+            occupant.follow(&path, index, row)
         })?;
 
         // If the response is full, older matches of this chunk may have been pushed out. The next
@@ -96,8 +97,14 @@ pub fn list(
     })
 }
 
-/// Returns the key under which an event is listed, if the request asks for it.
-fn shown_key<'a>(request: &'a ChangesRequest, event: EventHead<'a>) -> Option<&'a [u8]> {
+/// Returns the key under which an event is listed, if the request asks for the event and the user
+/// may read it. `occupant` is what the requested key was before the event.
+fn shown_key<'a>(
+    request: &'a ChangesRequest,
+    event: EventHead<'a>,
+    occupant: Occupant,
+    may_read: &dyn Fn(&[u8]) -> bool,
+) -> Option<&'a [u8]> {
     // Only user keys are listed, and a refresh does not count as a change.
     let key = event.path.strip_prefix(KEYS)?;
     if !key.starts_with('/') || event.refresh {
@@ -106,10 +113,23 @@ fn shown_key<'a>(request: &'a ChangesRequest, event: EventHead<'a>) -> Option<&'
 
     let key = key.as_bytes();
     if key == request.key || (request.is_prefix && key.starts_with(&request.key)) {
-        return Some(key);
+        return may_read(key).then_some(key);
     }
 
-    // Deleting a directory yields one event, which also stands for the keys under it.
-    let is_below = request.key.strip_prefix(key).is_some_and(|rest| rest.starts_with(b"/"));
-    (event.removes_directory && is_below).then_some(&request.key)
+    // Removing a directory yields one event, which also stands for the keys under it.
+    let rest = request.key.strip_prefix(key)?;
+    if !event.removes_directory || !rest.starts_with(b"/") || !may_read(&request.key) {
+        return None;
+    }
+
+    let names_the_directory = rest == b"/";
+    if names_the_directory || occupant != Occupant::Nothing {
+        Some(&request.key)
+    } else if request.is_prefix {
+        // No node had the name `/app/d`, but the prefix may have matched `/app/db`. All that is
+        // certain is that `/app` was removed.
+        Some(key)
+    } else {
+        None
+    }
 }

@@ -14,6 +14,7 @@ use v2store::{EventHead, Searches};
 use crate::shared::Shared;
 use crate::shared::history::read_error;
 use crate::v2_watch::notice::V2Notice;
+use crate::v2_watch::occupant::{Occupant, removes_ancestor};
 
 /// The changes of one key among some events.
 #[derive(Clone, Debug, Default)]
@@ -29,17 +30,13 @@ pub struct V2Changes {
 /// # Errors
 /// The database cannot be read, or has a malformed row.
 pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes, HistoryError> {
-    // Hold the lock only to pin the rows. Reading them may take some milliseconds.
-    let (rows, next) = {
-        let published = shared.state.blocking_read();
-        let kept = published.machine.v2_events().bounds();
-        let end = before.clamp(kept.start, kept.end.max(kept.start));
-        let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS).max(kept.start);
-        let rows = EventRows::pin(&published.overlay, shared.state.view(), start..end);
-        (rows, (start > kept.start).then_some(start))
-    };
+    let kept = shared.state.blocking_read().machine.v2_events().bounds();
+    let end = before.min(kept.end);
+    let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS);
 
-    Ok(V2Changes { changes: rows.changes_of(path)?, next })
+    let rows = EventRows::pin_kept(shared, start..end);
+    let changes = rows.changes_of(path, Occupant::before(shared, path, &rows)?)?;
+    Ok(V2Changes { changes, next: (start > kept.start).then_some(start) })
 }
 
 /// The rows of some v2 events, as they were at one moment.
@@ -57,6 +54,20 @@ impl EventRows {
         let start = row_key(indexes.start);
         let end = row_key(indexes.end);
         Self { overlay: overlay.part(Bucket::V2Events, &start..&end), view, indexes }
+    }
+
+    /// Collects the rows of those events in `indexes` that the history still has. New writes push
+    /// the oldest events out at any time, so the bounds are read under the same lock as the rows.
+    pub(crate) fn pin_kept(shared: &Shared, indexes: Range<u64>) -> Self {
+        let published = shared.state.blocking_read();
+        let oldest = published.machine.v2_events().bounds().start;
+        let start = indexes.start.max(oldest).min(indexes.end);
+        Self::pin(&published.overlay, shared.state.view(), start..indexes.end)
+    }
+
+    /// The index of the oldest of these events.
+    pub(crate) fn start(&self) -> u64 {
+        self.indexes.start
     }
 
     /// Calls `visit` for the rows in ascending order of their index. Stops at the first index that
@@ -107,14 +118,17 @@ impl EventRows {
     }
 
     /// Returns the index of each change of the key at `path`, and whether that change has removed
-    /// the key, newest first.
-    fn changes_of(&self, path: &str) -> Result<Vec<(u64, bool)>, HistoryError> {
+    /// the key, newest first. `occupant` is what the path held before these events.
+    fn changes_of(
+        &self,
+        path: &str,
+        mut occupant: Occupant,
+    ) -> Result<Vec<(u64, bool)>, HistoryError> {
         let mut changes = Vec::new();
         self.visit(|index, row| {
             let head = EventHead::parse(row)?;
-            let is_below =
-                || path.strip_prefix(head.path).is_some_and(|rest| rest.starts_with('/'));
-            if head.removes_directory && is_below() {
+            let may_be_key = matches!(occupant, Occupant::Key | Occupant::Unknown);
+            if may_be_key && removes_ancestor(head, path) {
                 // The key has no event of its own when a directory above it is removed.
                 let is_removed = true;
                 changes.push((index, is_removed));
@@ -128,7 +142,7 @@ impl EventRows {
                     changes.push((index, is_removed));
                 }
             }
-            Some(())
+            occupant.follow(path, index, row)
         })?;
 
         changes.reverse();

@@ -5,4 +5,5 @@ mod authors;
 mod certificate_authors;
 mod long_values;
 mod revert;
+mod v2_directories;
 mod v2_keys;

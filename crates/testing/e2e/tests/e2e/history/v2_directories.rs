@@ -1,0 +1,121 @@
+//! A v2 key has no event of its own when a directory above it is removed. Its history lists that
+//! removal, unless the key is known not to have existed then.
+
+use e2e::v3::json::{number, text};
+use e2e::{Cluster, Program, http};
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+use serde_json::Value;
+
+const PATHS: [&str; 5] = ["/d", "/d/e", "/d/e/k", "/d/k", "/d/key"];
+
+/// Returns the `node` of the response, or null if the request has failed.
+fn v2(cluster: &Cluster, method: &str, path: &str, form: &str) -> Value {
+    let response = http::form(cluster.member(0).client(), method, &format!("/v2/keys{path}"), form);
+    let body: Value = serde_json::from_str(&response.expect("a response").body).expect("JSON");
+    body["node"].clone()
+}
+
+fn write_other_keys(cluster: &Cluster, count: usize) {
+    for _ in 0..count {
+        v2(cluster, "PUT", "/other", "value=1");
+    }
+}
+
+/// The indexes of the deletes that the console lists for a key, oldest first.
+fn deletes_in_console(cluster: &Cluster, key: &str) -> Vec<u64> {
+    let page = cluster.connect(0).ok("etch/history", format!(r#"{{"v2":true,"key":`{key}`}}"#));
+    assert!(page["next"].is_null(), "{page}");
+
+    let changes = page["changes"].as_array().into_iter().flatten().rev();
+    changes.filter(|it| it["is_delete"] == true).map(|it| number(&it["revision"])).collect()
+}
+
+/// The keys and indexes of the deletes that `etcdctl history --v2` lists, oldest first.
+fn deletes_in_etcdctl(cluster: &Cluster, key: &str, is_prefix: bool) -> Vec<(String, u64)> {
+    let request = format!(r#"{{"v2":true,"key":`{key}`,"is_prefix":{is_prefix}}}"#);
+    let page = cluster.connect(0).ok("etch/changes", request);
+    assert!(page["next"].is_null(), "{page}");
+
+    let changes = page["changes"].as_array().into_iter().flatten().rev();
+    let deletes = changes.filter(|it| it["action"] == "delete");
+    deletes.map(|it| (text(&it["key"]), number(&it["revision"]))).collect()
+}
+
+#[test]
+fn histories_list_exactly_the_deletes_that_reads_have_seen() {
+    let options = [("unsafe-no-fsync", "true")];
+    let cluster = Cluster::with_options("v2-directories", &[Program::Ours], &options);
+    let mut random = SmallRng::seed_from_u64(1);
+
+    // The console shows keys only, while etcdctl also lists directories.
+    let mut removed_keys = PATHS.map(|_| Vec::new());
+    let mut removed_nodes = PATHS.map(|_| Vec::new());
+    let mut before = PATHS.map(|_| Value::Null);
+    for step in 0..300 {
+        // The history is read in chunks of 4,096 events, and a key's life can span several.
+        if step == 100 {
+            v2(&cluster, "PUT", "/d/k", "value=1");
+            before = PATHS.map(|path| v2(&cluster, "GET", path, ""));
+            write_other_keys(&cluster, 4_200);
+        }
+
+        let path = PATHS.choose(&mut random).expect("a path");
+        let changed = match random.random_range(0..6) {
+            _ if step == 100 => v2(&cluster, "DELETE", "/d?recursive=true", ""),
+            0 | 1 => v2(&cluster, "PUT", path, "value=1"),
+            2 => v2(&cluster, "PUT", path, "dir=true"),
+            3 => v2(&cluster, "PUT", path, "dir=true&prevExist=true&ttl=3600"),
+            _ => v2(&cluster, "DELETE", &format!("{path}?recursive=true"), ""),
+        };
+        let Some(index) = changed["modifiedIndex"].as_u64() else { continue };
+
+        let after = PATHS.map(|path| v2(&cluster, "GET", path, ""));
+        for (number, path) in PATHS.iter().enumerate() {
+            let (before, after) = (&before[number], &after[number]);
+            if before["value"].is_string() && !after["value"].is_string() {
+                removed_keys[number].push(index);
+            }
+            if !before.is_null() && after.is_null() {
+                removed_nodes[number].push((path.to_string(), index));
+            }
+        }
+        before = after;
+    }
+
+    for (number, path) in PATHS.iter().enumerate() {
+        assert!(!removed_keys[number].is_empty(), "{path} was never removed");
+        assert_eq!(deletes_in_console(&cluster, path), removed_keys[number], "{path}");
+        assert_eq!(deletes_in_etcdctl(&cluster, path, false), removed_nodes[number], "{path}");
+    }
+}
+
+#[test]
+fn a_prefix_that_names_no_node_lists_a_removed_directory_under_its_own_name() {
+    let cluster = Cluster::with_options("v2-directories-prefix", &[Program::Ours], &[]);
+    v2(&cluster, "PUT", "/d/e/key", "value=1");
+    v2(&cluster, "DELETE", "/d?recursive=true", "");
+
+    for (prefix, listed) in [("/d/", "/d/"), ("/d/e/", "/d/e/"), ("/d/e/k", "/d"), ("/d/x/", "/d")]
+    {
+        let deletes = deletes_in_etcdctl(&cluster, prefix, true);
+        assert_eq!(Vec::from_iter(deletes.iter().map(|(key, _)| key)), [listed], "{prefix}");
+    }
+}
+
+#[test]
+fn a_key_that_is_older_than_the_history_is_listed_as_removed_with_its_directory() {
+    let options = [("unsafe-no-fsync", "true"), ("v2-history-events", "1000")];
+    let cluster = Cluster::with_options("v2-directories-old", &[Program::Ours], &options);
+    v2(&cluster, "PUT", "/d/k", "value=1");
+    write_other_keys(&cluster, 1_100);
+
+    let removed = v2(&cluster, "DELETE", "/d?recursive=true", "");
+    let index = removed["modifiedIndex"].as_u64().expect("an index");
+    v2(&cluster, "PUT", "/d", "dir=true");
+    v2(&cluster, "DELETE", "/d?recursive=true", "");
+
+    assert_eq!(deletes_in_console(&cluster, "/d/k"), [index]);
+    assert_eq!(deletes_in_etcdctl(&cluster, "/d/k", false), [("/d/k".to_owned(), index)]);
+}
