@@ -56,6 +56,11 @@ id_type!(
     "{:x}"
 );
 
+impl Term {
+    /// The term of a new or restored log, before its first election.
+    pub const BOOTSTRAP: Self = Self(1);
+}
+
 impl LogIndex {
     /// Returns the index that follows this one in the log.
     #[must_use]

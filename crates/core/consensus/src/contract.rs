@@ -155,9 +155,6 @@ pub enum Input {
     },
     /// The snapshot of [`Effect::InstallSnapshot`] has durably replaced the state of this member.
     SnapshotInstalled(SnapshotMetadata),
-    /// The snapshot could not be installed. The log already begins after the snapshot, so the
-    /// member can apply nothing more until a restart, which installs the snapshot again.
-    SnapshotInstallFailed,
     /// The snapshot requested by [`Effect::WantSnapshot`]. If the next `Driver::drain` returns no
     /// [`Effect::SendSnapshot`], the follower does not need the snapshot any more.
     SnapshotReady(Snapshot),

@@ -143,7 +143,6 @@ impl Driver {
             Input::Applied(index) => self.applied(index),
             Input::ConfChangeApplied { index, change } => self.conf_change_applied(index, change),
             Input::SnapshotInstalled(metadata) => self.snapshot_installed(&metadata),
-            Input::SnapshotInstallFailed => self.snapshots.install_failed(),
             Input::SnapshotReady(snapshot) => self.snapshot_ready(snapshot),
             Input::SnapshotUnavailable => self.snapshot_unavailable(),
             Input::SnapshotSent { to, ok } => self.node.report_snapshot(to, ok),

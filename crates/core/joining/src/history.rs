@@ -10,9 +10,6 @@ use types::{LogIndex, Term};
 use crate::protocol::Running;
 use crate::start_check::Stored;
 
-/// The term of a new or restored log, before its first election.
-pub(crate) const BOOTSTRAP_TERM: Term = Term(1);
-
 impl Running {
     /// Whether both members began from the same data, so that raft can bring them into agreement.
     pub(crate) fn shares_history(&self, other: &Self) -> bool {
@@ -32,7 +29,7 @@ impl Running {
 
     /// Whether the data comes from a snapshot, and no leader has committed an entry since.
     pub(crate) fn is_newly_restored(&self) -> bool {
-        self.origin.is_some() && self.committed_term == BOOTSTRAP_TERM
+        self.origin.is_some() && self.committed_term == Term::BOOTSTRAP
     }
 
     /// A member that has joined knows only the ID of its cluster, until the leader sends the data.

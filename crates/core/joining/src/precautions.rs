@@ -3,7 +3,6 @@
 use membership::Membership;
 use types::{LogIndex, Term};
 
-use crate::history::BOOTSTRAP_TERM;
 use crate::protocol::{Reply, Running};
 use crate::survey::Survey;
 
@@ -42,7 +41,7 @@ pub(crate) fn precautions(survey: &Survey<'_>, membership: &Membership) -> Preca
             || peers().any(|(reply, state)| reply.from.id == id && position(state) <= committed)
     };
     // A sole voter's data may date from before its cluster grew, and then names nobody to ask.
-    let may_have_grown = local.voters.len() == 1 && local.committed_term > BOOTSTRAP_TERM;
+    let may_have_grown = local.voters.len() == 1 && local.committed_term > Term::BOOTSTRAP;
     // The same snapshot may have been restored before, and that cluster has used the first terms.
     let may_be_old = may_have_grown
         || local.is_newly_restored()

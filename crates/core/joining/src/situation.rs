@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use membership::Membership;
 
+use types::Term;
+
 use crate::address::{Address, Occupant, place_of};
 use crate::conflict::Conflict;
-use crate::history::BOOTSTRAP_TERM;
 use crate::precautions::precautions;
 use crate::protocol::{Fence, Identity, Listed, Reply, Running};
 use crate::recovery::Survivors;
@@ -151,7 +152,7 @@ fn is_just_restored(Findings { survey, is_planned, .. }: &Findings<'_>) -> bool 
         && survey.local.is_newly_restored()
         && survey
             .others()
-            .all(|(_, state)| !survey.is_rival(state) && state.committed_term <= BOOTSTRAP_TERM)
+            .all(|(_, state)| !survey.is_rival(state) && state.committed_term <= Term::BOOTSTRAP)
 }
 
 /// Whether the cluster has replaced the voters that this member's data knows: a quorum of the

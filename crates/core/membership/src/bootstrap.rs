@@ -4,12 +4,9 @@
 use std::collections::BTreeMap;
 
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType, HardState};
-use types::{ClusterId, NodeId};
+use types::{ClusterId, NodeId, Term};
 
 use crate::{Member, ids, json};
-
-/// Term of the entries in a new cluster's log; the first election starts term 2.
-const BOOTSTRAP_TERM: u64 = 1;
 
 /// The names and URLs in `--initial-cluster` do not define a valid cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -66,13 +63,13 @@ pub fn new_cluster(members: &[Member]) -> (Vec<Entry>, HardState) {
             context: json::conf_change_context(member, is_promote),
         };
         let data = change.encode();
-        Entry { entry_type: EntryType::ConfChange, term: BOOTSTRAP_TERM, index, data }
+        Entry { entry_type: EntryType::ConfChange, term: Term::BOOTSTRAP.0, index, data }
     };
     let entries: Vec<Entry> = (1..).zip(&members).map(entry).collect();
 
     // All initial members write the same entries, so they count as committed without replication.
     let commit = entries.len() as u64;
-    (entries, HardState { term: BOOTSTRAP_TERM, vote: 0, commit })
+    (entries, HardState { term: Term::BOOTSTRAP.0, vote: 0, commit })
 }
 
 /// Builds a member to add to a running cluster. `None` when the computed ID is 0, which is not

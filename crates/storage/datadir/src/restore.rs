@@ -45,7 +45,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 const CHUNKS_MAX: usize = 4;
 /// Length of the checksum. A database is a multiple of [`SECTOR_BYTES`] long, so a file that is 32
 /// bytes longer than such a multiple ends with a checksum.
-const HASH_BYTES: u64 = 32;
+pub(crate) const HASH_BYTES: u64 = 32;
 const SECTOR_BYTES: u64 = 512;
 
 /// Which file to restore, and where to.

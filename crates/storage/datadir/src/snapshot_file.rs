@@ -13,11 +13,10 @@ use osdisk::OsDisk;
 use types::{Bucket, RevKey, Revision};
 
 use crate::error::BackupError;
+use crate::restore::HASH_BYTES;
 
 /// Size in bytes of one read.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Size in bytes of the SHA-256 at the end of a snapshot file.
-const HASH_BYTES: u64 = 32;
 
 /// Turns a file whose first `length` bytes are a database into a durable snapshot file.
 pub(crate) fn append_hash(disk: &dyn Disk, path: &Path, length: u64) -> Result<(), BackupError> {

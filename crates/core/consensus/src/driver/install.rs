@@ -83,11 +83,6 @@ impl Snapshots {
             ),
         }
     }
-
-    /// Keeps the snapshot marked as not installed; only a restart can install it again.
-    pub(super) fn install_failed(&mut self) {
-        debug_assert!(self.is_installing(), "a failed snapshot was being installed");
-    }
 }
 
 /// Applies a change, by raft's rules, to the configuration that a snapshot replaced.

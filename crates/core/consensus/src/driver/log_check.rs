@@ -46,9 +46,6 @@ const SKIPPED_TERMS_MAX: u64 = 10_000;
 /// Election timeouts of silence after which another member's log no longer counts.
 const SILENT_TIMEOUTS_MAX: usize = 2;
 
-/// The term of a new or restored log, before its first election.
-const BOOTSTRAP_TERM: Term = Term(1);
-
 /// The progress of the log check. It is computed each time, because learning of another voter can
 /// take the check back to the first phase.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -185,7 +182,7 @@ impl Driver {
     pub fn skip_terms(&mut self) {
         // A member that was restored from a snapshot stays passive until a peer admits it, and is
         // recognised by still being in the bootstrap term. So it skips terms only once admitted.
-        if self.node.term() > BOOTSTRAP_TERM || !self.has_peers() {
+        if self.node.term() > Term::BOOTSTRAP || !self.has_peers() {
             self.raise_term();
         } else {
             self.log_check.skips_terms_when_admitted = true;

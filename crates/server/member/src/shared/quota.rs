@@ -25,6 +25,9 @@ pub struct Quota {
 }
 
 impl Quota {
+    /// The whole quota, as the percentage that [`Quota::is_below`] takes.
+    pub const WHOLE_PERCENT: i64 = 100;
+
     pub(crate) fn new(local: NodeId, limit_bytes: i64) -> Self {
         Self {
             gate: Gate::default(),

@@ -11,13 +11,12 @@ use backend::Rows;
 use super::Apply;
 use crate::host::Host;
 use crate::message::{Message, ToFlush};
+use crate::shared::quota::Quota;
 use crate::shared::state::Urgency;
 
 /// The quota sees new rows only once they are committed. So a commit is requested when the pending
 /// rows reach the free part of the quota divided by this number.
 const QUOTA_ROOM_PARTS: i64 = 8;
-/// The whole quota, as the percentage that `Quota::is_below` takes.
-const WHOLE_QUOTA_PERCENT: i64 = 100;
 /// Apply waits for `Flush` once the pending rows would fill this many commits.
 const OVERLAY_COMMITS_MAX: usize = 2;
 
@@ -33,7 +32,7 @@ impl Apply {
             let is_near_quota = || {
                 !shared
                     .quota
-                    .is_below(WHOLE_QUOTA_PERCENT, waiting.saturating_mul(QUOTA_ROOM_PARTS))
+                    .is_below(Quota::WHOLE_PERCENT, waiting.saturating_mul(QUOTA_ROOM_PARTS))
             };
 
             if at_once || self.fills_commits(overlay.active(), 1) {

@@ -10,7 +10,7 @@ use apply::{Machine, SnapshotBase};
 use backend::View;
 use consensus::Input;
 use proto::raftpb::Snapshot;
-use types::{LogIndex, NodeId};
+use types::LogIndex;
 
 use super::{Apply, Waiting};
 use crate::boot;
@@ -60,7 +60,7 @@ impl Apply {
         self.shared.releases.database_replaced();
 
         let members = machine.membership().members.values();
-        let peers = members.filter(|member| ![self.shared.local, NodeId(0)].contains(&member.id));
+        let peers = members.filter(|member| member.id != self.shared.local);
         let peers = peers.map(|member| (member.id, member.peer_urls.clone())).collect();
 
         self.replace_state(Published::new(machine, restored.ops, receipt), view)?;

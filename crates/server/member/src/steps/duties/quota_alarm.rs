@@ -9,6 +9,7 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 
 use super::proposer::{Pending, Proposer};
 use super::timer::Timer;
+use crate::shared::quota::Quota;
 use crate::steps::handles::DutiesHandles;
 
 /// The share of the quota, in percent, at which the member warns.
@@ -16,7 +17,6 @@ const WARN_PERCENT: i64 = 80;
 /// The share of the quota, in percent, below which the alarm is disarmed. The distance from 100
 /// keeps the next few writes from raising it again.
 pub(super) const DISARM_PERCENT: i64 = 90;
-const WHOLE_QUOTA_PERCENT: i64 = 100;
 /// How often the size of the database is compared with the quota while the alarm is raised.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -85,7 +85,7 @@ fn has_space(shared: &DutiesHandles, cost: i64) -> bool {
     // is disarmed as soon as the database is below the quota at all.
     shared.options.policies.compacts_before_quota
         && !has_history
-        && shared.quota.is_below(WHOLE_QUOTA_PERCENT, 0)
+        && shared.quota.is_below(Quota::WHOLE_PERCENT, 0)
 }
 
 fn warn_if_near(shared: &DutiesHandles) {
