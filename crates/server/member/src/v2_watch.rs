@@ -17,7 +17,7 @@ pub mod changes;
 pub mod history;
 mod line;
 pub(crate) mod notice;
-mod occupant;
+mod removals;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -13,7 +13,7 @@ use v2store::{Action, EventHead, event_rows};
 
 use crate::shared::Shared;
 use crate::v2_watch::history::EventRows;
-use crate::v2_watch::occupant::Occupant;
+use crate::v2_watch::removals::Subject;
 
 /// Limit for the events that are searched for one response.
 const SEARCHED_MAX: u64 = 100_000;
@@ -44,9 +44,8 @@ pub fn list(
         None => kept.end,
     };
 
-    // The prefix `/app/` names the same node as the key `/app`.
-    let node = request.key.strip_suffix(b"/").unwrap_or(&request.key);
-    let path = format!("{KEYS}{}", String::from_utf8_lossy(node));
+    let path = [KEYS.as_bytes(), &request.key].concat();
+    let subject = Subject { path: &path, is_prefix: request.is_prefix };
 
     // The newest changes come first, so go backwards. `first..end` remains to be searched. Each
     // chunk gets its own view, because the database cannot reuse the pages of a view while it is
@@ -57,18 +56,19 @@ pub fn list(
     while first < end && changes.len() < limit && before - end < SEARCHED_MAX {
         let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS).max(first);
         let rows = EventRows::pin_kept(shared, start..end);
-        let mut occupant = Occupant::before(shared, &path, &rows)?;
+        let removals = subject.removals(shared, &rows)?;
 
         // The rows of a chunk are visited oldest first, so later matches push out earlier matches.
         let room = limit - changes.len();
         let mut found = VecDeque::new();
         rows.visit(|index, row| {
-            if let Some(key) = shown_key(request, EventHead::parse(row)?, occupant, may_read) {
+            let key = shown_key(request, EventHead::parse(row)?, removals.contains_key(&index));
+            if let Some(key) = key.filter(|key| may_read(key)) {
                 let event = event_rows::decode(index, row)?;
                 found.push_front((index, Bytes::copy_from_slice(key), event));
                 found.truncate(room);
             }
-            occupant.follow(&path, index, row)
+            Some(())
         })?;
 
         // If the response is full, older matches of this chunk may have been pushed out. The next
@@ -97,13 +97,12 @@ pub fn list(
     })
 }
 
-/// Returns the key under which an event is listed, if the request asks for the event and the user
-/// may read it. `occupant` is what the requested key was before the event.
+/// Returns the key under which an event is listed, if the request asks for it. `removes_subject`
+/// says whether the event has removed requested keys together with a directory above them.
 fn shown_key<'a>(
     request: &'a ChangesRequest,
     event: EventHead<'a>,
-    occupant: Occupant,
-    may_read: &dyn Fn(&[u8]) -> bool,
+    removes_subject: bool,
 ) -> Option<&'a [u8]> {
     // Only user keys are listed, and a refresh does not count as a change.
     let key = event.path.strip_prefix(KEYS)?;
@@ -113,23 +112,10 @@ fn shown_key<'a>(
 
     let key = key.as_bytes();
     if key == request.key || (request.is_prefix && key.starts_with(&request.key)) {
-        return may_read(key).then_some(key);
+        return Some(key);
     }
 
-    // Removing a directory yields one event, which also stands for the keys under it.
-    let rest = request.key.strip_prefix(key)?;
-    if !event.removes_directory || !rest.starts_with(b"/") || !may_read(&request.key) {
-        return None;
-    }
-
-    let names_the_directory = rest == b"/";
-    if names_the_directory || occupant != Occupant::Nothing {
-        Some(&request.key)
-    } else if request.is_prefix {
-        // No node had the name `/app/d`, but the prefix may have matched `/app/db`. All that is
-        // certain is that `/app` was removed.
-        Some(key)
-    } else {
-        None
-    }
+    // `/app/` also stands for the directory `/app` itself, even if that directory is empty.
+    let names_directory = event.removes_directory && request.key.strip_suffix(b"/") == Some(key);
+    (removes_subject || names_directory).then_some(&request.key)
 }

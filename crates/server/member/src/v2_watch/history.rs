@@ -2,6 +2,7 @@
 //!
 //! Source:     docs/decisions/0032-v2-history-in-rows.md.
 
+use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use v2store::{EventHead, Searches};
 use crate::shared::Shared;
 use crate::shared::history::read_error;
 use crate::v2_watch::notice::V2Notice;
-use crate::v2_watch::occupant::{Occupant, removes_ancestor};
+use crate::v2_watch::removals::{Removed, Subject};
 
 /// The changes of one key among some events.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +36,8 @@ pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes,
     let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS);
 
     let rows = EventRows::pin_kept(shared, start..end);
-    let changes = rows.changes_of(path, Occupant::before(shared, path, &rows)?)?;
+    let removals = Subject { path: path.as_bytes(), is_prefix: false }.removals(shared, &rows)?;
+    let changes = rows.changes_of(path, &removals)?;
     Ok(V2Changes { changes, next: (start > kept.start).then_some(start) })
 }
 
@@ -118,31 +120,31 @@ impl EventRows {
     }
 
     /// Returns the index of each change of the key at `path`, and whether that change has removed
-    /// the key, newest first. `occupant` is what the path held before these events.
+    /// the key, newest first. `removals` are those of the directories above the key.
     fn changes_of(
         &self,
         path: &str,
-        mut occupant: Occupant,
+        removals: &BTreeMap<u64, Removed>,
     ) -> Result<Vec<(u64, bool)>, HistoryError> {
         let mut changes = Vec::new();
         self.visit(|index, row| {
             let head = EventHead::parse(row)?;
-            let may_be_key = matches!(occupant, Occupant::Key | Occupant::Unknown);
-            if may_be_key && removes_ancestor(head, path) {
+            if let Some(Removed::Key | Removed::Unknown) = removals.get(&index) {
                 // The key has no event of its own when a directory above it is removed.
                 let is_removed = true;
                 changes.push((index, is_removed));
-            } else if head.path == path && !head.refresh {
+            } else if head.path == path {
                 // A directory can have had the key's name. That concerns the key only if the
-                // directory has replaced it.
+                // directory has replaced it, which even a refresh can do.
                 let event = event_rows::decode(index, row)?;
                 let was_key = event.prev_node.is_some_and(|previous| !previous.dir);
-                if !event.node.dir || was_key {
+                let is_change = if event.node.dir { was_key } else { !head.refresh };
+                if is_change {
                     let is_removed = event.node.value.is_none();
                     changes.push((index, is_removed));
                 }
             }
-            occupant.follow(path, index, row)
+            Some(())
         })?;
 
         changes.reverse();

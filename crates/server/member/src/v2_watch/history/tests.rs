@@ -76,5 +76,5 @@ fn the_events_of_a_directory_are_not_changes_of_a_key_with_its_name() {
     overlay.extend(ops);
 
     let rows = EventRows::pin(&overlay, MemoryEngine::new().view(), 1..5);
-    assert_eq!(rows.changes_of("/1/x", Occupant::Nothing).unwrap(), [(4, true), (3, false)]);
+    assert_eq!(rows.changes_of("/1/x", &BTreeMap::new()).unwrap(), [(4, true), (3, false)]);
 }

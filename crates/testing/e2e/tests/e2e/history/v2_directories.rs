@@ -62,11 +62,12 @@ fn histories_list_exactly_the_deletes_that_reads_have_seen() {
         }
 
         let path = PATHS.choose(&mut random).expect("a path");
-        let changed = match random.random_range(0..6) {
+        let changed = match random.random_range(0..7) {
             _ if step == 100 => v2(&cluster, "DELETE", "/d?recursive=true", ""),
             0 | 1 => v2(&cluster, "PUT", path, "value=1"),
             2 => v2(&cluster, "PUT", path, "dir=true"),
             3 => v2(&cluster, "PUT", path, "dir=true&prevExist=true&ttl=3600"),
+            4 => v2(&cluster, "PUT", path, "dir=true&refresh=true&ttl=3600"),
             _ => v2(&cluster, "DELETE", &format!("{path}?recursive=true"), ""),
         };
         let Some(index) = changed["modifiedIndex"].as_u64() else { continue };
@@ -92,16 +93,23 @@ fn histories_list_exactly_the_deletes_that_reads_have_seen() {
 }
 
 #[test]
-fn a_prefix_that_names_no_node_lists_a_removed_directory_under_its_own_name() {
+fn a_prefix_lists_a_removed_directory_only_if_that_held_a_match() {
     let cluster = Cluster::with_options("v2-directories-prefix", &[Program::Ours], &[]);
-    v2(&cluster, "PUT", "/d/e/key", "value=1");
-    v2(&cluster, "DELETE", "/d?recursive=true", "");
-
-    for (prefix, listed) in [("/d/", "/d/"), ("/d/e/", "/d/e/"), ("/d/e/k", "/d"), ("/d/x/", "/d")]
-    {
-        let deletes = deletes_in_etcdctl(&cluster, prefix, true);
-        assert_eq!(Vec::from_iter(deletes.iter().map(|(key, _)| key)), [listed], "{prefix}");
+    for key in ["/d/e/key", "/d/gone1", "/d/gone2/key", "/d/kept1", "/d/kept2"] {
+        v2(&cluster, "PUT", key, "value=1");
     }
+    for path in ["/d/gone1", "/d/gone2", "/d/kept2"] {
+        v2(&cluster, "DELETE", &format!("{path}?recursive=true"), "");
+    }
+    let removed = v2(&cluster, "DELETE", "/d?recursive=true", "");
+    let index = removed["modifiedIndex"].as_u64().expect("an index");
+
+    let is_listed = |prefix: &&str| {
+        deletes_in_etcdctl(&cluster, prefix, true).contains(&(prefix.to_string(), index))
+    };
+    let held = ["/d/", "/d/e", "/d/e/", "/d/e/k", "/d/kept"];
+    let not_held = ["/d/never", "/d/never/", "/d/e/key/", "/d/gone", "/d/gone2/"];
+    assert_eq!(Vec::from_iter([held, not_held].concat().into_iter().filter(is_listed)), held);
 }
 
 #[test]
