@@ -276,8 +276,8 @@ fn waits(endpoint: &str, waiting: &Waiting, is_cluster_serving: bool) -> Finding
         }
     };
 
-    // If no endpoint works, clients get no service, which is critical. `waiting_cluster` then adds
-    // a finding for each missing member, so this finding need not repeat the connection errors.
+    // If no endpoint works, clients get no service, which is critical. `waiting_cluster` then
+    // reports the connection errors of one endpoint, so those of the others are omitted here.
     let (severity, detail) =
         if is_cluster_serving { (Warning, waiting.failures()) } else { (Critical, String::new()) };
     draft("waiting", severity, &[])

@@ -14,8 +14,9 @@ use tokio::time::Instant;
 
 use crate::{Client, Outcome, Resource};
 
-/// A transfer has stalled if this many checks find no progress. Checks are counted instead of time,
-/// because a pause of this process must not look like a pause of the client.
+/// A stream that can be reset has stalled once more than this many checks have found an empty send
+/// queue and no progress. Checks are counted instead of time, because a pause of this process must
+/// not look like a pause of the client.
 pub(crate) const STALL_CHECKS: u32 = 12;
 /// A whole connection has stalled if this many checks find no progress. The limit is higher,
 /// because the TCP window of a slow reader can stay closed for seconds.

@@ -148,6 +148,8 @@ impl<'a> Plan<'a> {
             Target::Index(index) => plan.last = index,
         }
 
+        // The span's oldest base leads to every state in the span, so the plan is already usable. A
+        // newer base only shortens the replay, and it is no error if there is none.
         plan.choose_base(|_| true);
         Ok(plan)
     }

@@ -68,7 +68,9 @@ impl Lookup {
     /// reached `bytes_max`. Returns `None` if the scan needs another call to finish.
     ///
     /// `settled` is the term of a committed and durable entry at or after the last wanted index,
-    /// and must not decrease between calls.
+    /// and must not decrease between calls. It must also be later than a term in which
+    /// `--force-new-cluster` replaced entries. A leader passes the term of its last applied entry:
+    /// a forced member gets a follower only by applying a membership change after an election.
     ///
     /// # Errors
     /// The entries are not in the log, a segment is corrupt, or the file system fails. The next

@@ -321,6 +321,7 @@ impl Driver {
     pub(super) fn receive_log_message(&mut self, message: &Message) -> bool {
         let Some(decoded) = LogMessage::decode(message) else { return false };
         if !admit::is_addressed(self.id.0, message) {
+            // The caller treats it like any other message with a wrong sender or recipient.
             return false;
         }
 
@@ -332,6 +333,9 @@ impl Driver {
             Kind::Reply { acknowledged, voters } => {
                 self.log_check.note_voters(voters);
                 self.log_check.note_log(from, term, end);
+
+                // The peer reports how far this member had acknowledged its entries. If the log
+                // ends earlier, this member has lost entries. Only a heartbeat carries a term here.
                 self.record_missing(from, acknowledged, None);
                 self.run_log_check();
             }

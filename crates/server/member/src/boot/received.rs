@@ -36,7 +36,9 @@ pub(crate) fn replace_database(
         Some(Err(error)) if !error.is_damage() => return Err(error),
         // A corrupt file is renamed all the same. The caller then checks it and reports the
         // corruption for the file `db`, which is the name that a repair looks for.
-        _ => {}
+        Some(Err(_)) => {}
+        // The revisions are stored, or the old database had no readable passwords to compare.
+        Some(Ok(())) | None => {}
     }
 
     options.disk.rename(received, &options.paths.db()).map_err(io)?;

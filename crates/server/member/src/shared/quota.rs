@@ -67,7 +67,8 @@ impl Quota {
     }
 
     /// Returns the size of the write that raised this member's alarm, or 1 if that size is unknown.
-    /// Returns 0 if no write has raised the alarm, which includes an alarm that an operator raised.
+    /// An alarm from before startup counts as raised by a write of unknown size. The result is 0 if
+    /// no write was refused since this member last disarmed the alarm by itself.
     pub fn refused_bytes(&self) -> i64 {
         self.refused_bytes.load(Ordering::Relaxed)
     }

@@ -62,9 +62,9 @@ impl PublishMember {
         loop {
             self.stage = match &mut self.stage {
                 Stage::Due(at) if now < *at => return Some(*at),
-                // The entry's format depends on the releases that the peers run, which are unknown
-                // right after a start. Once there is a leader, at least the leader's release is
-                // known.
+                // The entry's format depends on the releases that the peers run, which may be
+                // unknown or outdated right after a start. Once there is a leader, at least the
+                // leader's release is known.
                 Stage::Due(_) if shared.raft.view().leader.is_none() => return None,
                 // After a start, the member may have a long backlog to apply. A proposal is applied
                 // only after that backlog, and could time out meanwhile.
