@@ -15,6 +15,7 @@
 
 pub mod changes;
 pub mod history;
+pub mod key_changes;
 mod line;
 pub(crate) mod notice;
 mod removals;

@@ -2,44 +2,18 @@
 //!
 //! Source:     docs/decisions/0032-v2-history-in-rows.md.
 
-use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use backend::{Overlay, Reader, View};
 use mvcc::HistoryError;
-use types::{Bucket, limits};
+use types::Bucket;
 use v2store::event_rows::{self, row_key};
 use v2store::{EventHead, Searches};
 
 use crate::shared::Shared;
 use crate::shared::history::read_error;
 use crate::v2_watch::notice::V2Notice;
-use crate::v2_watch::removals::{Removed, Subject};
-
-/// The changes of one key among some events.
-#[derive(Clone, Debug, Default)]
-pub struct V2Changes {
-    /// The index of each change and whether it has removed the key, newest first.
-    pub changes: Vec<(u64, bool)>,
-    /// The index of the oldest event that was looked at, if the history has older ones.
-    pub next: Option<u64>,
-}
-
-/// Searches one chunk of the events before the index `before` for the changes of a path.
-///
-/// # Errors
-/// The database cannot be read, or has a malformed row.
-pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes, HistoryError> {
-    let kept = shared.state.blocking_read().machine.v2_events().bounds();
-    let end = before.min(kept.end);
-    let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS);
-
-    let rows = EventRows::pin_kept(shared, start..end);
-    let removals = Subject { path: path.as_bytes(), is_prefix: false }.removals(shared, &rows)?;
-    let changes = rows.changes_of(path, &removals)?;
-    Ok(V2Changes { changes, next: (start > kept.start).then_some(start) })
-}
 
 /// The rows of some v2 events, as they were at one moment.
 pub(crate) struct EventRows {
@@ -117,38 +91,6 @@ impl EventRows {
             Some(message) => Err(HistoryError(message)),
             None => Ok(start),
         }
-    }
-
-    /// Returns the index of each change of the key at `path`, and whether that change has removed
-    /// the key, newest first. `removals` are those of the directories above the key.
-    fn changes_of(
-        &self,
-        path: &str,
-        removals: &BTreeMap<u64, Removed>,
-    ) -> Result<Vec<(u64, bool)>, HistoryError> {
-        let mut changes = Vec::new();
-        self.visit(|index, row| {
-            let head = EventHead::parse(row)?;
-            if let Some(Removed::Key | Removed::Unknown) = removals.get(&index) {
-                // The key has no event of its own when a directory above it is removed.
-                let is_removed = true;
-                changes.push((index, is_removed));
-            } else if head.path == path {
-                // A directory can have had the key's name. That concerns the key only if the
-                // directory has replaced it, which even a refresh can do.
-                let event = event_rows::decode(index, row)?;
-                let was_key = event.prev_node.is_some_and(|previous| !previous.dir);
-                let is_change = if event.node.dir { was_key } else { !head.refresh };
-                if is_change {
-                    let is_removed = event.node.value.is_none();
-                    changes.push((index, is_removed));
-                }
-            }
-            Some(())
-        })?;
-
-        changes.reverse();
-        Ok(changes)
     }
 
     /// Passes the events to `searches`. Returns the same as [`EventRows::visit`].

@@ -15,7 +15,7 @@ use std::time::Instant;
 use member::Shared;
 use member::shared::history::OverlayHistory;
 use member::shared::state::AllRows;
-use member::v2_watch::history::{self as v2_history, V2Changes};
+use member::v2_watch::key_changes::{self, V2Changes};
 use mvcc::kv::Pair;
 use mvcc::{
     CursorStep, HashReply, HistoryError, Latest, NoHistory, OpReply, RangeCursor, RangeReply,
@@ -272,7 +272,7 @@ impl Handle {
     /// `Stopped`.
     pub async fn v2_changes(&self, path: String, before: u64) -> Result<V2Changes, EtcdError> {
         self.blocking(move |inner, _| {
-            settle(inner, v2_history::changes_of(&inner.shared, &path, before).map(Ok))
+            settle(inner, key_changes::changes_of(&inner.shared, &path, before).map(Ok))
         })
         .await
     }

@@ -55,26 +55,3 @@ fn a_history_scan_stops_at_the_first_missing_event() {
     let refused = rows(10, 1..5).visit(|index, _| (index != 3).then_some(()));
     assert_eq!(refused.unwrap_err().0, "malformed row of v2 event 3");
 }
-
-#[test]
-fn the_events_of_a_directory_are_not_changes_of_a_key_with_its_name() {
-    let mut store = Store::new();
-    let mut log = EventLog::new(HistoryLimits { events: 1000, bytes: 1 << 30 }, 0, 0..0);
-    let applied = [
-        store.set("/1/x", true, "", Lifetime::default()),
-        store.delete("/1/x", true, false),
-        store.set("/1/x", false, "v", Lifetime::default()),
-        // A directory replaces the key.
-        store.set("/1/x", true, "", Lifetime::default()),
-    ];
-
-    let mut ops: Vec<Op> = Vec::new();
-    for event in applied.iter().flat_map(|applied| applied.events.iter()) {
-        log.push(event, &mut ops);
-    }
-    let mut overlay = Overlay::new();
-    overlay.extend(ops);
-
-    let rows = EventRows::pin(&overlay, MemoryEngine::new().view(), 1..5);
-    assert_eq!(rows.changes_of("/1/x", &BTreeMap::new()).unwrap(), [(4, true), (3, false)]);
-}

@@ -1,0 +1,99 @@
+//! Lists the indexes at which one v2 key has changed, for the console.
+
+use std::collections::BTreeMap;
+
+use mvcc::HistoryError;
+use types::limits;
+use v2store::{EventHead, event_rows};
+
+use crate::shared::Shared;
+use crate::v2_watch::history::EventRows;
+use crate::v2_watch::removals::{Removed, Subject};
+
+/// The changes of one key among some events.
+#[derive(Clone, Debug, Default)]
+pub struct V2Changes {
+    /// The index of each change and whether it has removed the key, newest first.
+    pub changes: Vec<(u64, bool)>,
+    /// The index of the oldest event that was looked at, if the history has older ones.
+    pub next: Option<u64>,
+}
+
+/// Searches one chunk of the events before the index `before` for the changes of a path.
+///
+/// # Errors
+/// The database cannot be read, or has a malformed row.
+pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes, HistoryError> {
+    let kept = shared.state.blocking_read().machine.v2_events().bounds();
+    let end = before.min(kept.end);
+    let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS);
+
+    let rows = EventRows::pin_kept(shared, start..end);
+    let removals = Subject { path: path.as_bytes(), is_prefix: false }.removals(shared, &rows)?;
+    let changes = changes_in(&rows, path, &removals)?;
+    Ok(V2Changes { changes, next: (start > kept.start).then_some(start) })
+}
+
+/// Returns the index of each change of the key at `path`, and whether that change has removed
+/// the key, newest first. `removals` are those of the directories above the key.
+fn changes_in(
+    rows: &EventRows,
+    path: &str,
+    removals: &BTreeMap<u64, Removed>,
+) -> Result<Vec<(u64, bool)>, HistoryError> {
+    let mut changes = Vec::new();
+    rows.visit(|index, row| {
+        let head = EventHead::parse(row)?;
+        if let Some(Removed::Key | Removed::Unknown) = removals.get(&index) {
+            // The key has no event of its own when a directory above it is removed.
+            let is_removed = true;
+            changes.push((index, is_removed));
+        } else if head.path == path {
+            // A directory can have had the key's name. That concerns the key only if the
+            // directory has replaced it, which even a refresh can do.
+            let event = event_rows::decode(index, row)?;
+            let was_key = event.prev_node.is_some_and(|previous| !previous.dir);
+            let is_change = if event.node.dir { was_key } else { !head.refresh };
+            if is_change {
+                let is_removed = event.node.value.is_none();
+                changes.push((index, is_removed));
+            }
+        }
+        Some(())
+    })?;
+
+    changes.reverse();
+    Ok(changes)
+}
+
+#[cfg(test)]
+mod tests {
+    use backend::{Engine, MemoryEngine, Overlay};
+    use types::Op;
+    use v2store::{EventLog, HistoryLimits, Lifetime, Store};
+
+    use super::*;
+
+    #[test]
+    fn the_events_of_a_directory_are_not_changes_of_a_key_with_its_name() {
+        let mut store = Store::new();
+        let mut log = EventLog::new(HistoryLimits { events: 1000, bytes: 1 << 30 }, 0, 0..0);
+        let applied = [
+            store.set("/1/x", true, "", Lifetime::default()),
+            store.delete("/1/x", true, false),
+            store.set("/1/x", false, "v", Lifetime::default()),
+            // A directory replaces the key.
+            store.set("/1/x", true, "", Lifetime::default()),
+        ];
+
+        let mut ops: Vec<Op> = Vec::new();
+        for event in applied.iter().flat_map(|applied| applied.events.iter()) {
+            log.push(event, &mut ops);
+        }
+        let mut overlay = Overlay::new();
+        overlay.extend(ops);
+
+        let rows = EventRows::pin(&overlay, MemoryEngine::new().view(), 1..5);
+        assert_eq!(changes_in(&rows, "/1/x", &BTreeMap::new()).unwrap(), [(4, true), (3, false)]);
+    }
+}
