@@ -170,10 +170,16 @@ impl Cluster {
         }
 
         let mut local = vec![Local::ClusterVersionSet(version)];
+        // Until now, the log could get v2 requests, at which Go's 3.6 or 3.7 stops.
+        if before.is_some_and(ClusterVersion::has_v2) && !version.has_v2() {
+            local.push(Local::LogOutdated);
+        }
+
+        // The older release would stop at the entry that set the higher version.
         if let Some(before) = before
             && before > version
         {
-            local.push(Local::ClusterVersionLowered);
+            local.push(Local::LogOutdated);
             // `downgrade cancel` returns to the version before the downgrade. A replayed entry
             // must not overwrite `lowered_from`, which was restored from the database and may
             // come from a later downgrade.

@@ -259,9 +259,9 @@ pub enum Local {
     FirstEntryOfTerm,
     /// The cluster version was set.
     ClusterVersionSet(ClusterVersion),
-    /// The cluster version was lowered. The member must take a raft snapshot soon. Otherwise the
-    /// older release could replay the entry that set the higher version, and would stop there.
-    ClusterVersionLowered,
+    /// The log may have earlier entries at which the release of the new cluster version would stop.
+    /// The member must take a raft snapshot soon, so that this release does not replay them.
+    LogOutdated,
     /// The set of alarms changed.
     AlarmsChanged,
     /// A user has logged in, and this member must accept the token.

@@ -17,7 +17,7 @@ pub mod state;
 pub mod stats;
 pub mod summary;
 
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
 use proto::stamp::{self, Author};
@@ -79,6 +79,9 @@ pub struct Shared {
     pub archiving: Arc<Archiving>,
     /// The values for metrics.
     pub stats: Arc<Stats>,
+    /// Whether a change of the cluster version still waits for its snapshot; see
+    /// [`apply::Local::LogOutdated`].
+    pub owes_snapshot: Arc<AtomicBool>,
     pub(crate) watch: Arc<WatchHub>,
     pub(crate) changes: Arc<Changes>,
     /// Empty unless a [`Feed`](crate::Feed) was opened.
@@ -122,6 +125,7 @@ impl Shared {
             applicants: Arc::default(),
             compaction_hashes: Arc::default(),
             stats: Arc::default(),
+            owes_snapshot: Arc::default(),
             changes: Arc::default(),
             changed_keys: Arc::default(),
             ids: Arc::new(RequestIds::new(local, clock.since_epoch())),

@@ -3,6 +3,7 @@
 mod hand_over;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -27,6 +28,8 @@ use crate::threads::{step_tasks, step_threads};
 /// How long shutdown waits for the archive store to accept the last entries. The next writer adds
 /// any that are missing.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often shutdown checks whether a snapshot has been saved.
+const SNAPSHOT_POLL: Duration = Duration::from_millis(5);
 
 /// Everything that is needed to start a member.
 pub struct Start {
@@ -157,6 +160,7 @@ impl Node {
     pub async fn stop(mut self) -> StopReason {
         if self.handle.stop().reason().is_none() {
             self.hand_over().await;
+            self.finish_owed_snapshot().await;
         }
         self.handle.stop().begin(StopReason::Requested);
         for task in std::mem::take(&mut self.tasks) {
@@ -175,6 +179,16 @@ impl Node {
         }
         self.handle.transport().stop().await;
         self.handle.stop().reason().unwrap_or(StopReason::Requested)
+    }
+
+    /// An operator may change the cluster version, and at once replace this member by Go's etcd of
+    /// that version. Without the snapshot that follows the change, Go would stop at an old entry.
+    async fn finish_owed_snapshot(&self) {
+        let owes_snapshot = &self.handle.inner().shared.owes_snapshot;
+        let deadline = Instant::now() + self.handle.options().timing.request_timeout();
+        while owes_snapshot.load(Ordering::Relaxed) && Instant::now() < deadline {
+            tokio::time::sleep(SNAPSHOT_POLL).await;
+        }
     }
 }
 

@@ -116,13 +116,13 @@ fn the_storage_version_follows_the_cluster_version() {
     peer.machine.settings.server_version = ClusterVersion::NEWEST;
     let steps = [
         ("3.5.0", false, false),
-        ("3.7.0", true, false),
+        ("3.7.0", true, true),
         ("3.6.0", true, true),
         ("3.5.0", false, true),
     ];
-    for (version, has_row, is_lower) in steps {
+    for (version, has_row, needs_snapshot) in steps {
         let applied = peer.request(&v3_version(version));
-        assert_eq!(applied.local.contains(&Local::ClusterVersionLowered), is_lower, "{version}");
+        assert_eq!(applied.local.contains(&Local::LogOutdated), needs_snapshot, "{version}");
         let row = peer.rows.row(Bucket::Meta, b"storageVersion");
         assert_eq!(row, has_row.then_some(version.as_bytes()));
     }

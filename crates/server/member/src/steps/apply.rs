@@ -14,6 +14,7 @@ mod snapshot_trigger;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use std::vec;
 
@@ -90,7 +91,10 @@ impl Step for Apply {
                 self.settings.store.memory_bytes = value_bytes;
                 self.shared.state.write().machine.set_store_limits(self.settings.store);
             }
-            (ToApply::SnapshotSaved(index, bytes), _) => self.snapshots.ended(index, bytes),
+            (ToApply::SnapshotSaved(index, bytes), _) => {
+                self.snapshots.ended(index, bytes);
+                self.shared.owes_snapshot.store(self.snapshots.is_demanded(), Ordering::Relaxed);
+            }
             (ToApply::RoomMade, Some(Waiting::Room)) => self.waiting = None,
             (ToApply::Replaced(view), Some(Waiting::Database(.., response))) => {
                 *response = Some(view)
@@ -107,6 +111,12 @@ impl Step for Apply {
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         self.continue_delete(host);
+
+        // A snapshot that had to wait for the previous one must not also wait for the next entry.
+        if self.snapshots.is_demanded() {
+            let applied = self.shared.state.read().machine.applied_index();
+            self.begin_snapshot_if_due(applied, host);
+        }
 
         // Jobs run in order, so no job starts while an earlier job waits for another step.
         match self.waiting.take() {

@@ -24,6 +24,7 @@ macro_rules! handles {
 #[rustfmt::skip]
 macro_rules! type_of {
     (applicants) => { Arc<shared::applicants::Applicants> };
+    (owes_snapshot) => { Arc<std::sync::atomic::AtomicBool> };
     (archiving) => { Arc<shared::archiving::Archiving> };
     (changed_keys) => { Arc<OnceLock<Arc<shared::changed_keys::ChangedKeys>>> };
     (changes) => { Arc<shared::changes::Changes> };
@@ -57,7 +58,8 @@ handles! {
     LogHandles: clock, stats, raft;
     FetchHandles: options;
     ApplyHandles: local, options, tuning, clock, stats, state, summary, raft, releases, quota,
-        leasing, logins, ids, watch, archiving, changes, changed_keys, closing, readers;
+        leasing, logins, ids, watch, archiving, changes, changed_keys, closing, readers,
+        owes_snapshot;
     FlushHandles: options, tuning, clock, stats, state, releases, quota, changes;
     SnapshotsHandles: options, tuning, clock, stats, raft;
     CompactHandles: options, clock, stats, state, readers, compaction_hashes, watch;

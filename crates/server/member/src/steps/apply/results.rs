@@ -1,6 +1,7 @@
 //! Delivers the results of applied entries once the replicated state is unlocked: replies to
 //! clients, events for watchers, and messages to other steps.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use apply::{Applied, Local, Reply, Response};
@@ -86,7 +87,11 @@ impl Apply {
         self.report(last, urgent, host);
         self.shared.changes.note();
         self.ask_for_commit(changes_cluster, host);
-        if self.snapshots.begin(last, self.shared.raft.log_bytes()) {
+        self.begin_snapshot_if_due(last, host);
+    }
+
+    pub(super) fn begin_snapshot_if_due(&mut self, applied: LogIndex, host: &dyn Host) {
+        if self.snapshots.begin(applied, self.shared.raft.log_bytes()) {
             host.send(CaptureFor::SnapFile.into());
         }
     }
@@ -159,9 +164,10 @@ impl Apply {
             Local::ClusterVersionSet(version) => {
                 tracing::info!(%version, "updated cluster version");
             }
-            // An older release stops if it replays the entry that set the higher version. A new
-            // snapshot lets the next start skip that entry.
-            Local::ClusterVersionLowered => self.snapshots.demand(),
+            Local::LogOutdated => {
+                self.shared.owes_snapshot.store(true, Ordering::Relaxed);
+                self.snapshots.demand();
+            }
             Local::AlarmsChanged => tracing::warn!("the set of alarms changed"),
         }
     }

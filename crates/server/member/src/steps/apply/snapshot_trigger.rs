@@ -61,6 +61,11 @@ impl SnapshotTrigger {
         self.is_demanded = true;
     }
 
+    /// Whether a demanded snapshot has not begun yet, because another snapshot was running.
+    pub(super) fn is_demanded(&self) -> bool {
+        self.is_demanded
+    }
+
     pub(super) fn ended(&mut self, index: LogIndex, bytes: u64) {
         self.is_running = false;
         self.last_bytes = bytes;

@@ -2,7 +2,7 @@
 
 use e2e::Program;
 
-use super::{join, start_with, wait_cluster_version};
+use super::{join, name_of, start_with, swap, v2, wait_cluster_version};
 
 #[test]
 fn cancelling_a_downgrade_through_a_go_member_restores_the_version() {
@@ -26,4 +26,18 @@ fn a_go_3_5_member_joins_after_a_downgrade_and_prevents_further_downgrades() {
     e2e::eventually("the downgrade to end", e2e::TIMEOUT, || validate().get("version").map(drop));
     join(&mut cluster, 0, Program::GoEtcd351);
     assert!(validate()["message"].to_string().contains("would exit"));
+}
+
+for_releases!(go_opens_a_directory_right_after_an_upgrade: go_36 = GoEtcd36, go_37 = GoEtcd37);
+
+fn go_opens_a_directory_right_after_an_upgrade(go: Program) {
+    let mut cluster = start_with("release-raised", &[Program::Ours], &[]);
+    let member = cluster.member_mut(0);
+    member.connect().put("k", "v");
+    v2(member, "PUT", "gone", "value=1");
+    v2(member, "DELETE", "gone", "");
+
+    member.connect().ok("etch/raise-version", format!(r#"{{"version":"{}"}}"#, name_of(go)));
+    swap(member, go);
+    assert_eq!(member.etcdctl().ok(&["get", "k"]), "k\nv\n");
 }
