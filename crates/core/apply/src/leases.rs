@@ -63,6 +63,9 @@ impl Machine {
     /// while the entry was being committed. A remaining TTL of 0 deletes the stored checkpoint of a
     /// lease at any cluster version. Otherwise a member could find the old checkpoint after a
     /// restart and expire the lease too early.
+    ///
+    /// A negative remaining TTL is a checkpoint that Go's etcd must not see. It is never stored,
+    /// because Go could open the database, renew the lease, and leave the row as it is.
     pub(crate) fn checkpoint_entry(
         &mut self,
         request: &LeaseCheckpointRequest,
@@ -73,13 +76,14 @@ impl Machine {
 
         for checkpoint in &request.checkpoints {
             let id = LeaseId(checkpoint.id);
-            let remaining = checkpoint.remaining_ttl;
+            let is_hidden = checkpoint.remaining_ttl < 0;
+            let remaining = checkpoint.remaining_ttl.saturating_abs();
             if self.leases.write().checkpoint(id, remaining) {
                 applied.local.push(Local::LeaseCheckpointed { id, remaining_seconds: remaining });
             }
 
             let clears_checkpoint = remaining == 0;
-            let is_written = is_persisted || clears_checkpoint;
+            let is_written = (is_persisted && !is_hidden) || clears_checkpoint;
             if let Some(lease) = self.leases.read().get(id)
                 && is_written
             {

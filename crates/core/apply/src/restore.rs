@@ -273,7 +273,8 @@ fn restore_leases(source: &dyn Source, settings: &Settings) -> Result<lease::Tab
 
         // As in Go etcd, a stored TTL is raised if it is below the current minimum, which grows
         // with the election timeout.
-        leases.restore(LeaseId(lease.id), lease.ttl.max(ttl_min), lease.remaining_ttl);
+        // Go stores a hidden checkpoint like any other, and may have renewed the lease since.
+        leases.restore(LeaseId(lease.id), lease.ttl.max(ttl_min), lease.remaining_ttl.max(0));
         Ok(())
     })?;
     Ok(leases)

@@ -5,7 +5,7 @@
 //! would still continue from the recorded time, and expire the lease early. So the renewal is
 //! confirmed only after another entry has *cleared* the checkpoint.
 //!
-//! Below cluster version 3.6, the database does not store checkpoints. A member that has loaded its
+//! By default, the database does not store checkpoints. A member that has loaded its
 //! leases from a database may therefore lack checkpoints that other members still have. Such a
 //! checkpoint is *forgotten*. The member cannot tell which leases have one, so as the leader it
 //! clears the checkpoints of all the leases that it has loaded.

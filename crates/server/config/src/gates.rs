@@ -21,6 +21,8 @@ pub struct Gate {
     pub stage: &'static str,
     /// Whether the feature is on.
     pub is_on: bool,
+    /// Whether the settings turn the feature on or off, instead of leaving it at its default.
+    pub is_given: bool,
     /// The older flag for the feature; empty if there is none.
     pub flag: &'static str,
     /// What to use instead, if the gate has no effect here.
@@ -45,7 +47,7 @@ pub const GATES: [Gate; 9] = [
 ];
 
 const fn alpha(name: &'static str, flag: &'static str) -> Gate {
-    Gate { name, stage: "ALPHA", is_on: false, flag, instead: None }
+    Gate { name, stage: "ALPHA", is_on: false, is_given: false, flag, instead: None }
 }
 
 const fn beta(name: &'static str, flag: &'static str) -> Gate {
@@ -69,6 +71,12 @@ impl Gates {
         self.0.iter().any(|gate| gate.name == name && gate.is_on)
     }
 
+    /// Whether the settings choose a state for the gate with this name.
+    #[must_use]
+    pub fn is_given(&self, name: &str) -> bool {
+        self.0.iter().any(|gate| gate.name == name && gate.is_given)
+    }
+
     pub(crate) fn read(settings: &Settings, notes: &mut Vec<Note>) -> Result<Self, String> {
         let (given, mut gates) = (parse(settings.text(&FLAG.feature_gates))?, Self(GATES));
         for gate in &mut gates.0 {
@@ -81,7 +89,10 @@ impl Gates {
                 ));
             }
             let all = given.get(if gate.stage == "BETA" { "AllBeta" } else { "AllAlpha" });
-            let is_on = by_flag.or(given.get(name).or(all).copied()).unwrap_or(gate.is_on);
+            let wanted = by_flag.or(given.get(name).or(all).copied());
+            gate.is_given = wanted.is_some();
+
+            let is_on = wanted.unwrap_or(gate.is_on);
             if let Some(instead) = gate.instead.filter(|_| is_on != gate.is_on) {
                 notes.push(without_effect(format!("feature gate {name}={is_on}"), instead));
             }

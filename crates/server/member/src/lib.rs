@@ -34,7 +34,7 @@ pub use host::{Host, Observed};
 pub use options::archive::{ArchiveOptions, ArchivePace};
 pub use options::memory_budget::MemoryBudget;
 pub use options::tuning::Tuning;
-pub use options::{CompactionBudget, Options, Paths, Policies, Timing};
+pub use options::{CompactionBudget, LeaseCheckpoints, Options, Paths, Policies, Timing};
 pub use requests::watch_stream::WatchStream;
 pub use shared::Shared;
 pub use shared::raft_state::leadership::Leadership;

@@ -16,6 +16,18 @@ pub use disk::Paths;
 /// The part of the request timeout that does not depend on the election timeout.
 const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
 
+/// How the leader writes the remaining time of leases to the log (decision 0010).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseCheckpoints {
+    /// The leader writes no checkpoints, and clears those that exist.
+    Off,
+    /// The default. Go's etcd with the same settings would never clear a checkpoint, so it must not
+    /// see one. The remaining time is negated, which Go takes for no checkpoint.
+    HiddenFromGo,
+    /// The settings turn the feature on, so Go's etcd would write and clear checkpoints too.
+    AsInGo,
+}
+
 /// Timing of raft and of requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
@@ -74,8 +86,8 @@ pub struct Policies {
     pub clears_quota_alarm: bool,
     /// `--compact-before-quota`; false if there is no quota.
     pub compacts_before_quota: bool,
-    /// Whether the leader writes the remaining time of leases to the log.
-    pub checkpoints_leases: bool,
+    /// Whether and how the leader writes the remaining time of leases to the log.
+    pub lease_checkpoints: LeaseCheckpoints,
     /// `--auth-token-ttl`: how long a simple token is valid after its last use.
     pub token_ttl: Duration,
     /// `--scrub-interval`: interval before each pass through the files; `None` turns the scrub off.
@@ -108,7 +120,7 @@ impl Default for Policies {
             retention: None,
             clears_quota_alarm: false,
             compacts_before_quota: false,
-            checkpoints_leases: false,
+            lease_checkpoints: LeaseCheckpoints::Off,
             token_ttl,
             scrub_interval: None,
             scrub_bytes_per_second: 0,

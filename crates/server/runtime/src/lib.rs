@@ -29,7 +29,8 @@ pub use member::shared::stats::{self, Stats};
 pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};
 pub use member::{ArchiveOptions, ArchivePace, Change, Feed};
 pub use member::{
-    CompactionBudget, Leadership, MemoryBudget, Options, Paths, Policies, Timing, Tuning, boot,
+    CompactionBudget, Leadership, LeaseCheckpoints, MemoryBudget, Options, Paths, Policies, Timing,
+    Tuning, boot,
 };
 pub use member::{LargeEvents, SharedEvents, WatchItem, WatchStats, WatchStream};
 pub use membership::Release;

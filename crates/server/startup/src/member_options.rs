@@ -11,8 +11,8 @@ use frontend::grpc::GrpcOptions;
 use frontend::{ConsoleDns, ConsoleOptions, Limits};
 use osdisk::OsDisk;
 use runtime::{
-    ArchiveOptions, ArchivePace, CompactionBudget, HistoryLimits, Options, Paths, Policies,
-    StoreLimits, Timing, Tuning,
+    ArchiveOptions, ArchivePace, CompactionBudget, HistoryLimits, LeaseCheckpoints, Options, Paths,
+    Policies, StoreLimits, Timing, Tuning,
 };
 
 use crate::error::StartError;
@@ -62,7 +62,11 @@ pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
             clears_quota_alarm: flags.quota_alarm == QuotaAlarm::Auto,
             compacts_before_quota: flags.compact_before_quota
                 && config.quota_limit_bytes().is_some(),
-            checkpoints_leases: config.gates.is_on("LeaseCheckpoint"),
+            lease_checkpoints: match config.gates.is_on("LeaseCheckpoint") {
+                false => LeaseCheckpoints::Off,
+                true if config.gates.is_given("LeaseCheckpoint") => LeaseCheckpoints::AsInGo,
+                true => LeaseCheckpoints::HiddenFromGo,
+            },
             token_ttl: Duration::from_secs(flags.auth_token_ttl.get()),
             scrub_interval: flags.scrub_interval,
             scrub_bytes_per_second: flags.scrub_bytes_per_second.get(),

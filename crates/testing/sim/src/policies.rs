@@ -33,7 +33,7 @@ pub(crate) fn of(config: &Config) -> Policies {
         clears_quota_alarm: keeps_data && is_short && rng.random_ratio(1, 4),
         promotes_learners: keeps_data && rng.random_bool(0.7) && config.shape != Shape::Auto,
         is_automatic: config.shape == Shape::Auto,
-        checkpoints_leases: true,
+        lease_checkpoints: member::LeaseCheckpoints::HiddenFromGo,
         records_authors: true,
         scrub_interval: Some(Duration::from_millis(config.scrub_ms)),
         scrub_bytes_per_second: 200_000,

@@ -15,6 +15,7 @@ use membership::Release;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest};
 use types::{LeaseId, LogIndex, RequestId, Term};
 
+use crate::options::LeaseCheckpoints;
 use crate::shared::raft_state::logged_leases::LeaseChange;
 use crate::steps::handles::RaftHandles;
 
@@ -22,6 +23,8 @@ use crate::steps::handles::RaftHandles;
 const REVIEW_INTERVAL: Duration = Duration::from_millis(lease::READ_INTERVAL_MS);
 /// The log is stalled when entries wait, and none has been applied for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The first version of etch that reads [`LeaseCheckpoints::HiddenFromGo`].
+const HIDDEN_CHECKPOINTS_SINCE: [u16; 3] = [0, 6, 0];
 
 /// Exists for one term of leadership.
 pub(super) struct LeaseKeeper {
@@ -123,13 +126,18 @@ impl LeaseKeeper {
     }
 
     fn next_batch(&mut self, shared: &RaftHandles) -> Option<Input> {
-        // A Go member that has checkpoints turned off does not clear them on a renewal. If it
-        // became the leader, it would renew a lease only by the TTL that remained at the last
-        // checkpoint.
-        let is_all_etch = shared.summary.membership().members.keys().all(|id| {
-            *id == shared.local || matches!(shared.releases.of(*id), Some(Release::Etch(_)))
-        });
-        let are_wanted = shared.options.policies.checkpoints_leases && is_all_etch;
+        // A member that does not see a checkpoint, or has the feature off, does not clear it on a
+        // renewal. If that member became the leader, it or its successor would end the lease early.
+        let form = shared.options.policies.lease_checkpoints;
+        let clears_them = |release| match (form, release) {
+            (LeaseCheckpoints::AsInGo, Some(Release::Etch(_))) => true,
+            (_, Some(Release::Etch(etch))) => etch.version >= HIDDEN_CHECKPOINTS_SINCE,
+            (_, Some(Release::Go(_)) | None) => false,
+        };
+        let membership = shared.summary.membership();
+        let mut peers = membership.members.keys().filter(|id| **id != shared.local);
+        let are_wanted =
+            form != LeaseCheckpoints::Off && peers.all(|id| clears_them(shared.releases.of(*id)));
         let mut checkpoints = shared.leasing.next_checkpoints(are_wanted);
 
         // If a lease's revocation is already in the log, a new lease may get the same ID before the
@@ -142,14 +150,16 @@ impl LeaseKeeper {
         }
 
         let request = shared.ids.next();
-        let data = shared.logins.encode_own(request, entry(&checkpoints));
+        let data = shared.logins.encode_own(request, entry(&checkpoints, form));
         self.uncommitted = Some(Batch { request, checkpoints, index: None });
         Some(Input::ProposeAsLeader { term: self.term, requests: vec![(request, data)] })
     }
 }
 
-fn entry(checkpoints: &[(LeaseId, i64)]) -> InternalRaftRequest {
-    let checkpoint = |&(LeaseId(id), remaining_ttl)| LeaseCheckpoint { id, remaining_ttl };
+fn entry(checkpoints: &[(LeaseId, i64)], form: LeaseCheckpoints) -> InternalRaftRequest {
+    let sign = if form == LeaseCheckpoints::HiddenFromGo { -1 } else { 1 };
+    let checkpoint =
+        |&(LeaseId(id), seconds): &(_, i64)| LeaseCheckpoint { id, remaining_ttl: sign * seconds };
     let checkpoints = checkpoints.iter().map(checkpoint).collect();
     let lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints });
     InternalRaftRequest { lease_checkpoint, ..InternalRaftRequest::default() }

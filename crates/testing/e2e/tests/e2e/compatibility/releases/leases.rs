@@ -4,7 +4,7 @@
 use e2e::membership::move_leader;
 use e2e::{Client, Cluster, Program, TIMEOUT, eventually, metrics};
 
-use super::{STEADY_LEADER, assert_equal_hashes, id_of, start_with};
+use super::{STEADY_LEADER, assert_equal_hashes, id_of, on_copy, start_settled, start_with, swap};
 
 const LONG_TTL: i64 = 120;
 /// Long enough for a transfer of the leadership, after which the TTL begins again.
@@ -30,6 +30,30 @@ fn leases_are_renewed_and_revoked_in_a_mixed_cluster(go: Program) {
         assert_eq!(members[new].status()["leader"], id_of(&members[new]));
     }
     assert_equal_hashes(&members);
+}
+
+#[test]
+fn go_renews_a_lease_in_full_after_etch_has_written_a_checkpoint() {
+    const TTL: i64 = 20;
+    let mut cluster = start_settled("release-checkpoint", Program::GoEtcd37, 1);
+    let member = cluster.member_mut(0);
+    swap(member, Program::Ours);
+    let id = member.connect().grant_with_id(0, TTL).expect("a lease").id;
+    metrics::wait_for(member.client(), r#"op="LeaseCheckpoint""#);
+
+    // After a kill, Go may find the checkpoint in the log. After a clean stop, it has only the
+    // database to go by.
+    member.kill9();
+    let killed = on_copy(member, Program::GoEtcd37);
+    member.restart();
+    member.terminate();
+    for spec in [killed, on_copy(member, Program::GoEtcd37)] {
+        let go = spec.start();
+        let client = go.connect();
+        assert_eq!(client.renew(id), TTL);
+        let left = client.time_to_live(id).expect("the time to live").ttl;
+        assert!(left > TTL / 2 + 1, "{left} s are left after a renewal");
+    }
 }
 
 fn assert_forwarded(cluster: &Cluster, follower: &Client, leader: usize) {
