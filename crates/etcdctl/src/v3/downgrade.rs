@@ -2,12 +2,19 @@
 //!
 //! Source:     Go's etcdctl.
 
+use std::time::Duration;
+
 use cli::{Call, Command, Stop};
 use etch_client::etcdserverpb::DowngradeRequest;
 use etch_client::etcdserverpb::downgrade_request::DowngradeAction;
 
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 use super::show::Done;
+
+/// The server's error does not say which target it expects.
+const INVALID_TARGET: &str = "invalid downgrade target version";
+/// How long the hint for that error waits for `/version`.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) const COMMAND: Command = Command::group(
     "downgrade",
@@ -52,9 +59,36 @@ fn target(call: &Call) -> Result<String, Stop> {
 
 fn ask(call: &Call, name: &str, action: DowngradeAction, version: String) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
-        let request = DowngradeRequest { action: action.into(), version };
-        let response = session.client.downgrade(request).await.map_err(failed)?;
+        let request = DowngradeRequest { action: action.into(), version: version.clone() };
+        let response = match session.client.downgrade(request).await {
+            Ok(response) => response,
+            Err(error) if error.to_string().contains(INVALID_TARGET) => {
+                return Err(failed(error).with_hint(&explain_target(&session, &version).await));
+            }
+            Err(error) => return Err(failed(error)),
+        };
+
         let text = format!("Downgrade {name} success, cluster version {}", response.version);
         session.show(&Done { text, header: response.header, has_fields: false })
     })
+}
+
+/// Says why a target is invalid. The server's version misleads, because a new cluster of etch
+/// reports 3.7 while its cluster version is 3.4.
+async fn explain_target(session: &Session, target: &str) -> String {
+    const RULE: &str = "the target must be one release below the cluster version";
+    let versions = async { session.client.v2()?.versions().await };
+    let Ok(Ok(versions)) = tokio::time::timeout(VERSION_TIMEOUT, versions).await else {
+        return format!("{RULE}, which is `etcdcluster` in /version");
+    };
+
+    let minor_of = |version: &str| version.strip_prefix("3.")?.split('.').next()?.parse().ok();
+    let cluster = versions.cluster;
+    match minor_of(&cluster).zip(minor_of(target)) {
+        Some::<(u16, u16)>((current, wanted)) if current <= wanted => format!(
+            "the cluster version is {cluster}, so etcd {target} needs no downgrade; see `etcdutl \
+             check upgrade --to 3.{wanted}`"
+        ),
+        _ => format!("{RULE}, which is {cluster}, and at least 3.4"),
+    }
 }

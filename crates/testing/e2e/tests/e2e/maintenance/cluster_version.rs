@@ -42,12 +42,14 @@ fn upgrade_raises_the_cluster_version_and_downgrade_cancel_restores_it() {
         |line, output| eventually(output, TIMEOUT, || run(line).contains(output).then_some(()));
     wait_for("upgrade 3.7", "v2 writes are refused");
     check("downgrade cancel", "success", "3.4.0");
+    check("downgrade validate 3.6", "the cluster version is 3.4.0, so etcd 3.6 needs no", "3.4.0");
     check("upgrade 3.8 --yes", "at most 3.7.0", "3.4.0");
     http::form(address, "PUT", "/v2/keys/k", "value=v").expect("a response");
     check("upgrade 3.6 --yes", "v2 keys", "3.4.0");
     check("upgrade 3.5 --yes", "etcd before 3.5", "3.5.0");
     http::form(address, "DELETE", "/v2/keys/k", "").expect("a response");
     check("upgrade 3.7 --yes", "Cluster version 3.7.0", "3.7.0");
+    check("downgrade enable 3.5", "one release below the cluster version, which is 3.7.0", "3.7.0");
 
     assert!(run("downgrade enable 3.6").contains("success"));
     check("downgrade cancel", "version 3.7.0", "3.7.0");
