@@ -165,6 +165,11 @@ impl Registry {
         Arc::clone(self.peers.lock().entry(id).or_default())
     }
 
+    /// Drops the counters of a peer, so that the metrics do not grow with each replaced member.
+    pub(crate) fn forget(&self, id: NodeId) {
+        self.peers.lock().remove(&id);
+    }
+
     /// Returns the counters of the sender `id`. All unknown senders share one set of counters.
     pub(crate) fn find(&self, id: NodeId) -> Arc<PeerStats> {
         Arc::clone(self.peers.lock().get(&id).unwrap_or(&self.unknown_senders))

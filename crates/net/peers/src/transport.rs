@@ -198,6 +198,7 @@ impl Transport {
     pub fn remove_peer(&self, id: NodeId) {
         let mut peers = self.0.peers.write();
         let removed = (peers.members.remove(&id), peers.remotes.remove(&id));
+        self.0.shared.stats.forget(id);
         drop(peers);
         // The peer is dropped only after the lock is released, because dropping it may call the
         // node.

@@ -49,6 +49,9 @@ fn a_cluster_grows_to_five_members_and_shrinks_under_load() {
             cluster.member_mut(number).assert_leaves(TIMEOUT);
         }
     });
+    eventually("the removed members to leave the metrics", TIMEOUT, || {
+        (!e2e::metrics::page(server).contains("To=\"")).then_some(())
+    });
     println!("{} acknowledged writes", acknowledged.0.len());
     assert!(acknowledged.0.len() > 20);
     acknowledged.assert_all_on(server);
