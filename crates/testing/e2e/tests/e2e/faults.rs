@@ -19,6 +19,7 @@ pub(crate) mod network;
 mod poller;
 mod recorder;
 mod requests;
+mod soak;
 mod watcher;
 
 use std::collections::BTreeMap;
