@@ -1,6 +1,6 @@
 //! Tests clusters that mix this build with the previous release of etch, which `.ci/full` builds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,12 +23,39 @@ type Acknowledged = Mutex<BTreeMap<Bytes, i64>>;
 
 #[test]
 fn a_rolling_upgrade_and_rollback_under_load_lose_nothing() {
-    upgrade_and_roll_back(start("upgrade", &[Program::PreviousEtch; 3], |spec| spec));
+    upgrade_and_roll_back(&mut start("upgrade", &[Program::PreviousEtch; 3], |spec| spec));
+}
+
+#[test]
+fn a_rolling_upgrade_and_rollback_with_auth_and_an_archive_lose_nothing() {
+    let mut cluster = start("upgrade-auth", &[Program::PreviousEtch; 3], |spec| {
+        let url = format!("file://{}", spec.data_dir().with_file_name("archive").display());
+        spec.set("archive-url", url).set("bcrypt-cost", "4")
+    });
+    cluster.connect(0).enable_auth().add_user("ann");
+
+    let acknowledged = upgrade_and_roll_back(&mut cluster);
+
+    for member in cluster.connect_all() {
+        assert!(member.try_put("ann/k", "v").is_err(), "auth is still on");
+        assert!(member.login("ann").try_put("load/k", "v").is_err(), "ann's role still limits her");
+        member.login("ann").put("ann/k", "v");
+    }
+
+    // The archive was written by both releases in turn, and must be one unbroken history.
+    let archive = cluster.specs()[0].setting("archive-url").expect("a URL");
+    let list = ["get", "--prefix", "load/", "--keys-only", "--from", archive];
+    eventually("all writes in the archive", TIMEOUT, || {
+        let listed = Etcdctl::offline(Program::OurEtcdctl).run(&list).stdout;
+        let keys = BTreeSet::from_iter(listed.lines().map(str::as_bytes));
+        acknowledged.keys().all(|key| keys.contains(&key[..])).then_some(())
+    });
+    Etcdctl::offline(Program::OurEtcdutl).ok(&["archive", "verify", archive, "--restore"]);
 }
 
 #[test]
 fn a_rolling_upgrade_and_rollback_with_automatic_membership_lose_nothing() {
-    upgrade_and_roll_back(start("upgrade-auto", &[Program::PreviousEtch; 3], automatic));
+    upgrade_and_roll_back(&mut start("upgrade-auto", &[Program::PreviousEtch; 3], automatic));
 }
 
 #[test]
@@ -55,7 +82,8 @@ fn automatic(spec: Spec) -> Spec {
     spec.set("initial-cluster-state", "auto").set("join-secret-file", secret.to_string_lossy())
 }
 
-fn upgrade_and_roll_back(mut cluster: Cluster) {
+/// Returns the revision of each acknowledged put, by key.
+fn upgrade_and_roll_back(cluster: &mut Cluster) -> BTreeMap<Bytes, i64> {
     let servers: Vec<_> = cluster.members().iter().map(Etcd::client).collect();
     let acknowledged = &Acknowledged::default();
     let is_done = &AtomicBool::new(false);
@@ -74,7 +102,7 @@ fn upgrade_and_roll_back(mut cluster: Cluster) {
             for number in 0..3 {
                 // Each release leads in each mix of releases, and takes over files after a stop and
                 // after a kill.
-                run_phase(&cluster, number);
+                run_phase(cluster, number);
                 let member = cluster.member_mut(number);
                 if number == 1 {
                     member.kill9();
@@ -82,13 +110,14 @@ fn upgrade_and_roll_back(mut cluster: Cluster) {
                     member.terminate();
                 }
                 *member = member.spec().clone().program(program).start();
-                run_phase(&cluster, number);
+                run_phase(cluster, number);
             }
-            assert_consistent(&cluster, acknowledged);
+            assert_consistent(cluster, acknowledged);
         }
     });
-    assert_consistent(&cluster, acknowledged);
+    assert_consistent(cluster, acknowledged);
     println!("{} acknowledged writes", count());
+    std::mem::take(&mut acknowledged.lock().expect("no writer panics"))
 }
 
 #[test]
@@ -163,7 +192,7 @@ fn start(label: &str, programs: &[Program], adjust: fn(Spec) -> Spec) -> Cluster
 
 /// Puts a new key with each request, because a failed put may still take effect.
 fn write(writer: usize, server: SocketAddr, acknowledged: &Acknowledged, is_done: &AtomicBool) {
-    let client = Client::new(server);
+    let mut client = Client::new(server);
     let mut number = 0;
     eventually("the end of the test", 10 * TIMEOUT, || {
         number += 1;
@@ -172,9 +201,21 @@ fn write(writer: usize, server: SocketAddr, acknowledged: &Acknowledged, is_done
         if let Ok(response) = client.unary::<pb::PutResponse>("/etcdserverpb.KV/Put", &put) {
             let revision = response.header.expect("a header").revision;
             acknowledged.lock().expect("no writer panics").insert(key, revision);
+        } else {
+            // A token does not outlive its member's process.
+            client = as_root(&client);
         }
         is_done.load(Ordering::Relaxed).then_some(())
     });
+}
+
+/// Returns a client on the same connection that is logged in as root. It is anonymous if auth is
+/// off, or if the member is down.
+fn as_root(client: &Client) -> Client {
+    let request = pb::AuthenticateRequest { name: "root".into(), password: "root-password".into() };
+    let login = client.with_token(None).unary("/etcdserverpb.Auth/Authenticate", &request);
+    let token = login.ok().map(|login: pb::AuthenticateResponse| login.token);
+    client.with_token(token.as_deref())
 }
 
 /// Asserts that every member has every acknowledged put at its revision, and the same hash.
@@ -183,7 +224,7 @@ fn assert_consistent(cluster: &Cluster, acknowledged: &Acknowledged) {
     let revision = *expected.values().max().expect("a write");
     let mut hashes = Vec::new();
     for member in cluster.members() {
-        let client = Client::new(member.client());
+        let client = as_root(&member.connect());
         let all = pb::RangeRequest {
             key: "load/".into(),
             range_end: "load0".into(),
@@ -205,7 +246,7 @@ fn assert_consistent(cluster: &Cluster, acknowledged: &Acknowledged) {
 }
 
 fn move_leader(cluster: &Cluster, to: usize) {
-    let client = |number| Client::new(cluster.member(number).client());
+    let client = |number| as_root(&cluster.connect(number));
     let status = client(to)
         .unary::<pb::StatusResponse>("/etcdserverpb.Maintenance/Status", &pb::StatusRequest {});
     let target_id = status.expect("a status").header.expect("a header").member_id;
@@ -217,7 +258,8 @@ fn move_leader(cluster: &Cluster, to: usize) {
 }
 
 fn etcdctl(cluster: &Cluster, line: &str) -> String {
-    let arguments: Vec<_> = line.split(' ').chain(["--command-timeout=60s"]).collect();
+    let arguments: Vec<_> =
+        line.split(' ').chain(["--command-timeout=60s", "--user=root:root-password"]).collect();
     let result = Etcdctl::new(Program::OurEtcdctl, Api::V3, cluster.endpoints()).run(&arguments);
     assert_eq!(result.exit, Exit::Code(0), "{line}: {}", result.stderr);
     result.stdout
