@@ -7,6 +7,7 @@ mod formats;
 mod image;
 mod profile;
 mod sbom;
+mod symbols;
 
 use std::fs;
 use std::path::{Path, PathBuf, absolute};
@@ -84,18 +85,29 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     if staging.exists() {
         fs::remove_dir_all(&staging).context("remove the files of an interrupted run")?;
     }
+
+    let mut artifacts = Vec::new();
+    for binaries in &mut built {
+        let (stripped, symbols) = symbols::split(binaries, &staging)?;
+        *binaries = stripped;
+        artifacts.push(symbols);
+    }
+
     let inventory = Inventory::load()?;
     let share = staging.join("share");
     contents::collect(&built, &inventory, &share)?;
+    for format in formats {
+        artifacts.extend(format.pack(&built, &share, &staging)?);
+    }
+
     let mut names = vec![format!("etch-{VERSION}.cdx.json")];
     write(&out.join(&names[0]), inventory.cyclonedx())?;
-    for format in formats {
-        for path in format.pack(&built, &share, &staging)? {
-            let name = path.file_name().unwrap_or_default().display().to_string();
-            fs::rename(&path, out.join(&name)).with_context(|| format!("move {name}"))?;
-            names.push(name);
-        }
+    for path in artifacts {
+        let name = path.file_name().unwrap_or_default().display().to_string();
+        fs::rename(&path, out.join(&name)).with_context(|| format!("move {name}"))?;
+        names.push(name);
     }
+
     let sums = output(Command::new("sha256sum").args(&names).current_dir(&out))?;
     write(&out.join("SHA256SUMS"), sums)?;
     for name in names {

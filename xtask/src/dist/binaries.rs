@@ -95,14 +95,10 @@ impl Binaries {
         self.headers.matches("] .dep-v0 ").count() == BINARIES.len()
     }
 
-    /// Copies the binaries into `directory`, without symbols.
+    /// Copies the binaries into `directory`.
     pub(super) fn install(&self, directory: &Path) -> Result<()> {
         for name in BINARIES {
             copy(&self.directory.join(name), &directory.join(name))?;
-        }
-        // `strip` knows only this machine's architecture; `build` has the linker strip its binaries.
-        if self.headers.contains(".symtab") {
-            output(Command::new("strip").args(BINARIES).current_dir(directory))?;
         }
         Ok(())
     }

@@ -49,7 +49,7 @@ pub(super) fn command(target: Target) -> Result<Command> {
     output(cargo("auditable").arg("--version")).context(INSTALL_AUDITABLE)?;
     let triple = target.triple();
     let mut command = cargo_on_binaries("auditable zigbuild");
-    command.env("CARGO_PROFILE_DIST_STRIP", "true").args(["--profile", "dist", "--target"]);
+    command.args(["--profile", "dist", "--target"]);
     command.arg(if target.is_static { triple.clone() } else { format!("{triple}.{GLIBC}") });
 
     let libraries = rust_libraries()?;

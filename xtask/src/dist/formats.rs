@@ -90,7 +90,8 @@ fn flat_tarball(binaries: &Binaries, share: &Path, staging: &Path) -> Result<Pat
     tarball(staging, &name)
 }
 
-fn tarball(staging: &Path, directory: &str) -> Result<PathBuf> {
+/// Packs a directory of `staging` into a tarball of the same name.
+pub(super) fn tarball(staging: &Path, directory: &str) -> Result<PathBuf> {
     set_modes(&staging.join(directory))?;
     let name = format!("{directory}.tar.gz");
     tar(staging, 0, &["-czf", &name, directory])?;
