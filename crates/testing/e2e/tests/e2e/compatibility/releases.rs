@@ -42,6 +42,7 @@ mod snapshots;
 mod stale_rows;
 mod to_go;
 mod transactions;
+mod trial;
 
 use e2e::v3::json::parse;
 use e2e::{Client, Cluster, Etcd, Etcdctl, Finished, Program, Spec, TIMEOUT, eventually, http};
