@@ -4,6 +4,7 @@
 //! steps. In between, the keys are *hidden*: they are still attached, but [`Table::keys`] omits
 //! them.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -130,6 +131,21 @@ impl Table {
         let Some(lease) = self.leases.get_mut(&id) else { return false };
         lease.remaining_ttl_seconds = remaining_ttl_seconds;
         true
+    }
+
+    /// Returns a table in which the leases in `ids` have no checkpoint. It may lack all keys.
+    #[must_use]
+    pub fn without_checkpoints(&self, ids: &BTreeSet<LeaseId>) -> Cow<'_, Self> {
+        if !ids.iter().any(|id| self.get(*id).is_some_and(Lease::has_checkpoint)) {
+            return Cow::Borrowed(self);
+        }
+
+        let mut copy = Self::new();
+        for (id, lease) in self.iter() {
+            let remaining = if ids.contains(&id) { 0 } else { lease.remaining_ttl_seconds };
+            copy.restore(id, lease.ttl_seconds, remaining);
+        }
+        Cow::Owned(copy)
     }
 
     /// Returns a lease.

@@ -23,8 +23,6 @@ use crate::steps::handles::RaftHandles;
 const REVIEW_INTERVAL: Duration = Duration::from_millis(lease::READ_INTERVAL_MS);
 /// The log is stalled when entries wait, and none has been applied for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// The first version of etch that reads [`LeaseCheckpoints::HiddenFromGo`].
-const HIDDEN_CHECKPOINTS_SINCE: [u16; 3] = [0, 6, 0];
 
 /// Exists for one term of leadership.
 pub(super) struct LeaseKeeper {
@@ -129,10 +127,9 @@ impl LeaseKeeper {
         // A member that does not see a checkpoint, or has the feature off, does not clear it on a
         // renewal. If that member became the leader, it or its successor would end the lease early.
         let form = shared.options.policies.lease_checkpoints;
-        let clears_them = |release| match (form, release) {
-            (LeaseCheckpoints::AsInGo, Some(Release::Etch(_))) => true,
-            (_, Some(Release::Etch(etch))) => etch.version >= HIDDEN_CHECKPOINTS_SINCE,
-            (_, Some(Release::Go(_)) | None) => false,
+        let clears_them = |release: Option<Release>| match form {
+            LeaseCheckpoints::AsInGo => matches!(release, Some(Release::Etch(_))),
+            _ => release.is_some_and(Release::sees_hidden_checkpoints),
         };
         let membership = shared.summary.membership();
         let mut peers = membership.members.keys().filter(|id| **id != shared.local);

@@ -3,8 +3,12 @@
 
 use e2e::membership::move_leader;
 use e2e::{Client, Cluster, Program, TIMEOUT, eventually, metrics};
+use nix::sys::signal::Signal;
 
-use super::{STEADY_LEADER, assert_equal_hashes, id_of, on_copy, start_settled, start_with, swap};
+use super::{
+    STEADY_LEADER, assert_equal_hashes, id_of, on_copy, start_settled, start_with, swap,
+    with_program,
+};
 
 const LONG_TTL: i64 = 120;
 /// Long enough for a transfer of the leadership, after which the TTL begins again.
@@ -54,6 +58,54 @@ fn go_renews_a_lease_in_full_after_etch_has_written_a_checkpoint() {
         let left = client.time_to_live(id).expect("the time to live").ttl;
         assert!(left > TTL / 2 + 1, "{left} s are left after a renewal");
     }
+}
+
+#[test]
+fn etch_ignores_its_checkpoint_after_a_go_leader_has_renewed_the_lease() {
+    const TTL: i64 = 40;
+    let mut cluster = start_with("release-outdated", &[Program::Ours; 2], &[STEADY_LEADER]);
+    move_leader(&cluster.connect_all(), 1);
+    let id = cluster.connect(1).grant_with_id(0, TTL).expect("a lease").id;
+    metrics::wait_for(cluster.member(0).client(), r#"op="LeaseCheckpoint""#);
+
+    // Go gets a head start in the election, because an etch leader would clear the checkpoint.
+    cluster.member_mut(0).signal(Signal::SIGSTOP);
+    let go = cluster.member_mut(1);
+    go.kill9();
+    *go = with_program(go.spec(), Program::GoEtcd351).spawn();
+    go.wait_log("is starting a new election", TIMEOUT);
+    cluster.member_mut(0).signal(Signal::SIGCONT);
+    cluster.member_mut(1).wait_ready(TIMEOUT);
+
+    let members = cluster.connect_all();
+    move_leader(&members, 1);
+    assert_eq!(members[1].renew(id), TTL);
+    move_leader(&members, 0);
+    let left = members[0].time_to_live(id).expect("the time to live").ttl;
+    assert!(left > TTL / 2 + 1, "{left} s are left after a renewal");
+}
+
+#[test]
+fn a_checkpoint_that_was_stored_under_other_settings_is_gone_before_go_returns() {
+    const TTL: i64 = 20;
+    let mut cluster = start_settled("release-stored", Program::GoEtcd37, 1);
+    let member = cluster.member_mut(0);
+    let usual = with_program(member.spec(), Program::Ours);
+    member.terminate();
+    *member = usual.clone().set("feature-gates", "LeaseCheckpoint=true").start();
+    let id = member.connect().grant_with_id(0, TTL).expect("a lease").id;
+
+    // The first entry stores the checkpoint, and the second must clear it.
+    for next in [usual.clone(), with_program(&usual, Program::GoEtcd37)] {
+        metrics::wait_for(member.client(), r#"op="LeaseCheckpoint""#);
+        member.terminate();
+        *member = next.start();
+    }
+
+    let client = member.connect();
+    assert_eq!(client.renew(id), TTL);
+    let left = client.time_to_live(id).expect("the time to live").ttl;
+    assert!(left > TTL / 2 + 1, "{left} s are left after a renewal");
 }
 
 fn assert_forwarded(cluster: &Cluster, follower: &Client, leader: usize) {
