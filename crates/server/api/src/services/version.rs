@@ -15,7 +15,7 @@ use types::error::GrpcCode;
 use crate::call::Call;
 use crate::error::{Error, Result};
 
-/// How long a cancellation waits for the leader to lower the version, and how often it looks.
+/// How long a request waits for the leader to lower the version, and how often it looks.
 const LOWERING_TIMEOUT: Duration = Duration::from_secs(2);
 const LOWERING_POLL: Duration = Duration::from_millis(50);
 
@@ -48,6 +48,9 @@ pub(crate) async fn downgrade(
         if action == DowngradeAction::Enable {
             let start = DowngradeInfoSetRequest { enabled: true, ver: target.to_string() };
             call.propose(|entry| entry.downgrade_info_set = Some(start)).await?;
+
+            // The operator may stop this member next, and start the older release on its files.
+            wait_until_lowered(call, Some(target)).await;
         }
     }
     Ok(DowngradeResponse { header: Some(call.current_header()), version: current.to_string() })
@@ -58,12 +61,7 @@ pub(crate) async fn downgrade(
 async fn cancel(call: &mut Call, running: Option<ClusterVersion>) -> Result<ClusterVersion> {
     if running.is_some() {
         // The leader's entry must not lower the version after this call has returned.
-        let lowered = async {
-            while call.handle().membership().version > running {
-                tokio::time::sleep(LOWERING_POLL).await;
-            }
-        };
-        let _ = tokio::time::timeout(LOWERING_TIMEOUT, lowered).await;
+        wait_until_lowered(call, running).await;
         call.propose(|entry| entry.downgrade_info_set = Some(DowngradeInfoSetRequest::default()))
             .await?;
     }
@@ -80,6 +78,16 @@ async fn cancel(call: &mut Call, running: Option<ClusterVersion>) -> Result<Clus
         |it: Error| Error::new(it.code, format!("{it}. The downgrade has ended at {current}"));
     check_raise(call.handle(), former).await.map_err(explain)?;
     set(call, former).await.map(|()| former)
+}
+
+/// Waits until the leader has lowered the version to `target`, or for [`LOWERING_TIMEOUT`].
+async fn wait_until_lowered(call: &mut Call, target: Option<ClusterVersion>) {
+    let lowered = async {
+        while call.handle().membership().version > target {
+            tokio::time::sleep(LOWERING_POLL).await;
+        }
+    };
+    let _ = tokio::time::timeout(LOWERING_TIMEOUT, lowered).await;
 }
 
 pub(crate) async fn raise(

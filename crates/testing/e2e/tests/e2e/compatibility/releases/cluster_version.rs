@@ -41,3 +41,14 @@ fn go_opens_a_directory_right_after_an_upgrade(go: Program) {
     swap(member, go);
     assert_eq!(member.etcdctl().ok(&["get", "k"]), "k\nv\n");
 }
+
+#[test]
+fn go_opens_a_directory_right_after_a_downgrade() {
+    let mut cluster = start_with("release-lowered-stop", &[Program::Ours], &[]);
+    let member = cluster.member_mut(0);
+    let client = member.connect();
+    client.ok("etch/raise-version", r#"{"version":"3.7"}"#);
+    client.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.6"}"#);
+    swap(member, Program::GoEtcd36);
+    member.connect().put("k", "v");
+}
