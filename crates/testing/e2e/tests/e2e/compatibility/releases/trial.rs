@@ -12,6 +12,8 @@ use super::migration::run_exchange;
 use super::{assert_equal_hashes, name_of, start_settled, versions, wait_cluster_version};
 
 const GUIDE: &str = include_str!("../../../../../../../docs/guides/trial.md");
+/// The address of the spare machine in the guide.
+const SPARE: &str = "10.0.0.14";
 
 for_releases!(each_step_of_a_trial_and_its_way_back_work: go_35 = GoEtcd351, go_37 = GoEtcd37);
 
@@ -44,21 +46,27 @@ fn each_step_of_a_trial_and_its_way_back_work(go: Program) {
 
         // Go back once from the learner, and once from the leader.
         for becomes_leader in [false, true] {
-            trial.run(&add);
-            assert_additions_are_off(trial.member);
+            // A member's ID is a hash of its URL and the current second, so a quick second trial
+            // needs another address.
+            let spare = cluster.addresses().claim();
+            let member = SocketAddr::from((spare, 2379));
+            let mut run = |block: &str| trial.run(&block.replace(SPARE, &spare.to_string()));
 
-            let compared = trial.run(&compare);
+            run(&add);
+            assert_additions_are_off(member);
+
+            let compared = run(&compare);
             assert_four_equal_hashes(&compared);
             assert_eq!(compared.matches("\nprocess_").count(), 4, "{compared}");
 
             if becomes_leader {
-                trial.run(&promote);
-                e2e::metrics::wait_for(trial.member, "\netcd_server_is_leader 1");
+                run(&promote);
+                e2e::metrics::wait_for(member, "\netcd_server_is_leader 1");
                 cluster.connect(0).put("led", "by etch");
-                trial.run(&step_down);
+                run(&step_down);
             }
-            trial.run(&remove);
-            assert_eq!(trial.run("etcdctl member list").lines().count(), 3);
+            run(&remove);
+            assert_eq!(run("etcdctl member list").lines().count(), 3);
         }
 
         let (save, exchange) = replace.split_once('\n').expect("two commands");
@@ -84,26 +92,21 @@ fn each_step_of_a_trial_and_its_way_back_work(go: Program) {
 struct Trial {
     terminal: Terminal,
     shell: Shell,
-    /// The guide, with the test's addresses and release.
+    /// The guide, with the addresses of the test's members, and its release.
     guide: String,
-    /// The client address of the trial member.
-    member: SocketAddr,
 }
 
 impl Trial {
     fn open(cluster: &Cluster, go: Program) -> Self {
-        let spare = cluster.addresses().claim();
-        let own = cluster.hosts().iter().copied().chain([spare]);
-
         // The guide's own loopback address is replaced first, because the test's are loopback too.
         let mut guide = GUIDE.replace("127.0.0.1:", &format!("{}:", cluster.addresses().claim()));
-        for (number, host) in (11..).zip(own) {
+        for (number, host) in (11..).zip(cluster.hosts()) {
             guide = guide.replace(&format!("10.0.0.{number}"), &host.to_string());
         }
         let guide = guide.replace("exchange.sh 3.7", &format!("exchange.sh {}", name_of(go)));
 
         let shell = Shell::new(cluster.directory().join("home"), Program::OurEtcdctl, "");
-        Self { terminal: Terminal::open(&shell), shell, guide, member: (spare, 2379).into() }
+        Self { terminal: Terminal::open(&shell), shell, guide }
     }
 
     /// Returns all blocks of commands, so that a new block cannot stay untested.
