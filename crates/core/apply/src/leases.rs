@@ -76,19 +76,20 @@ impl Machine {
 
         for checkpoint in &request.checkpoints {
             let id = LeaseId(checkpoint.id);
-            let is_hidden = checkpoint.remaining_ttl < 0;
-            let remaining = checkpoint.remaining_ttl.saturating_abs();
-            if self.leases.write().checkpoint(id, remaining) {
-                applied.local.push(Local::LeaseCheckpointed { id, remaining_seconds: remaining });
-            }
+            let mut leases = self.leases.write();
+            let Some(lease) = leases.get(id) else { continue };
 
-            let clears_checkpoint = remaining == 0;
-            let is_written = (is_persisted && !is_hidden) || clears_checkpoint;
-            if let Some(lease) = self.leases.read().get(id)
-                && is_written
-            {
-                applied.ops.push(row(id, lease.ttl_seconds, remaining));
-            }
+            // The row gets a visible checkpoint, and must lose it when a hidden one replaces it.
+            let stored = match checkpoint.remaining_ttl {
+                0 => Some(0),
+                visible @ 1.. => is_persisted.then_some(visible),
+                _ => lease.has_visible_checkpoint().then_some(0),
+            };
+            applied.ops.extend(stored.map(|remaining| row(id, lease.ttl_seconds, remaining)));
+
+            leases.checkpoint(id, checkpoint.remaining_ttl);
+            let remaining_seconds = checkpoint.remaining_ttl.saturating_abs();
+            applied.local.push(Local::LeaseCheckpointed { id, remaining_seconds });
         }
 
         Response::LeaseCheckpoint

@@ -85,6 +85,7 @@ impl Machine {
         match payload {
             // A new leader appends an empty entry at the start of its term.
             EntryPayload::Empty if stage == Stage::New => {
+                self.leases.write().term_began();
                 applied.local.push(Local::FirstEntryOfTerm);
             }
             EntryPayload::Empty => {}

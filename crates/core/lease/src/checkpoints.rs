@@ -70,11 +70,10 @@ impl Checkpoints {
         let mut checkpoints = Self { forgotten, ..Self::default() };
         for (id, lease) in table.iter() {
             if lease.has_checkpoint() {
-                // A checkpoint shows that the lease has gone without renewal for the long first
-                // interval in an earlier term, so the next checkpoint is due after the shorter
-                // interval.
+                // A hidden checkpoint ends with this term, unless this leader writes it again. So
+                // the next checkpoint is due at once.
                 checkpoints.recorded(id);
-                checkpoints.schedule(0, id, lease.ttl_seconds, FURTHER_DIVISOR);
+                checkpoints.schedule_at(0, id, lease.ttl_seconds);
             } else {
                 checkpoints.granted(0, id, lease.ttl_seconds);
             }
@@ -196,10 +195,12 @@ impl Checkpoints {
 
     /// Schedules the next checkpoint of a lease after its TTL divided by `divisor`, within limits.
     fn schedule(&mut self, now_ms: u64, id: LeaseId, ttl_seconds: i64, divisor: i64) {
-        self.unschedule(id);
-
         let seconds = (ttl_seconds / divisor).clamp(INTERVAL_MIN_SECONDS, INTERVAL_MAX_SECONDS);
-        let due_ms = now_ms + seconds.unsigned_abs() * 1_000;
+        self.schedule_at(now_ms + seconds.unsigned_abs() * 1_000, id, ttl_seconds);
+    }
+
+    fn schedule_at(&mut self, due_ms: u64, id: LeaseId, ttl_seconds: i64) {
+        self.unschedule(id);
         self.due_ms.insert(id, due_ms);
         self.agenda.insert((due_ms, id), ttl_seconds);
     }

@@ -4,7 +4,6 @@
 //! steps. In between, the keys are *hidden*: they are still attached, but [`Table::keys`] omits
 //! them.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -21,12 +20,34 @@ pub struct Lease {
     pub ttl_seconds: i64,
     /// The remaining TTL in seconds at the last checkpoint, or 0 if the lease has no checkpoint.
     pub remaining_ttl_seconds: i64,
+    /// For how long the checkpoint can be relied on.
+    validity: Validity,
     keys: BTreeSet<Bytes>,
+}
+
+/// For how long a checkpoint can be relied on. A leader that does not see a checkpoint renews the
+/// lease without clearing it. So a hidden checkpoint is valid only for the very next leader, which
+/// writes it again if it has seen it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Validity {
+    /// Every release obeys the checkpoint until an entry clears it.
+    #[default]
+    UntilCleared,
+    /// A hidden checkpoint of the current term.
+    ThroughNextTerm,
+    /// A hidden checkpoint of the previous term.
+    ThroughThisTerm,
 }
 
 impl Lease {
     pub(crate) fn has_checkpoint(&self) -> bool {
         self.remaining_ttl_seconds > 0
+    }
+
+    /// Whether the lease has a checkpoint that every release sees.
+    #[must_use]
+    pub fn has_visible_checkpoint(&self) -> bool {
+        self.has_checkpoint() && self.validity == Validity::UntilCleared
     }
 }
 
@@ -50,7 +71,7 @@ impl Table {
 
     /// Restores a stored lease without its keys; [`Table::attach`] adds them.
     pub fn restore(&mut self, id: LeaseId, ttl_seconds: i64, remaining_ttl_seconds: i64) {
-        let lease = Lease { ttl_seconds, remaining_ttl_seconds, keys: BTreeSet::new() };
+        let lease = Lease { ttl_seconds, remaining_ttl_seconds, ..Lease::default() };
         self.leases.insert(id, lease);
     }
 
@@ -126,26 +147,28 @@ impl Table {
     }
 
     /// Records the remaining TTL of a lease. Returns `false` if there is no such lease, which is
-    /// not an error.
+    /// not an error. A negative time stands for a hidden checkpoint of the opposite time.
     pub fn checkpoint(&mut self, id: LeaseId, remaining_ttl_seconds: i64) -> bool {
         let Some(lease) = self.leases.get_mut(&id) else { return false };
-        lease.remaining_ttl_seconds = remaining_ttl_seconds;
+        let is_hidden = remaining_ttl_seconds < 0;
+        lease.validity = if is_hidden { Validity::ThroughNextTerm } else { Validity::UntilCleared };
+        lease.remaining_ttl_seconds = remaining_ttl_seconds.saturating_abs();
         true
     }
 
-    /// Returns a table in which the leases in `ids` have no checkpoint. It may lack all keys.
-    #[must_use]
-    pub fn without_checkpoints(&self, ids: &BTreeSet<LeaseId>) -> Cow<'_, Self> {
-        if !ids.iter().any(|id| self.get(*id).is_some_and(Lease::has_checkpoint)) {
-            return Cow::Borrowed(self);
+    /// Records that a term has begun, which drops the hidden checkpoints that the previous leader
+    /// has not written again.
+    pub fn term_began(&mut self) {
+        for lease in self.leases.values_mut() {
+            match lease.validity {
+                Validity::UntilCleared => {}
+                Validity::ThroughNextTerm => lease.validity = Validity::ThroughThisTerm,
+                Validity::ThroughThisTerm => {
+                    lease.validity = Validity::UntilCleared;
+                    lease.remaining_ttl_seconds = 0;
+                }
+            }
         }
-
-        let mut copy = Self::new();
-        for (id, lease) in self.iter() {
-            let remaining = if ids.contains(&id) { 0 } else { lease.remaining_ttl_seconds };
-            copy.restore(id, lease.ttl_seconds, remaining);
-        }
-        Cow::Owned(copy)
     }
 
     /// Returns a lease.

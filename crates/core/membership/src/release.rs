@@ -97,12 +97,6 @@ impl Release {
         self.go_minor().is_none() && Kind::are_all_known_to(self)
     }
 
-    /// Whether this release reads the lease checkpoints that are hidden from Go (decision 0010).
-    #[must_use]
-    pub fn sees_hidden_checkpoints(self) -> bool {
-        matches!(self, Self::Etch(etch) if etch.version >= [0, 6, 0])
-    }
-
     /// Whether the member is configured to write the archive.
     #[must_use]
     pub fn archives(self) -> bool {

@@ -109,9 +109,8 @@ impl Shared {
         let watch = WatchHub::new(machine.store().current_revision(), tuning);
         let quota = Quota::new(local, options.quota_bytes);
         quota.measure(machine, state.sizes());
-        let leasing =
-            Leasing::new(raft.subscribe(), stopwatch(), options.policies.lease_checkpoints);
-        leasing.forget(&machine.leases());
+        let leasing = Leasing::new(raft.subscribe(), stopwatch());
+        leasing.restored(&machine.leases());
         let releases = Releases::restore(state.view().as_ref(), machine.membership());
         let summary = Arc::new(Summary::of(machine));
         drop(published);

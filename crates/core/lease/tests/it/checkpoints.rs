@@ -13,7 +13,7 @@ fn only_a_lease_that_was_not_renewed_in_this_term_gets_checkpoints() {
         (5, 0, &[]),
         (8, 0, &[4]),
         (60, 0, &[31, 25, 19, 13, 7]),
-        (60, 20, &[15, 9, 3]),
+        (60, 20, &[21, 15, 9, 3]),
         (3_600, 0, &[3_301, 3_001]),
     ];
     for (ttl, stored, expected) in cases {

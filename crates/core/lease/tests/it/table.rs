@@ -61,6 +61,21 @@ fn attaching_a_key_to_a_missing_lease_does_nothing() {
 }
 
 #[test]
+fn a_hidden_checkpoint_reaches_only_the_next_leader() {
+    for (written, seen_by_later_leaders) in [(400, [400, 400, 400]), (-400, [400, 0, 0])] {
+        let mut table = Table::new();
+        table.restore(LeaseId(7), 600, 0);
+        table.checkpoint(LeaseId(7), written);
+
+        let seen = [(); 3].map(|()| {
+            table.term_began();
+            table.get(LeaseId(7)).unwrap().remaining_ttl_seconds
+        });
+        assert_eq!(seen, seen_by_later_leaders);
+    }
+}
+
+#[test]
 fn a_checkpoint_sets_the_remaining_ttl() {
     let mut table = Table::new();
     table.restore(LeaseId(7), 600, 0);

@@ -13,7 +13,6 @@
 //!             state lock is always taken before the locks of this module.
 //! Source:     docs/decisions/0010-lease-expiry.md.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -24,7 +23,6 @@ use tokio::sync::watch;
 use types::{LeaseId, Term};
 
 use crate::clock::{Stopwatch, millis};
-use crate::options::LeaseCheckpoints;
 use crate::shared::raft_state::RaftView;
 
 /// Longest wait that is returned. A TTL may be longer than the clock can represent.
@@ -35,9 +33,9 @@ pub struct Leasing {
     raft: watch::Receiver<RaftView>,
     stopwatch: Stopwatch,
     leading: Mutex<Option<Leading>>,
-    /// The leases whose checkpoints this member does not know for sure; see [`Leasing::forget`].
+    /// The leases that were read from a database. Below cluster version 3.6 the database omits
+    /// checkpoints, so other members may have a checkpoint of such a lease that this member lacks.
     forgotten: Mutex<BTreeSet<LeaseId>>,
-    form: LeaseCheckpoints,
 }
 
 struct Leading {
@@ -58,12 +56,8 @@ pub(crate) struct Attempt {
 }
 
 impl Leasing {
-    pub(crate) fn new(
-        raft: watch::Receiver<RaftView>,
-        stopwatch: Stopwatch,
-        form: LeaseCheckpoints,
-    ) -> Self {
-        Self { raft, stopwatch, leading: Mutex::default(), forgotten: Mutex::default(), form }
+    pub(crate) fn new(raft: watch::Receiver<RaftView>, stopwatch: Stopwatch) -> Self {
+        Self { raft, stopwatch, leading: Mutex::default(), forgotten: Mutex::default() }
     }
 
     /// Called when the first entry of `term` is applied. If this member leads that term, all leases
@@ -75,18 +69,9 @@ impl Leasing {
             return;
         }
 
-        // A forgotten lease may have been renewed since the checkpoint that this member has, so it
-        // gets its whole TTL. Only in Go's form does every leader clear a checkpoint on a renewal.
-        let forgotten = self.forgotten.lock().clone();
-        let table = match self.form {
-            LeaseCheckpoints::AsInGo => Cow::Borrowed(table),
-            _ => table.without_checkpoints(&forgotten),
-        };
-        let table = &*table;
-
         // These are built before locking `leading`, so that raft does not wait for them.
         let deadlines = Deadlines::new(table, millis(grace));
-        let checkpoints = Checkpoints::new(table, forgotten);
+        let checkpoints = Checkpoints::new(table, self.forgotten.lock().clone());
 
         *self.leading.lock() = Some(Leading {
             term,
@@ -99,10 +84,8 @@ impl Leasing {
         tracing::debug!(%term, leases = table.ids().len(), "leases have deadlines");
     }
 
-    /// Records that the checkpoints in `table` may be wrong, so that this member clears them all when
-    /// it leads. A table that was read from a database may lack checkpoints that other members have.
-    /// And a leader that does not see checkpoints may have renewed leases without clearing them.
-    pub(crate) fn forget(&self, table: &Table) {
+    /// Records that the table of leases was read from a database.
+    pub(crate) fn restored(&self, table: &Table) {
         *self.forgotten.lock() = table.ids().collect();
     }
 

@@ -32,8 +32,6 @@ pub struct Releases {
 struct Known {
     peers: BTreeMap<NodeId, Release>,
     is_row_outdated: bool,
-    /// See [`Releases::take_may_have_missed_checkpoints`].
-    may_have_missed_checkpoints: bool,
 }
 
 impl Releases {
@@ -70,7 +68,6 @@ impl Releases {
         let before = known.peers.insert(id, release);
         if before != Some(release) {
             tracing::info!(peer = %id, %release, "learned the release of a peer");
-            known.may_have_missed_checkpoints |= !release.sees_hidden_checkpoints();
             self.changed(&mut known);
         }
         known.is_row_outdated
@@ -117,14 +114,6 @@ impl Releases {
             oldest_go: minors.clone().min(),
             newest_go: minors.max(),
         }
-    }
-
-    /// Whether any peer has run a release that does not see hidden lease checkpoints, at some time
-    /// since the last call. That peer may have been the leader, and may have been replaced since.
-    pub(crate) fn take_may_have_missed_checkpoints(&self) -> bool {
-        let mut known = self.lock();
-        let is_still_so = known.peers.values().any(|release| !release.sees_hidden_checkpoints());
-        std::mem::replace(&mut known.may_have_missed_checkpoints, is_still_so)
     }
 
     /// Makes the next commit write the row, because the database was replaced by another member's.

@@ -21,14 +21,7 @@ fn table() -> Table {
 /// Returns a member that has just won term 5.
 fn elected() -> (Leasing, watch::Sender<RaftView>) {
     let raft = watch::Sender::new(role(5, true));
-    (
-        Leasing::new(
-            raft.subscribe(),
-            Stopwatch::start(Arc::new(SystemClock)),
-            LeaseCheckpoints::HiddenFromGo,
-        ),
-        raft,
-    )
+    (Leasing::new(raft.subscribe(), Stopwatch::start(Arc::new(SystemClock))), raft)
 }
 
 /// Returns a member that leads term 5 and has applied the first entry of that term.

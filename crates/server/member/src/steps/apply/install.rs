@@ -113,7 +113,7 @@ impl Apply {
             state.set_view(Arc::clone(&view));
             state.copy_flags(shared.local, &new.machine);
             shared.summary.update(&new.machine);
-            shared.leasing.forget(&new.machine.leases());
+            shared.leasing.restored(&new.machine.leases());
             shared.logins.reset(&new.machine);
             if let Some(changed_keys) = shared.changed_keys.get() {
                 changed_keys.everything_changed();

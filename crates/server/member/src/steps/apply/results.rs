@@ -202,12 +202,6 @@ impl Apply {
         self.waiters.term_began(term);
         shared.raft.sole_member.term_begun(term);
         let grace = shared.options.timing.lease_grace();
-
-        let published = shared.state.read();
-        let leases = published.machine.leases();
-        if shared.releases.take_may_have_missed_checkpoints() {
-            shared.leasing.forget(&leases);
-        }
-        shared.leasing.promote(term, &leases, grace);
+        shared.leasing.promote(term, &shared.state.read().machine.leases(), grace);
     }
 }

@@ -124,17 +124,14 @@ impl LeaseKeeper {
     }
 
     fn next_batch(&mut self, shared: &RaftHandles) -> Option<Input> {
-        // A member that does not see a checkpoint, or has the feature off, does not clear it on a
-        // renewal. If that member became the leader, it or its successor would end the lease early.
+        // A Go member that has checkpoints turned off does not clear a visible one on a renewal. If
+        // it became the leader, it would renew a lease only by the TTL that remained at the last
+        // checkpoint. A hidden checkpoint would be of no use to it.
+        let is_all_etch = shared.summary.membership().members.keys().all(|id| {
+            *id == shared.local || matches!(shared.releases.of(*id), Some(Release::Etch(_)))
+        });
         let form = shared.options.policies.lease_checkpoints;
-        let clears_them = |release: Option<Release>| match form {
-            LeaseCheckpoints::AsInGo => matches!(release, Some(Release::Etch(_))),
-            _ => release.is_some_and(Release::sees_hidden_checkpoints),
-        };
-        let membership = shared.summary.membership();
-        let mut peers = membership.members.keys().filter(|id| **id != shared.local);
-        let are_wanted =
-            form != LeaseCheckpoints::Off && peers.all(|id| clears_them(shared.releases.of(*id)));
+        let are_wanted = form != LeaseCheckpoints::Off && is_all_etch;
         let mut checkpoints = shared.leasing.next_checkpoints(are_wanted);
 
         // If a lease's revocation is already in the log, a new lease may get the same ID before the
