@@ -33,7 +33,7 @@ pub struct Leasing {
     raft: watch::Receiver<RaftView>,
     stopwatch: Stopwatch,
     leading: Mutex<Option<Leading>>,
-    /// The leases that were read from a database. Below cluster version 3.6 the database omits
+    /// The leases that were read from a database. By default, the database does not store
     /// checkpoints, so other members may have a checkpoint of such a lease that this member lacks.
     forgotten: Mutex<BTreeSet<LeaseId>>,
 }
