@@ -8,6 +8,8 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use tokio::net::TcpSocket;
+
 use crate::Setup;
 
 /// To reserve an address, a test listens on this port of the address. No tested server uses this
@@ -89,8 +91,19 @@ fn candidate(setup: Setup) -> Ipv4Addr {
 
 fn try_claim(host: Ipv4Addr) -> Option<TcpListener> {
     let claim = TcpListener::bind((host, CLAIM_PORT)).ok()?;
-    let is_free = ETCD_PORTS.iter().all(|port| TcpListener::bind((host, *port)).is_ok());
+    let is_free = ETCD_PORTS.iter().all(|port| is_port_free(host, *port));
     is_free.then_some(claim)
+}
+
+/// Binds the port, but does not listen on it. A process that another test is starting at this moment
+/// inherits the socket until it has executed its program, and a listening socket would keep this
+/// test's server from starting meanwhile.
+fn is_port_free(host: Ipv4Addr, port: u16) -> bool {
+    let bind = |socket: TcpSocket| {
+        socket.set_reuseaddr(true)?;
+        socket.bind((host, port).into())
+    };
+    TcpSocket::new_v4().and_then(bind).is_ok()
 }
 
 #[cfg(test)]
@@ -102,6 +115,14 @@ mod tests {
         let hosts = Addresses::new().claim_many(300);
         let texts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
         assert!(texts.is_sorted() && texts.iter().all(|text| text.len() == 15), "{texts:?}");
+    }
+
+    #[test]
+    fn a_port_is_free_unless_somebody_listens_on_it() {
+        let addresses = Addresses::new();
+        let host = addresses.claim();
+        let _listener = TcpListener::bind((host, ETCD_PORTS[0])).unwrap();
+        assert_eq!(ETCD_PORTS.map(|port| is_port_free(host, port)), [false, true]);
     }
 
     #[test]
