@@ -4,13 +4,19 @@
 use e2e::{Etcd, Program, TIMEOUT, eventually};
 
 use super::contents::{self, Contents};
-use super::{SHORT_LOG, has_v2, on_copy, start_settled, v2};
+use super::{SHORT_LOG, has_v2, name_of, on_copy, start_with, v2, wait_cluster_version};
 
 for_releases!(etch_serves_the_same_data_from_a_go_directory);
 
 fn etch_serves_the_same_data_from_a_go_directory(go: Program) {
-    let mut cluster = start_settled("release-from-go", go, 1);
+    // Go's 3.5.1 records an entry as applied just before it applies the entry. If its periodic
+    // commit falls in between and it is then killed, that write is lost, whoever opens the files.
+    let no_periodic_commit = [("backend-batch-interval", "1h")];
+    let options: &[_] = if go == Program::GoEtcd351 { &no_periodic_commit } else { &[] };
+    let mut cluster = start_with("release-from-go", &[go], options);
     let member = cluster.member_mut(0);
+    wait_cluster_version(member, name_of(go));
+
     let early = contents::write(member, "early", has_v2(go));
     member.kill9();
     take_over(member, &early);
@@ -35,7 +41,8 @@ fn etch_serves_the_same_data_from_a_go_directory(go: Program) {
 /// over a kill. If there are v2 keys, it needs no flag to serve them.
 #[track_caller]
 fn take_over(go: &Etcd, expected: &Contents) -> Etcd {
-    let mut ours = on_copy(go, Program::Ours).set_all(&SHORT_LOG).unset("enable-v2").start();
+    let spec = on_copy(go, Program::Ours).set_all(&SHORT_LOG);
+    let mut ours = spec.unset("enable-v2").unset("backend-batch-interval").start();
     assert_eq!(&Contents::of(&ours), expected);
     let written = contents::write(&ours, "ours", !expected.v2[0].is_null());
     ours.kill_and_restart();
