@@ -5,7 +5,8 @@ use std::ops::Bound;
 use crate::node::{Children, Node};
 use crate::{NodeView, Store, path};
 
-/// The keys of a store as a list. Their paths lack the namespace, and the root is not among them.
+/// A view of the user keys of a store as one list in byte order. The keys lack the internal prefix
+/// `/1`, and the key of a directory ends with a slash. The root directory is not listed.
 #[derive(Clone, Copy, Debug)]
 pub struct FlatKeys<'a> {
     store: &'a Store,
@@ -16,7 +17,8 @@ pub struct FlatKeys<'a> {
 type Visit<'a> = dyn FnMut(NodeView) -> Option<()> + 'a;
 
 impl Store {
-    /// Returns the keys as a list, with or without the nodes that listings hide.
+    /// Returns the user keys as a flat list. Nodes whose name starts with `_`, which v2 listings
+    /// hide, are included only if `shows_hidden` is set.
     #[must_use]
     pub fn flat_keys(&self, shows_hidden: bool) -> FlatKeys<'_> {
         FlatKeys { store: self, shows_hidden }
@@ -24,7 +26,8 @@ impl Store {
 }
 
 impl FlatKeys<'_> {
-    /// Passes the nodes whose key is not before `from` to `visit`, until that returns `None`.
+    /// Calls `visit` for each node whose key is at or after `from`, in byte order. Stops early when
+    /// `visit` returns `None`.
     pub fn visit_from(&self, from: &[u8], visit: &mut Visit<'_>) {
         if let Some(children) = self.store.root.find(path::KEYS).ok().and_then(Node::children) {
             self.visit_children("/", children, from, visit);
@@ -57,8 +60,9 @@ impl FlatKeys<'_> {
         let earlier = prefix_ends.filter_map(|(at, _)| children.get_key_value(&first[..at]));
         let later = children.range::<str, _>((Bound::Included(first), Bound::Unbounded));
 
-        // For the same reason, `a/` must not be visited before `a-b`. So each directory is held
-        // back on this stack until a name with a higher key comes up.
+        // Children are stored in order of their names, so the directory `a` comes up before `a-b`,
+        // although its key `a/` must be visited after `a-b`. So each directory waits on this stack
+        // until a child with a higher key comes up.
         let mut waiting: Vec<(String, &Node)> = Vec::new();
         for (name, node) in earlier.chain(later) {
             if !self.shows_hidden && path::is_hidden(name) {
@@ -77,7 +81,8 @@ impl FlatKeys<'_> {
             }
         }
 
-        // The directory that was held back last has the lowest key.
+        // Visit the directories that are left on the stack. The top of the stack has the lowest
+        // key.
         waiting.iter().rev().try_for_each(|(key, node)| self.visit_node(key, node, from, visit))
     }
 

@@ -22,7 +22,8 @@ pub const CAPACITY: usize = 1000;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     events: VecDeque<Arc<Event>>,
-    /// The position of the oldest event in Go's ring buffer.
+    /// The slot that the oldest event would have in the ring buffer of Go's etcd. It is tracked
+    /// because snapshots store the events in the layout of that ring buffer.
     front: usize,
     start_index: u64,
     last_index: u64,
@@ -80,8 +81,8 @@ impl History {
         self.last_index
     }
 
-    /// The position of the oldest event in Go's ring buffer, and the position of the next one to be
-    /// written.
+    /// Returns two slot numbers in the ring buffer of Go's etcd, for snapshots: the slot of the
+    /// oldest event, and the slot that the next event will take.
     #[must_use]
     pub fn ring(&self) -> (usize, usize) {
         (self.front, (self.front + self.events.len()) % CAPACITY)
@@ -109,8 +110,8 @@ impl History {
     }
 }
 
-/// The error for a watcher that asks for events from `since` when `oldest` is the first one
-/// available.
+/// Returns error 401, for a watcher that asks for events from index `since` although the history
+/// only reaches back to index `oldest`.
 #[must_use]
 pub fn cleared(oldest: u64, since: u64, store_index: u64) -> V2Error {
     let cause = format!("the requested history has been cleared [{oldest}/{since}]");

@@ -9,9 +9,9 @@ use crate::{Event, NodeView, Stats, path, time};
 /// event needs more.
 const FRAME_BYTES: usize = 256;
 
-/// The JSON body of a successful reply, or of an event for a watcher. Keys are written without the
-/// namespace `/1`, and the body ends with a newline. `ttl` is computed from `now_unix_ns`, unless
-/// the event already has a value for it.
+/// Returns the JSON body of a successful reply, or of an event for a watcher. Keys are written
+/// without the internal prefix `/1`, and the body ends with a newline. If a node expires but the
+/// event has no `ttl` for it, the `ttl` is computed from `now_unix_ns`.
 #[must_use]
 pub fn event_body(event: &Event, now_unix_ns: i64) -> String {
     let nodes = std::iter::once(&event.node).chain(&event.prev_node);
@@ -27,7 +27,8 @@ pub fn event_body(event: &Event, now_unix_ns: i64) -> String {
 /// Yields the [`event_body`] of a read in chunks, so that a large reply need not be held as one
 /// string. A chunk never ends inside a key or a value.
 pub struct Chunks {
-    /// For each open list: its remaining nodes, and the text that follows them.
+    /// A stack with one entry for each list of nodes that is partly written, innermost last. An
+    /// entry has the nodes that are still to be written, and the JSON that must follow them.
     lists: Vec<(std::vec::IntoIter<NodeView>, String)>,
     out: String,
     now_unix_ns: i64,
@@ -35,7 +36,7 @@ pub struct Chunks {
 }
 
 impl Chunks {
-    /// A chunk ends once it has `chunk_bytes`.
+    /// Starts the reply to a read of `node`. Each chunk but the last has at least `chunk_bytes`.
     #[must_use]
     pub fn new(node: NodeView, now_unix_ns: i64, chunk_bytes: usize) -> Self {
         let lists = vec![(vec![node].into_iter(), "}\n".to_owned())];
@@ -70,7 +71,8 @@ impl Iterator for Chunks {
             object.finish();
             self.out.extend((nodes.len() > 0).then_some(','));
 
-            // Hold back the text after that position until the children are written.
+            // Cut off the node's JSON from the closing bracket on. That part is appended again once
+            // the children have been written.
             if let Some((children, position)) = children {
                 self.lists.push((children.into_iter(), self.out.split_off(position)));
             }
@@ -127,7 +129,8 @@ pub fn stats_body(stats: &Stats, watchers: u64) -> String {
     out
 }
 
-/// Whether keys include their namespace: they do in snapshots, but not in replies.
+/// Whether keys are written with their internal prefix: a snapshot has `/1/foo` where a reply has
+/// `/foo`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Keys {
     Full,
@@ -143,7 +146,8 @@ pub(crate) fn push_event(out: &mut String, event: &Event, keys: Keys, now: Optio
     if let Some(prev_node) = &event.prev_node {
         push_node(object.key("prevNode"), prev_node, keys, now);
     }
-    // Only snapshots have this field. It keeps a restored refresh hidden from watchers.
+    // Watchers must not see a write that only renewed a TTL (a *refresh*). Snapshots record the
+    // flag so that this still holds after a restore. Replies do not have the field.
     if event.refresh && keys == Keys::Full {
         object.boolean("refresh", true);
     }

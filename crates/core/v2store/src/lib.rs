@@ -5,7 +5,8 @@
 //! Uses:       `types` for errors and rows, `proto::v2_request` for requests, `gojson`, `serde_json`.
 //! Never:      uses I/O, clocks or timers; validates HTTP requests. Requests contain absolute
 //!             expiration times, and nothing expires before a SYNC request tells the time.
-//! Invariants: `/0` and `/1` always exist. No index of a node is higher than the store's. The set
+//! Invariants: the top-level directories `/0` (cluster data) and `/1` (user keys), called
+//!             *namespaces*, always exist. No index of a node is higher than the store's. The set
 //!             of deadlines contains exactly the nodes with an expiration. A failed request changes
 //!             only counters.
 //! Source:     etcd 3.4 `server/etcdserver/api/v2store`.

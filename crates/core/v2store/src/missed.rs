@@ -12,12 +12,14 @@ use std::sync::Arc;
 use crate::node::Node;
 use crate::{Action, Event, Store};
 
-/// The set of existing nodes, without their values.
+/// Tracks which nodes exist while past events are replayed. The event for a deleted directory names
+/// only the directory, so the tree is needed to find the nodes that were removed with it. Values
+/// and indexes are not kept up to date.
 #[derive(Clone, Debug)]
 pub struct Shape(Arc<Node>);
 
 impl Shape {
-    /// The nodes of a store at this moment.
+    /// Starts from the nodes that `store` has at this moment.
     #[must_use]
     pub fn of(store: &Store) -> Self {
         Self(Arc::clone(&store.root))

@@ -1,4 +1,4 @@
-//! The nodes of the tree. Copies of the store share them until one copy changes.
+//! The nodes of the tree. Clones of a store share their nodes, and copy a node before changing it.
 //!
 //! Owns:       [`Node`] and the functions that traverse the tree.
 //! Uses:       `path`.

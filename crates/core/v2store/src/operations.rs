@@ -32,7 +32,8 @@ impl Store {
         value: &str,
         lifetime: Lifetime,
     ) -> Result<Done, V2Error> {
-        // A refresh keeps the value of the node, so it fails if the node does not exist.
+        // A *refresh* only renews the TTL and keeps the node's value, so it fails if the node does
+        // not exist.
         let value =
             if lifetime.refresh { self.find(path)?.shared_value() } else { Arc::from(value) };
 
@@ -51,7 +52,8 @@ impl Store {
         self.put(path, dir, value.into(), lifetime.expiration, Action::Create)
     }
 
-    /// Writes a new node. Only `set` may replace a file.
+    /// Writes a new node at `path`. If a node exists there, the write fails, unless `action` is
+    /// `Action::Set` and the existing node is a file.
     fn put(
         &mut self,
         path: &str,
@@ -93,7 +95,8 @@ impl Store {
         let made = Node::insert(&mut self.root, path, node, self.index)
             .expect("no file is in the way: checked above");
 
-        // Each new parent directory needs a row too, or the tree could not be restored from rows.
+        // The database stores one row per node. Each new parent directory needs a row too, or the
+        // tree could not be restored from the database.
         let parents = made
             .into_iter()
             .map(|path| RowChange { path, row: Some(rows::encode(&Node::directory(self.index))) });
@@ -205,7 +208,8 @@ impl Store {
         self.index += 1;
         let node = Node::detach(&mut self.root, path).expect("found before");
 
-        // The nodes under a directory go with it, and each may have a row, watchers and a deadline.
+        // The nodes under a directory are removed with it. Collect them all, because each has a
+        // database row, and may have watchers and an expiration.
         let mut removed = Vec::new();
         let mut removed_deadlines = Vec::new();
         node.visit(path, &mut |path, node| {
@@ -214,8 +218,8 @@ impl Store {
                 .extend(node.expiration.map(|expiration| (expiration, path.to_owned())));
         });
 
-        // Copies of the store share the set of deadlines, so changing it may copy the whole set.
-        // Avoid that if there is nothing to remove.
+        // Clones of the store share the set of deadlines, so `make_mut` may copy the whole set.
+        // Skip the call if none of the removed nodes has an expiration.
         if !removed_deadlines.is_empty() {
             let deadlines = Arc::make_mut(&mut self.deadlines);
             for deadline in &removed_deadlines {
@@ -295,7 +299,8 @@ impl Store {
         Event { action, node, prev_node, index: self.index, is_created: false, refresh: false }
     }
 
-    /// Moves the deadline of the node at `path` from `before` to `after`.
+    /// Updates the store's set of deadlines when the expiration of the node at `path` changes from
+    /// `before` to `after`. `None` means no expiration.
     fn reschedule(&mut self, path: &str, before: Option<i64>, after: Option<i64>) {
         // Copies of the store share the set of deadlines, so `make_mut` may copy the whole set.
         // Most writes have no TTL and need not pay for that.

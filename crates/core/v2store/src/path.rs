@@ -4,9 +4,10 @@ use std::borrow::Cow;
 
 use types::{V2Code, V2Error};
 
-/// The namespace of the cluster's own data.
+/// The top-level directory (*namespace*) that holds the cluster's own data.
 pub const CLUSTER: &str = "/0";
-/// The namespace of user keys; the HTTP layer removes it from replies.
+/// The top-level directory (*namespace*) that holds user keys. Clients do not see it: their key
+/// `/foo` is stored as `/1/foo`.
 pub const KEYS: &str = "/1";
 /// Maximum number of elements in a path; longer paths are refused with code 210. The limit keeps
 /// recursion over the tree from overflowing the stack. Go's etcd has no such limit.
@@ -59,7 +60,8 @@ pub fn into_clean(path: String) -> String {
 fn is_surely_clean(path: &str) -> bool {
     let path = path.as_bytes();
     // Every `.` or `..` element shows as `/.`, and every empty element as `//` or as a trailing
-    // slash. A clean path such as `/.config` fails this test too, and takes the slow way.
+    // slash. The clean path `/.config` contains `/.` too, so `clean` rebuilds it needlessly, but
+    // with the right result.
     let is_plain = |pair: &[u8]| pair[0] != b'/' || !matches!(pair[1], b'/' | b'.');
     path.len() > 1
         && path.starts_with(b"/")
@@ -101,8 +103,8 @@ pub fn is_hidden(name: &str) -> bool {
     name.starts_with('_')
 }
 
-/// Whether the node at `path` is the root or a namespace, which requests must not replace or
-/// remove.
+/// Whether `path` is the root, [`CLUSTER`] or [`KEYS`]. Requests must not replace or remove these
+/// directories.
 #[must_use]
 pub fn is_read_only(path: &str) -> bool {
     matches!(path, "/" | CLUSTER | KEYS)

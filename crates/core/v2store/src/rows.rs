@@ -20,10 +20,11 @@ const HAS_EXPIRATION: u8 = 0x10;
 /// Maximum size of a row without its value: the kind, two indexes and the expiration.
 const HEAD_MAX_BYTES: usize = 25;
 
-/// A changed row; its key is the path.
+/// A write or a deletion that the caller must apply to the database, which stores each node as one
+/// row under the node's path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowChange {
-    /// The path of the node with its namespace.
+    /// The full path of the node, such as `/1/foo` for the user key `/foo`.
     pub path: String,
     /// The encoded node, or `None` to delete the row.
     pub row: Option<Bytes>,
@@ -35,7 +36,7 @@ pub struct RowChange {
 pub struct RowError {
     /// The key of the row in printable form.
     pub path: String,
-    /// The expected content.
+    /// What the failed check expected to find, such as "a clean path".
     pub expected: &'static str,
 }
 
@@ -56,7 +57,8 @@ impl Store {
             });
         }
 
-        // In ascending order, each directory comes before the nodes under it, and no key repeats.
+        // The keys must be strictly ascending. This ensures that each directory comes before the
+        // nodes under it, and that no key repeats.
         let mut root = Arc::clone(&Self::new().root);
         let mut last_key = Vec::new();
         for (key, row) in rows {
@@ -97,7 +99,8 @@ fn insert_row(
         return Err("indexes no higher than the store's");
     }
 
-    // The namespaces must always exist as directories.
+    // The top-level directories `/0` and `/1` must always exist, so they must not be files and must
+    // not expire.
     if path::is_read_only(path) && !node.is_directory() {
         return Err("a directory");
     }

@@ -14,7 +14,7 @@ use crate::watch::prefixes;
 /// The past events that a watcher asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Search {
-    /// A clean path with its namespace.
+    /// The watched path, normalized and with its internal prefix: `/1/foo` for the user key `/foo`.
     pub key: String,
     /// Whether to include everything below the key.
     pub recursive: bool,
@@ -24,7 +24,8 @@ pub struct Search {
     pub until: u64,
 }
 
-/// Pending searches by the path that they ask for. Each has a tag, a value that the caller chooses.
+/// The searches that have not found an event yet, grouped by the watched path. Each search has a
+/// *tag* of type `T`, which the caller chooses and gets back when the search ends.
 #[derive(Debug)]
 pub struct Searches<T> {
     by_key: BTreeMap<String, Vec<(Search, T)>>,
@@ -71,8 +72,10 @@ impl<T> Searches<T> {
             return served;
         }
 
-        // A recursive watcher gets no live events of hidden nodes under its key. But as in etcd, it
-        // does find such events in the history (internals/api-quirks.md).
+        // The event matches searches for its own path, and recursive searches for any parent.
+        // Hidden nodes (names that start with `_`) are not filtered out: as in etcd, a recursive
+        // watcher finds their past events, although it is not sent their new events
+        // (internals/api-quirks.md).
         for path in prefixes(event.path) {
             let is_own = path == event.path;
             self.take_at(path, index, &mut served, |search| is_own || search.recursive);
@@ -92,8 +95,9 @@ impl<T> Searches<T> {
         served
     }
 
-    /// Removes the searches for `path` that include `index` and for which `wants_event` is true,
-    /// and adds their tags to `served`.
+    /// Ends the searches that the event at `index` satisfies, and adds their tags to `served`. A
+    /// search ends if it watches `path`, its range of indexes includes `index`, and `wants_event`
+    /// returns true for it.
     fn take_at(
         &mut self,
         path: &str,
@@ -107,7 +111,8 @@ impl<T> Searches<T> {
             |search: &Search| (search.from..=search.until).contains(&index) && wants_event(search);
         served.extend(searches.extract_if(.., |(search, _)| is_served(search)).map(|(_, tag)| tag));
 
-        // `is_empty` looks only at the map, so it must not keep a key without searches.
+        // `Searches::is_empty` only checks whether `by_key` is empty, so a path without searches
+        // must not stay in the map.
         if searches.is_empty() {
             self.by_key.remove(path);
         }

@@ -23,8 +23,8 @@ use crate::{Action, Event, History, NodeView, Stats, Store, path, time};
 
 /// The format version that etcd has written since 2.0.
 const FORMAT_VERSION: u64 = 2;
-/// Maximum nesting of the JSON. Each level of the tree takes two: an object for the node and one
-/// for its children. The history needs a few more.
+/// Maximum nesting depth of the JSON. Each level of the tree nests two objects: the node, and the
+/// map of its children. The 16 extra levels leave room for the enclosing object and the history.
 const NESTING_MAX: usize = 2 * path::DEPTH_MAX + 16;
 
 /// The JSON does not describe a valid store.
@@ -41,7 +41,7 @@ pub enum SnapshotError {
     Corrupt {
         /// Where the error is: the path of a node, the name of an action, or a field of the JSON.
         at: String,
-        /// The expected content.
+        /// What the failed check expected to find, such as "a directory".
         expected: &'static str,
     },
 }
@@ -95,7 +95,8 @@ impl Store {
             return Err(corrupt("/", "a directory"));
         }
 
-        // `from_root` adds a missing namespace, but leaves a file of that name in place.
+        // `/0` and `/1` must be directories. `from_root` creates them if they are missing, but
+        // would not notice if the snapshot has a file at one of these paths.
         let mut store = Self::from_root(root, index);
         for space in [path::CLUSTER, path::KEYS] {
             if !store.root.find(space).is_ok_and(Node::is_directory) {
@@ -221,7 +222,8 @@ impl NodeJson {
             Some(children) => {
                 let mut nodes = BTreeMap::new();
                 for (name, child) in children {
-                    // No clean path could reach a child with such a name.
+                    // Paths are normalized before each lookup, so no request could reach a child
+                    // whose name is empty, is `.` or `..`, or contains a slash.
                     if name.is_empty() || name.contains('/') || matches!(&*name, "." | "..") {
                         return Err(corrupt(here, "children with valid names"));
                     }
@@ -314,8 +316,8 @@ impl HistoryJson {
             return Err(corrupt("EventHistory", "events in order, up to the index of the store"));
         }
 
-        // The positions in the ring buffer are meaningless if the snapshot comes from a ring buffer
-        // of another size.
+        // `front` is the slot of the oldest event. If the snapshot's ring buffer does not have
+        // `CAPACITY` slots, its slot numbers do not carry over, so start at slot 0.
         let front = if capacity == CAPACITY { queue.front } else { 0 };
         Ok(History::restored(events, front, store_index))
     }

@@ -23,8 +23,10 @@ use crate::{
     Action, Event, History, NodeView, RowChange, SavedHistory, Stats, path, rows, subtree, time,
 };
 
-/// The v2 store. Copies are cheap (they share the tree) and independent. The first change after a
-/// copy must copy the directories that it modifies, so copies are for snapshots, not for reads.
+/// The v2 store: the tree of keys, with its index, recent events and counters.
+///
+/// A clone is cheap, because it shares the tree with the original. But the next write must then
+/// copy each directory on its path. So clone the store to take a snapshot, but not for each read.
 #[derive(Clone, Debug)]
 pub struct Store {
     pub(crate) root: Arc<Node>,
@@ -37,7 +39,8 @@ pub struct Store {
     pub(crate) now: Option<i64>,
 }
 
-/// The highest index that a restored store may have. Incrementing it later cannot overflow.
+/// The highest index that is accepted from a snapshot or from the database. It is low enough that
+/// later increments cannot overflow.
 pub(crate) const INDEX_MAX: u64 = u64::MAX / 2;
 
 /// How a write sets the expiration of a node.
@@ -54,8 +57,8 @@ pub struct Lifetime {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "the rows have to reach the engine"]
 pub struct Applied {
-    /// The reply. A SYNC request, whose reply nobody reads, returns an empty `expire` event of the
-    /// root.
+    /// The reply to the client. Nobody reads the reply to a SYNC request (which removes expired
+    /// nodes), so that reply is a placeholder: an `expire` event for `/`.
     pub result: Result<Event, V2Error>,
     /// The events for watchers, in order; only SYNC has more than one. Events that only renew a TTL
     /// are marked as `refresh` and must not be sent to watchers.
@@ -63,7 +66,7 @@ pub struct Applied {
     /// For each event, the paths of all nodes that it removed. Deleting `/a` also lists `/a/b`, so
     /// that a watcher of `/a/b` receives the event, although the event's key is `/a`.
     pub removed: Vec<Vec<String>>,
-    /// The changed rows of the database.
+    /// The rows that the caller must write to the database or delete from it.
     pub changes: Vec<RowChange>,
 }
 
@@ -83,13 +86,13 @@ impl PartialEq for Store {
 impl Eq for Store {}
 
 impl Store {
-    /// An empty store: the two namespaces at index 0.
+    /// Creates a store at index 0 that has only the empty directories `/0` and `/1`.
     #[must_use]
     pub fn new() -> Self {
         Self::from_root(Node::directory(0), 0)
     }
 
-    /// Creates a store from a tree, and adds the nodes that every store has.
+    /// Creates a store from a tree, and adds the directories `/0` and `/1` if they are missing.
     pub(crate) fn from_root(root: Node, index: u64) -> Self {
         let mut root = Arc::new(root);
         for space in [path::CLUSTER, path::KEYS] {
@@ -127,8 +130,9 @@ impl Store {
         &self.history
     }
 
-    /// Adds a history to this store. `events` has the newest events, oldest first; `past` has the
-    /// saved counters and the position in the ring buffer.
+    /// Restores the history and the counters of this store. `events` has the newest events, oldest
+    /// first. `past` has the counters, and the slot of the oldest event in the ring buffer that
+    /// snapshots contain.
     #[must_use]
     pub fn with_history(mut self, events: Vec<Arc<Event>>, past: SavedHistory) -> Self {
         self.history = Arc::new(History::restored(events, past.front, self.index));
@@ -137,8 +141,8 @@ impl Store {
         self
     }
 
-    /// Removes the history of this store. Used when the available events end before the current
-    /// state of the store.
+    /// Discards the events in memory, so that the history starts after the store's current index.
+    /// One use is a restored history that has gaps or ends before that index.
     #[must_use]
     pub fn without_history(mut self) -> Self {
         self.history = Arc::new(History::empty_at(self.index));
@@ -163,7 +167,7 @@ impl Store {
         Stats { gets_success, gets_fail, ..self.stats }
     }
 
-    /// Whether any node has an expiration, so that SYNC requests are needed.
+    /// Whether any node has an expiration. Nodes expire only when a SYNC request is applied.
     #[must_use]
     pub fn has_deadlines(&self) -> bool {
         !self.deadlines.is_empty()
@@ -175,9 +179,13 @@ impl Store {
         self.deadlines.first().map(|(expiration, _)| *expiration)
     }
 
-    /// The time for the next SYNC request, or `None` if no node has an expiration. It is the
-    /// current time, or an earlier one if more than about `max` nodes have expired, so that no
-    /// request takes long. Nodes with the same expiration are removed together.
+    /// Returns the time to put into the next SYNC request, which removes all nodes that have
+    /// expired by that time. Returns `None` if no node has an expiration.
+    ///
+    /// The result is normally `now_unix_ns`. If more than `max` nodes have expired, it is the
+    /// expiration of the `max`-th earliest node, so that applying the request does not take long.
+    /// The request can still remove more than `max` nodes, for example if several have the same
+    /// expiration.
     #[must_use]
     pub fn sync_time(&self, now_unix_ns: i64, max: usize) -> Option<i64> {
         let batch_end =
@@ -190,8 +198,8 @@ impl Store {
         Some(if exceeds_batch { batch_end.min(now_unix_ns) } else { now_unix_ns })
     }
 
-    /// Sets this member's clock time. It only determines the `ttl` in later events, never the
-    /// result of a request.
+    /// Tells the store the time on this member's clock. The time is used only to compute the `ttl`
+    /// field of later events. It never decides whether a request succeeds or a node expires.
     pub fn observe_time(&mut self, now_unix_ns: i64) {
         self.now = Some(now_unix_ns);
     }
@@ -486,7 +494,8 @@ pub(crate) enum Depth {
     All,
 }
 
-/// Returns a node as replies show it, with its visible children.
+/// Converts a node to the form that replies show, with its descendants down to `depth`. Descendants
+/// whose name starts with `_` are hidden, along with everything under them.
 pub(crate) fn listing(node: &Node, key: Arc<str>, depth: Depth) -> NodeView {
     let children = if depth == Depth::Nothing { None } else { node.children() };
     let below = if depth == Depth::All { Depth::All } else { Depth::Nothing };
@@ -526,7 +535,7 @@ fn count_misses(result: &Result<Done, V2Error>, success: &mut u64, fail: &mut u6
     increment(if result.as_ref().is_err_and(misses) { fail } else { success });
 }
 
-/// Like `count`, but refusing to change a namespace counts as a success, as in Go.
+/// Like `count`, but a refused attempt to change `/`, `/0` or `/1` counts as a success, as in Go.
 fn count_unless_read_only(
     path: &str,
     result: &Result<Done, V2Error>,

@@ -8,8 +8,9 @@ use crate::node::Node;
 use crate::store::{Depth, Store, listing};
 use crate::{Action, Event, NodeView, path};
 
-/// A snapshot of a node and its descendants. Drop it promptly: while it exists, writes must copy
-/// the directories that they modify.
+/// A point-in-time view of a node and its descendants, from which a large response can be built
+/// without locking the store. Drop it promptly: it shares its nodes with the store, so while it
+/// exists, a write must copy the shared directories on its path.
 pub struct Subtree {
     node: Arc<Node>,
     path: String,
@@ -44,8 +45,9 @@ impl Store {
         found
     }
 
-    /// Takes a snapshot of the node at `path`, for a response that [`Store::get_within`] has found
-    /// too large. That call has counted the read in the statistics, so this call does not.
+    /// Returns a point-in-time view of the node at `path`, for a response that
+    /// [`Store::get_within`] has found too large. `get_within` has already counted the read in the
+    /// statistics, so this function does not count it again.
     ///
     /// # Errors
     /// As [`Store::get`].
@@ -53,7 +55,8 @@ impl Store {
         let path = path::clean(path).into_owned();
         self.find(&path)?;
 
-        // `find` yields the error for a missing node, but not the node's `Arc`. So walk down again.
+        // `find` has produced the error for a missing node, but it returns only a reference. The
+        // `Subtree` needs the node's `Arc`, so walk down the path again.
         let node =
             path::elements(&path).try_fold(&self.root, |node, name| node.children()?.get(name));
         let node = Arc::clone(node.expect("found above"));
@@ -65,7 +68,8 @@ impl Subtree {
     /// The memory that the response needs, including its values.
     #[must_use]
     pub fn response_bytes(&self) -> usize {
-        // The size is what the listing uses up of an unlimited budget.
+        // `bytes_left` subtracts the size of the response from a budget. Give it the largest
+        // possible budget, and see how much it subtracts.
         usize::MAX - bytes_left(&self.node, self.path.len(), self.depth, usize::MAX).unwrap_or(0)
     }
 

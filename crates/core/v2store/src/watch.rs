@@ -5,7 +5,7 @@
 //! Never:      has buffers, channels or connections. It returns what must be sent as [`Delivery`]
 //!             values, and the caller removes watchers whose client does not keep up.
 //! Invariants: a one-shot watcher receives one event and is then removed. A watcher receives events
-//!             in order. A refresh is never delivered.
+//!             in order. An event that only renews a TTL (a *refresh*) is never delivered.
 //! Source:     etcd `v2store/watcher_hub.go`, `v2store/watcher.go`.
 
 use std::collections::BTreeMap;
@@ -19,7 +19,8 @@ use crate::{Event, Search, Store, path};
 /// The events that a client asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Watch {
-    /// A path with its namespace; the node need not exist.
+    /// The path to watch, with its internal prefix: `/1/foo` for the user key `/foo`. The node need
+    /// not exist.
     pub key: String,
     /// Whether to include everything below the key.
     pub recursive: bool,
@@ -41,9 +42,9 @@ pub enum Registered {
     Past(Arc<Event>),
     /// The watcher is registered for future events.
     Live(WatcherId),
-    /// The watcher is registered for future events, but a matching past event may be in the
-    /// database. The caller must run this search. If the search finds an event, the client gets
-    /// that event, and the caller must remove the watcher.
+    /// The watcher is registered for future events, but it starts at an index whose event is no
+    /// longer in memory. The caller must run the [`Search`] over the events in the database. If the
+    /// search finds an event, the client gets that event, and the caller must remove the watcher.
     Older(WatcherId, Search),
 }
 
@@ -52,7 +53,7 @@ pub enum Registered {
 pub struct Delivery {
     /// The receiver.
     pub watcher: WatcherId,
-    /// Whether the watcher was one-shot and has been removed.
+    /// Whether the watcher asked for only one event, and has therefore been removed from the hub.
     pub is_last: bool,
 }
 
@@ -101,7 +102,9 @@ impl Hub {
     }
 
     /// Registers a watcher at the current index of the store, or returns a matching event from the
-    /// history. Past events match by other rules than new events (internals/api-quirks.md).
+    /// history. Past events match by slightly different rules than new events: for example, a
+    /// recursive watcher finds past events of hidden nodes (internals/api-quirks.md).
+    ///
     /// `oldest` is the index of the oldest event in the database or, if the database has no events,
     /// of the oldest event in memory.
     ///
@@ -162,8 +165,9 @@ impl Hub {
         }
     }
 
-    /// Removes and returns all watchers that wait for an event at or before `index`. Used when this
-    /// member does not know the events up to `index`.
+    /// Removes and returns all watchers that wait for an event at or before `index`. A member calls
+    /// this if it has jumped to `index` by installing a snapshot and cannot replay the skipped
+    /// events, because these watchers may have missed their event.
     pub fn remove_outdated(&mut self, index: u64) -> Vec<WatcherId> {
         let waiting = self.by_path.values().flatten();
         let outdated: Vec<WatcherId> =
@@ -203,7 +207,8 @@ impl Hub {
     fn tell(&mut self, path: &str, event: &Event, pass: Pass, deliveries: &mut Vec<Delivery>) {
         let Some(watchers) = self.by_path.get_mut(path) else { return };
 
-        // A hidden node is visible to a watcher that names it, but not to watchers further up.
+        // A node whose name starts with `_` is hidden: its events reach a watcher of that node, but
+        // not the watchers of the directories above it.
         let event_key = &*event.node.key;
         let is_own = event_key == path;
         if !is_own && is_hidden_from(path, event_key) {
