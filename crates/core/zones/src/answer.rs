@@ -19,7 +19,7 @@ pub enum Kind {
     Soa,
     Srv,
     Txt,
-    /// ANY, which gets the data of one type (RFC 8482).
+    /// ANY. The answer has the records of only one type, as RFC 8482 allows.
     Any,
     /// Any other type; no records of such types exist.
     Other,
@@ -35,7 +35,8 @@ pub enum Code {
     NoSuchName,
     /// The name is in none of the zones.
     Refused,
-    /// Nothing was found, but some records were skipped because of a limit.
+    /// Nothing was found, but the name may have records that were skipped, because of the memory
+    /// limit or the limit on keys per query (SERVFAIL).
     Failure,
 }
 
@@ -46,20 +47,22 @@ pub struct Answer {
     pub code: Code,
     /// The data that was asked for. Each CNAME comes before the data of its target.
     pub answers: Vec<Set>,
-    /// The SOA of the zone, if there is no data.
+    /// The zone's SOA record, in an answer without data. It tells resolvers how long they may cache
+    /// the negative answer.
     pub authority: Option<Set>,
-    /// The addresses of the targets.
+    /// The addresses of the hosts that the SRV, MX or NS records in `answers` point to.
     pub additionals: Vec<Set>,
 }
 
 /// The resource records of one name and type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Set {
-    /// Their name.
+    /// The DNS name that the records belong to.
     pub owner: Name,
     /// Seconds for which resolvers may cache the set: the lowest TTL among its records.
     pub ttl: u32,
-    /// Not empty, without duplicates, and in ascending order of [`Data::priority`].
+    /// The data of each record. The list is not empty, has no duplicates, and is in ascending order
+    /// of [`Data::priority`].
     pub data: Vec<Data>,
 }
 

@@ -10,15 +10,16 @@ use crate::select::VISITS_MAX;
 
 /// An answer made of fewer keys than this is cheap to rebuild, and is not kept.
 const VISITS_MIN: usize = 32;
-/// Maximum number of cached answers; above it, the cache is cleared. It is small because each key
-/// change is compared with every answer.
+/// Maximum number of cached answers; above it, the cache is cleared. The limit is low because each
+/// change of a key must check every cached answer, to see whether the answer is stale.
 const ANSWERS_MAX: usize = 256;
 /// Maximum number of keys in all cached answers, at about 200 bytes each.
 const VISITS_KEPT_MAX: usize = 2 * VISITS_MAX;
 
 #[derive(Default)]
 pub(crate) struct Cache {
-    /// Each answer, with the common prefix of the paths that it depends on.
+    /// The cached answers by query. Each has a *scope*: the common prefix of all paths that were
+    /// read to build it. A change of a key with that prefix drops the answer from the cache.
     answers: BTreeMap<(Name, Kind), (Arc<Answer>, Vec<u8>)>,
     visits: usize,
     /// The second in which the answers were made. Their TTLs and serial numbers depend on it.

@@ -13,22 +13,24 @@ const RECORD_BYTES: usize = 2 * size_of::<(Box<[u8]>, Parsed)>() + 48;
 /// Statistics about the records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// The keys in the zones.
+    /// The number of stored records, one for each key in the zones.
     pub records: usize,
     /// The number of these keys that have an [`InvalidRecordError`].
     pub broken: usize,
-    /// The memory that they take.
+    /// The estimated memory that all stored records take.
     pub bytes: usize,
     /// Whether further keys were left out for lack of memory.
     pub is_incomplete: bool,
 }
 
-/// The records by path. A path is a key without the prefix; it is empty or begins with a slash.
+/// The records by path. A *path* is an etcd key without the configured prefix, such as
+/// `/lan/shop/web` for the name `web.shop.lan`. It is empty or begins with a slash.
 pub(crate) struct Index {
-    /// By [`index_key`].
+    /// The records, each stored under the [`index_key`] of its path.
     records: BTreeMap<Box<[u8]>, Parsed>,
-    /// How many times each tag occurs. Any missing name might be of the form `TAG.SERVICE`. With
-    /// this map, the service's records are scanned only if the first label is a known tag.
+    /// How many times each tag occurs in the records. A query for `TAG.SERVICE` selects the
+    /// service's records that have the tag, and any name without keys could be such a query. This
+    /// map avoids scanning the service's records if no record at all has the tag.
     tags: BTreeMap<Box<[u8]>, usize>,
     counts: Counts,
     bytes_max: usize,
@@ -50,7 +52,8 @@ impl Index {
 
     /// Whether records were dropped for lack of memory, and a quarter of the memory is now free.
     pub(crate) fn has_room_again(&self) -> bool {
-        // A reload reads all keys again, so it is not worth doing for a little free memory.
+        // If this returns true, the caller reloads all keys to get the dropped records back. A
+        // reload is expensive, so it is not worth doing for a little free memory.
         let reload_below_bytes = self.bytes_max / 4 * 3;
         self.counts.is_incomplete && self.counts.bytes < reload_below_bytes
     }
@@ -104,7 +107,8 @@ impl Index {
         self.tags.contains_key(tag)
     }
 
-    /// Returns the records at and under the path of a name, each with the path of its own name.
+    /// Returns the records at and under `path`. Each comes with its own path in the normalized form
+    /// that queries use (see [`index_key`]).
     pub(crate) fn within(&self, path: &[u8]) -> impl Iterator<Item = (&[u8], &Parsed)> + use<'_> {
         let from = |start: &[u8]| {
             self.records.range::<[u8], _>((Bound::Included(start), Bound::Unbounded))
@@ -119,9 +123,12 @@ impl Index {
     }
 }
 
-/// Returns the path by which queries find a key: in lower case, with a dotted part such as `a.b`
-/// turned into `b/a`. If this differs from the original path, a zero byte and the original are
-/// appended, because several keys can map to the same name.
+/// Returns the key under which the index stores the record at `path`.
+///
+/// Queries look for a normalized path, which is in lower case and has one label per part:
+/// `/lan/A.b` becomes `/lan/b/a`. Several paths can have the same normalized form, and must not
+/// overwrite each other. So if normalizing may change the path, the key is the normalized path, a
+/// zero byte, and the original path.
 pub(crate) fn index_key(path: &[u8]) -> Cow<'_, [u8]> {
     if !path.iter().any(|byte| matches!(byte, 0 | b'.' | b'A'..=b'Z')) {
         return path.into();
@@ -132,10 +139,11 @@ pub(crate) fn index_key(path: &[u8]) -> Cow<'_, [u8]> {
     [&labels.collect::<Vec<_>>().join(&b'/').to_ascii_lowercase()[..], b"\0", path].concat().into()
 }
 
-/// Returns the path by which queries find an [`index_key`], without the appended original path.
+/// Returns the normalized path at the start of an [`index_key`], without the appended original
+/// path.
 fn name_path(key: &[u8]) -> &[u8] {
-    // Both paths have the same length, so the zero byte between them is exactly in the middle. If
-    // there is no zero byte, nothing was appended.
+    // The normalized and the original path have the same length, so the zero byte between them is
+    // exactly in the middle. If the middle byte is not zero, nothing was appended.
     let (first, second) = key.split_at(key.len() / 2);
     if second.first() == Some(&0) { first } else { key }
 }

@@ -13,7 +13,8 @@ use crate::select::{Found, Selector, VISITS_MAX, keep_one_group};
 use crate::zones::{Now, Settings, Zone};
 
 const TTL_DEFAULT_SECONDS: u32 = 300;
-/// The remaining time of a lease counts as at least this much, as in CoreDNS.
+/// A record's TTL is limited by the remaining time of its key's lease. As in CoreDNS, a shorter
+/// remaining time than this is rounded up to this value.
 const LEASE_MIN_SECONDS: u32 = 30;
 const LEASE_MAX_SECONDS: u32 = 86_400;
 
@@ -38,14 +39,15 @@ impl<'a> Lookup<'a> {
             Some(answers) if !answers.is_empty() => {
                 return Answer { answers, additionals, ..Answer::default() };
             }
-            // The records may be among those that a limit has left out. Resolvers would cache a
-            // negative answer, so report a failure instead.
+            // The name may have records that were skipped, because of the memory limit or the limit
+            // on keys per query. Resolvers would cache a negative answer, so report a failure
+            // instead.
             _ if self.is_incomplete || self.selector.visits >= VISITS_MAX => {
                 return Answer { code: Code::Failure, ..Answer::default() };
             }
-            // The apex and the name server `ns.dns.ZONE` exist even without keys. So must
-            // `dns.ZONE`, because resolvers apply NXDOMAIN for a name to all names under it (RFC
-            // 8020).
+            // The name has no keys, which normally means NXDOMAIN. The exceptions are the zone's
+            // name server `ns.dns.ZONE` and its parents `dns.ZONE` and `ZONE`. The parents must
+            // exist because resolvers apply NXDOMAIN for a name to all names under it (RFC 8020).
             None if !zone.server.is_within(name) => Code::NoSuchName,
             _ => Code::NoError,
         };
@@ -99,7 +101,8 @@ impl<'a> Lookup<'a> {
             }
             // The key of the name itself.
             Some(_) => true,
-            // A key elsewhere counts only if it is a stored wildcard.
+            // The key is neither at nor under the name. Accept it only if it is a wildcard key,
+            // which ends in `/*` and answers for names without keys.
             None => path.ends_with(b"/*"),
         };
 
@@ -130,15 +133,18 @@ impl<'a> Lookup<'a> {
         Set::of_one(&zone.name, self.settings.negative_ttl, soa)
     }
 
-    /// Returns the records that count for a query.
+    /// Returns the records from which the answer to a query is built, or `None` if the name does
+    /// not exist. Records without usable data, and records that `keep_one_group` excludes, are left
+    /// out.
     fn records(&mut self, name: &Name, zone: &Zone, kind: Kind) -> Option<Vec<Found<'a>>> {
         let selector = &mut self.selector;
         let mut found = match kind {
             // The name servers of a zone are stored under its key `dns/ns`.
             Kind::Ns => selector.within(&zone.server.path())?,
-            // A name normally resolves to all records under it, which for the apex is the whole
-            // zone. So the apex's own addresses are stored under `dns/apex`. If there are none,
-            // `--dns-apex-fallback` chooses between the whole zone and the record at the apex.
+            // A name normally resolves to all records under it. For the zone's own name (the
+            // *apex*), that would be the whole zone, so its addresses are stored under `dns/apex`
+            // instead. If there are no keys there, the answer uses the whole zone with
+            // `--dns-apex-fallback`, and otherwise only the record at the zone's own key.
             Kind::A | Kind::Aaaa if *name == zone.name => {
                 match selector.within(&[&zone.path[..], b"/dns/apex"].concat()) {
                     Some(found) => found,
@@ -149,7 +155,8 @@ impl<'a> Lookup<'a> {
             _ => selector.matching(name, &zone.name)?,
         };
 
-        // A record without a host can contribute only a text.
+        // A record without a `host` field is useful only for a TXT query, and only if it has a
+        // text.
         found.retain(|(_, record)| {
             record.host.is_some() || (kind == Kind::Txt && record.text.is_some())
         });
@@ -166,8 +173,9 @@ impl<'a> Lookup<'a> {
             // longer than that, the lease's remaining time need not be looked up.
             (ttl, 0) | (ttl @ 1..=LEASE_MIN_SECONDS, _) => ttl,
             (ttl, lease) => {
-                // Only the leader knows the remaining time. Other members assume the minimum, so
-                // that their TTL is never longer than the leader's (decision 0059).
+                // Only the raft leader knows how much time a lease has left. Other members assume
+                // `LEASE_MIN_SECONDS`, so that their TTL is never longer than the leader's
+                // (decision 0059).
                 let left = (self.now.lease_seconds)(lease).unwrap_or(0);
                 let left = left.clamp(LEASE_MIN_SECONDS.into(), LEASE_MAX_SECONDS.into());
                 let left = u32::try_from(left).expect("the bounds have this type");

@@ -63,7 +63,8 @@ impl Name {
         self.suffixes().any(|suffix| suffix == other.as_bytes())
     }
 
-    /// Prepends these labels. Returns `None` if the result is too long.
+    /// Prepends dot-separated labels: `ns.dns` and `shop.lan` give `ns.dns.shop.lan`. Returns
+    /// `None` if the result is too long.
     pub(crate) fn below(&self, labels: &str) -> Option<Self> {
         Self::from_labels(labels.split('.').map(str::as_bytes).chain(self.labels()))
     }
@@ -74,7 +75,8 @@ impl Name {
             .any(|suffix| matches!(suffix, b"\x07in-addr\x04arpa\0" | b"\x03ip6\x04arpa\0"))
     }
 
-    /// Returns the key of the name without the prefix: `/lan/shop/web` for `web.shop.lan`.
+    /// Returns the etcd key for this name, without the configured key prefix: `/lan/shop/web` for
+    /// `web.shop.lan`.
     pub(crate) fn path(&self) -> Vec<u8> {
         // The path has a slash for each length byte of the name, and the labels in reverse order.
         // So start with all slashes, and copy the labels in from the end.

@@ -9,7 +9,8 @@ use crate::name::Name;
 
 /// Maximum size of a value. It ensures that the record's text fits into an answer over TCP.
 const VALUE_MAX_BYTES: usize = 32 << 10;
-/// A tag's memory overhead, here and in the index.
+/// The estimated memory that a tag takes besides its text, in the record and in the index's tag
+/// map.
 const TAG_BYTES: usize = 64;
 const PRIORITY_DEFAULT: u16 = 10;
 const WEIGHT_DEFAULT: u32 = 100;
@@ -52,9 +53,9 @@ pub(crate) struct Parsed {
     pub(crate) target: Option<Target>,
     pub(crate) text: Option<Arc<[u8]>>,
     pub(crate) group: Box<str>,
-    /// In lower case.
+    /// The tags, in lower case, by which a query for `TAG.SERVICE` selects this record.
     pub(crate) tags: Box<[Box<[u8]>]>,
-    /// In seconds; 0 if the record has none.
+    /// The TTL in seconds, or 0 if the record sets none.
     pub(crate) ttl: u32,
     /// The ID of the key's lease, or 0 for none.
     pub(crate) lease: i64,
@@ -74,13 +75,14 @@ pub(crate) struct Target {
     pub(crate) name: Name,
     pub(crate) port: u16,
     pub(crate) priority: u16,
-    /// Above 0.
+    /// The record's share of the traffic among records of the same priority. It is never 0.
     pub(crate) weight: u32,
     pub(crate) takes_mail: bool,
 }
 
 impl Parsed {
-    /// Reads as much of a record as can be used. The name of its zone has `zone_labels` labels.
+    /// Parses the value of the key at `path`. Returns the parts that can be used, even if there is
+    /// also an error. `zone_labels` is the number of labels in the name of the key's zone.
     pub(crate) fn read(
         path: &[u8],
         zone_labels: usize,
@@ -115,9 +117,10 @@ impl Parsed {
             record.tags.iter().map(|tag| tag.as_bytes().to_ascii_lowercase().into()).collect();
         self.ttl = record.ttl.min(TTL_MAX_SECONDS);
 
-        // The target comes last, so that a bad key or number keeps the record only out of SRV, MX
-        // and NS answers. These answers must point to a DNS name. If the host is an IP address, the
-        // name is derived from the key: `/lan/shop/web/x1` gives `x1.web.shop.lan`.
+        // Build `target`, which only SRV, MX and NS answers use. It comes last, so that a bad key,
+        // port, priority or weight leaves the other fields usable. A target must be a DNS name. If
+        // the host is an IP address, the name is derived from the key: `/lan/shop/web/x1` gives
+        // `x1.web.shop.lan`.
         let name = match &self.host {
             None => return Ok(()),
             Some(Host::Name(name)) => name.clone(),
@@ -154,7 +157,8 @@ impl Host {
             return None;
         }
 
-        // `10.0.0.256` and `10.0.0.0/8` pass as names so far, but their last label is a number.
+        // The mistyped addresses `10.0.0.256` and `10.0.0.0/8` consist of allowed characters.
+        // Reject them by their last label, which has only digits and slashes.
         let is_number =
             |label: &[u8]| label.iter().all(|byte| byte.is_ascii_digit() || *byte == b'/');
         if name.labels().last().is_some_and(is_number) {
@@ -196,7 +200,8 @@ fn name_of_key(path: &[u8], zone_labels: usize, strip: i64) -> Option<Name> {
     Name::from_labels(labels.skip(strip.unwrap_or(0)))
 }
 
-/// Resolves `\;` and `\059` as in a zone file, which is how CoreDNS reads a text.
+/// Decodes backslash escapes as in a zone file: both `\;` and the decimal `\059` give `;`. CoreDNS
+/// reads a record's text in the same way.
 fn unescape(mut text: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(text.len());
     loop {

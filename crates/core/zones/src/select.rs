@@ -4,14 +4,15 @@ use crate::index::Index;
 use crate::name::Name;
 use crate::parsed::Parsed;
 
-/// Maximum number of keys that one query reads, including CNAMEs and targets. The answer is built
-/// from those; the largest packet holds far fewer.
+/// Maximum number of keys that one query reads, including the keys read to resolve CNAMEs and SRV,
+/// MX or NS targets. Further keys are ignored. Even the largest DNS packet holds far fewer records.
 pub(crate) const VISITS_MAX: usize = 100_000;
 
 /// A record with its path.
 pub(crate) type Found<'a> = (&'a [u8], &'a Parsed);
 
-/// Reads the index for one query, and notes what it has read.
+/// Reads the index for one query. It tracks how much it reads and under which prefix, so that the
+/// cache can decide whether to keep the answer and when the answer becomes stale.
 pub(crate) struct Selector<'a> {
     index: &'a Index,
     /// The number of keys and paths that were looked at.
@@ -26,7 +27,8 @@ impl<'a> Selector<'a> {
     }
 
     /// Returns the records at and under a name, in the order of their keys; `None` if the name does
-    /// not exist. Under the zone, the labels `*` and `any` stand for any label.
+    /// not exist. In the part of `name` before the zone's name, `*` and `any` match any label:
+    /// `web.*.shop.lan` finds both `web.eu.shop.lan` and `web.us.shop.lan`.
     pub(crate) fn matching(&mut self, name: &Name, zone: &Name) -> Option<Vec<Found<'a>>> {
         let path = path_of(name)?;
 
@@ -57,8 +59,9 @@ impl<'a> Selector<'a> {
         path_of(name).is_some_and(|path| self.exists(&path)) || self.matching(name, zone).is_some()
     }
 
-    /// Returns the records for a name without keys: `_SERVICE._tcp`, `TAG.SERVICE`, or a name that
-    /// a stored wildcard covers.
+    /// Returns the records for a name that has no keys of its own, but can be answered from other
+    /// keys. This applies to `_SERVICE._tcp.ZONE`, to `TAG.SERVICE.ZONE`, and to a name that is
+    /// covered by a wildcard key, which ends in `/*`.
     fn substitutes(&mut self, path: &[u8], zone: &Name) -> Option<Vec<Found<'a>>> {
         let zone_bytes = zone.as_bytes().len() - 1;
         let (parent, label) = split_last(path).filter(|(parent, _)| parent.len() >= zone_bytes)?;
@@ -71,7 +74,8 @@ impl<'a> Selector<'a> {
         }
 
         let found = match (split_last(parent), label.strip_prefix(b"_")) {
-            // Both `_SERVICE._tcp` and `TAG.SERVICE` have at least two labels before the zone.
+            // The name has only one label before the zone's name, but `_SERVICE._tcp` and
+            // `TAG.SERVICE` both need two.
             _ if !is_in_service => None,
             // `_web._tcp.ZONE` resolves like `web.ZONE`.
             (Some((domain, protocol)), Some(service)) if is_protocol(protocol) => {
@@ -125,8 +129,8 @@ impl<'a> Selector<'a> {
         self.index.within(path).next().is_some()
     }
 
-    /// Counts a lookup of `path`, and shortens the scope to a prefix of it. The cache uses the
-    /// scope to tell which key changes can affect the answer.
+    /// Counts a lookup of `path`, and shortens `scope` until it is a prefix of `path`. The cache
+    /// drops an answer when a key that starts with the answer's scope changes.
     fn note(&mut self, path: &[u8]) {
         self.visits += 1;
         let scope = self.scope.get_or_insert_with(|| path.to_vec());
@@ -134,9 +138,10 @@ impl<'a> Selector<'a> {
     }
 }
 
-/// Applies the records' `group` field. The record whose key has the fewest labels (the *shortest*
-/// key) sets the group, and the records of other groups are dropped. Records without a group stay.
-/// If two groups have equally short keys, all records stay.
+/// Filters the records by their `group` field, so that an answer does not mix groups. The record
+/// whose key has the fewest labels (the *shortest* key) decides the group, and the records of other
+/// groups are dropped. Records without a group stay. All records stay if the deciding record has no
+/// group, or if a record of another group has an equally short key.
 ///
 /// As in CoreDNS, the search for the shortest key stops early when it meets a record that has a
 /// shorter key than all records before it, but no group.
@@ -145,7 +150,8 @@ pub(crate) fn keep_one_group(found: &mut Vec<Found<'_>>) {
         return;
     }
 
-    // Find the shortest key, and count the records that this search has passed.
+    // Find the record with the shortest key. The loop may stop early, and only the `searched`
+    // records before the stop are later checked for an equally short key of another group.
     let depth = |(path, _): &Found<'_>| labels(path).count();
     let mut shortest = found[0];
     let mut searched = 0;
@@ -169,7 +175,8 @@ pub(crate) fn keep_one_group(found: &mut Vec<Found<'_>>) {
     }
 }
 
-/// Returns `None` if a label contains a slash or a zero byte, because no key maps to such a name.
+/// Returns the path under which the keys of `name` are stored. Returns `None` if a label contains a
+/// slash or a zero byte, because no key maps to such a name.
 fn path_of(name: &Name) -> Option<Vec<u8>> {
     let has_key = name.labels().all(|label| !label.iter().any(|byte| matches!(byte, b'/' | 0)));
     has_key.then(|| name.path())

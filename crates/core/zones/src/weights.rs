@@ -1,10 +1,11 @@
 //! Scales the weights of records with the same priority to the SRV range, keeping their ratios.
 
-/// HAProxy divides a weight by this and rounds up, so it would treat 100 and 5 alike.
+/// HAProxy divides each SRV weight by this number and rounds up. Without scaling, the weights 100
+/// and 5 would both become 1, and get the same share of the traffic.
 const STEP: u64 = 256;
 const WEIGHT_MAX: u64 = u16::MAX as u64;
 
-/// What is known about the weights of one priority.
+/// A summary of the weights of all records with one priority, which decides how they are scaled.
 #[derive(Default)]
 pub(crate) struct Weights {
     largest: u64,
@@ -28,8 +29,9 @@ impl Weights {
             // SRV has only 16 bits for a weight. Rounding up keeps a small weight above 0.
             (weight * WEIGHT_MAX).div_ceil(self.largest)
         } else if self.are_different && self.has_partial_step {
-            // HAProxy's division would distort the ratios. Multiply by `STEP` to cancel it, or by
-            // as much as the largest weight allows.
+            // HAProxy divides SRV weights by `STEP` and rounds up, which would distort the ratios.
+            // Multiply by `STEP` to cancel the division, or by a smaller factor if the largest
+            // weight would otherwise exceed 16 bits.
             weight * STEP.min(WEIGHT_MAX / self.largest)
         } else {
             // Equal weights and multiples of `STEP` keep their ratios in HAProxy.

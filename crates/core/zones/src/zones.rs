@@ -12,28 +12,29 @@ use crate::name::Name;
 use crate::parsed::InvalidRecordError;
 use crate::select::Selector;
 
-/// What is served.
+/// The configuration of the DNS zones that a member serves.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
     /// The key prefix of the records. Trailing slashes are ignored.
     pub prefix: String,
     /// The names of the zones.
     pub zones: Vec<Name>,
-    /// Whether a zone's apex resolves to the addresses of all the zone's records if none are stored
-    /// under `dns/apex`.
+    /// Whether a query for the zone's own name gets the addresses of all records in the zone, if no
+    /// records are stored under the zone's key `dns/apex`.
     pub apex_falls_back: bool,
     /// Limit for [`Counts::bytes`]. Further records are left out.
     pub memory_bytes: usize,
     /// Seconds for which resolvers may cache that a name or its data does not exist.
     pub negative_ttl: u32,
-    /// The addresses of `ns.dns` in a zone that has no records there.
+    /// This member's addresses. They are served for the name server `ns.dns.ZONE`, unless records
+    /// give that name an address.
     pub own_addresses: Vec<IpAddr>,
 }
 
 /// What an answer depends on besides the keys.
 #[derive(Clone, Copy)]
 pub struct Now<'a> {
-    /// The time, which is the serial number of all zones.
+    /// The current time. It also serves as the serial number in the SOA record of every zone.
     pub unix_seconds: u32,
     /// A random number, which chooses among several host names of one service.
     pub choice: u32,
@@ -44,7 +45,8 @@ pub struct Now<'a> {
 pub(crate) struct Zone {
     pub(crate) name: Name,
     pub(crate) path: Vec<u8>,
-    /// The names in the SOA.
+    /// The name of the zone's name server, `ns.dns.ZONE`. It appears in the SOA record, as does
+    /// `mailbox`.
     pub(crate) server: Name,
     pub(crate) mailbox: Name,
 }
@@ -143,7 +145,8 @@ impl Zones {
         answer
     }
 
-    /// Returns the path of a key, and the number of labels of the outermost zone that has it.
+    /// Returns `key` without the configured prefix, and the number of labels in the name of the
+    /// outermost zone that contains the key. Returns `None` if the key is in no zone.
     fn path_of<'a>(&self, key: &'a [u8]) -> Option<(&'a [u8], usize)> {
         let path = key.strip_prefix(self.settings.prefix.as_bytes())?;
         let is_in = |zone: &&Zone| matches!(path.strip_prefix(&*zone.path), Some([] | [b'/', ..]));

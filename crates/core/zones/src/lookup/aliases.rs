@@ -27,7 +27,8 @@ impl<'a> Lookup<'a> {
             return Some(self.own_addresses(zone, kind).into_iter().collect());
         }
 
-        // Collect the name's own data. An answer must not have both such data and a CNAME.
+        // Collect the addresses or texts that the records state directly. DNS does not allow a name
+        // to have both such data and a CNAME, so a text also rules out an alias.
         let found = self.records(name, zone, kind)?;
         let mut own = SetBuilder::default();
         let mut is_alias = may_be_alias(name, zone, &found);
@@ -44,14 +45,18 @@ impl<'a> Lookup<'a> {
             }
         }
 
-        // A resolver applies a cached CNAME to all types, and would then miss SRV and MX records.
-        // So a service is an alias only as a last resort, and with a TTL of 0.
+        // A *service* is a name with a record that has a port or takes mail. A resolver that has
+        // cached a CNAME for it would apply the CNAME to SRV and MX queries too, and miss the
+        // service's own SRV and MX records. So a service gets a CNAME only if there is no other way
+        // to answer, and with a TTL of 0, which prevents caching.
         let mut targets = found.iter().filter_map(|(_, record)| record.target.as_ref());
         let is_service = targets.any(|target| target.port != 0 || target.takes_mail);
         let mut last_resort = None;
 
-        // In a reverse zone, host names are the data of PTR records. Elsewhere, a host can become
-        // the target of a CNAME or lend its addresses to the name, but it does not lend its texts.
+        // A record's host may be a DNS name, which must be resolved in turn. The answer is then
+        // either a CNAME to that host, or includes the host's addresses as if they belonged to
+        // `name`. Texts are never copied like this, so a TXT query follows hosts only for a CNAME.
+        // In a reverse zone, hosts are the data of PTR records, and are not followed.
         let follows_hosts = !name.is_reverse() && (is_alias || kind != Kind::Txt);
         if follows_hosts {
             for (target, ttl) in self.host_names(&found) {
@@ -65,9 +70,11 @@ impl<'a> Lookup<'a> {
                 // The last set is where the chain of CNAMEs ends.
                 let last = &sets[sets.len() - 1];
                 match &last.data[0] {
-                    // A name has only one CNAME, so the first host that leads somewhere wins.
+                    // A name can have only one CNAME, so use the first host that `after_cname`
+                    // accepts.
                     _ if is_alias && !is_service => return Some(sets),
-                    // The name should not be an alias, so it takes the host's addresses as its own.
+                    // `name` should not get a CNAME, so the answer lists the host's addresses
+                    // directly under `name`.
                     Data::Address(_) => {
                         for address in &last.data {
                             own.add(address.clone(), ttl.min(last.ttl));
@@ -86,7 +93,7 @@ impl<'a> Lookup<'a> {
         Some(own.finish(name).map(|set| vec![set]).or(last_resort).unwrap_or_default())
     }
 
-    /// Answers CNAME with the alias that a query for another type would get.
+    /// Answers a CNAME query with the CNAME that an A, AAAA or TXT query for `name` would get.
     pub(super) fn cname(&mut self, name: &Name, zone: &Zone) -> Option<Vec<Set>> {
         for kind in [Kind::A, Kind::Aaaa, Kind::Txt] {
             let sets = self.follow(name, zone, kind, &mut Vec::new())?;
@@ -124,7 +131,10 @@ impl<'a> Lookup<'a> {
         named
     }
 
-    /// Returns what follows a CNAME from the last name of `chain`, or `None` if it leads nowhere.
+    /// Resolves `target`, the candidate for a CNAME of the last name in `chain`. Returns the sets
+    /// that follow that CNAME in the answer, which may be none if `target` is outside `zone`.
+    /// Returns `None` if the CNAME must not be used: it forms a loop, makes the chain too long, or
+    /// points to a name in `zone` without data.
     fn after_cname(
         &mut self,
         target: &Name,
@@ -132,7 +142,9 @@ impl<'a> Lookup<'a> {
         kind: Kind,
         chain: &mut Vec<Name>,
     ) -> Option<Vec<Set>> {
-        // The records of a target under the name are in the answer already, except at the apex.
+        // A name resolves to all records under it, so a target under `from` would only repeat
+        // records that the answer already has. Treat it as a loop. The zone's own name is exempt,
+        // because it does not normally resolve to the records under it.
         let from = chain.last()?;
         let is_loop = chain.contains(target) || (target.is_within(from) && *from != zone.name);
         if is_loop || chain.len() > CNAMES_MAX {
@@ -142,15 +154,15 @@ impl<'a> Lookup<'a> {
         let sets = self.zone_of(target).and_then(|zone| self.follow(target, zone, kind, chain));
         let sets = sets.unwrap_or_default();
 
-        // A target without data is a dead end only inside the zone. A name outside the zone is left
-        // to the resolver.
+        // If a target inside the zone has no data, a CNAME to it is useless. A target outside the
+        // zone may have data on another server, so the client's resolver must look it up.
         let is_dead_end = sets.is_empty() && target.is_within(&zone.name);
         if is_dead_end { None } else { Some(sets) }
     }
 }
 
-/// An alias must have no other data. That rules out a name with addresses, and the apex, which
-/// always has its SOA.
+/// Whether `name` may be answered with a CNAME. DNS forbids other data next to a CNAME. This rules
+/// out a name with addresses, and the zone's own name, which always has an SOA record.
 fn may_be_alias(name: &Name, zone: &Zone, found: &[Found<'_>]) -> bool {
     *name != zone.name && !has_address(found)
 }

@@ -12,7 +12,8 @@ use crate::parsed::{Host, Target};
 use crate::weights::Weights;
 use crate::zones::Zone;
 
-/// The addresses of targets.
+/// The addresses of the hosts that an SRV, MX or NS answer points to, by type (A or AAAA) and host
+/// name. They become the additional section of the answer.
 type Addresses = BTreeMap<(Kind, Name), SetBuilder>;
 
 impl Lookup<'_> {
@@ -41,7 +42,8 @@ impl Lookup<'_> {
     ) -> Option<Vec<Set>> {
         let found = self.records(name, zone, kind)?;
 
-        // A weight is scaled relative to all weights of its priority, so collect these first.
+        // The SRV weight of a record depends on the weights of all records with the same priority,
+        // so collect the weights of each priority first.
         let mut weights = BTreeMap::<u16, Weights>::new();
         for target in found.iter().filter_map(|(_, record)| record.target.as_ref()) {
             weights.entry(target.priority).or_default().add(target.weight);
@@ -81,8 +83,10 @@ impl Lookup<'_> {
                     // The record's TTL counts even if the record is left out as a duplicate below.
                     set.limit_ttl(ttl);
 
-                    // With `targetstrip`, several records share a target. SRV lists each pair of
-                    // target and port once, even if the records differ in priority or weight.
+                    // A record's `targetstrip` field removes leading labels from the target name
+                    // that is derived from its key, so several records can have the same target.
+                    // SRV lists each pair of target and port once, even if the records differ in
+                    // priority or weight.
                     kind != Kind::Srv || endpoints.insert((&target.name, port))
                 }
             };
@@ -95,8 +99,9 @@ impl Lookup<'_> {
         Some(set.finish(name).into_iter().collect())
     }
 
-    /// Adds the addresses of a target that is a host name. Returns whether a client can resolve it,
-    /// as far as the zone of the query can tell.
+    /// Adds the addresses of the host name `target` to `addresses`. Returns whether the answer
+    /// should list `target`. The result is false only if `target` is inside the queried zone
+    /// `asked` and does not resolve.
     fn resolve(&mut self, target: &Name, asked: &Zone, addresses: &mut Addresses) -> bool {
         // Nothing is known about a name outside the zones, so assume that it resolves.
         let Some(zone) = self.zone_of(target) else { return true };
