@@ -27,9 +27,10 @@ use pool::Pool;
 pub use timer::Timer;
 use timer::Timers;
 
-/// How long after a wake-up the watchdog first checks the threads, if any is still running tasks.
-/// A shorter time would make each wake-up more expensive: the kernel must reprogram the hardware
-/// for a timer that expires before its next tick.
+/// How long after an idle executor wakes up the watchdog thread first checks for stuck workers. The
+/// check is cancelled if the executor becomes idle again before then. A shorter time would make
+/// each wake-up more expensive: the kernel must reprogram the hardware for a timer that expires
+/// before its next tick.
 pub const FIRST_CHECK: Duration = Duration::from_millis(5);
 /// Interval between the watchdog's later checks.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(2);
@@ -37,13 +38,17 @@ pub const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 /// Which tasks run first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
-    /// Runs before normal tasks. But if a normal task woke it, or if it yielded, normal tasks go
-    /// first until the watchdog's next check, so that the urgent task can handle their work in one
-    /// batch. Urgent tasks have reserved threads; at most [`URGENT_THREADS`] such tasks may block.
+    /// Runs before normal tasks, with one exception. If a normal task woke the urgent task, or if
+    /// the urgent task yielded, queued normal tasks go first, at most until the watchdog's next
+    /// check. They may bring more work for the urgent task, which then handles it in one batch.
+    ///
+    /// [`URGENT_THREADS`] threads are reserved for urgent tasks, so no more urgent tasks than that
+    /// may block at the same time.
     Urgent,
     /// Like a normal task, but goes to the front of the queue when an urgent task or another thread
-    /// wakes it. For example, a watch stream then runs before the task of its connection, so that
-    /// an event and the response to the request that caused it can share one write.
+    /// wakes it. For example, a client may write a key that it also watches. The watch stream's
+    /// task then runs before the task that writes to the connection, so that the event and the
+    /// response can go out in one socket write.
     Early,
     /// Runs in the order in which tasks were woken.
     Normal,
@@ -88,8 +93,8 @@ impl Executor {
         Ok(Self(Arc::new(Owner { pool, timers, _firing: firing })))
     }
 
-    /// Starts a task. It is cancelled when the result is dropped without [`Task::detach`]. A panic
-    /// ends only the task, and propagates to whoever awaits it.
+    /// Starts a task. Dropping the returned [`Task`] cancels it, unless [`Task::detach`] is called.
+    /// A panic ends only the task, and propagates to whoever awaits it.
     pub fn spawn<F>(&self, priority: Priority, future: F) -> Task<F::Output>
     where
         F: Future<Output: Send> + Send + 'static,
@@ -97,7 +102,8 @@ impl Executor {
         self.0.pool.spawn(priority, future)
     }
 
-    /// Calls `create`, and lets this executor watch the sockets that it creates.
+    /// Calls `create` inside this executor's `tokio` runtime, so that the executor polls the
+    /// sockets that `create` opens.
     pub fn enter<R>(&self, create: impl FnOnce() -> R) -> R {
         let _entered = self.0.pool.runtime().enter();
         create()
@@ -121,8 +127,8 @@ impl std::fmt::Debug for Executor {
     }
 }
 
-/// Starts a normal task alongside the caller: on its executor, or else on its `tokio` runtime.
-/// Without either, the future is dropped.
+/// Starts a normal task on the executor that runs the calling thread or, if there is none, on the
+/// thread's `tokio` runtime. If the thread has neither, the future is dropped.
 pub fn spawn(future: impl Future<Output = ()> + Send + 'static) {
     spawn_with(Priority::Normal, future);
 }
@@ -156,9 +162,10 @@ pub async fn yield_now() {
     yielding.await;
 }
 
-/// Runs `work`, which blocks its thread. Another thread takes over the remaining tasks at once,
-/// unless `is_brief` is set and the executor is otherwise idle. In that case, the watchdog wakes
-/// another thread only if `work` takes too long.
+/// Runs `work`, which blocks the calling thread, and has another thread take over the executor's
+/// other tasks at once. Set `is_brief` if `work` is expected to be short: an otherwise idle
+/// executor then saves the cost of waking a thread, and its watchdog wakes one only if `work` takes
+/// too long.
 pub async fn block<R>(is_brief: bool, work: impl FnOnce() -> R) -> R {
     let Some(pool) = Pool::current() else { return work() };
 

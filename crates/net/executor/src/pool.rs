@@ -23,7 +23,8 @@ use tokio::runtime::{Handle, Runtime};
 use crate::scheduler::{Call, Cause, Order, Scheduler};
 use crate::{CHECK_INTERVAL, FIRST_CHECK, Priority};
 
-/// A worker that has been parked this long exits, which frees its stack and its heap.
+/// A worker that has slept without work (*parked*) for this long exits, which frees its stack and
+/// its heap.
 const PARKED_MAX: Duration = Duration::from_secs(10);
 /// Limit per core for `tokio`'s blocking threads, which start on demand. Work beyond the limit is
 /// queued. Callers limit their reads and computations to fewer threads per core than this.
@@ -32,21 +33,24 @@ const BLOCKING_THREADS_PER_CORE: usize = 8;
 const BLOCKING_SPARE_THREADS: usize = 64;
 
 thread_local! {
-    /// The pool of this thread, and its number as a worker.
+    /// On a worker thread: the pool that the thread belongs to, and the worker's number in that
+    /// pool.
     static WORKER: OnceCell<(Arc<Pool>, usize)> = const { OnceCell::new() };
-    /// The cause to record when this thread wakes a task.
+    /// What the scheduler is told as the cause when this thread wakes a task. A worker sets it
+    /// according to what it is doing. The cause affects where the task is queued.
     static CAUSE: Cell<Cause> = const { Cell::new(Cause::Other) };
 }
 
 pub(crate) struct Pool {
     state: Mutex<State>,
-    /// Where each worker parks.
+    /// One condition variable per worker, on which the worker sleeps while it is not needed.
     unparked: Vec<Condvar>,
     /// This reference is weak to avoid a cycle: the runtime's wakers own tasks, and the tasks own
     /// the pool. The worker threads and the watchdog keep the runtime alive.
     runtime: Weak<Runtime>,
     handle: Handle,
-    /// Ends the sleep in the reactor, once `is_roused` is set.
+    /// Wakes the worker that sleeps in `tokio`, waiting for sockets and timers. Set `is_roused`
+    /// first, or the worker goes back to sleep.
     reactor: OnceLock<Waker>,
     is_roused: AtomicBool,
     watchdog: Alarm,
@@ -58,7 +62,8 @@ struct State {
     is_stopped: bool,
 }
 
-/// Makes a worker active again when it is dropped.
+/// A guard that a worker holds while it runs blocking work. Dropping the guard tells the scheduler
+/// that the worker is available for tasks again.
 pub(crate) struct Away<'a> {
     pool: &'a Pool,
     worker: usize,
@@ -127,7 +132,8 @@ impl Pool {
         self.lock().scheduler.is_finishing_tasks()
     }
 
-    /// Announces that the calling worker blocks until the result is dropped.
+    /// Tells the scheduler that the calling worker is about to block, so that another worker can
+    /// take over. The worker must drop the returned guard when it has finished blocking.
     pub(crate) fn step_away(self: &Arc<Self>, is_brief: bool) -> Option<Away<'_>> {
         let worker = WORKER.with(|worker| worker.get().map(|(_, number)| *number))?;
         self.change(|scheduler| scheduler.step_away(worker, is_brief));
@@ -147,8 +153,9 @@ impl Pool {
     }
 
     fn push(self: &Arc<Self>, task: Runnable, priority: Priority, mut cause: Cause) {
-        // `Cause::Event` tells the scheduler that its own reactor woke the task. A worker of
-        // another pool has the same cause in its thread-local, but is just another thread here.
+        // `Cause::Event` tells the scheduler that this thread is its own worker, which was waiting
+        // for sockets and can run the task itself. But `CAUSE` is also `Event` while a worker of
+        // another pool waits for sockets, and that worker cannot run this task.
         let is_ours = |(pool, _): &(Arc<Self>, usize)| Arc::ptr_eq(pool, self);
         if cause == Cause::Event && !WORKER.with(|worker| worker.get().is_some_and(is_ours)) {
             cause = Cause::Other;
@@ -157,7 +164,8 @@ impl Pool {
         self.change(|scheduler| scheduler.push(task, priority, cause));
     }
 
-    /// Changes the scheduler under the lock, and then wakes the worker that the scheduler calls.
+    /// Applies `change` to the scheduler under the lock. If `change` asks for a worker to be woken
+    /// or started, does so after unlocking.
     fn change(self: &Arc<Self>, change: impl FnOnce(&mut Scheduler<Runnable>) -> Option<Call>) {
         let mut state = self.lock();
         let call = change(&mut state.scheduler);
@@ -214,7 +222,8 @@ impl Pool {
 
         let thread = std::thread::Builder::new().name(format!("worker-{worker}"));
         if let Err(error) = thread.spawn(move || pool.work(worker, &runtime)) {
-            // The next task that is woken tries again.
+            // Give up for the moment. The scheduler asks for a thread again when the next task is
+            // woken.
             tracing::warn!(%error, "failed to start a thread; requests may be delayed");
             let mut state = self.lock();
             state.scheduler.remove(worker);
@@ -225,7 +234,8 @@ impl Pool {
     /// Runs a worker thread, until the pool stops or the worker has been parked for too long.
     fn work(self: Arc<Self>, worker: usize, runtime: &Runtime) {
         WORKER.with(|own| drop(own.set((Arc::clone(&self), worker))));
-        // The first worker obtains the waker with which any thread can end a sleep in the reactor.
+        // The first worker obtains the waker of `tokio`'s `block_on`. With this waker, `rouse` can
+        // wake whichever worker is waiting for sockets and timers.
         self.reactor.get_or_init(|| {
             runtime.block_on(poll_fn(|context| Poll::Ready(context.waker().clone())))
         });
@@ -241,7 +251,8 @@ impl Pool {
             self.unlock(state);
             self.call(call);
 
-            // Each order sets the cause of the wake-ups that happen while it is carried out.
+            // Carrying out an order may wake tasks. Set `CAUSE` first, so that the scheduler learns
+            // what woke them.
             match order {
                 Order::Run(task, priority) => {
                     CAUSE.set(if priority == Priority::Normal {
@@ -270,7 +281,8 @@ impl Pool {
         if self.is_roused.swap(false, Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    /// Returns whether the worker is needed again.
+    /// Sleeps until the scheduler needs this worker or the pool stops, and then returns true.
+    /// Returns false if `PARKED_MAX` passes first, in which case the thread must exit.
     fn park(&self, worker: usize) -> bool {
         let is_parked = |state: &mut State| state.scheduler.is_parked(worker) && !state.is_stopped;
         let mut state = self.lock();
@@ -290,11 +302,12 @@ impl Pool {
             self.change(Scheduler::check);
         }
 
-        // Each worker holds a reference to the runtime until it exits.
+        // Wait for all workers to exit. Each worker holds a reference to the runtime until then.
         while Arc::strong_count(&runtime) > 1 && self.watchdog.wait().is_ok() {}
 
-        // Dropping the runtime wakes the tasks that wait for sockets or timers. Dropping those
-        // tasks may wake others.
+        // Dropping the runtime wakes the tasks that wait for sockets or timers, which puts them
+        // into the scheduler's queues. Dropping a queued task may wake further tasks, so empty the
+        // queues until they stay empty.
         drop(runtime);
         loop {
             let tasks = self.lock().scheduler.take_tasks();

@@ -15,7 +15,8 @@ use crate::{Priority, URGENT_THREADS};
 
 /// Number of threads, in addition to one per core, that blocked normal tasks may occupy.
 const NORMAL_SPARE_THREADS: usize = 2;
-/// Number of tasks after which a worker looks for new events, even if more tasks wait.
+/// After this many tasks, a worker polls the sockets and timers without sleeping ([`Order::Peek`]),
+/// even if more tasks are queued.
 const TASKS_PER_PEEK: u32 = 32;
 /// Number of urgent tasks in a row that may overtake a normal task.
 const OVERTAKING_MAX: u32 = 8;
@@ -23,9 +24,10 @@ const OVERTAKING_MAX: u32 = 8;
 /// What woke a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// The worker that sleeps in the reactor, for a socket or a timer.
+    /// A socket or a timer, noticed by the worker that was sleeping in [`Order::Poll`].
     Event,
-    /// A normal task, or the task itself.
+    /// A normal task, or the task itself by yielding. An urgent task that is woken like this lets
+    /// the queued normal tasks run first, so that it can handle their work in one batch.
     Batch,
     /// An urgent task, another thread, or an event that a worker found during [`Order::Peek`].
     Other,
@@ -35,15 +37,17 @@ pub(crate) enum Cause {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Order<T> {
     Run(T, Priority),
-    /// Collect the events of the reactor without waiting.
+    /// Poll the sockets and timers once, without sleeping.
     Peek,
-    /// Sleep in the reactor until [`Call::Rouse`].
+    /// Sleep in the *reactor*, the part of `tokio` that waits for sockets and timers, until
+    /// [`Call::Rouse`].
     Poll,
     /// Sleep until [`Call::Unpark`].
     Park,
 }
 
-/// How to reach a worker that has been made active.
+/// Tells the pool how to get a worker running that the scheduler has just made active: wake it from
+/// [`Order::Poll`], wake it from [`Order::Park`], or start its thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub(crate) enum Call {
@@ -58,9 +62,11 @@ enum State {
     Absent,
     Parked,
     Polling,
-    /// Active: called, and about to ask for an order.
+    /// The worker's thread is being woken or started, and will then ask for an order. It counts as
+    /// active.
     Called,
-    /// Active. `is_seen` means that it was doing the same work at the last check.
+    /// The worker is carrying out an order, and counts as active. `is_seen` is set once a watchdog
+    /// check has found it busy with this order.
     Working {
         is_seen: bool,
     },
@@ -80,12 +86,13 @@ pub(crate) struct Scheduler<T> {
     /// Urgent tasks that run before the normal tasks.
     ahead: VecDeque<T>,
     normal: VecDeque<T>,
-    /// Urgent tasks that run after the normal tasks, or after the next check.
+    /// Urgent tasks that let the normal tasks go first. The watchdog's next check moves them to
+    /// `ahead`.
     behind: VecDeque<T>,
     workers: Vec<Worker>,
     active: usize,
     normal_running: usize,
-    /// The worker that has the reactor.
+    /// The one worker, if any, that is waiting for sockets and timers or polling them.
     reactor: Option<usize>,
     tasks_until_peek: u32,
     overtaken: u32,
@@ -122,7 +129,8 @@ impl<T> Scheduler<T> {
         self.active > 0
     }
 
-    /// Whether tasks are queued but the executor is not busy, so they will probably finish soon.
+    /// Whether tasks are queued that will probably finish soon. This is assumed if the executor has
+    /// been working only briefly: the watchdog has run no check since the executor was last idle.
     pub(crate) fn is_finishing_tasks(&self) -> bool {
         !self.is_busy && self.has_task()
     }
@@ -143,15 +151,17 @@ impl<T> Scheduler<T> {
             (Priority::Urgent, Cause::Event | Cause::Other) => self.ahead.push_back(task),
         }
 
-        // An event comes from the worker in the reactor, which only has to leave the reactor to run
-        // the task itself. Otherwise a thread is woken only if no worker is active.
+        // With `Cause::Event`, the caller is the worker that was waiting for sockets and timers.
+        // Telling it to stop waiting lets it run the task itself, without waking a thread. In all
+        // other cases, a thread is woken only if no active worker will pick up the task.
         if cause == Cause::Event { self.rouse() } else { self.replace_held() }
     }
 
-    /// Gives an order to a worker that was called or has carried out its last order. If tasks pile
-    /// up, it also calls another worker.
+    /// Returns the next order for a worker that has just been woken or has carried out its last
+    /// order. If tasks pile up, also returns a [`Call`] to wake another worker.
     pub(crate) fn next(&mut self, worker: usize) -> (Order<T>, Option<Call>) {
-        // The previous order is complete, so the worker gives up what it held for that order.
+        // The previous order is complete, so the worker no longer runs a normal task, and no longer
+        // polls the sockets and timers.
         self.resume(worker);
         self.normal_running -= usize::from(self.workers[worker].runs_normal_task);
         self.workers[worker].runs_normal_task = false;
@@ -159,14 +169,14 @@ impl<T> Scheduler<T> {
             self.reactor = None;
         }
 
-        // A held worker may return after another worker has replaced it. More active workers than
-        // cores would only compete for the CPU.
+        // A worker that was blocked may come back after another worker has replaced it. More active
+        // workers than cores would only compete for the CPU, so this worker goes to sleep.
         if self.active > self.cores {
             return (self.rest(worker, State::Parked, Order::Park), None);
         }
 
-        // While tasks keep coming, the workers may never return to the reactor. Without a peek now
-        // and then, sockets and timers would wait until the queues are empty.
+        // Workers sleep on the sockets and timers only when no task can run. While tasks keep
+        // coming, new events would go unnoticed, so a worker polls for them now and then.
         let is_peek_due = self.tasks_until_peek == 0 && self.reactor.is_none();
         if is_peek_due && self.has_task() {
             self.reactor = Some(worker);
@@ -181,7 +191,8 @@ impl<T> Scheduler<T> {
             return (Order::Run(task, priority), self.share_load());
         }
 
-        // No task can run. One worker must wait for events in the reactor, and the others park.
+        // No task can run. One worker must wait for sockets and timers. If another worker already
+        // does, this worker sleeps until it is needed.
         if self.reactor.is_some() {
             return (self.rest(worker, State::Parked, Order::Park), None);
         }
@@ -191,11 +202,13 @@ impl<T> Scheduler<T> {
         (self.rest(worker, State::Polling, Order::Poll), None)
     }
 
-    /// Replaces the workers that have been stuck on the same work since the last check, and lets
-    /// urgent tasks and new events have their turn.
+    /// Runs on each tick of the watchdog's timer. Replaces the workers that have been stuck on the
+    /// same order since the last tick. Also moves deferred urgent tasks ahead of the normal tasks,
+    /// and makes a poll of the sockets and timers due.
     pub(crate) fn check(&mut self) -> Option<Call> {
-        // `resume` clears `is_seen` with each order. A worker that still has the mark has spent a
-        // whole interval on one order, so the other tasks must not wait for that worker.
+        // Each check sets `is_seen`, and `resume` clears it with each new order. If it is still
+        // set, the worker has spent a whole interval on one order. The worker then stops counting
+        // as active, so that another worker takes over the queued tasks.
         for worker in &mut self.workers {
             match worker.state {
                 State::Working { is_seen: false } => {
@@ -209,7 +222,8 @@ impl<T> Scheduler<T> {
             }
         }
 
-        // A steady flow of normal tasks must not delay urgent tasks or new events beyond a check.
+        // A steady flow of normal tasks must not delay the urgent tasks in `behind`, or the polling
+        // of sockets and timers, for longer than until this check.
         self.ahead.append(&mut self.behind);
         self.is_busy = self.active > 0;
         self.tasks_until_peek = 0;
@@ -231,7 +245,7 @@ impl<T> Scheduler<T> {
         self.replace_held()
     }
 
-    /// Counts a worker as active from now on.
+    /// Counts a worker as active from now on, and restarts the detection of whether it is stuck.
     pub(crate) fn resume(&mut self, worker: usize) {
         let state = &mut self.workers[worker].state;
         self.active += usize::from(!matches!(state, State::Called | State::Working { .. }));
@@ -244,7 +258,8 @@ impl<T> Scheduler<T> {
         self.workers[worker].state = State::Absent;
     }
 
-    /// Calls a worker if none is active although there is something to do.
+    /// Activates a worker if none is active, and either a task can run or no worker is waiting for
+    /// sockets and timers. This happens, for example, when the only active worker blocks.
     pub(crate) fn replace_held(&mut self) -> Option<Call> {
         let is_unattended = self.active == 0 && (self.reactor.is_none() || self.has_task());
         if is_unattended { self.call() } else { None }
@@ -255,8 +270,9 @@ impl<T> Scheduler<T> {
         self.ahead.drain(..).chain(self.normal.drain(..)).chain(self.behind.drain(..)).collect()
     }
 
-    /// Panics if a counter is wrong, or if tasks or the reactor are unattended although a worker is
-    /// available. The latter is expected before the first call, and after a thread failed to start.
+    /// Panics if a counter is wrong. Also panics if a worker is available, but no worker attends to
+    /// the runnable tasks or to the sockets and timers. That state is legitimate before the first
+    /// worker has been started, and after a thread has failed to start.
     #[cfg(test)]
     fn check_invariants(&self) {
         self.check_workers();
@@ -288,8 +304,9 @@ impl<T> Scheduler<T> {
         }
     }
 
-    /// Calls another worker if tasks wait and a core is free. A burst that ends before the
-    /// watchdog's first check stays on one thread, which saves the wake-up.
+    /// Activates another worker if tasks wait and a core is free, but only once the executor has
+    /// been busy long enough for a watchdog check. A shorter burst of tasks stays on one thread,
+    /// which saves the cost of waking a second thread.
     fn share_load(&mut self) -> Option<Call> {
         if self.is_busy && self.active < self.cores && self.has_task() { self.call() } else { None }
     }
@@ -324,7 +341,8 @@ impl<T> Scheduler<T> {
         order
     }
 
-    /// Activates the worker that sleeps in the reactor, if there is such a worker.
+    /// Activates the worker that sleeps waiting for sockets and timers. Returns `None` if no worker
+    /// sleeps there.
     fn rouse(&mut self) -> Option<Call> {
         let worker = self.reactor.filter(|owner| self.workers[*owner].state == State::Polling)?;
         self.workers[worker].state = State::Called;
@@ -332,8 +350,8 @@ impl<T> Scheduler<T> {
         Some(Call::Rouse)
     }
 
-    /// Activates a worker: preferably the worker in the reactor, then a parked worker, and last a
-    /// new thread. Returns `None` if all workers are active or held.
+    /// Activates a worker: preferably the worker that waits for sockets and timers, then a parked
+    /// worker, and last a new thread. Returns `None` if all workers are already active or blocked.
     fn call(&mut self) -> Option<Call> {
         if let Some(call) = self.rouse() {
             return Some(call);
