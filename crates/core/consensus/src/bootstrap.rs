@@ -20,15 +20,16 @@ pub use membership::bootstrap::new_cluster;
 /// contain that member. etcd uses the same URL.
 const FORCED_PEER_URL: &str = "http://localhost:2380";
 
-/// How many entries may be missing between the end of the log and the backend's applied index. A
-/// backup leaves out one entry for each start of a member and each membership change; a larger gap
-/// is treated as corruption and stays an error.
+/// How many entries may be missing between the end of the log and the backend's applied index. In a
+/// backup made by `etcdctl backup` of etcd 3.4, the log lacks one entry for each start of a member
+/// and each membership change. A larger gap is treated as corruption: it is not filled, and the
+/// member refuses to start.
 const GAP_ENTRIES_MAX: u64 = 100_000;
 
 /// The changes that `--force-new-cluster` makes to a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForcedCluster {
-    /// The entries that count as committed, and stay in the log. Later ones are dropped.
+    /// The entries that count as committed, and stay in the log. All later entries are dropped.
     pub kept: Vec<Entry>,
     /// Entries to append after `kept`; they remove every other member from the cluster.
     pub appended: Vec<Entry>,
@@ -45,9 +46,11 @@ pub struct ForcedCluster {
 /// `etcdctl backup` of etcd 3.4 renumbers the entries in the log but not the applied index in the
 /// database. Such a gap is filled with empty entries.
 ///
-/// Normal entries after the commit index count as committed too, because a killed member may have
-/// acknowledged them; after a clean stop, the caller omits them. This applies only up to the first
-/// configuration change, whose commit would have been recorded immediately.
+/// The commit index is written late, so a killed member may have confirmed writes to clients whose
+/// entries lie after the recorded commit index. Therefore normal entries after that index count as
+/// committed too. (After a clean stop, the caller has already removed the unconfirmed entries.) The
+/// first configuration change after the commit index is dropped with all later entries: if the
+/// change had been committed, its commit would have been recorded immediately.
 #[must_use]
 pub fn force_new_cluster(
     id: NodeId,
@@ -65,8 +68,8 @@ pub fn force_new_cluster(
     let commit = maybe_committed.last().map_or(known_commit, |entry| entry.index);
     entries.retain(|entry| entry.index <= commit);
 
-    // A torn write can leave entries whose term is not recorded. The recorded vote then belongs
-    // to an earlier term.
+    // Entries are written before the hard state, so a torn write can leave entries of a later term
+    // than the hard state's. The recorded vote then belongs to an earlier term, and is cleared.
     let last_term = entries.last().map_or(0, |entry| entry.term);
     let term = hard_state.term.max(last_term);
     let vote = if term == hard_state.term { hard_state.vote } else { 0 };

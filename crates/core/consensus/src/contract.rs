@@ -29,7 +29,8 @@ pub struct Options {
     pub seed: u64,
 }
 
-/// Limits for the log, in bytes. The constants say what happens when they are reached.
+/// Limits for the log, in bytes. Each field links to the constant that holds its default and says
+/// what happens when the limit is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ByteLimits {
     /// [`limits::RAFT_LOG_MAX_BYTES`]. A compaction leaves at most half of it.
@@ -144,9 +145,10 @@ pub enum Input {
     Persisted(u64),
     /// All entries up to and including the given index have been applied.
     Applied(LogIndex),
-    /// The membership rules have accepted or refused a committed configuration change. The driver
-    /// responds with [`Effect::ConfState`]. The caller must report this before it reports an
-    /// [`Input::Applied`] at or above the index of the change.
+    /// The caller has checked a committed configuration change against etcd's membership rules, and
+    /// has accepted or refused the change. The driver responds with [`Effect::ConfState`]. The
+    /// caller must send this input before an [`Input::Applied`] at or above the index of the
+    /// change.
     ConfChangeApplied {
         /// Index of the log entry with the configuration change.
         index: LogIndex,
@@ -183,8 +185,9 @@ pub enum Input {
     /// Drop the log up to and including the given index, or further if the rest would exceed half
     /// of [`ByteLimits::log_bytes`]. Entries that are not applied yet are always kept.
     Compact(LogIndex),
-    /// This member is confirmed to belong to the cluster; ends the passive state that
-    /// [`crate::Driver::become_passive`] began.
+    /// A peer has confirmed that this member, which was restored from a snapshot, may take part in
+    /// the cluster. The member starts to process raft messages; see
+    /// [`crate::Driver::become_passive`].
     Admitted,
     /// Write the commit index to the log now, unless it is already recorded. Normally a new commit
     /// index waits for the next write, except when it commits a configuration change.
@@ -215,8 +218,8 @@ pub enum Effect {
         /// Messages to send only after the write is durable.
         then: Vec<Message>,
     },
-    /// Apply these entries, in order. They are committed, and durable in this member's log.
-    /// Configuration changes are in etcd's encoding.
+    /// Apply these entries, in order. They are committed, and durable in this member's log. The
+    /// data of a configuration change is encoded as by etcd, not as by raft-rs.
     Apply(Vec<Entry>),
     /// Replace the state of this member with this snapshot, whose database file has already been
     /// received. The next [`Effect::Persist`] of the same `drain` holds the snapshot record for the
@@ -262,11 +265,13 @@ pub enum Effect {
         leader: Option<NodeId>,
         /// The current role of this member.
         role: Role,
-        /// Whether a known leader was lost or replaced. Proposals forwarded to it may be lost.
+        /// Whether a known leader was lost, replaced, or elected again in a later term. Proposals
+        /// that were forwarded to that leader may be lost.
         lost_leader: bool,
     },
-    /// Read entries from the log's files, and respond with [`Input::Fetched`]. Until then no other
-    /// entries are requested for the same follower in this term.
+    /// A follower needs entries that are no longer in memory. Read them from the WAL, and respond
+    /// with [`Input::Fetched`]. Until the response, the driver requests no other entries for the
+    /// same follower in this term.
     Fetch(Fetch),
     /// A follower needs entries that the log no longer has. Create a snapshot of the applied state
     /// and respond with [`Input::SnapshotReady`] or [`Input::SnapshotUnavailable`].
@@ -304,7 +309,8 @@ pub enum Effect {
     },
 }
 
-/// Applied entries that a follower needs, and that are no longer in memory.
+/// A request to read applied entries from the WAL, because a follower needs them and they are no
+/// longer in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fetch {
     /// The follower.
@@ -313,8 +319,10 @@ pub struct Fetch {
     pub first: LogIndex,
     /// Index of the last entry.
     pub last: LogIndex,
-    /// Term of the last applied entry. Reading the WAL can stop at an entry of this term at or
-    /// after `last`, because no later record overwrites the requested entries.
+    /// Tells the reader of the WAL where it may stop. A later record can overwrite an entry, so
+    /// finding the requested indexes is not enough. This is the term of the last applied entry:
+    /// once the reader sees an entry of this term at or after `last`, no later record overwrites
+    /// the requested entries.
     pub settled: Term,
 }
 
@@ -386,7 +394,7 @@ pub struct Status {
     pub vote: NodeId,
     /// Commit index.
     pub commit: LogIndex,
-    /// Term of that entry; 0 if unknown.
+    /// Term of the entry at `commit`; 0 if unknown.
     pub commit_term: Term,
     /// Applied index, as last reported by [`Input::Applied`].
     pub applied: LogIndex,
@@ -403,6 +411,6 @@ pub struct Status {
     pub first_index: LogIndex,
     /// Last index of the log.
     pub last_index: LogIndex,
-    /// Term of that entry; 0 if unknown.
+    /// Term of the entry at `last_index`; 0 if unknown.
     pub last_term: Term,
 }

@@ -51,42 +51,49 @@ pub struct Driver {
     seen: Seen,
     role: RoleState,
     reads: ReadRounds,
-    /// The last term in which pending reads were resent. They are resent once per term, after
-    /// its first commit.
+    /// The last term in which the read index request for all pending reads was sent again. The
+    /// previous leader may have dropped the request, so it is repeated once per term, as soon as an
+    /// entry of that term is committed.
     reads_term: Term,
     proposals: Vec<(RequestId, Bytes)>,
     conf_changes: VecDeque<client_requests::Change>,
     writes: ready::Writes,
     apply: apply_queue::ApplyQueue,
     snapshots: install::Snapshots,
-    /// Votes for this member that arrived before this member's log was durable.
+    /// Votes for this member that arrived before its log was durable. raft-rs panics if a new
+    /// leader's log is not durable, so raft gets these votes only after the writes finish.
     held_votes: Vec<eraftpb::Message>,
     /// Whether a configuration change removed this member.
     removed: bool,
-    /// The member removed by the last configuration change that removed one. It may not know about
-    /// its removal yet.
+    /// The member that was most recently removed from the configuration. It may not know about its
+    /// removal yet and still act as the leader, so its appends, heartbeats and snapshots are
+    /// dropped.
     last_removed: Option<NodeId>,
     /// Proposals from other members that arrived while no leader could accept them.
     held_proposals: removed_leader::HeldProposals,
-    /// The term in which the leader asked this member to take over while it could not start an
-    /// election yet.
+    /// The term in which the leader tried to transfer its leadership to this member, while this
+    /// member could not start an election yet. `lead_if_asked` starts the election later.
     asked_to_lead: Option<Term>,
-    /// A sole voter may skip the election timeout, but only if its configuration is up to date.
-    /// This is the index that must be applied before that is checked: at first the last
-    /// configuration change recovered as committed, later the last removal of a member. `None`
-    /// after the check.
+    /// The index that must be applied before `campaign_if_sole_voter` checks whether this member is
+    /// the only voter. A sole voter may skip the election timeout, but an outdated configuration
+    /// could make a member wrongly take itself for the only voter. At startup, this is the index of
+    /// the last committed configuration change; later, it is the index of the last removal of a
+    /// member. `None` once the check has been made.
     sole_voter_change: Option<LogIndex>,
     pre_vote: bool,
-    /// The last term in which this member stopped following its leader before the election timeout.
+    /// The last term in which `peer_exited` made this member stop following its leader before the
+    /// election timeout. This may happen only once per term.
     gave_up_leader_in: Term,
     log_check: log_check::LogCheck,
     acknowledged: BTreeMap<NodeId, acknowledged::Acknowledged>,
     limits: ByteLimits,
 }
 
-/// Ticks between the early elections of two voters; see [`Driver::campaign_in_turn`].
+/// When several voters notice at once that there is no leader, they start their elections this many
+/// ticks apart, to avoid a split vote; see [`Driver::campaign_in_turn`].
 const CAMPAIGN_TURN_TICKS: usize = 2;
-/// Number of ticks that an idle member without peers receives in one batch.
+/// Number of ticks that an idle member without peers may sleep through; see
+/// [`Driver::quiet_ticks`].
 const SOLE_QUIET_TICKS: usize = 100;
 
 impl Driver {
@@ -102,16 +109,19 @@ impl Driver {
         start::start(&options, recovered)
     }
 
-    /// Returns how many of the next ticks may be deferred. The caller must deliver any overdue
-    /// ticks before it passes another input.
+    /// Returns how many of the next ticks may be delivered late, so that the caller of an idle
+    /// member need not wake up for each tick. The caller must deliver any overdue ticks before it
+    /// passes another input.
     #[must_use]
     pub fn quiet_ticks(&self) -> usize {
         if self.node.leader().is_none() || !self.has_complete_log() {
-            // Ticks drive the election and the log check, so none may be late.
+            // Ticks drive the election, and the queries with which a restarted member checks its
+            // log for lost entries (`log_check`). So no tick may be late.
             0
         } else if !self.node.leads() {
-            // The other work of a tick, such as retrying a read, is useful only while messages
-            // arrive from the leader.
+            // A follower needs a punctual tick only for its election timeout. The other work of a
+            // tick, such as retrying a read, is useful only while messages arrive from the leader,
+            // and each message makes the caller deliver the overdue ticks.
             self.node.ticks_before_timeout()
         } else if self.has_peers()
             || self.has_unrecorded_commit()
@@ -164,8 +174,8 @@ impl Driver {
         self.run_log_check();
         self.campaign_if_sole_voter();
 
-        // Requests reach raft only here, so that all inputs since the last call share their
-        // messages and one write.
+        // Queued client requests are passed to raft only here, so that all requests since the last
+        // `drain` share their network messages and one log write.
         self.flush_conf_changes();
         self.pass_on_held_proposals();
         self.flush_proposals();
@@ -180,8 +190,9 @@ impl Driver {
             self.observe();
         }
 
-        // Finish what the loop left open: write the commit index if it cannot wait, release the
-        // committed entries, and request the entries and snapshots that raft found missing.
+        // Add the effects that do not come directly from a `Ready`: write the commit index if it
+        // cannot wait for the next write, pass committed entries on for applying, and request the
+        // entries and snapshots that raft needed for followers but did not find in memory.
         self.record_commit();
         self.release_apply();
         self.ask_for_entries();
@@ -219,12 +230,14 @@ impl Driver {
         self.reads.check_invariants();
     }
 
-    /// Whether raft may start an election. raft-rs asserts that the log of a new leader is durable
-    /// and that everything up to its applied index can be read.
+    /// Whether raft may start an election. raft-rs panics if the log of a new leader is not
+    /// durable. Before an election, it also reads the committed entries after its applied index,
+    /// and panics if they are gone, as they can be while a snapshot is installed.
     fn may_campaign(&self) -> bool {
         let log_is_durable = self.writes.is_log_durable() && !self.node.has_unstable_entries();
-        // Only a sole voter needs a durable log at the start, because it wins at once. Any other
-        // candidate holds back the votes that it receives until its log is durable.
+        // Only a sole voter needs a durable log before the election starts, because it wins at
+        // once. Any other candidate keeps the votes that it receives in `held_votes` until its log
+        // is durable.
         !self.snapshots.is_installing()
             && (log_is_durable || !self.node.is_sole_voter())
             && self.may_become_candidate()
@@ -234,9 +247,10 @@ impl Driver {
         self.tick_log_check();
         self.remember_acknowledgements();
 
-        // A tick may start an election. While the log check forbids an election, the timer still
-        // runs, so that this member forgets a silent leader and can vote for another member. If
-        // only a snapshot or a pending write is the obstacle, the timer stands still.
+        // A tick may start an election, which this member is not always allowed to do. If the
+        // reason is that its data may be outdated (`log_check`), the election timer still runs, so
+        // that this member forgets a silent leader and can vote for another member. If the only
+        // reason is a snapshot installation or a pending write, the timer stands still.
         if self.node.leads() || self.may_campaign() {
             self.node.tick();
         } else if !self.may_become_candidate() {
@@ -277,11 +291,13 @@ impl Driver {
         }
     }
 
-    /// Stops following a leader that has exited or was removed, and asks for pre-votes without
-    /// waiting for the election timeout. Followers that also noticed this grant the pre-votes. A
-    /// follower that still receives heartbeats from the leader refuses, and the leader's next
-    /// heartbeat makes this member follow it again. This happens at most once per term, so that
-    /// wrong hints cannot cause repeated elections.
+    /// Handles a hint that the member `id` has exited or was removed. If `id` is the leader, this
+    /// member stops following it, and asks for pre-votes without waiting for the election timeout.
+    ///
+    /// Followers that got the same hint grant the pre-votes. If the hint is wrong, followers that
+    /// still receive the leader's heartbeats refuse, and the next heartbeat makes this member
+    /// follow the leader again. This member acts on at most one hint per term, so that wrong hints
+    /// cannot cause repeated elections.
     fn peer_exited(&mut self, id: NodeId) {
         let was_leader = self.node.follows() && self.node.leader() == Some(id);
         // The hint may be wrong. Without pre-votes, the election would raise the term and depose a
@@ -297,12 +313,13 @@ impl Driver {
         self.campaign_in_turn(id);
     }
 
-    /// Asks for pre-votes before the election timeout. Called when there is no leader and the
-    /// member `other` cannot become the next leader. All members notice this at about the same
-    /// time, and two candidates in the same tick would split the votes. Therefore the voters take
-    /// turns by ID, two ticks apart.
+    /// Shortens the election timer, because there is no leader and the member `other` cannot become
+    /// the next leader. All voters notice the lack of a leader at about the same time, and two
+    /// candidates in the same tick would split the votes. Therefore the voters except `other` ask
+    /// for pre-votes in the order of their IDs, two ticks apart.
     fn campaign_in_turn(&mut self, other: NodeId) {
-        // A change of leader draws a new election timeout, so handle it before setting the timer.
+        // `observe` picks a new random election timeout when the leader has changed. It must run
+        // first, because the timer is set relative to that timeout.
         self.observe();
 
         let earlier = self.node.voters().into_iter().filter(|&id| id < self.id && id != other);

@@ -1,7 +1,7 @@
 //! The raft state machine of one member, as inputs and effects.
 //!
-//! Owns:       the raft state, the end of the log in memory, the read rounds and the order of
-//!             effects.
+//! Owns:       the raft state, the newest log entries in memory, the pending linearizable reads and
+//!             the order of effects.
 //! Uses:       raft-rs 0.7 for the algorithm, `proto::raftpb` for the wire types, `membership` for
 //!             the context of configuration changes.
 //! Never:      I/O, clocks, threads, randomness from the system (raft-rs uses some; `jitter`

@@ -24,7 +24,7 @@ use evicted::Evicted;
 
 /// Memory used by an entry in addition to its data.
 const ENTRY_OVERHEAD_BYTES: u64 = 96;
-/// Capacity for this many entries is retained even if fewer are in memory.
+/// When the in-memory log releases unused memory, it keeps room for at least this many entries.
 const CAPACITY_KEPT: usize = 4096;
 
 /// The position of a log's last entry. Positions are ordered as raft compares the logs of
@@ -36,21 +36,24 @@ pub(crate) struct LogEnd {
 }
 
 impl LogEnd {
-    /// Takes the numbers from a message, an entry or a snapshot.
+    /// Wraps a raw term and index, as found in a message, an entry or a snapshot.
     pub(crate) fn new(term: u64, index: u64) -> Self {
         Self { term: Term(term), index: LogIndex(index) }
     }
 }
 
-/// The log since the last compaction.
+/// The log since the last compaction, as raft-rs reads it. Only the newest entries are in memory.
+/// Older entries are *evicted*: their data is only in the WAL, and only their terms and approximate
+/// sizes are kept here.
 pub(crate) struct MemoryLog {
     initial: RaftState,
     /// The last compacted entry.
     base: LogEnd,
     evicted: Evicted,
-    /// The index before `entries`; at least `base.index`.
+    /// The index just before the first entry in `entries`; at least `base.index`.
     last_evicted: LogIndex,
-    /// Evicted entries that were read from the files, while raft sends them.
+    /// Evicted entries that were read back from the WAL for a follower. They are held only while
+    /// raft builds the appends for that follower.
     lent: Vec<Entry>,
     /// Whether raft has asked for evicted entries that were not in `lent`.
     has_missed: Cell<bool>,
@@ -97,7 +100,7 @@ impl MemoryLog {
     }
 
     /// Returns the size in bytes of the entries after `index`. The result may be slightly too high
-    /// if that entry was evicted.
+    /// if some of them are evicted, because the sizes of evicted entries are only approximate.
     pub(crate) fn bytes_after(&self, index: LogIndex) -> u64 {
         self.end_offset - self.offset_after(index.max(self.base.index))
     }
@@ -155,8 +158,9 @@ impl MemoryLog {
             return;
         }
 
-        // Evict first, so that the term of the new base is always found in `evicted`. The sizes of
-        // compacted entries are not needed, hence the maximum spacing.
+        // Evict first, so that the term of the last compacted entry is always found in `evicted`.
+        // The sizes of compacted entries are not needed, so `u64::MAX` tells `evict` to record as
+        // few byte offsets as possible.
         self.evict(index, u64::MAX);
         self.base = LogEnd { term: self.evicted.term(index), index };
 
@@ -177,7 +181,8 @@ impl MemoryLog {
             self.evicted.push(self.last_evicted, Term(entry.term), offset, spacing_bytes);
         }
 
-        // Return the memory of a past burst. The slack avoids reallocating after every eviction.
+        // A burst of writes may have grown the queues, so release their unused capacity. Some spare
+        // capacity is kept, to avoid reallocating after every eviction.
         let wanted = CAPACITY_KEPT.max(2 * self.entries.len());
         if self.entries.capacity() > 2 * wanted {
             self.entries.shrink_to(wanted);
@@ -195,12 +200,12 @@ impl MemoryLog {
         }
     }
 
-    /// Returns the index up to which entries must be evicted so that at most `bytes` bytes remain
-    /// in memory up to the index `last`.
+    /// Returns the index up to which entries must be evicted so that, of the entries up to and
+    /// including `last`, at most `bytes` bytes stay in memory. Entries after `last` do not count.
     pub(crate) fn index_leaving_before(&self, last: LogIndex, bytes: u64) -> LogIndex {
         let from = self.offset_after(last.max(self.last_evicted)).saturating_sub(bytes);
-        // Eviction follows each apply, so only a few entries at the front exceed the limit, and a
-        // linear scan is faster than a binary search.
+        // The driver evicts whenever the applied index advances, so only a few entries at the front
+        // exceed the limit, and a linear scan is faster than a binary search.
         let excess = self.offsets.iter().take_while(|offset| **offset < from).count();
         LogIndex(self.last_evicted.0 + excess as u64)
     }
@@ -212,12 +217,14 @@ impl MemoryLog {
         next.map_or(self.last_evicted, previous)
     }
 
-    /// Provides raft with these evicted entries, in place of those provided before.
+    /// Makes evicted entries that were read back from the WAL available to raft, until the next
+    /// call replaces them.
     pub(crate) fn lend(&mut self, entries: Vec<Entry>) {
         self.lent = entries;
     }
 
-    /// Returns whether raft has requested evicted entries since the last call.
+    /// Returns whether, since the last call, raft has asked for evicted entries and did not get
+    /// them.
     pub(crate) fn take_missed(&self) -> bool {
         self.has_missed.take()
     }
@@ -316,14 +323,16 @@ impl Storage for MemoryLog {
             return Ok(up_to_bytes(self.entries.range(range), max_bytes));
         }
 
-        // The entries are evicted. They are available only while the driver lends them.
+        // The entries are no longer in memory. They are available only if the driver has read them
+        // back from the WAL and passed them to `lend`.
         assert!(context.can_async(), "entry {low} is applied, so only a follower can need it");
         if let Ok(start) = self.lent.binary_search_by_key(&low.0, |entry| entry.index) {
             let lent = self.lent[start..].iter().take_while(|entry| entry.index < high.0);
             return Ok(up_to_bytes(lent, max_bytes));
         }
 
-        // The log does no I/O. The driver sees the flag, and has the entries read from the WAL.
+        // The log does no I/O. The driver finds this flag through `take_missed`, and asks its
+        // caller to read the entries from the WAL.
         self.has_missed.set(true);
         Err(StorageError::LogTemporarilyUnavailable.into())
     }

@@ -106,7 +106,7 @@ impl Node {
     }
 }
 
-/// The log, including what no `Ready` has returned yet.
+/// The log, including the entries that raft-rs has appended but not yet returned in a `Ready`.
 impl Node {
     pub(crate) fn first_index(&self) -> LogIndex {
         LogIndex(self.raw.raft.raft_log.first_index())
@@ -138,7 +138,7 @@ impl Node {
         !self.raw.raft.raft_log.unstable_entries().is_empty()
     }
 
-    /// The index of the received snapshot in the next `Ready`.
+    /// The index of a snapshot that raft has accepted, but not yet returned in a `Ready`.
     pub(crate) fn unstable_snapshot(&self) -> Option<LogIndex> {
         self.raw.raft.snap().map(|snapshot| LogIndex(snapshot.get_metadata().index))
     }
@@ -150,7 +150,8 @@ impl Node {
         translate::conf_state_out(&self.raw.raft.prs().conf().to_conf_state())
     }
 
-    /// The voters, ascending. The configuration is never joint.
+    /// The voters, ascending by ID. etcd does not use joint consensus, so there is only one set of
+    /// voters.
     pub(crate) fn voters(&self) -> Vec<NodeId> {
         self.conf_state().voters.into_iter().map(NodeId).collect()
     }
@@ -179,13 +180,14 @@ impl Node {
         self.raw.raft.has_pending_conf()
     }
 
-    /// Applies a committed change, before any later entry. Fails if no voter would remain.
+    /// Applies a committed configuration change to raft. Must be called before any later entry is
+    /// reported as applied. Fails if no voter would remain.
     pub(crate) fn apply_conf_change(&mut self, change: &eraftpb::ConfChange) -> raft::Result<()> {
         self.raw.apply_conf_change(change).map(drop)
     }
 }
 
-/// The cycle of a `Ready`, in order.
+/// The steps of processing a `Ready`, in the order in which the driver calls them.
 impl Node {
     pub(crate) fn has_ready(&self) -> bool {
         self.raw.has_ready()

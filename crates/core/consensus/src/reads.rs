@@ -17,17 +17,20 @@ use types::{NodeId, RequestId};
 
 use crate::jitter;
 
-/// Ticks after which a pending round is repeated. raft silently drops a round when there is no
-/// leader, and the network may lose one. etcd waits 500 ms.
+/// Ticks after which an unanswered read index request is repeated. raft silently drops the request
+/// when there is no leader, and the network may lose it. etcd waits 500 ms.
 const READ_RETRY_TICKS: usize = 5;
-/// Limit for pending rounds. Further reads wait, and share the next round.
+/// Limit for the batches of reads (*rounds*) that wait for a read index. Further reads are queued,
+/// and share the next read index request.
 const ROUNDS_MAX: usize = 4;
 /// Limit for waiting reads; more are refused with `too many requests`.
 const READS_MAX: usize = 65_536;
 
-/// All pending reads.
+/// The linearizable reads that wait for a read index. Reads are batched into *rounds*, each of
+/// which shares one read index request. A request is identified by eight bytes, its *context*,
+/// which come back with the response.
 pub(crate) struct ReadRounds {
-    /// Reads that are in no round yet.
+    /// Reads for which no read index request has been sent yet.
     queued: Vec<RequestId>,
     rounds: VecDeque<Round>,
     /// Number of reads in `queued` and `rounds`.
@@ -40,8 +43,9 @@ pub(crate) struct ReadRounds {
     ticks: usize,
 }
 
-/// A batch of reads that share one read index request. The response to the context with the number
-/// `first`, or to any later context, completes these reads.
+/// A batch of reads that share one read index request. Requests are numbered, and `first` is the
+/// number of the first request that was sent for this batch. Any later request was also sent after
+/// these reads arrived, so its response completes them too.
 struct Round {
     first: u64,
     requests: Vec<RequestId>,
@@ -65,13 +69,15 @@ impl ReadRounds {
         dropped
     }
 
-    /// Starts a round for the queued reads, and returns its context.
+    /// Batches the queued reads into a new round, and returns the ID (*context*) to send in their
+    /// read index request. Returns `None` if no read is queued, or too many rounds are pending.
     pub(crate) fn start(&mut self) -> Option<[u8; 8]> {
         if self.queued.is_empty() || self.rounds.len() >= ROUNDS_MAX {
             return None;
         }
 
-        // The retry timer follows the oldest round, so new reads must not postpone it.
+        // The retry timer measures how long the oldest batch of reads has waited, so new reads must
+        // not reset it.
         if self.rounds.is_empty() {
             self.ticks = 0;
         }
@@ -81,13 +87,15 @@ impl ReadRounds {
         Some(self.issue())
     }
 
-    /// Counts a tick, and returns a new context when a round must be repeated.
+    /// Counts a tick. If reads have waited too long for a response, returns the ID (*context*) for
+    /// a new read index request.
     pub(crate) fn tick(&mut self) -> Option<[u8; 8]> {
         self.ticks += 1;
         if self.ticks < READ_RETRY_TICKS { None } else { self.retry() }
     }
 
-    /// Issues a new context for all pending reads.
+    /// Returns the ID (*context*) for a new read index request that covers all pending rounds, or
+    /// `None` if no read is pending.
     pub(crate) fn retry(&mut self) -> Option<[u8; 8]> {
         self.ticks = 0;
 

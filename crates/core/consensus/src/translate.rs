@@ -12,10 +12,12 @@ use bytes::{Buf, Bytes};
 use proto::raftpb;
 use raft::eraftpb;
 
-/// Marks a raft-rs entry whose data wraps a configuration change in etcd's encoding.
+/// The value of `Entry.context` that marks a raft-rs entry whose data is a wrapped configuration
+/// change; see [`CONTEXT_TAG`].
 const WRAPPED: &[u8] = &[1];
-/// Tag of `ConfChange.context`, the only field that the wrapper sets. A leader in raft-rs parses
-/// each proposed change, and would fail on etcd's numbers for the change types.
+/// The protobuf tag of raft-rs's `ConfChange.context`. A leader in raft-rs parses each proposed
+/// configuration change, but numbers the change types differently from etcd. So a proposed change
+/// is *wrapped*: etcd's bytes go into the `context` field of an otherwise empty raft-rs change.
 const CONTEXT_TAG: u8 = 0x22;
 
 /// Converts a message from the network; `None` when it contains an invalid proposal.
@@ -38,7 +40,8 @@ pub(crate) fn message_in(message: raftpb::Message) -> Option<eraftpb::Message> {
     }
     m.context = message.context;
 
-    // A leader in raft-rs parses proposed configuration changes, so they must be wrapped.
+    // A leader in raft-rs parses proposed configuration changes, and would misread etcd's encoding.
+    // So `proposed_entry` wraps them; see `CONTEXT_TAG`.
     let entries: Option<Vec<_>> = if proposal {
         message.entries.into_iter().map(proposed_entry).collect()
     } else {
@@ -79,9 +82,9 @@ pub(crate) fn message_out(mut message: eraftpb::Message) -> Option<raftpb::Messa
     })
 }
 
-/// Whether the message is a vote request or response. raft-rs adds its commit index and the term of
-/// that index to such messages. The wire format carries both in fields that etcd leaves empty and
-/// ignores.
+/// Whether the message is a vote request or response. raft-rs adds the sender's commit index, and
+/// the term of the entry at that index, to these messages. On the wire, the two values travel in
+/// `commit` and `reject_hint`, which Go's etcd leaves empty and ignores in vote messages.
 fn is_about_votes(message_type: raftpb::MessageType) -> bool {
     use raftpb::MessageType::{PreVote, PreVoteResp, Vote, VoteResp};
     matches!(message_type, Vote | VoteResp | PreVote | PreVoteResp)
@@ -101,7 +104,8 @@ pub(crate) fn entry_in(entry: raftpb::Entry) -> eraftpb::Entry {
     e
 }
 
-/// Converts an entry from raft-rs, whether or not its data is wrapped.
+/// Converts an entry from raft-rs. A configuration change that [`conf_change_entry`] has wrapped is
+/// restored to etcd's encoding.
 pub(crate) fn entry_out(entry: eraftpb::Entry) -> raftpb::Entry {
     let entry = unwrap_entry(entry);
     raftpb::Entry {

@@ -17,7 +17,8 @@ use super::*;
 pub(super) struct Acknowledged {
     /// The last committed entry that the other member has acknowledged.
     committed: LogEnd,
-    /// ID of the process run in which the other member last sent a query about logs.
+    /// Identifies the process of the other member that last sent a log check query. A query with a
+    /// different ID shows that the member has restarted.
     run_id: Option<RunId>,
 }
 
@@ -30,7 +31,9 @@ impl Driver {
 
         self.acknowledged.retain(|id, _| self.node.has_member(*id));
         for (id, progress) in self.node.peers() {
-            // A later leader may overwrite an uncommitted entry, so its absence proves no loss.
+            // Only committed entries are recorded. A later leader may overwrite an uncommitted
+            // entry, so a member that no longer has an uncommitted entry has not necessarily lost
+            // data.
             let index = progress.matched.min(self.node.committed());
             let known = self.acknowledged.entry(id).or_default();
             if index > known.committed.index {
@@ -39,8 +42,9 @@ impl Driver {
         }
     }
 
-    /// Handles the query of a restarted member whose log ends at `index`. If this member leads,
-    /// raft forgets how far that member's log matched, and probes it again.
+    /// Handles the log check query of the restarted member `id`, whose log ends at `index`. The
+    /// restarted member may have lost entries. So if this member leads, raft forgets how far the
+    /// restarted member's log matched, and probes that log again.
     ///
     /// The record in `self.acknowledged` is kept. Returns that record: the last committed entry
     /// that the member had acknowledged, or index 0 if none is known.
@@ -57,8 +61,9 @@ impl Driver {
         // Save the member's progress before it is reset below.
         self.remember_acknowledgements();
 
-        // The query is repeated at every tick. Only the first query of a run resets the progress;
-        // a later one would discard acknowledgements from after the restart.
+        // The restarted member repeats its query at every tick. Only the first query after each
+        // restart resets the progress, because another reset would discard acknowledgements from
+        // after the restart.
         let known = self.acknowledged.entry(id).or_default();
         let is_new_run = known.run_id.replace(run_id) != Some(run_id);
         if is_new_run && self.node.leads() {

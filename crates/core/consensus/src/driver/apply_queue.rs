@@ -6,7 +6,8 @@
 use super::*;
 use types::limits;
 
-/// Committed entries that wait until they fit into the window above the applied index.
+/// Committed entries that wait to be passed to the caller for applying. An entry waits while its
+/// index is more than `APPLIED_LAG_MAX` above the applied index.
 pub(super) struct ApplyQueue {
     entries: VecDeque<Entry>,
     applied: LogIndex,
@@ -45,8 +46,8 @@ impl ApplyQueue {
         self.outstanding.retain(|&outstanding| outstanding > index);
     }
 
-    /// Records that the caller has accepted or refused the configuration change at `index`; returns
-    /// false when no such response was expected.
+    /// Records that the caller has accepted or refused the configuration change at `index`. Returns
+    /// false if no configuration change at `index` was waiting for the caller's decision.
     pub(super) fn responded(&mut self, index: LogIndex) -> bool {
         self.outstanding.remove(&index)
     }
@@ -74,7 +75,8 @@ impl ApplyQueue {
         self.applied = index;
     }
 
-    /// Removes and returns the entries that fit into the window above the applied index.
+    /// Removes and returns the entries whose index is at most `APPLIED_LAG_MAX` above the applied
+    /// index. The caller must apply them next.
     pub(super) fn release(&mut self) -> Vec<Entry> {
         let window_end = self.applied.0 + limits::APPLIED_LAG_MAX;
         let count = self.entries.partition_point(|entry| entry.index <= window_end);

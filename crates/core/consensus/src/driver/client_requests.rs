@@ -14,10 +14,12 @@ use raft::eraftpb::MessageType;
 
 /// Limit for the proposals between two calls of `Driver::drain`; further proposals are rejected.
 const PROPOSALS_MAX: usize = 65_536;
-/// Limit for configuration changes that wait for an earlier one; further changes are rejected.
+/// Limit for the configuration changes that wait for an earlier change to be applied; further
+/// changes are rejected.
 const CONF_CHANGES_MAX: usize = 64;
 
-/// A configuration change that waits for an earlier one to be applied.
+/// A configuration change that is not proposed yet. A leader proposes a change only after the
+/// previous change is applied.
 pub(super) enum Change {
     /// A configuration change from a client of this member.
     Own(RequestId, ConfChange),
@@ -72,8 +74,9 @@ impl Driver {
             self.propose_normal(of_clients);
         }
 
-        // The backlog limit throttles clients. It does not apply to the leader's own proposals,
-        // such as lease revocations and checkpoints. raft-rs's limit on uncommitted bytes does.
+        // The limit on unapplied bytes (`is_backlog_full`) is meant to throttle clients, so the
+        // leader's own proposals, such as lease revocations and checkpoints, are exempt. They are
+        // still subject to raft-rs's limit on uncommitted bytes.
         if let RoleState::Leader(leader) = &mut self.role {
             let own = std::mem::take(&mut leader.proposals);
             self.propose_normal(own);
@@ -95,8 +98,8 @@ impl Driver {
             message.entries.iter().any(|entry| entry.entry_type != eraftpb::EntryType::EntryNormal);
 
         if !is_change {
-            // While the backlog is full, the proposal is dropped. To its sender, that looks like a
-            // lost message.
+            // While too many bytes wait to be applied, the proposal is dropped without a response.
+            // Its sender cannot tell this from a message that the network lost.
             if !self.is_backlog_full() {
                 self.pass_on(message);
             }

@@ -10,8 +10,9 @@
 use super::*;
 use crate::{Fetch, ProgressState};
 
-/// The in-memory tail may grow by this factor for a follower that is connected but slow. Otherwise,
-/// under full load, every brief lag would cause WAL reads.
+/// For a follower that is connected but slow, the applied entries in memory may grow to this
+/// multiple of `ByteLimits::tail_bytes`. Otherwise, under full load, every brief lag of a follower
+/// would make the leader read entries back from the WAL.
 const SLOW_FOLLOWER_TAILS: u64 = 8;
 
 /// The log remembers the byte offsets of some evicted entries, to estimate the size of a range.
@@ -19,7 +20,8 @@ const SLOW_FOLLOWER_TAILS: u64 = 8;
 const OFFSETS_PER_TAIL: u64 = 16;
 
 impl Driver {
-    /// Drops applied entries from memory, except for a tail that followers may still need.
+    /// Drops applied entries from memory, except for the newest (about `ByteLimits::tail_bytes`),
+    /// which followers may still need.
     pub(super) fn evict(&mut self) {
         let applied = self.apply.applied();
         let tail_bytes = self.limits.tail_bytes;
@@ -47,7 +49,8 @@ impl Driver {
         self.node.log_mut().evict(last, tail_bytes / OFFSETS_PER_TAIL);
     }
 
-    /// Requests the entries that raft did not find in memory.
+    /// Asks the caller to read entries from the WAL, if raft tried to send a follower entries that
+    /// are no longer in memory.
     pub(super) fn ask_for_entries(&mut self) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         if !self.node.log().take_missed() {
@@ -65,7 +68,7 @@ impl Driver {
             .map(|(id, progress)| (id, progress.next))
             .collect();
 
-        // Each follower has at most one fetch pending, of about the size of the tail.
+        // Each follower has at most one fetch pending, which reads about `tail_bytes` of entries.
         for (to, first) in behind {
             if leader.fetching.insert(to) {
                 let last = log.end_of_chunk(first, self.limits.tail_bytes);
@@ -86,7 +89,8 @@ impl Driver {
             return;
         }
 
-        // The WAL also holds entries that a later leader overwrote, which only their term reveals.
+        // The WAL also holds stale entries that a later leader overwrote. A stale entry has the
+        // same index as its replacement, so it can be recognised only by its term.
         let has_right_term = |entry: &Entry| {
             let index = LogIndex(entry.index);
             let is_compacted = index < self.node.first_index();
@@ -96,7 +100,8 @@ impl Driver {
         if is_complete && entries.iter().all(has_right_term) {
             self.node.send_appends(to, entries);
         } else {
-            // The entries cannot be read. Compact them, so that raft sends a snapshot instead.
+            // The WAL did not yield the right entries. Drop the requested range from the log, so
+            // that raft sends the follower a snapshot instead.
             self.node.log_mut().compact(last);
             self.node.send_appends(to, Vec::new());
         }

@@ -48,7 +48,8 @@ impl Outbox {
     }
 }
 
-/// Adds an append to the earlier one that it [`continues`].
+/// Merges the append `later` into `earlier`. The entries of `later` must directly follow those of
+/// `earlier`; see [`continues`].
 fn merge(earlier: &mut Message, mut later: Message) {
     earlier.entries.append(&mut later.entries);
     earlier.commit = later.commit;
@@ -69,9 +70,11 @@ impl Driver {
         self.limits = limits;
     }
 
-    /// Sets how many appends each follower may leave unacknowledged. A follower gets the maximum if
-    /// all its missing entries fit within the byte limit. Otherwise it gets as many full-size
-    /// appends as fit within that limit.
+    /// Sets how many appends each follower may leave unacknowledged. raft-rs limits only the number
+    /// of appends in flight, so the byte limit `ByteLimits::in_flight_bytes` is converted to a
+    /// number. If all entries that a follower lacks fit within the byte limit, the follower gets
+    /// the default, `RAFT_INFLIGHT_MAX`. Otherwise it gets as many full-size appends as fit within
+    /// the byte limit.
     pub(super) fn limit_appends_in_flight(&mut self) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let bytes_max = self.limits.in_flight_bytes;
@@ -106,7 +109,8 @@ impl Driver {
     }
 
     /// Whether a follower has so many committed but unapplied entries that it must refuse appends.
-    /// Uncommitted entries do not count, because committing them may require further appends.
+    /// Uncommitted entries do not count, because the follower may need further appends before it
+    /// can commit and apply them. If it refused those appends, its backlog would never shrink.
     pub(super) fn is_apply_far_behind(&self) -> bool {
         let log = self.node.log();
         let uncommitted = log.bytes_after(self.committed());

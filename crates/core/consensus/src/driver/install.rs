@@ -17,11 +17,12 @@ use proto::raftpb::SnapshotMetadata;
 #[derive(Default)]
 pub(super) struct Snapshots {
     incoming: Incoming,
-    /// Index of the last received snapshot. raft's configuration is at least as recent as this
-    /// snapshot.
+    /// Index of the last received snapshot. raft adopts a snapshot's configuration on receipt, so
+    /// configuration changes up to this index must not be applied to raft again.
     floor: LogIndex,
-    /// The configuration before that snapshot. The caller may still be applying older configuration
-    /// changes, which are then applied to this copy instead of raft's configuration.
+    /// The configuration that the last received snapshot replaced. The caller may still be applying
+    /// configuration changes from before the snapshot. Those changes are applied to this copy
+    /// instead of raft's configuration.
     replaced: ConfState,
     asked_for: Option<NodeId>,
 }
@@ -64,9 +65,9 @@ impl Snapshots {
         }
     }
 
-    /// Records that a snapshot is installed, and returns its index if its log record is durable
-    /// too. The confirmations of the record and of the installation come from different threads and
-    /// in any order.
+    /// Records that the snapshot at index `confirmed` is installed, and returns that index if the
+    /// snapshot's WAL record is known to be durable too. Different threads report the installation
+    /// and the durable record, so the two reports can arrive in either order.
     fn installed(&mut self, confirmed: LogIndex) -> Option<LogIndex> {
         match &mut self.incoming {
             Incoming::Persisting { index, installed, .. } if *index == confirmed => {
@@ -108,9 +109,10 @@ fn change_replaced(conf_state: &mut ConfState, change: &eraftpb::ConfChange) {
 impl Driver {
     /// Passes a snapshot to raft, which adopts its configuration at once if it accepts it.
     pub(super) fn receive_snapshot(&mut self, message: eraftpb::Message) {
-        // The caller may still be applying changes from before the snapshot, and needs the
-        // configuration that they belong to. If an earlier snapshot still waits for its `Ready`,
-        // that configuration is already saved.
+        // The caller may still be applying configuration changes from before the snapshot, and must
+        // be told the configuration after each change. So save the configuration before raft
+        // replaces it. If raft still holds an earlier snapshot that no `Ready` has returned yet,
+        // the configuration was already saved when the earlier snapshot arrived.
         let before =
             if self.node.unstable_snapshot().is_none() { Some(self.conf_state()) } else { None };
 
@@ -208,8 +210,9 @@ impl Driver {
             }
             self.conf_state()
         } else {
-            // A received snapshot has overtaken this change, so raft's configuration already
-            // contains it. The caller still needs the configuration as of `index`.
+            // A snapshot with a higher index arrived while the caller was applying this change, so
+            // raft's configuration already contains the change. The caller still needs the
+            // configuration as of `index`.
             if let Some(change) = change {
                 change_replaced(&mut self.snapshots.replaced, &change);
             }
@@ -233,12 +236,13 @@ impl Driver {
         self.removed = !is_member && (was_member || self.removed);
 
         if change.get_change_type() == eraftpb::ConfChangeType::RemoveNode {
-            // The removed member cannot lead any more, so this member does not wait for its
-            // heartbeats.
+            // If the removed member was the leader, its heartbeats will stop. Treat the removal
+            // like the exit of its process, so that an election starts before the election timeout.
             self.peer_exited(NodeId(change.node_id));
             self.last_removed = Some(NodeId(change.node_id));
-            // This member may be the only voter that is left. Keep a higher index from the start:
-            // it belongs to a later committed change, which must be applied before the check too.
+            // This member may be the only voter that is left, so have `campaign_if_sole_voter`
+            // check again. After a restart, the field may already hold the index of a later
+            // committed change. The higher index is kept, because the later change may add a voter.
             self.sole_voter_change = self.sole_voter_change.max(Some(index));
         }
 

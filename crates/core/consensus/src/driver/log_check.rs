@@ -41,24 +41,31 @@ use missing::Missing;
 
 /// Limit for the number of members whose replies are kept; larger than any real cluster.
 const MEMBERS_MAX: usize = 64;
-/// Limit for the number of terms that [`Driver::skip_terms`] skips.
+/// Upper bound for the random number of terms by which [`Driver::skip_terms`] raises the term.
 const SKIPPED_TERMS_MAX: u64 = 10_000;
-/// Election timeouts of silence after which another member's log no longer counts.
+/// A member that has not replied for this many election timeouts may never return. After that time,
+/// this member no longer requires candidates, or itself, to match the silent member's log.
 const SILENT_TIMEOUTS_MAX: usize = 2;
 
-/// The progress of the log check. It is computed each time, because learning of another voter can
-/// take the check back to the first phase.
+/// How far this member has come with checking, after its start, whether it has lost data. The phase
+/// is computed on demand and not stored, because learning of another voter can take the check back
+/// to the first phase.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// Vote requests wait.
+    /// Some voters have not reported their logs yet, so decisions on vote requests are postponed.
     AwaitingReplies,
-    /// Only candidates whose log is as good as the best reported one get this member's vote.
+    /// All voters have reported their logs, or the wait for them has ended. This member's own log
+    /// may be behind. It votes only for candidates whose log is at least as up to date as the
+    /// reported logs of all members that still reply.
     CatchingUp,
-    /// The reported logs no longer matter. The reported terms and missing entries still do.
+    /// This member's log has caught up with the reported logs. It still refuses its vote in a term
+    /// that another member had already reached, and to a candidate that lacks entries which this
+    /// member is known to have lost.
     Done,
 }
 
-/// The state of this member's query, which is sent once per tick.
+/// The state of the query in which this member asks the other voters for their term and the end of
+/// their log. The query is repeated once per tick until the check is finished.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Query {
     Due,
@@ -66,7 +73,8 @@ enum Query {
     Finished,
 }
 
-/// What another member's replies have shown.
+/// The term and the log position that another member has reported in its replies to this member's
+/// queries.
 struct PeerLog {
     /// The lowest term and the lowest log end that the other member has reported, normally those of
     /// its first reply.
@@ -76,7 +84,8 @@ struct PeerLog {
     heard: usize,
 }
 
-/// The queries about logs and the replies to them, for one process run of a member.
+/// The state of the check, made after each start, of whether this member has lost entries or votes.
+/// The member asks the other voters about their logs, and compares the replies with its own log.
 pub(super) struct LogCheck {
     run_id: RunId,
     /// Number of ticks to wait for members that do not reply to the query.
@@ -85,7 +94,8 @@ pub(super) struct LogCheck {
     /// Index of the entry that must be applied before this member knows the configuration.
     members_from: LogIndex,
     query: Query,
-    /// Whether this member must stay passive, because it may not belong to this cluster.
+    /// Whether this member ignores raft messages and starts no election, because its data may not
+    /// belong to this cluster; see [`Driver::become_passive`].
     is_passive: bool,
     replies: BTreeMap<NodeId, PeerLog>,
     /// Voters that are known only from the replies of other members.
@@ -94,10 +104,12 @@ pub(super) struct LogCheck {
     /// it.
     early_requests: BTreeMap<NodeId, eraftpb::Message>,
     missing: Option<Missing>,
-    /// The end of a corrupt log that this member discarded. Kept until the new log reaches that
-    /// position.
+    /// The last entry of a corrupt log that this member discarded in order to be repaired. The
+    /// member may have acknowledged the discarded entries, so it refuses candidates whose log ends
+    /// earlier. Cleared when the new log reaches this position.
     given_up: Option<LogEnd>,
-    /// An entry that the start check found to be committed; see [`Driver::expect_entry`].
+    /// An entry that is known to be committed, from what the caller learned before raft started.
+    /// Every leader must have this entry; see [`Driver::expect_entry`].
     expected: LogEnd,
     skips_terms_when_admitted: bool,
 }
@@ -149,8 +161,10 @@ impl LogCheck {
             return;
         }
 
-        // The check only has to cover what this member promised before its start, and the first
-        // reply does that. So later replies may lower the values, but never raise them.
+        // The check has to cover only the entries that this member acknowledged, and the votes that
+        // it cast, before its start. The peer's first reply already covers them; a higher term or a
+        // longer log in a later reply arose after the start. So later replies may lower the stored
+        // values, but never raise them.
         let heard = self.ticks;
         let response = self.replies.entry(from).or_insert(PeerLog { term, end, heard });
         response.term = response.term.min(term);
@@ -171,17 +185,24 @@ impl Driver {
             && self.node.log_end() >= *expected
     }
 
-    /// Tells a member that has just started that this entry is committed. The member then votes
-    /// for no candidate that lacks the entry, and does not campaign without it.
+    /// Tells a member that has just started that the entry with this term and index is committed.
+    /// The member then votes for no candidate that lacks the entry, and does not campaign without
+    /// it.
     pub fn expect_entry(&mut self, (term, index): (Term, LogIndex)) {
         self.log_check.expected = LogEnd { term, index };
     }
 
-    /// Raises the term of a member that has just started by a random amount. If a majority with old
-    /// data reused a term, raft could not tell the new entries of that term from the original ones.
+    /// Raises the term of a member that has just started by a random amount.
+    ///
+    /// Suppose that a majority of the members starts from old copies of their data. They could
+    /// elect a leader in a term that the cluster has already used, and write different entries with
+    /// the same term and index as the original entries. Raft could not tell the two logs apart. A
+    /// random jump makes the reuse of a term unlikely.
     pub fn skip_terms(&mut self) {
-        // A member that was restored from a snapshot stays passive until a peer admits it, and is
-        // recognised by still being in the bootstrap term. So it skips terms only once admitted.
+        // A member that was restored from a snapshot must not take part in raft until a peer has
+        // confirmed that it may (`Input::Admitted`). The caller recognises a restored member by its
+        // term, which is still the bootstrap term. Raising the term would hide the restore, so it
+        // is postponed until `Input::Admitted`.
         if self.node.term() > Term::BOOTSTRAP || !self.has_peers() {
             self.raise_term();
         } else {
@@ -194,8 +215,9 @@ impl Driver {
         self.node.become_follower(Term(self.node.term().0 + 1 + count));
     }
 
-    /// Tells a member that has just started that it once had a log up to this entry, in a cluster
-    /// of `voters`. It votes as if it still had that log.
+    /// Tells a member that has just started that it has discarded a corrupt log, which ended at
+    /// `term` and `index`, in a cluster of `voters`. The member may have acknowledged the discarded
+    /// entries, so it votes as if it still had the old log.
     pub fn recall_log(&mut self, term: Term, index: LogIndex, voters: &[NodeId]) {
         self.log_check.given_up = Some(LogEnd { term, index });
         self.log_check.reported_voters.extend(voters.iter().take(MEMBERS_MAX));
@@ -209,9 +231,12 @@ impl Driver {
             && self.node.term() >= self.log_check.last_term()
     }
 
-    /// Makes this member ignore all messages except those of the log check, and start no election,
-    /// until [`Input::Admitted`]. Its data may come from another cluster history, which the log
-    /// alone does not show.
+    /// Makes this member ignore all messages except queries about logs and their replies, and start
+    /// no election, until [`Input::Admitted`].
+    ///
+    /// This is for a member that was restored from a snapshot. If the other members were not
+    /// restored with it, its log is not an older state of their log, but comparing terms and
+    /// indexes would not reveal the difference.
     pub fn become_passive(&mut self) {
         self.log_check.is_passive = true;
     }
@@ -253,8 +278,9 @@ impl Driver {
         }
         self.depose_leader_if_outdated();
 
-        // This member must not vote or become a candidate in a term that the other members had
-        // already reached before it was started.
+        // This member may have voted, and lost the record of its vote, in any term that the other
+        // members had reached before it was started. It may campaign only in a later term, so it
+        // moves up to the highest reported term.
         let last_term = self.log_check.last_term();
         let has_no_leader = self.node.leader().is_none();
         if self.phase() == Phase::Done && has_no_leader && self.node.term() < last_term {
@@ -321,21 +347,24 @@ impl Driver {
     pub(super) fn receive_log_message(&mut self, message: &Message) -> bool {
         let Some(decoded) = LogMessage::decode(message) else { return false };
         if !admit::is_addressed(self.id.0, message) {
-            // The caller treats it like any other message with a wrong sender or recipient.
+            // `receive` goes on to `admit::admits`, which makes the same check and refuses the
+            // message.
             return false;
         }
 
         let LogMessage { from, term, end, run_id, kind } = decoded;
         match kind {
             Kind::Query => self.reply(from, run_id, end),
-            // A late reply to an earlier run does not cover what this member promised since.
+            // The reply answers a query from before this member's last restart. It may be older
+            // than entries that this member acknowledged, or votes that it cast, after that query.
             Kind::Reply { .. } if run_id != self.log_check.run_id => {}
             Kind::Reply { acknowledged, voters } => {
                 self.log_check.note_voters(voters);
                 self.log_check.note_log(from, term, end);
 
-                // The peer reports how far this member had acknowledged its entries. If the log
-                // ends earlier, this member has lost entries. Only a heartbeat carries a term here.
+                // The peer reports the last committed entry that this member had acknowledged to
+                // it. If this member's log ends earlier, this member has lost entries. The argument
+                // `None` says that the evidence is a reply, and not a leader's heartbeat.
                 self.record_missing(from, acknowledged, None);
                 self.run_log_check();
             }
@@ -344,10 +373,12 @@ impl Driver {
     }
 
     fn reply(&mut self, to: NodeId, run_id: RunId, their_end: LogEnd) {
-        // The asking member refuses every candidate whose log is behind the best reported log. If
-        // that log belongs to a learner or a removed member, no candidate may ever match it, so
-        // such a member does not report it. While this member is still replaying its configuration
-        // changes, it does not know whether it is a voter, and replies.
+        // The asking member refuses every candidate whose log is behind the most up-to-date
+        // reported log. A learner or a removed member cannot become a candidate. If it reported a
+        // log that is ahead of all voters' logs, the asking member would refuse everybody. So a
+        // non-voter stays silent if its log is ahead of the asking member's log. A member that is
+        // still replaying its configuration changes does not know yet whether it is a voter, and
+        // replies.
         let cannot_lead = self.other_voters().is_some() && !self.node.is_voter();
         if cannot_lead && self.node.log_end() > their_end {
             return;

@@ -10,19 +10,23 @@ use super::*;
 use crate::admit::{self, Local};
 use raft::eraftpb::MessageType;
 
-/// Limit for held votes, larger than any real cluster; further votes are dropped.
+/// Limit for the votes that wait until this member's log is durable. It is larger than any real
+/// cluster; further votes are dropped.
 const HELD_VOTES_MAX: usize = 64;
 
 impl Driver {
     /// Checks a message from the network, and passes it to its handler unless it must be dropped
     /// or held back.
     pub(super) fn receive(&mut self, message: Message) {
-        // While the record of a received snapshot is not durable, raft gets no messages.
+        // Drop all messages while the WAL record of a received snapshot is being written. `drain`
+        // takes no `Ready` from raft during that time.
         if self.snapshots.is_persisting() {
             return;
         }
 
-        // Messages of the log check are not meant for raft. A passive member handles only these.
+        // Queries about logs and their replies (`log_check`) are not meant for raft. A member that
+        // was restored from a snapshot handles no other message until a peer has confirmed that it
+        // may take part; see `become_passive`.
         if self.receive_log_message(&message) || self.is_passive() {
             return;
         }
@@ -36,8 +40,8 @@ impl Driver {
             if self.conflicts_with_committed(&message) {
                 return;
             }
-            // Unapplied entries stay in memory, so a follower that applies too slowly takes no
-            // more. The leader sends them again, as after a lost message.
+            // Unapplied entries cannot be dropped from memory, so a follower that applies too
+            // slowly ignores further entries. The leader sends them again, as after a lost message.
             if !message.entries.is_empty() && self.is_apply_far_behind() {
                 return;
             }
@@ -51,8 +55,9 @@ impl Driver {
             // Only one snapshot is installed at a time, so a second one is dropped. If the snapshot
             // being installed turns out to be too old, the leader sends another one.
             MessageType::MsgSnapshot if self.snapshots.is_installing() => return,
-            // The leader asks this member to take over, but no election may start yet. If the log
-            // check is the obstacle, `lead_if_asked` starts the election later.
+            // The leader transfers its leadership to this member, but this member may not start an
+            // election yet. If it is still checking its log for lost entries after a restart,
+            // remember the request, so that `lead_if_asked` starts the election later.
             MessageType::MsgTimeoutNow if !self.may_campaign() => {
                 if !self.may_become_candidate() && Term(message.term) == self.node.term() {
                     self.asked_to_lead = Some(Term(message.term));
@@ -99,9 +104,11 @@ impl Driver {
         }
     }
 
-    /// Passes an append to raft. If the append only advances the commit index, the response is
-    /// redundant and is dropped. A leader that is still waiting for an acknowledgement resends the
-    /// append; that copy advances nothing, so it gets a response.
+    /// Passes an append to raft, and saves a message where possible: if the append has no entries
+    /// and only advances the commit index, the response tells the leader nothing new, and is
+    /// dropped. If the leader does need a response, because an earlier acknowledgement was lost, it
+    /// sends the append again. The second append does not advance the commit index, so its response
+    /// is sent.
     fn receive_append(&mut self, message: eraftpb::Message) {
         let is_empty = message.entries.is_empty();
         let commit = self.node.committed();
@@ -118,7 +125,9 @@ impl Driver {
         }
     }
 
-    /// Checks whether a refused message proves that acknowledged entries are missing.
+    /// Checks whether a message that `admit` refused proves that this member has lost entries. A
+    /// heartbeat's commit index never exceeds what the receiver has acknowledged, so a commit index
+    /// beyond the end of this member's log proves a loss.
     fn learn_from_refused(&mut self, message: &Message) {
         let local = self.local();
         if message.message_type == raftpb::MessageType::Heartbeat
@@ -137,8 +146,9 @@ impl Driver {
         let node = &self.node;
         let last = self.node.committed();
 
-        // The message shows the leader's log at its entries and at one anchor: the end of the
-        // snapshot, or the entry before the appended ones.
+        // The message reveals the leader's term at the index of each of its entries, and at one
+        // more position, `anchor`: the last entry that the snapshot covers, or the entry before the
+        // appended entries.
         let metadata = message.snapshot.as_ref().map(|snapshot| &snapshot.metadata);
         let snapshot = metadata.filter(|metadata| metadata.index > 0);
         let anchor = match snapshot {
@@ -149,8 +159,9 @@ impl Driver {
 
         // Compare only up to the commit index. A leader may overwrite any later entry.
         let differs = |theirs: &LogEnd| match node.term_at(theirs.index) {
-            // Term 0 means that the entry is compacted, so its term is unknown. But that term
-            // cannot be later than the term of the last entry.
+            // `term_at` returns 0 for a compacted entry, whose term is unknown. But terms never
+            // decrease along a log, so the logs certainly differ if the leader's term at this index
+            // is later than the term of this member's last entry.
             Term(0) => theirs.term > node.log_end().term,
             own => own != theirs.term,
         };
@@ -194,7 +205,7 @@ impl Driver {
         }
 
         // The leader's request is valid only in the term in which it was made. The original
-        // `MsgTimeoutNow` is gone, so build an equal message for raft.
+        // `MsgTimeoutNow` was not kept, so build the same message again for raft.
         if self.asked_to_lead.take() == Some(self.node.term()) && self.node.follows() {
             let mut message = eraftpb::Message::default();
             message.set_msg_type(MessageType::MsgTimeoutNow);
@@ -205,7 +216,8 @@ impl Driver {
         }
     }
 
-    /// Counts the held votes, now that the log is durable.
+    /// Passes raft the votes that were held back while the log was being written, if the log is
+    /// durable by now.
     pub(super) fn deliver_held_votes(&mut self) {
         if self.writes.is_log_durable() {
             for vote in std::mem::take(&mut self.held_votes) {

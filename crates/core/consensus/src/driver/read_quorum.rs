@@ -1,9 +1,10 @@
 //! Confirms the leadership with a quorum for each read index request.
 //!
 //! A *round* is one heartbeat to every follower. The leader numbers its rounds, and followers send
-//! the number back. raft-rs would use the context of the read request instead. But a request can
-//! arrive twice, and then late responses to the first copy would confirm the second copy, along
-//! with all requests queued before it.
+//! the number back. raft-rs would instead put the read request's own ID (its *context*) into the
+//! heartbeats. But a request can arrive twice. Late responses to the heartbeats for the first copy
+//! would then confirm the second copy, and all requests queued before it, although the leader may
+//! have been deposed in between.
 //!
 //! Owns:       the unconfirmed requests; the last round that each member has responded to.
 //! Invariants: a read index is used only if a quorum was in the leader's term, or an earlier one,
@@ -12,13 +13,16 @@
 
 use super::*;
 
-/// Limit for unconfirmed requests. Further ones are dropped, and their senders retry them.
+/// Limit for the read index requests that wait for a quorum. Further requests are dropped, and
+/// their senders retry them.
 const REQUESTS_MAX: usize = 4096;
 
-/// The rounds of heartbeats in one term.
+/// The read index requests that wait until a quorum confirms that this member still leads. For that
+/// confirmation, the leader sends a numbered heartbeat to every follower (a *round*), and the
+/// followers send the number back. The numbering restarts in each term.
 #[derive(Default)]
 pub(super) struct ReadQuorum {
-    /// Oldest first.
+    /// The waiting requests, oldest first.
     requests: VecDeque<Request>,
     /// Number of the last round that was sent; the first has number 1.
     last_round: u64,
@@ -30,7 +34,8 @@ struct Request {
     from: NodeId,
     context: Bytes,
     index: LogIndex,
-    /// The first round that is sent after the request has arrived.
+    /// Number of the first round of heartbeats that is sent after this request arrived. Only
+    /// responses to that round or a later round confirm the request.
     round: u64,
 }
 
@@ -56,14 +61,17 @@ impl Driver {
             return self.deliver(message);
         };
 
-        // Earlier leaders may have committed any entry before the first one of this term.
+        // A new leader's commit index may be too low: earlier leaders may have committed any entry
+        // before this leader's first entry. So the read index is at least the index of that first
+        // entry.
         let index = committed.max(leader.first_index);
         let context = message.entries[0].data.clone();
         let request = Request { from, context, index, round: leader.reads.last_round + 1 };
 
         // If the leader and the sender form a quorum, as with three voters, no heartbeats are
         // needed. A follower that has moved to a later term drops the response. So if the follower
-        // uses the response, both members were still in this term after the read began.
+        // uses the response, a quorum was still in this term after the read began, and no later
+        // leader can have committed a write before the read.
         let can_respond_at_once = is_quorum && index == committed;
         if can_respond_at_once {
             self.respond_to_read(request);
@@ -75,14 +83,17 @@ impl Driver {
 
     /// Whether this member and the sender of a request are a quorum.
     fn is_quorum_with(&self, sender: NodeId) -> bool {
-        // A restarted member may have lost data, and with it the knowledge of a later term. Its
-        // match index is reset then, and it counts again once it has acknowledged an append.
+        // A restarted sender may have lost data, and may have forgotten that it has already voted
+        // in a later term. The leader sets a restarted member's match index to 0. The sender counts
+        // towards a quorum again only after it has acknowledged an append.
         let is_known =
             self.node.progress(sender).is_some_and(|progress| progress.matched > LogIndex(0));
         is_known && self.node.is_quorum([self.id, sender])
     }
 
-    /// Counts a response to a numbered round of this term. Any other response goes to raft.
+    /// Handles a heartbeat response. If it answers a numbered heartbeat that this leader sent in
+    /// this term to confirm reads, it counts towards the quorum for those reads. Any other response
+    /// goes to raft.
     pub(super) fn receive_heartbeat_response(&mut self, response: eraftpb::Message) {
         let from = NodeId(response.from);
 
@@ -93,8 +104,9 @@ impl Driver {
             && round <= reads.last_round
             && self.node.has_member(from)
         {
-            // Raft does not get this response, because it would send an append for each one. It
-            // must still learn that the member is alive, or the leader could step down.
+            // Raft does not get this response, because raft answers each heartbeat response of a
+            // lagging follower with an append. Raft must still learn that the member is alive, or
+            // the leader could step down for lack of a quorum.
             self.node.mark_active(from);
 
             // Responses may arrive out of order.
@@ -105,7 +117,8 @@ impl Driver {
         }
     }
 
-    /// Starts one round for all new requests, and responds to those that are confirmed.
+    /// Sends one round of heartbeats for all read index requests that arrived since the last round.
+    /// Then responds to the requests for which a quorum has confirmed this member's leadership.
     pub(super) fn confirm_reads(&mut self) {
         let RoleState::Leader(Leader { reads, .. }) = &self.role else { return };
         if reads.requests.back().is_some_and(|last| last.round > reads.last_round) {
@@ -117,7 +130,8 @@ impl Driver {
         }
     }
 
-    /// Sends heartbeats with a new number if any request waits.
+    /// Sends every follower a heartbeat with a new round number, if any read index request waits
+    /// for confirmation.
     pub(super) fn start_round(&mut self) {
         let RoleState::Leader(Leader { reads, .. }) = &mut self.role else { return };
         if reads.requests.is_empty() {
@@ -150,7 +164,8 @@ impl Driver {
     }
 
     fn respond_to_read(&mut self, Request { from, context, index, .. }: Request) {
-        // A follower takes the read index as a commit index.
+        // A follower may advance its commit index to the read index in the response, so the read
+        // index must be committed.
         assert!(index <= self.committed(), "read index {index} is not committed");
 
         if from == self.id {

@@ -31,19 +31,23 @@ pub(super) struct Writes {
     /// raft, because the entries that they stored may no longer be those in raft's log.
     overwrite: u64,
     /// Number of the last write with a new term or vote; `ballot` holds that term and vote.
+    /// Messages that rely on the term or vote wait until this write is durable.
     ballot_number: u64,
     ballot: (Term, NodeId),
-    /// The last write that records the commit of a member's removal. Nothing is applied until this
-    /// write is durable. Otherwise the removed member could be told to stop, while this member
-    /// could lose the commit in a crash and then wait forever for the removed member's vote.
+    /// Number of the last write that records the commit of a member's removal. Nothing is applied
+    /// until this write is durable. Otherwise this member could apply the removal, which makes the
+    /// removed member stop, and then lose the commit index in a crash. After its restart, it would
+    /// still count the removed member as a voter, and could wait forever for that member's vote.
     removal_number: u64,
 }
 
 struct Write {
     number: u64,
-    /// The indexes of its entries and its snapshot, if it has any.
+    /// The range of log indexes that this write stores, as entries or as a snapshot. `None` if it
+    /// stores only a hard state.
     indexes: Option<RangeInclusive<LogIndex>>,
-    /// Messages that were made after this write began, and depend on it.
+    /// Messages to send when this write is durable. They come from later `Ready`s that had nothing
+    /// to write themselves.
     then: Vec<Message>,
 }
 
@@ -85,16 +89,18 @@ impl Writes {
         match message_type {
             // Forwarded requests promise nothing about this member's log or vote.
             MessageType::Prop | MessageType::ReadIndex | MessageType::TransferLeader => true,
-            // If heartbeat responses waited for entry writes, slow disks would cost every leader
-            // its quorum.
+            // A leader steps down if a quorum does not respond in time. If heartbeat responses
+            // waited for entries to be written, slow disks would make every leader step down. So
+            // these responses wait only until the term and vote are durable.
             MessageType::HeartbeatResp => self.is_ballot_durable(),
             _ => false,
         }
     }
 
-    /// Whether a crash could make this member forget the vote or the entries that the message
-    /// promises. Only messages of the current term are checked: a message of an earlier term
-    /// depends on earlier writes, and not on those that are pending now.
+    /// Whether it is too early to send `message`, because a crash could still make this member
+    /// forget the vote or the entries that the message reports. Only messages of the current term
+    /// are checked: a message of an earlier term depends on earlier writes, and not on the writes
+    /// that are pending now.
     fn is_premature(&self, message: &Message) -> bool {
         let is_durable = match message.message_type {
             MessageType::Vote | MessageType::VoteResp => self.is_ballot_durable(),
@@ -117,9 +123,12 @@ impl Writes {
         self.is_commit_demanded = true;
     }
 
-    /// Returns the hard state to write, if `state` adds something to the last one.
+    /// Remembers `state` as the last hard state passed to the caller. Returns the hard state to
+    /// write, or `None` if nothing has changed.
     fn record(&mut self, state: HardState) -> Option<HardState> {
-        // A sole voter records a commit index before raft reaches it, so raft's may be lower.
+        // A sole voter stores a new commit index in the same write as the entries, before raft
+        // counts the entries as committed. So raft's commit index may be lower than the stored
+        // commit index, which must not fall.
         let state = HardState { commit: state.commit.max(self.recorded.commit), ..state };
         let previous = std::mem::replace(&mut self.recorded, state);
         (previous != state).then_some(state)
@@ -157,7 +166,8 @@ impl Writes {
     }
 
     /// Records that all writes up to `number` are durable, and adds the messages that have waited
-    /// for them to `then`. Returns whether the writes may be reported to raft; see `overwrite`.
+    /// for them to `then`. Returns whether raft may be told that the writes are durable, which is
+    /// not the case while a pending write replaces entries of an earlier write; see `overwrite`.
     fn complete(&mut self, number: u64, then: &mut Vec<Message>) -> bool {
         assert!(
             number <= self.last,
@@ -261,11 +271,13 @@ impl Driver {
             return;
         }
 
-        // Checked only in debug builds: a faulty leader that overwrites its own entries could
-        // violate this, and that must not crash this server.
+        // No vote or acknowledgement may leave before the write that it relies on is durable. This
+        // is checked only in debug builds: a faulty leader that overwrites its own entries could
+        // make the check fail, and another member's bug must not crash this server.
         debug_assert_eq!(messages.iter().find(|it| self.writes.is_premature(it)), None);
 
-        // A snapshot travels with the database, so it has an effect of its own.
+        // A snapshot message must be sent together with the database file, so it becomes a separate
+        // `Effect::SendSnapshot`.
         let snapshots: Vec<_> =
             messages.extract_if(.., |m| m.message_type == MessageType::Snap).collect();
         if !messages.is_empty() {
@@ -294,9 +306,10 @@ impl Driver {
         }
 
         let mut state = self.node.hard_state();
-        // For a sole voter, this write itself commits the entries. The hard state is written after
-        // them, so it can already record the commit. But a pending configuration change may add a
-        // voter before the write finishes, and the entries would then need that voter too.
+        // For a sole voter, entries are committed as soon as this write is durable. The hard state
+        // is written after the entries, so it can already record them as committed. The exception
+        // is an unapplied configuration change: it may add a voter before the write finishes, and
+        // committing the entries would then need that voter's acknowledgement too.
         if let Some(last) = entries.last()
             && self.sole_term().is_some()
             && !self.node.has_pending_conf_change()
@@ -324,13 +337,15 @@ impl Driver {
         });
     }
 
-    /// Returns whether the commit index waits for the next write; see [`Input::RecordCommit`].
+    /// Returns whether the commit index has advanced beyond the last value passed to the WAL. A new
+    /// commit index normally waits for the next write; see [`Input::RecordCommit`].
     #[must_use]
     pub fn has_unrecorded_commit(&self) -> bool {
         self.committed() > LogIndex(self.writes.recorded.commit)
     }
 
-    /// Writes only the commit index, if that was requested.
+    /// Writes the commit index without any entries, if [`Input::RecordCommit`] or a committed
+    /// configuration change has demanded that it not wait for the next write.
     pub(super) fn record_commit(&mut self) {
         // The request stays pending until the record of a received snapshot is durable.
         if self.snapshots.is_persisting() {
@@ -341,8 +356,9 @@ impl Driver {
             return;
         }
 
-        // A write needs a number, so take that of the last `Ready`. No write has it yet: if that
-        // `Ready` had caused a write, the commit index would already be recorded.
+        // Each write needs a unique number, normally that of its `Ready`. This write has no
+        // `Ready`, so it uses the number of the last `Ready`. That number is still unused: if the
+        // last `Ready` had caused a write, the commit index would already be recorded.
         let number = self.writes.last_ready;
         self.writes.push(number, None);
 
@@ -364,7 +380,8 @@ impl Driver {
         let raft_may_count = self.writes.complete(number, &mut then);
         self.send(then);
 
-        // Raft must know that the log is durable before a held vote makes this member the leader.
+        // `deliver_held_votes` may make this member the leader, and raft-rs panics if a new
+        // leader's log is not durable. So raft must learn of the finished writes first.
         if raft_may_count {
             self.node.report_persisted(self.writes.durable);
         }
@@ -374,8 +391,9 @@ impl Driver {
 
     /// Passes committed entries to the caller for applying.
     pub(super) fn release_apply(&mut self) {
-        // Entries after a snapshot can be applied only to its state. For the wait after a removal,
-        // see `Writes::removal_number`.
+        // Entries that follow a received snapshot can be applied only after the snapshot is
+        // installed. And the removal of a member is applied only after its commit index is durable;
+        // `Writes::removal_number` says why.
         if self.snapshots.is_installing() || self.writes.durable < self.writes.removal_number {
             return;
         }
@@ -393,7 +411,9 @@ impl Driver {
             self.node.report_applied(index);
             self.evict();
 
-            // An unapplied configuration change may have kept this member from taking over.
+            // The leader may have tried to transfer its leadership to this member while an
+            // unapplied configuration change prevented an election. Start that election once no
+            // change is left.
             if self.asked_to_lead.is_some() && !self.apply.awaits_response() {
                 self.lead_if_asked();
             }

@@ -12,15 +12,17 @@
 use super::*;
 use proto::raftpb::MessageType;
 
-/// Ticks for which one member is asked to take over before the next one is asked. The first request
-/// often has no effect, because the receiver has not applied the removal yet.
+/// A removed leader asks the same voter to take over for this many ticks, before it tries the next
+/// voter. The first request often has no effect, because the receiver has not applied the removal
+/// yet.
 const TURN_TICKS: usize = 3;
 
-/// Limit for the bytes of held proposals, including a fixed overhead for each message. Further
+/// Limit for the bytes in [`HeldProposals`], including a fixed overhead for each message. Further
 /// proposals are dropped, as the network might do.
 const HELD_BYTES_MAX: usize = 16 * 1024 * 1024;
 const HELD_OVERHEAD_BYTES: usize = 1024;
-/// Election timeouts for which proposals are held; see [`HeldProposals::tick`].
+/// Number of election timeouts for which forwarded proposals wait for a leader before they are
+/// dropped; see [`HeldProposals::tick`].
 const HELD_ELECTION_TIMEOUTS: usize = 3;
 
 /// Proposals of other members that arrived while no leader could accept them: this member is
@@ -71,14 +73,16 @@ impl RemovedLeader {
         Message { message_type, from: from.0, to: to.0, term: self.term.0, ..Message::default() }
     }
 
-    /// Asks the next successor to start an election at once.
+    /// Returns a message that asks a voter to start an election at once. The recipient rotates
+    /// through `successors`, every [`TURN_TICKS`] ticks.
     fn timeout_now(&self, from: NodeId) -> Option<Message> {
         let turn = (self.ticks / TURN_TICKS).checked_rem(self.successors.len())?;
         let to = self.successors.get(turn)?;
         Some(self.message(MessageType::TimeoutNow, from, *to))
     }
 
-    /// Tells all other members the commit index, which includes the removal.
+    /// Returns a heartbeat for each other member, from which the member can learn that the removal
+    /// is committed.
     fn commit_notices(&self, from: NodeId) -> impl Iterator<Item = Message> {
         self.others.iter().map(move |&(to, matched)| {
             // A member takes a heartbeat's commit index without comparing logs, so the index must
@@ -98,14 +102,16 @@ impl Driver {
     /// Passes a proposal of another member to raft, which appends it or forwards it to the leader.
     /// While there is no leader, the proposal is held until there is one.
     pub(super) fn pass_on(&mut self, mut proposal: eraftpb::Message) {
-        // The sender fails this proposal when the next term begins. If a removed member still
-        // forwarded it, the client could get an error for a write that succeeded.
+        // The member that forwarded this proposal reports an error to its client when the next term
+        // begins. If this removed member still passed the proposal on to the next leader, the
+        // client could get an error for a write that succeeded.
         if self.removed {
             return;
         }
 
         // The proposal gets this member's ID as its sender. The original sender may be the new
-        // leader, and earlier releases of etch refuse a proposal that names themselves as sender.
+        // leader, and a member that runs an earlier release of etch refuses a proposal with its own
+        // ID as the sender.
         proposal.from = self.id.0;
         if self.is_between_leaders() {
             self.held_proposals.push(proposal);
@@ -149,13 +155,14 @@ impl Driver {
         // Stepping down resets raft's progress, so the progress had to be copied first.
         self.node.become_follower(removed_leader.term);
 
-        // Ask a successor to take over right away. If it has not yet learned that the removal is
-        // committed, it can campaign at once, and then commits the removal itself as the leader.
+        // Ask a successor to take over right away. If the successor has not yet learned that the
+        // removal is committed, it can campaign at once, and then commits the removal itself as the
+        // leader. Once it knows of the commit, it must apply the removal before it can campaign.
         if let Some(timeout_now) = removed_leader.timeout_now(self.id) {
             self.effects.push(Effect::Send(vec![timeout_now]));
         }
 
-        // `observe` sets the role to follower, so it must come first.
+        // `observe` sets `self.role` to follower, so it must run before `self.role` is set below.
         self.observe();
         self.role = RoleState::RemovedLeader(removed_leader);
     }

@@ -11,7 +11,8 @@ use crate::RejectReason;
 pub(super) enum RoleState {
     /// A follower, a learner or a candidate.
     Follower {
-        /// The highest index that it has acknowledged to its leader.
+        /// The highest index that this member has acknowledged to its current leader.
+        /// `receive_append` uses it to recognise responses that acknowledge nothing new.
         acknowledged: LogIndex,
     },
     Leader(Leader),
@@ -22,12 +23,13 @@ pub(super) enum RoleState {
 /// State that only a leader has.
 #[derive(Default)]
 pub(super) struct Leader {
-    /// Index of the empty entry that begins its term.
+    /// Index of the empty entry that this leader appended when it was elected.
     pub(super) first_index: LogIndex,
     /// Proposals that must not be forwarded to another leader.
     pub(super) proposals: Vec<(RequestId, Bytes)>,
     pub(super) reads: ReadQuorum,
-    /// The followers whose limit for appends in flight is lowered.
+    /// The followers that lack more than `ByteLimits::in_flight_bytes` of entries, and may
+    /// therefore leave fewer appends unacknowledged than the default.
     pub(super) far_behind: Vec<NodeId>,
     /// The followers with a pending [`Effect::Fetch`].
     pub(super) fetching: BTreeSet<NodeId>,
@@ -42,8 +44,9 @@ pub(super) struct Seen {
 }
 
 impl Driver {
-    /// Handles a change of the term, the leader or the role in raft-rs. Must be called after each
-    /// call that may cause one.
+    /// Checks whether the term, the leader or this member's role has changed in raft-rs. If so, it
+    /// emits [`Effect::Role`] and resets the state that belongs to the role. Must be called after
+    /// each call into raft-rs that may change any of the three.
     pub(super) fn observe(&mut self) {
         let term = self.node.term();
         let leader = self.node.leader();
@@ -60,7 +63,9 @@ impl Driver {
             self.begin_role();
         }
 
-        // raft-rs may have drawn a timeout from the system's randomness even if nothing changed.
+        // raft-rs may have picked a new election timeout from the system's randomness even if
+        // nothing changed. Restore the timeout from the seed, so that the driver stays
+        // deterministic.
         self.node.enforce_election_timeout();
     }
 

@@ -102,10 +102,11 @@ fn effective_hard_state(recovered: &Recovered) -> Result<HardState, StartError> 
         });
     }
 
-    // A torn write can keep two configuration changes but lose the commit index. This member would
-    // then be two changes behind, and could win an election with a quorum that does not overlap the
-    // current one. A leader appends a change only after the previous change is committed, so the
-    // second to last change in the log counts as committed.
+    // A torn write can keep two configuration changes in the log, but lose the commit index. This
+    // member would then use a configuration that is two changes old, and could win an election with
+    // a quorum that does not overlap a quorum of the current configuration. A leader appends a
+    // change only after the previous change is committed, so the second to last change in the log
+    // is certainly committed.
     let mut changes = entries.iter().filter(|entry| entry.entry_type != raftpb::EntryType::Normal);
     let second_last_change = changes.nth_back(1).map_or(snapshot.index, |entry| entry.index);
     let commit = hard_state.commit.max(consistent_index.0).max(second_last_change);

@@ -60,9 +60,10 @@ impl Driver {
         }
     }
 
-    /// Returns the term that this member leads as the only voter, or `None`. While it returns a
-    /// term, no other member can commit anything. It returns `None` before any effect that could
-    /// tell another member that it has become a voter.
+    /// Returns the current term if this member is the leader and the only voter, or else `None`.
+    /// While the result is `Some`, no other member can commit anything. When a second voter is
+    /// added, the result becomes `None` before [`Driver::drain`] returns any effect that could tell
+    /// the new voter about its role.
     #[must_use]
     pub fn sole_term(&self) -> Option<Term> {
         (self.node.leads() && self.node.is_sole_voter()).then(|| self.node.term())

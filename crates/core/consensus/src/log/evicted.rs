@@ -1,6 +1,7 @@
 //! Metadata of the entries that are only on disk.
 //!
-//! Invariants: both lists ascend, and are empty or begin at or before the first such entry.
+//! Invariants: `terms` and `marks` ascend by index, and each is empty or begins at or before the
+//!             first evicted entry.
 
 use std::collections::VecDeque;
 
@@ -11,13 +12,14 @@ use types::{LogIndex, Term};
 pub(super) struct Evicted {
     /// The first index of each term, and the term.
     terms: VecDeque<(LogIndex, Term)>,
-    /// Some indexes, and the offsets at which their entries begin.
+    /// The index and the starting byte offset of a sample of the entries. The difference of two
+    /// offsets estimates the size of the entries between them.
     marks: VecDeque<(LogIndex, u64)>,
 }
 
 impl Evicted {
-    /// Adds the next entry. Its offset is recorded only if it is at least `spacing_bytes` past the
-    /// last recorded one.
+    /// Records the next evicted entry. To save memory, its byte offset is stored only if it is at
+    /// least `spacing_bytes` past the last stored offset.
     pub(super) fn push(&mut self, index: LogIndex, term: Term, offset: u64, spacing_bytes: u64) {
         if self.terms.back().is_none_or(|&(_, last)| last != term) {
             self.terms.push_back((index, term));
@@ -37,7 +39,8 @@ impl Evicted {
         self.terms.get(position(&self.terms, index)).map_or(Term(0), |&(_, term)| term)
     }
 
-    /// Returns the offset of this entry, or of one shortly before it.
+    /// Returns the byte offset at which the entry at `index` begins. If that offset was not stored,
+    /// returns the nearest stored offset before it.
     pub(super) fn offset(&self, index: LogIndex) -> u64 {
         self.marks.get(position(&self.marks, index)).map_or(0, |&(_, offset)| offset)
     }

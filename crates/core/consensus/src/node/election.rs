@@ -8,11 +8,13 @@ use types::{NodeId, Term};
 use super::Node;
 
 impl Node {
-    /// Counts a tick, which may start an election, with the precondition of [`Self::campaign`].
+    /// Counts a tick, which may start an election. As with [`Self::campaign`], raft-rs panics if
+    /// this member wins the election with a log that is not durable.
     pub(crate) fn tick(&mut self) {
         self.raw.tick();
 
-        // A voter forgets a silent leader by becoming a candidate, which a learner never does.
+        // At the election timeout, a voter forgets its silent leader because it becomes a
+        // candidate. A learner never becomes a candidate, so its leader must be cleared here.
         if !self.is_voter() && self.raw.raft.election_elapsed >= self.timeout_ticks {
             self.forget_leader();
         }
@@ -23,7 +25,8 @@ impl Node {
     /// raft-rs's tick does nothing but run this timer.
     pub(crate) fn tick_without_election(&mut self) {
         if self.ticks_before_timeout() == 0 {
-            // A member that still recognises a leader ignores all candidates.
+            // The leader has been silent for the whole timeout. raft-rs may ignore vote requests
+            // while it knows a leader, so clear the leader to let this member vote.
             self.forget_leader();
         }
 
@@ -31,7 +34,7 @@ impl Node {
         *elapsed = (*elapsed + 1).min(self.timeout_ticks - 1);
     }
 
-    /// How many ticks pass before the one that starts an election.
+    /// How many more ticks can pass without starting an election.
     pub(crate) fn ticks_before_timeout(&self) -> usize {
         self.timeout_ticks.saturating_sub(self.raw.raft.election_elapsed + 1)
     }
@@ -47,13 +50,16 @@ impl Node {
         self.raw.raft.election_timeout()
     }
 
-    /// Draws the next timeout for [`Self::enforce_election_timeout`].
+    /// Picks a new random election timeout from the seed. [`Self::enforce_election_timeout`] passes
+    /// it to raft-rs.
     pub(crate) fn draw_election_timeout(&mut self) {
         self.timeout_ticks = self.jitter.draw();
     }
 
-    /// Replaces the timeout that raft-rs may have drawn from the system's randomness in any call.
-    /// Assumes that only a later tick reads it.
+    /// Sets raft-rs's election timeout to the value that was derived from the seed. Any call into
+    /// raft-rs may pick a new timeout from the system's randomness, which would make the driver
+    /// nondeterministic. Assumes that raft-rs does not read its own random value before the next
+    /// tick.
     pub(crate) fn enforce_election_timeout(&mut self) {
         self.raw.raft.set_randomized_election_timeout(self.timeout_ticks);
     }
@@ -64,8 +70,9 @@ impl Node {
         let _ = self.raw.campaign();
     }
 
-    /// Stops following the leader, but keeps the term, the vote and the timer. Assumes that vote
-    /// requests are then considered, and that the leader's next message restores `leader_id`.
+    /// Stops following the leader, but keeps the term, the vote and the election timer. Assumes
+    /// that raft-rs stops ignoring vote requests once it knows no leader, and that the leader's
+    /// next message restores `leader_id`.
     pub(crate) fn forget_leader(&mut self) {
         self.raw.raft.leader_id = raft::INVALID_ID;
     }

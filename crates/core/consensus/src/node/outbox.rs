@@ -1,6 +1,7 @@
 //! Changes to the messages that raft-rs has queued for the next `Ready`.
 //!
-//! Assumes that until then the library only appends to that queue (`batch_append` is off).
+//! Assumes that raft-rs only appends to this queue between two `Ready`s, and does not change queued
+//! messages (`batch_append` is off).
 
 use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};
@@ -9,7 +10,8 @@ use types::{LogIndex, NodeId};
 use super::Node;
 use crate::translate;
 
-/// A position in the queue; valid until the next `Ready`.
+/// A position in raft-rs's queue of outgoing messages, used to find the messages that were queued
+/// later. Valid until the next `Ready`.
 #[derive(Clone, Copy)]
 pub(crate) struct Mark(usize);
 
@@ -19,8 +21,9 @@ impl Node {
         Mark(self.raw.raft.msgs.len())
     }
 
-    /// The index that this member acknowledges for the append that it processed right after `mark`.
-    /// Assumes that an append causes at most one message, its response.
+    /// Returns the index that this member acknowledges in its response to an append, or `None` if
+    /// it rejected the append or did not respond. `mark` must have been taken right before raft
+    /// processed the append. Assumes that an append causes at most one message, its response.
     pub(crate) fn acknowledged_since(&self, mark: Mark) -> Option<LogIndex> {
         let response = self.raw.raft.msgs.get(mark.0)?;
         (!response.reject).then_some(LogIndex(response.index))
@@ -31,8 +34,9 @@ impl Node {
         self.raw.raft.msgs.truncate(mark.0);
     }
 
-    /// Sends heartbeats with a context, which followers return. Assumes that `ping` queues nothing
-    /// else, and that raft-rs has no read of its own that needs the context.
+    /// Sends each follower a heartbeat that carries the bytes `context`, which the follower copies
+    /// into its response. Assumes that `ping` queues only heartbeats, and that raft-rs has no
+    /// pending read of its own, whose context this would overwrite.
     pub(crate) fn send_heartbeats(&mut self, context: &[u8]) {
         let Mark(first) = self.mark_outbox();
         self.raw.ping();

@@ -8,7 +8,8 @@ use super::Node;
 use crate::{ProgressState, ProgressStatus, translate};
 
 impl Node {
-    /// All voters and learners, in an order that no effect may depend on.
+    /// All voters and learners, with their progress. The order is that of a hash map, so the
+    /// driver's effects must not depend on it.
     pub(crate) fn members(&self) -> impl Iterator<Item = (NodeId, ProgressStatus)> {
         self.raw.raft.prs().iter().map(|(&id, progress)| (NodeId(id), status(progress)))
     }
@@ -37,45 +38,51 @@ impl Node {
         self.raw.report_snapshot(to.0, status);
     }
 
-    /// Counts a response that raft-rs does not get to see. Assumes that the leader's quorum check
-    /// reads only `recent_active`.
+    /// Records that the member `id` is alive, when the driver has handled a response of that member
+    /// without passing it to raft-rs. Assumes that raft-rs reads only `recent_active` when it
+    /// checks whether the leader still has a quorum.
     pub(crate) fn mark_active(&mut self, id: NodeId) {
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(id.0) {
             progress.recent_active = true;
         }
     }
 
-    /// Discards what a member has acknowledged, and probes its log, which ends at `last`. Assumes
-    /// that the commit index does not fall with a match index, and that the commit index in a
-    /// heartbeat never exceeds the receiver's match index.
+    /// Sets the match index of a restarted member to 0, because the member may have lost entries,
+    /// and probes its log, which ends at `last`. Assumes that raft-rs does not lower the commit
+    /// index when a match index falls, and that the commit index in a heartbeat never exceeds the
+    /// receiver's match index.
     pub(crate) fn reset_progress(&mut self, id: NodeId, last: LogIndex) {
         let next = self.last_index().min(last).next();
         let Some(progress) = self.raw.raft.mut_prs().get_mut(id.0) else { return };
         progress.matched = 0;
 
-        // A snapshot transfer that is under way continues; its end starts the probing.
+        // A snapshot transfer that is under way continues. raft-rs starts to probe when the
+        // transfer ends.
         if progress.state != raft::ProgressState::Snapshot {
             progress.become_probe();
             progress.next_idx = next.0;
         }
     }
 
-    /// Sets how many appends a member may leave unacknowledged. Assumes that the window only
-    /// throttles, so that an append still counts when it is acknowledged after its slot was freed.
+    /// Sets how many appends a member may leave unacknowledged. Assumes that raft-rs uses its list
+    /// of appends in flight only to throttle sending, so that the acknowledgement of an append
+    /// still counts after the append was removed from that list.
     pub(crate) fn limit_appends_in_flight(&mut self, id: NodeId, appends_max: usize) {
         let Some(progress) = self.raw.raft.mut_prs().get_mut(id.0) else { return };
 
-        // After lost appends, raft-rs frees only one slot per heartbeat, and sends nothing while
-        // too many are in flight. So free the oldest slots here.
+        // raft-rs sends nothing while too many appends are in flight. If those appends were lost,
+        // it forgets only one of them per heartbeat, so replication would stall for a long time
+        // after the limit is lowered. Therefore remove the oldest appends from its list here.
         while progress.ins.count() > appends_max {
             progress.ins.free_first_one();
         }
         progress.ins.set_cap(appends_max);
     }
 
-    /// Sends appends, from `fetched` and from memory, until `to` cannot be sent more or the next
-    /// entries are in neither. Assumes that raft-rs reads the entries within `send_append`, which
-    /// panics unless `to` is a member.
+    /// Sends appends to the member `to`, with entries from `fetched` (read back from the WAL) and
+    /// from memory. Stops when raft-rs's flow control allows no more appends, or when the next
+    /// entries are neither in `fetched` nor in memory. Assumes that raft-rs reads the entries
+    /// during the call to `send_append`, which panics unless `to` is a member.
     pub(crate) fn send_appends(&mut self, to: NodeId, fetched: Vec<Entry>) {
         self.log_mut().lend(fetched.into_iter().map(translate::entry_in).collect());
 
@@ -93,7 +100,9 @@ impl Node {
         self.log_mut().lend(Vec::new());
     }
 
-    /// Sends a snapshot if `to` still needs one, with the assumption of [`Self::send_appends`].
+    /// Sends `snapshot` to the member `to`, if that member still needs a snapshot. Assumes that
+    /// raft-rs reads the snapshot during the call to `send_append`, which panics unless `to` is a
+    /// member.
     pub(crate) fn send_snapshot(&mut self, to: NodeId, snapshot: Snapshot) {
         self.log_mut().offer(to, translate::snapshot_in(snapshot));
         self.raw.raft.send_append(to.0);

@@ -26,7 +26,8 @@ const REPLY: &[u8; 16] = b"\0\0\0\0\0\0\0\0log end:";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::driver) struct RunId(pub(super) u64);
 
-/// A query about logs, or the reply to one.
+/// A query in which a restarted member asks another member for its term and the end of its log, or
+/// the reply to that query.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct LogMessage {
     pub(super) from: NodeId,
@@ -34,7 +35,7 @@ pub(super) struct LogMessage {
     pub(super) term: Term,
     /// The end of the sender's log.
     pub(super) end: LogEnd,
-    /// The run of the member that asks.
+    /// Identifies the process that sent the query. A reply repeats the query's ID.
     pub(super) run_id: RunId,
     pub(super) kind: Kind,
 }
@@ -76,7 +77,7 @@ impl LogMessage {
         }
     }
 
-    /// Returns `None` for any other message.
+    /// Decodes a query or a reply of the log check; returns `None` if `message` is neither.
     pub(super) fn decode(message: &Message) -> Option<Self> {
         if message.message_type != MessageType::HeartbeatResp || message.term != 0 {
             return None;

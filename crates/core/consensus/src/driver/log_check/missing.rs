@@ -6,14 +6,16 @@ use super::*;
 pub(super) struct Missing {
     /// The member that reported the missing entries.
     pub(super) from: NodeId,
-    /// The last missing entry. A heartbeat does not carry that entry's term. If a heartbeat
-    /// reported the loss, this holds the leader's term, which is an upper bound.
+    /// The term and index of the last missing entry. If the loss was detected from a heartbeat's
+    /// commit index, the entry's term is unknown. The leader's term is stored instead, as an upper
+    /// bound.
     pub(super) end: LogEnd,
-    /// The leader's term, if a heartbeat since the last tick had a commit index beyond this
-    /// member's log. Such a leader still relies on acknowledgements from before the restart.
+    /// The term of a leader whose heartbeat, since the last tick, had a commit index beyond the end
+    /// of this member's log. That leader still believes that this member has all entries that it
+    /// acknowledged before its restart.
     shown_in: Option<Term>,
-    /// Ticks since the entries were found missing, or since the last attempt to depose a leader
-    /// that relies on the old acknowledgements.
+    /// Ticks since the entries were found missing, or since `depose_leader_if_outdated` last raised
+    /// the term.
     ticks: usize,
 }
 
@@ -35,8 +37,8 @@ impl Driver {
         let known = before.as_ref().map_or(LogIndex(0), |missing| missing.end.index);
         let ticks = before.as_ref().map_or(0, |missing| missing.ticks);
         self.log_check.missing = Some(match before {
-            // A heartbeat does not contain the exact term of the missing entry, so the earlier
-            // record is kept.
+            // The heartbeat shows no additional loss, and gives only an upper bound for the term of
+            // the missing entry. So keep the stored position, whose term may be exact.
             Some(missing) if shown_in.is_some() && end.index <= known => {
                 Missing { shown_in, ..missing }
             }
@@ -60,17 +62,22 @@ impl Driver {
         }
     }
 
-    /// Makes a leader that does not understand queries about logs step down, by moving to the next
-    /// term. The leader elected after that determines this member's progress anew.
+    /// Forces a new election if the leader keeps assuming that this member has the lost entries.
+    ///
+    /// A leader that runs Go's etcd ignores this member's queries about logs, and never resends
+    /// entries that were already acknowledged. This member moves to the next term, which makes the
+    /// leader step down. The next leader probes this member's log anew.
     pub(super) fn depose_leader_if_outdated(&mut self) {
         let Some(missing) = &mut self.log_check.missing else { return };
         missing.ticks += 1;
 
-        // A leader that has handled the query sends no commit index beyond this member's log, even
-        // if resending the entries takes long. Then `shown_in` stays empty, and the leader stays.
+        // A leader that has handled this member's query knows of the loss, and sends no commit
+        // index beyond this member's log. In that case `shown_in` is `None`, and the leader is not
+        // deposed, however long it takes to resend the entries.
         let Some(leads_in) = missing.shown_in.take() else { return };
 
-        // A leader that understands the query gets an election timeout to react to it.
+        // The leader may understand the query and just not have received it yet, so wait for an
+        // election timeout before deposing the leader.
         if missing.ticks > self.log_check.timeout && self.node.term() <= leads_in {
             missing.ticks = 0;
             self.node.become_follower(Term(leads_in.0 + 1));

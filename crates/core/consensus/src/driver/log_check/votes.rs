@@ -44,9 +44,10 @@ impl Driver {
         self.campaign_instead_of(candidate, end);
     }
 
-    /// This member's data may be so old that all the members it knows have been replaced. So if
-    /// nobody has replied and an unknown candidate asks for a vote, the check starts again, and
-    /// includes that candidate.
+    /// Restarts the log check if an unknown candidate asks for a vote while this member has no
+    /// leader and no reply to its queries. This member's data may be so old that all the members it
+    /// knows have been replaced. The candidate is therefore added to the members that are asked
+    /// about their logs.
     fn ask_if_unknown(&mut self, candidate: NodeId) {
         let is_unknown =
             |known: BTreeSet<NodeId>| known.len() < MEMBERS_MAX && !known.contains(&candidate);
@@ -62,7 +63,9 @@ impl Driver {
     fn verdict(&self, candidate: NodeId, term: Term, end: LogEnd) -> Verdict {
         let log_check = &self.log_check;
 
-        // Repeating a vote promises nothing new, and a leader has every committed entry.
+        // Two cases are safe even after a loss of data. If this member has already voted for the
+        // candidate in this term, the same vote again changes nothing. If this member leads, its
+        // log has every committed entry, so raft's own comparison of the logs is enough.
         let is_repeated = self.node.term() == term && self.node.vote() == candidate;
         if is_repeated || self.node.leads() {
             return Verdict::LetRaftDecide;
@@ -85,9 +88,11 @@ impl Driver {
 
         match self.phase() {
             Phase::AwaitingReplies => Verdict::Wait,
-            // The better log may hold entries that were committed with this member's help.
+            // Another member has reported a more up-to-date log than the candidate's. That log may
+            // hold committed entries that this member acknowledged and then lost.
             Phase::CatchingUp if end < log_check.best() => Verdict::Refuse,
-            // This member may have voted in that term before its start, and lost the record.
+            // Another member had already reached the candidate's term. This member may have voted
+            // in that term before its start, and lost the record of the vote.
             Phase::CatchingUp | Phase::Done if term <= log_check.last_term() => Verdict::Refuse,
             Phase::CatchingUp | Phase::Done => Verdict::LetRaftDecide,
         }
