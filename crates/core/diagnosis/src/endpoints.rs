@@ -11,8 +11,9 @@ use proto::etch::{Finding, MemberState, MembersResponse};
 use crate::finding::{self, Problem, Severity};
 use crate::roster::Participation;
 
-/// The kinds of findings that are copied from the inside view even if the outside view is chosen.
-/// The members' reports on the peer ports show these problems better than their metrics do.
+/// The kinds of findings that [`best_view`] copies from a member's description of the cluster, even
+/// if it prefers the description that the client made over the client ports. The members' reports
+/// on the peer ports show these problems better than the metrics on their client ports do.
 const INSIDE_KINDS: [&str; 6] =
     ["slow-disk", "elections", "damaged", "foreign-peers", "unready", "no-archive-writer"];
 
@@ -22,16 +23,20 @@ const OPEN_V2: &str = "open-v2";
 /// `Ok(false)` if it belongs to another cluster, or the error if it does not respond.
 pub type EndpointCheck = (String, Result<bool, String>);
 
-/// Whether a member's view may miss something that the client ports would show: it cannot check all
-/// members, or may be on the minority side of a partition.
+/// Whether a member's description of the cluster may be incomplete, so that the client should also
+/// examine the members over their client ports. This is the case if the member knows no leader (it
+/// may be on the minority side of a partition), could not check all members, or sent no quorum
+/// information.
 #[must_use]
 pub fn is_partial(cluster: &MembersResponse) -> bool {
     let knows_no_leader = cluster.leader == 0;
     cluster.quorum.is_none() || knows_no_leader || unchecked(cluster) > 0
 }
 
-/// Chooses between a member's view and the view from the client ports. The view with more active
-/// voters wins, and then the view with fewer unchecked members.
+/// Chooses between two descriptions of the cluster: `inside`, which a member made over the peer
+/// ports, and `outside`, which the client made over the client ports. The description with more
+/// active voters wins. On a tie, the description with fewer members of unknown state wins, and
+/// after that `inside`.
 #[must_use]
 pub fn best_view(inside: MembersResponse, mut outside: MembersResponse) -> MembersResponse {
     let rank = |view: &MembersResponse| {
@@ -41,10 +46,12 @@ pub fn best_view(inside: MembersResponse, mut outside: MembersResponse) -> Membe
         return inside;
     }
 
-    // The outside view wins, but some problems show better from inside. Carry those findings over.
+    // The client's description (`outside`) wins, but a member sees some problems better over the
+    // peer ports. Copy those findings from `inside`.
     for found in inside.findings {
-        // A view has one `open-v2` finding for all affected members, so it is copied only if the
-        // outside view has none. Unlike the findings below, it does not lower `may_fail`.
+        // An `open-v2` finding warns that anybody can write v2 keys although v3 auth is on. A
+        // single finding lists all affected members, so it is copied only if `outside` has none.
+        // Unlike the findings below, it does not lower the number of members that may fail.
         if found.kind == OPEN_V2 && outside.findings.iter().all(|it| it.kind != OPEN_V2) {
             outside.findings.push(found);
             continue;
@@ -62,7 +69,9 @@ pub fn best_view(inside: MembersResponse, mut outside: MembersResponse) -> Membe
             continue;
         }
 
-        // The outside view computed `may_fail` without knowing of this member's problem.
+        // `may_fail` is the number of members that may stop without blocking writes. The client
+        // computed it without knowing of the problem with the members in this finding, so lower it
+        // by one.
         if !found.member_ids.is_empty()
             && let Some(quorum) = &mut outside.quorum
         {
@@ -79,7 +88,8 @@ fn unchecked(cluster: &MembersResponse) -> usize {
     cluster.members.iter().filter(|it| it.participation == Participation::Unchecked.name()).count()
 }
 
-/// Whether an endpoint's view is of the same cluster as the view with the most members.
+/// Whether the cluster that one endpoint describes (`view`) is the same as `largest`, the
+/// description with the most members among all endpoints.
 ///
 /// The cluster ID alone cannot tell: a member that is restarted with `--force-new-cluster` keeps
 /// the ID, but drops all other members. So the views must also share at least two members. A
@@ -94,7 +104,8 @@ pub fn is_same_cluster(view: &MembersResponse, largest: &MembersResponse) -> boo
     view.cluster_id == largest.cluster_id && (shared.count() > 1 || largest.members.len() <= 2)
 }
 
-/// Whether to report a stall, given that requests to the members with these IDs have timed out.
+/// Whether to report that the whole cluster is stalled, given that requests to the members with
+/// these IDs have timed out.
 ///
 /// An isolated or lagging member can time out while the cluster works, so the IDs must include an
 /// active member or a majority of the voters. No stall is reported if there is a critical finding
@@ -117,7 +128,8 @@ pub fn add_stall(cluster: &mut MembersResponse) {
     finding::conclude(cluster);
 }
 
-/// Reports the endpoints that do not lead to this cluster, unless their member is reported already.
+/// Adds a finding for each endpoint that does not respond, or that responds for another cluster. An
+/// endpoint is skipped if the state of the member that advertises it already explains the problem.
 pub fn add_endpoint_findings(cluster: &mut MembersResponse, endpoints: &[EndpointCheck]) {
     for (endpoint, outcome) in endpoints {
         let participation = owner_of(cluster, endpoint).map(|owner| owner.participation.as_str());
@@ -172,7 +184,8 @@ fn address(url: &str) -> &str {
     url.split_once("://").map_or(url, |(_, address)| address).trim_end_matches('/')
 }
 
-/// Returns the finding for a cluster whose members cannot be listed, because it has no leader.
+/// Returns the finding for a cluster that the client cannot examine because no endpoint has a
+/// leader. Without a leader, nobody can log in with a password.
 #[must_use]
 pub fn login_blocked() -> Finding {
     Problem::LoginBlocked.describe()
