@@ -1,8 +1,9 @@
 //! The proposals and reads that wait for an outcome. Each of them is completed exactly once, or
 //! removed when its client disconnects.
 //!
-//! The tables have three handles, called ends. Requests come and go through [`Waiters`]. Only the
-//! `Raft` and `Apply` steps report outcomes, each through an end that it owns exclusively.
+//! The tables of waiting requests have three handles, called *ends*. Requests register and cancel
+//! their waits through [`Waiters`]. Only the `Raft` and `Apply` steps report outcomes, each through
+//! an end that it owns exclusively.
 //!
 //! A read is *parked* when raft has confirmed its commit index and it waits only for apply.
 
@@ -46,16 +47,19 @@ struct Tables {
     proposals: BTreeMap<RequestId, Proposal>,
     /// Groups of reads that share one request to raft to confirm the commit index.
     reads: BTreeMap<RequestId, Vec<oneshot::Sender<ReadResult>>>,
-    /// The groups in `reads` that wait only for the leader to be confirmed, not for apply.
+    /// The IDs in `reads` that belong to [`Waiters::role_check`]. These requests read no data, so
+    /// they wait only until a quorum has confirmed the leader, and not for apply.
     role_checks: BTreeSet<RequestId>,
     /// Number of all reads in `reads`.
     reads_waiting: usize,
     /// The last ID given to a group of reads.
     last_read: u64,
-    /// IDs of reads for which raft has confirmed the commit index. They wait until the entry at the
-    /// index in the key is applied, and have done so since the given time.
+    /// The *parked* reads: raft has confirmed their read index, and they wait only until the entry
+    /// at that index is applied. The key is the read index. The value has the time at which the
+    /// first of these reads began to wait for apply, and the IDs of their groups.
     parked: BTreeMap<LogIndex, (Instant, Vec<RequestId>)>,
-    /// The start and end of the wait of the most recently completed parked reads.
+    /// When the reads that most recently left `parked` began and ended their wait for apply.
+    /// [`Waiters::read_passage`] estimates the times of a read from these.
     last_parked: Option<(Instant, Instant)>,
     timeline: Timeline,
     applied: LogIndex,
@@ -81,7 +85,7 @@ impl Tables {
         }
     }
 
-    /// Completes the parked reads whose index is applied.
+    /// Completes the reads that have waited only for apply, if their read index is applied by now.
     fn take_parked(&mut self, now: Instant, into: &mut Deliveries) {
         let mut oldest = now;
         while let Some(first) = self.parked.first_entry()
@@ -139,7 +143,7 @@ impl Deliveries {
     }
 }
 
-/// The tables, and what all three ends need to change them.
+/// The tables of waiting requests, shared by the handles [`Waiters`], [`RaftEnd`] and [`ApplyEnd`].
 struct WaiterTables {
     local: NodeId,
     clock: Arc<dyn Clock>,
@@ -175,7 +179,8 @@ impl WaiterTables {
         if tables.applied >= index {
             tables.take_reads(&ids, Ok(()), &mut responses);
         } else {
-            // Role checks read no data, so they need not wait for apply.
+            // A request from `Waiters::role_check` only asks for the leader to be confirmed. It
+            // reads no data, so it need not wait for apply.
             let (checks, ids): (Vec<_>, Vec<_>) =
                 ids.into_iter().partition(|id| tables.role_checks.contains(id));
             tables.take_reads(&checks, Ok(()), &mut responses);
@@ -198,7 +203,8 @@ impl WaiterTables {
 pub struct Waiters(Arc<WaiterTables>);
 
 impl Waiters {
-    /// Creates the empty tables of the member with the ID `local`, and returns their three ends.
+    /// Creates the empty tables of the member with the ID `local`. Returns three handles to them:
+    /// for requests, for the `Raft` step, and for the `Apply` step.
     pub(crate) fn new(local: NodeId, clock: Arc<dyn Clock>) -> (Self, RaftEnd, ApplyEnd) {
         let tables = Arc::new(WaiterTables { local, clock, tables: Mutex::default() });
         (Self(Arc::clone(&tables)), RaftEnd(Arc::clone(&tables)), ApplyEnd(tables))
@@ -253,7 +259,8 @@ impl Waiters {
         Some(id)
     }
 
-    /// Like [`Waiters::read`], but `sender` is told as soon as a quorum has confirmed the leader.
+    /// Like [`Waiters::read`], but completes `sender` as soon as a quorum has confirmed the leader,
+    /// without waiting for apply.
     pub(crate) fn role_check(&self, sender: oneshot::Sender<ReadResult>) -> Option<RequestId> {
         self.read(vec![sender]).inspect(|id| _ = self.0.lock().role_checks.insert(*id))
     }
@@ -265,7 +272,8 @@ impl Waiters {
         }
     }
 
-    /// Removes a proposal whose client no longer waits, and returns how far it got.
+    /// Removes a proposal whose client no longer waits. Returns the times of the stages that the
+    /// proposal has passed so far.
     pub fn forget(&self, id: RequestId) -> StageTimes {
         let now = self.0.clock.now();
         let mut tables = self.0.lock();
@@ -276,14 +284,16 @@ impl Waiters {
         passage.unwrap_or(StageTimes::not_taken(now))
     }
 
-    /// Returns the stage times of a read that has waited from `taken` until now.
+    /// Returns an estimate of where a linearizable read has spent its time between `taken` and now:
+    /// waiting for raft to confirm the read index, or waiting for apply.
     pub fn read_passage(&self, taken: Instant) -> StageTimes {
         let applied = self.0.clock.now();
         let tables = self.0.lock();
 
-        // Single reads are not timed, so the time at which raft confirmed this read is estimated.
-        // If parked reads were completed after `taken`, this read was probably among them, and
-        // their parking time is used. Otherwise the first reads that are still parked supply it.
+        // Reads are not timed individually, so the time at which raft confirmed this read is
+        // estimated. A confirmed read waits for apply in `parked`. If reads have left `parked`
+        // after `taken`, this read was probably among them, so the start of their wait is used.
+        // Otherwise the estimate comes from the reads with the lowest index in `parked`.
         let responded =
             tables.last_parked.filter(|(_, until)| *until > taken).map(|(since, _)| since);
         let parked = responded.or_else(|| tables.parked.values().next().map(|(since, _)| *since));

@@ -35,7 +35,8 @@ use queue::Queues;
 pub(crate) use queue::{Queue, Taken};
 pub use shared_events::SharedEvents;
 
-/// How long `Apply` waits for the watcher table's lock when a large delete begins.
+/// How long [`WatchHub::narrow`] waits for the lock of the watcher table. `Apply` calls it when a
+/// large delete begins, and must not be held up for long.
 const NARROW_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// Statistics about watch streams and watchers, for metrics.
@@ -66,9 +67,10 @@ pub(crate) struct Waiting {
     /// If set, the events up to this revision were dropped, and must be read from history.
     pub(crate) skip_to: Option<Revision>,
     pub(crate) revisions: VecDeque<(Revision, Vec<Event>)>,
-    /// The number of waiting revisions, not counting the first batch; see [`Waiting::admits`].
+    /// The number of revisions that have queued up behind the first batch from `Apply`.
+    /// [`Waiting::admits`] limits this number.
     backlog_revisions: usize,
-    /// The size of the events of those revisions.
+    /// The size of the events in the revisions that `backlog_revisions` counts.
     backlog_bytes: usize,
 }
 
@@ -79,7 +81,8 @@ pub(crate) struct WatchHub {
     /// The last revision that was sent to all watchers that are not behind.
     pub(crate) published: tokio::sync::watch::Sender<Revision>,
     tuning: Tuning,
-    /// [`MemoryBudget::watch_publish_bytes`].
+    /// Limit for the size of the events that queue up for the `Publish` step. It is a copy of
+    /// [`MemoryBudget::watch_publish_bytes`], which [`WatchHub::resize`] updates.
     publish_bytes: AtomicUsize,
     streams: AtomicUsize,
     next_stream: AtomicU64,
@@ -120,9 +123,10 @@ impl WatchHub {
         self.streams.fetch_add(1, Ordering::AcqRel);
         self.lock_table().queues.insert(id, Arc::clone(&queue));
 
-        // While there is no stream, `add` drops the events and only records their revision in
-        // `waiting`. Apply may have seen no stream just now, and still be doing that. Taking the
-        // lock once waits until it is done, so that the next run of `Publish` sees that revision.
+        // While there is no stream, `add` drops the events, and only records in `waiting` the
+        // revision up to which they were dropped. `Apply` may be inside such a call right now,
+        // having seen no stream just before this stream was counted. Locking `waiting` once waits
+        // for that call to end, so that the next run of `Publish` sees the recorded revision.
         drop(self.waiting.lock());
         (id, queue)
     }
@@ -168,7 +172,8 @@ impl WatchHub {
     /// keys would take too long. The caller must then pass on all events.
     pub(crate) fn narrow(&self, revision: Revision, events: usize) -> Option<Arc<RangeSet>> {
         let mut table = self.table.try_lock_for(NARROW_TIMEOUT)?;
-        // Narrowing visits every watcher, so it pays only if there are at least as many events.
+        // Collecting the watched keys visits every watcher. That saves time only if the delete has
+        // at least as many events as there are watchers.
         (table.watchers.len() <= events).then(|| table.watchers.narrow(revision))
     }
 
@@ -183,8 +188,8 @@ impl WatchHub {
         }
     }
 
-    /// Returns the sink through which `mvcc::watch` puts events into the queues. Here and below,
-    /// `free` returns the free memory in bytes, and is called only when needed.
+    /// Returns the sink through which `mvcc::watch` puts events into the queues. `free` returns the
+    /// free memory in bytes, and is called only when needed.
     pub(crate) fn sink<'a>(
         &'a self,
         queues: &'a BTreeMap<u64, Arc<Queue>>,
@@ -193,7 +198,8 @@ impl WatchHub {
         Queues::new(self, queues, free)
     }
 
-    /// Returns a size limit for each queue: half the free memory, but at least its guaranteed size.
+    /// Returns the size limit for a stream's queue: half the free memory, which `free` returns in
+    /// bytes, but at least `Tuning::watch_min_bytes`.
     fn queue_bytes(&self, free: &dyn Fn() -> usize) -> usize {
         (free() / 2).max(self.tuning.watch_min_bytes)
     }
@@ -232,8 +238,9 @@ impl WatchHub {
 }
 
 impl Waiting {
-    /// Counts a batch, and says whether there is room for it. The first batch always has room: it
-    /// is in memory already, and its size does not show that `Publish` is behind.
+    /// Adds a batch of revisions to the backlog counters, and returns whether the backlog is still
+    /// within the limits. If nothing waits yet, the batch is accepted without being counted: it is
+    /// in memory already, and even a large batch does not show that `Publish` is behind.
     fn admits(
         &mut self,
         batch: &[(Revision, Vec<Event>)],

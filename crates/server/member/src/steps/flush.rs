@@ -36,13 +36,14 @@ pub struct Flush {
     snaps: SnapStore,
     /// `None` only if replacing the database has failed.
     engine: Option<Box<dyn Engine>>,
-    /// Index of the last entry in the last commit; `None` before the first commit to this file,
-    /// which may lack buckets.
+    /// Index of the last entry in the last commit. It is `None` until the first commit since the
+    /// file was opened, and that commit must create any buckets that the file lacks.
     flushed: Option<LogIndex>,
     schedule: Schedule,
     is_hurried: bool,
-    /// Pending capture requests. They wait during log replay, when parts of the state are at
-    /// different indexes.
+    /// Pending requests for a copy of the state and a view of the database at the same index (a
+    /// *capture*). They wait while the log is replayed after a restart, because the parts of the
+    /// state are then at different indexes.
     captures: Vec<CaptureFor>,
     taken: Option<Taken>,
     replacement: Replacement,
@@ -51,7 +52,7 @@ pub struct Flush {
 
 /// The content of the next commit.
 struct Taken {
-    /// The receipt for the last entry in this commit.
+    /// The index of the last entry in this commit, with the proof that the log is durable that far.
     receipt: Receipt,
     rows: Arc<Rows>,
     captured: Option<(Frozen, Vec<CaptureFor>)>,
@@ -61,7 +62,8 @@ struct Taken {
 enum Replacement {
     None,
     Requested(LogIndex),
-    /// The file is new, but the state in memory is still the old one.
+    /// The database received from the leader has replaced the file, but `Apply` has not yet
+    /// replaced the state in memory.
     AwaitsState,
 }
 
@@ -81,7 +83,8 @@ impl Flush {
         }
     }
 
-    /// Takes the changes of all entries applied so far, unless there is no reason for a commit.
+    /// Prepares the next commit: takes the uncommitted rows of all applied entries from the
+    /// overlay, and stores them in `self.taken`. Takes nothing if no commit is needed or allowed.
     fn take_rows(&mut self) {
         let published = &mut *self.shared.state.write();
         self.shared.state.clear_urgency();
@@ -99,7 +102,8 @@ impl Flush {
             published.overlay.extend(vec![row]);
         }
 
-        // Without rows, a commit is still needed to record a new index or to serve a capture.
+        // Even without new rows, a commit is needed to record a new applied index, or to give a
+        // pending request in `captures` its copy of the state and its view of the database.
         let serves_captures = !self.captures.is_empty() && !published.machine.is_replaying();
         let is_unchanged = published.overlay.active().ops() == 0 && self.flushed == Some(index);
         if is_unchanged && !serves_captures {
@@ -112,11 +116,12 @@ impl Flush {
         let captured = frozen.map(|frozen| (frozen, std::mem::take(&mut self.captures)));
         let rows = published.overlay.begin_flush();
 
-        // `up_to` panics unless the log is durable this far: the file must never be ahead of it.
+        // After a crash, the database must not contain an entry that the log lacks. `up_to`
+        // enforces this rule: it panics unless the log is durable up to `index`.
         self.taken = Some(Taken { receipt: published.receipt.up_to(index), rows, captured });
     }
 
-    /// Commits the rows that were taken, if any.
+    /// Commits the rows that `take_rows` has prepared, if any.
     fn commit(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         let (Some(taken), Some(engine)) = (self.taken.take(), &mut self.engine) else {
             return Ok(());
@@ -131,8 +136,9 @@ impl Flush {
         engine.commit_parts(&mut parts).map_err(FatalError::during("commit database"))?;
         shared.stats.commits.observe(shared.clock.now() - began);
 
-        // Publish the new view before the overlay drops the rows, or a reader would find them in
-        // neither place.
+        // Readers look for a row in the overlay (the uncommitted rows in memory) and in the current
+        // view of the database. So the new view is published before the overlay drops the committed
+        // rows. Otherwise a reader would find those rows in neither place.
         shared.state.set_view(engine.view());
         {
             let published = &mut *shared.state.write();
@@ -155,7 +161,9 @@ impl Flush {
         let now = self.shared.clock.now();
         self.schedule.end(now);
 
-        // Poll, because no message reports the end of a replay or the release of an old view.
+        // A request in `captures` may be waiting for the log replay to end, and a defragmentation
+        // for a reader to release an old view of the database. No message reports either event, so
+        // another attempt is scheduled.
         if !self.captures.is_empty() || self.defragment.is_pending() {
             self.schedule.plan(Urgency::Soon, now);
         }
@@ -213,8 +221,8 @@ impl Step for Flush {
     type Message = ToFlush;
 
     fn receive(&mut self, message: ToFlush) {
-        // `Changed` leaves the time of the commit to the urgency in the shared state. Every other
-        // message asks for a commit at once.
+        // `Changed` only wakes this step, which then reads from the shared state how soon to
+        // commit. Every other message asks for a commit at once.
         self.is_hurried |= !matches!(message, ToFlush::Changed);
         match message {
             ToFlush::Hurry | ToFlush::Changed => {}
@@ -259,9 +267,10 @@ impl Step for Flush {
         }
 
         self.take_rows();
-        // Taking the rows makes room in the overlay, so `Apply` need not wait for the slow commit.
-        // `Apply` is notified every time, because it may have begun to wait just now, and its
-        // request for room may not have arrived yet.
+        // `Apply` pauses when too many uncommitted rows are in the overlay. Taking the rows makes
+        // room, so `Apply` can continue without waiting for the slow commit. It is notified every
+        // time, because it may have paused just now, and its request for a commit may not have
+        // arrived yet.
         if self.taken.is_some() {
             host.send(Message::Apply(ToApply::RoomMade));
         }
@@ -271,8 +280,9 @@ impl Step for Flush {
     }
 
     fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
-        // The state in memory does not belong to the received database. The next start finishes
-        // the installation.
+        // A snapshot from the leader is being installed. The state in memory is still the old
+        // state, and must not be committed to the received database. The next start finishes the
+        // installation.
         if self.replacement != Replacement::None {
             return Ok(());
         }
@@ -284,7 +294,7 @@ impl Step for Flush {
     }
 }
 
-/// Tells clients and the quota what the database uses now.
+/// Publishes the current size of the database, for responses to clients and for the quota check.
 fn measure(
     shared: &FlushHandles,
     Published { machine, overlay, .. }: &mut Published,

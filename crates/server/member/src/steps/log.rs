@@ -27,17 +27,20 @@ pub struct Log {
     stop: CleanStop,
     snaps: SnapStore,
     jobs: Vec<ToLog>,
-    /// The end of the log, which is durable unless a group waits for its sync.
+    /// Index of the last entry that was written. The log is durable up to this index whenever
+    /// `unsynced` is `None`.
     last_index: LogIndex,
-    /// The group that waits for its sync, and when its write began.
+    /// The batch of writes that was passed to the log files but not synced yet, and the time at
+    /// which writing it began.
     unsynced: Option<(Group, Instant)>,
 }
 
-/// What follows when a group of writes is durable.
+/// What must be done after a batch of log writes: whether to sync, which messages to send after the
+/// sync, and which old segments to release.
 #[derive(Default)]
 struct Group {
     must_sync: bool,
-    /// Number of the last write for raft.
+    /// The sequence number that raft gave to its last write in this batch, if the batch has any.
     last: Option<u64>,
     to_peers: Vec<raftpb::Message>,
     to_steps: Vec<Message>,
@@ -71,7 +74,8 @@ impl Log {
         self.wal.check_invariants();
     }
 
-    /// Returns the receipt for everything written so far. It may be sent only after the sync.
+    /// Returns a [`Receipt`], which tells other steps that everything written so far is durable. So
+    /// the receipt may be sent only after the sync.
     fn receipt(&self) -> Receipt {
         Receipt::new(&self.wal, self.last_index)
     }
@@ -100,8 +104,9 @@ impl Log {
 
     fn append(&mut self, write: LogWrite, group: &mut Group) -> Result<(), WalError> {
         let LogWrite { number, entries, hard_state, received, must_sync, then } = write;
-        // A snapshot from the leader is installed only after its file and its record are durable,
-        // so that a restart can finish an interrupted installation.
+        // A crash may interrupt the installation of a snapshot from the leader. A restart can
+        // finish the installation only if the `.snap` file and the log's record of that snapshot
+        // are durable. So the message that tells `Apply` to install it is sent after the sync.
         if let Some(snapshot) = received {
             let LogHandles { clock, stats, .. } = &self.shared;
             let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
@@ -123,8 +128,8 @@ impl Log {
         Ok(())
     }
 
-    /// Makes a group durable, and sends the messages that have waited for that. Returns the number
-    /// of raft's last write in the group, if there is one.
+    /// Syncs a batch of writes if raft requires that, and sends the messages that have waited for
+    /// the sync. Returns the sequence number of raft's last write in the batch, if there is any.
     fn sync(
         &mut self,
         (group, began): (Group, Instant),
@@ -133,8 +138,9 @@ impl Log {
         let stats = &self.shared.stats;
         if group.must_sync {
             self.wal.flush(true)?;
-            // In etcd, this metric includes transferring the data to the device. Here that happens
-            // during the write, so the time is measured from the start of the write.
+            // In etcd, the sync metric includes transferring the data to the device. Here the
+            // transfer happens during the write, so the time is measured from the start of the
+            // write.
             stats.wal_syncs.observe(self.shared.clock.now() - began);
         }
         stats.wal_bytes.set(self.wal.written_bytes());
@@ -163,8 +169,8 @@ impl Step for Log {
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let fatal = FatalError::during("write log");
-        // A written group is synced before the next group is written, so that the receipt covers
-        // only durable entries. Jobs that arrive meanwhile share the next sync.
+        // The receipt that is sent to raft declares every written entry durable. So each batch is
+        // synced before the next batch is written. Jobs that arrive meanwhile share the next sync.
         if let Some(written) = self.unsynced.take() {
             if let Some(number) = self.sync(written, host).map_err(fatal)? {
                 host.send(Message::Raft(ToRaft::Persisted(number, self.receipt())));

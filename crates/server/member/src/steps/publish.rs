@@ -17,7 +17,8 @@ const CHUNK_REVISIONS: usize = 64;
 pub struct Publish {
     shared: PublishHandles,
     taken: Waiting,
-    /// Whether more events wait in the hub.
+    /// Whether this step was told of new events after it last fetched events from the `WatchHub`.
+    /// `WatchHub`.
     has_more: bool,
 }
 
@@ -39,7 +40,8 @@ impl Step for Publish {
         let free = || host.free_memory();
         hub.reclaim(&free);
 
-        // Finish the revisions that were taken before taking more, to keep them in order.
+        // Events must be sent in order. So new revisions are fetched from the hub only after all
+        // revisions of the previous fetch have been sent.
         if self.taken.revisions.is_empty() {
             self.taken = hub.take_waiting();
             self.has_more = false;

@@ -22,12 +22,14 @@ const TRUNCATE_PAUSE: Duration = Duration::from_millis(4);
 /// Maximum number of deleted segments that wait to be truncated. Further ones are freed at once.
 const DELETED_MAX: usize = 32;
 
-/// Deletes files a while after they may have become obsolete, and frees the space of segments in
-/// small steps. Between these times it needs no timer.
+/// Deletes obsolete log segments and snapshot files, a fixed delay after startup or after a new
+/// snapshot. The space of a deleted segment is freed by truncating the file in small steps. While
+/// neither kind of work is pending, no timer is needed.
 pub(crate) struct Purge {
     delay: Duration,
     due: Option<Instant>,
-    /// The deleted segments, each with the time of its next step.
+    /// The segments that are unlinked but still open, each with the earliest time at which it may
+    /// be truncated further.
     deleted: VecDeque<(Arc<dyn BlockFile>, Instant)>,
 }
 
@@ -64,8 +66,9 @@ impl Purge {
 
             if let Err(error) = purge_files(options, recorded, truncate_later) {
                 tracing::warn!(error = with_causes(&error), "failed to purge files");
-                // The deletions may not be durable. A crash could bring these segments back, so
-                // their contents must stay intact.
+                // The purge has failed, so its deletions may not be durable, and a crash could
+                // bring the segments back. Their contents must stay intact, so they are removed
+                // from the queue of files to truncate.
                 self.deleted.truncate(before);
                 self.due = Some(now + RETRY_BACKOFF);
             }
@@ -111,15 +114,17 @@ fn purge_files(
 
     let snaps = SnapStore::new(options.disk.clone(), &options.paths.snap);
     if options.max_snapshots > 0 {
-        // Files newer than `recorded` may have no record in the log, for example after a crash, and
-        // a restart cannot use them. They must not push out the file at `recorded`, so the limit is
-        // raised to cover all of them.
+        // A restart can use a `.snap` file only if the log has a record of it. Files newer than
+        // `recorded` may have no record, for example after a crash. If they filled the limit, the
+        // purge would delete the file at `recorded`, which a restart needs. So the limit is raised
+        // to cover that file and all newer files.
         let max = limit(options.max_snapshots).max(snaps.count_from(recorded)?);
         log_names(&wal::purge_snaps(disk, &options.paths.snap, ".snap", max)?);
     }
 
-    // Delete the received databases that are older than `recorded`. The later databases must stay,
-    // because raft may have accepted any of them.
+    // A snapshot from the leader comes with a database file. Delete the files of snapshots older
+    // than `recorded`. The files of later snapshots must stay, because raft may have accepted any
+    // of those snapshots.
     log_names(&snaps.release_snap_dbs(recorded)?);
     Ok(())
 }

@@ -40,22 +40,28 @@ pub struct Raft {
     shared: RaftHandles,
     waiters: RaftEnd,
     driver: Driver,
-    /// The latest receipt from `Log`.
+    /// The latest proof from `Log` of how far the log is durable. It is passed to `Apply` with the
+    /// committed entries.
     receipt: Receipt,
     election_timeout: Duration,
     ticker: Ticker,
-    /// Whether raft has received the ticks that this step has slept through since its last run.
+    /// This step sleeps through ticks in which raft has nothing to do, and delivers them late. The
+    /// flag says whether `wake` has delivered those ticks since the step last went to sleep.
     is_awake: bool,
-    /// Since when the commit index has been ahead of the commit index in the log. It gets no write
-    /// of its own at first, because the next write of entries will include it.
+    /// Since when raft's commit index has been higher than the commit index stored in the log. A
+    /// new commit index is not written at once, because the next write of entries will include it
+    /// anyway.
     unrecorded_since: Option<Instant>,
-    /// The log record of a new snapshot. It waits here until the commit index was sent to `Log`.
+    /// The record that announces a new local snapshot in the log. Startup ignores a record above
+    /// the log's commit index, so the record waits here until the commit index has been sent to
+    /// `Log`.
     snapshot_record: Option<WalSnapshot>,
-    /// The snapshot for a follower that raft was given since the last run: its index, its database,
-    /// and the positions where the log has skipped terms, which identify the cluster's history.
+    /// The snapshot that was prepared for a follower and given to raft since the last run, kept in
+    /// case raft decides to send it. The parts are its index, its database, and the positions where
+    /// the log has skipped terms, which identify the cluster's history.
     offered: Option<(LogIndex, Arc<dyn View>, types::TermJumps)>,
-    /// When the leader last changed or was lost. Cleared once all proposals made before that have
-    /// been completed.
+    /// When the leader last changed or was lost. `SETTLE_TIMEOUTS` election timeouts later, the
+    /// proposals that were probably lost in the change are failed, and this field is cleared.
     leader_changed_at: Option<Instant>,
     /// `None` unless this member leads.
     lease_keeper: Option<LeaseKeeper>,
@@ -68,7 +74,8 @@ impl Step for Raft {
     type Message = ToRaft;
 
     fn receive(&mut self, message: ToRaft) {
-        // The consensus core requires overdue ticks before any other input.
+        // Ticks are deferred while this step sleeps, and the consensus core must receive the
+        // deferred ticks before any other input.
         if !self.is_awake {
             self.wake(self.shared.clock.now());
         }
@@ -121,7 +128,8 @@ impl Step for Raft {
             Input::ProposeConfChange(id, _) => self.waiters.taken(std::iter::once(*id)),
             Input::PeerExited(id) => self.waiters.process_ended(*id),
             Input::SnapshotSent { to, .. } => self.log_keeper.sent(*to, clock.now()),
-            // A follower may still need these entries, so `truncate_log` picks the time.
+            // A follower may still need the entries that this input would drop. So the request is
+            // only recorded here, and `truncate_log` carries it out when the time is right.
             Input::Compact(index) => return self.log_keeper.put_off(*index),
             _ => {}
         }
@@ -139,13 +147,14 @@ impl Step for Raft {
         self.keep_leases(now, host)?;
         self.record_commit_if_due(now, host)?;
 
-        // `work` has passed the commit index to `Log`, so the record can follow it.
+        // Startup ignores a snapshot record above the commit index in the log. `work` has just
+        // passed the commit index to `Log`, so the snapshot's record can be written next.
         if let Some(record) = self.snapshot_record.take() {
             host.send(Message::Log(ToLog::SnapshotRecord(record)));
         }
 
-        // A follower needs an entry that its release cannot apply. Once that entry is truncated,
-        // raft sends the follower a snapshot instead.
+        // An entry was withheld from a follower, because the follower runs a release that cannot
+        // apply it. Truncating the log up to that entry makes raft send a snapshot instead.
         if let Some(index) = self.release_filter.take_withheld() {
             self.driver.step(Input::Compact(index));
         }
@@ -161,7 +170,8 @@ impl Step for Raft {
     fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         self.driver.step(Input::RecordCommit);
         let result = self.work(host);
-        // A stopped member does not count as the sole leader. Without a term, the index is unused.
+        // A stopped member must no longer act as the leader and only member of its cluster. The
+        // index argument is unused when the term is `None`.
         self.shared.raft.sole_member.set_sole_term(None, LogIndex(0));
         result
     }
@@ -170,9 +180,12 @@ impl Step for Raft {
 impl Raft {
     /// Whether messages from `from` must be ignored because this member does not know the sender.
     ///
-    /// With automatic membership, an unknown sender may have continued from a different state of
-    /// the cluster, and could overwrite this member's log before the divergence is reported. Only a
-    /// voter with a complete log and another leader ignores such a sender.
+    /// With `--initial-cluster-state=auto`, an unknown sender may have continued from a different
+    /// state of the cluster, so that its log has diverged from this member's log. Its messages
+    /// could overwrite this member's log before the divergence is reported.
+    ///
+    /// The messages are ignored only if this member is a voter, its log has everything that it may
+    /// have acknowledged before its start, and it knows a leader other than the sender.
     fn is_stranger(&self, from: NodeId) -> bool {
         let checks_sender = self.shared.options.policies.is_automatic
             && self.shared.raft.view().leader.is_some_and(|leader| leader != from)
@@ -232,8 +245,9 @@ impl Raft {
     fn work(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         let effects = self.driver.drain();
 
-        // A member that is alone trusts its own state without asking a quorum. That must end
-        // before any effect tells a second member that it belongs to the cluster.
+        // The only member of a cluster knows that its state is current without asking a quorum.
+        // With a second member, that is no longer true. So this status is updated before the
+        // effects run, because an effect may tell a second member that it belongs to the cluster.
         let sole_term = if self.driver.has_peers() { None } else { self.driver.sole_term() };
         self.shared.raft.sole_member.set_sole_term(sole_term, self.driver.committed());
 
@@ -246,7 +260,8 @@ impl Raft {
     }
 
     fn truncate_log(&mut self, now: Instant) {
-        // Truncating up to `index` costs a snapshot only if a follower lacks that entry.
+        // A follower that lacks the entry at `index` would need a snapshot after a truncation up to
+        // `index`. Estimate the size of that snapshot, or 0 if no follower lacks the entry.
         let snapshot_bytes = |index| {
             let is_lacked =
                 self.driver.status().progress.iter().any(|(_, progress)| progress.matched < index);
@@ -264,7 +279,8 @@ impl Raft {
 
         self.driver.step(proposal);
         self.work(host)?;
-        // The keeper proposes no further batch until this index is committed.
+        // The keeper allows only one uncommitted batch of lease checkpoints. It needs this index to
+        // tell when the batch that was just proposed is committed.
         self.lease_keeper.iter_mut().for_each(|keeper| keeper.appended(self.driver.last_index()));
         Ok(())
     }
@@ -281,7 +297,8 @@ impl Raft {
     fn sleep(&mut self) -> Instant {
         self.is_awake = false;
 
-        // An idle member sleeps through ticks on purpose, which must not count as a stall.
+        // `stall_detector` takes missed ticks as a sign that the process was suspended. An idle
+        // member sleeps through ticks on purpose, so the detector is told about those ticks.
         let tick = self.ticker.plan_wake_up(self.driver.quiet_ticks());
         self.shared.raft.stall_detector.excuse_until(tick - self.shared.options.timing.tick);
 
@@ -291,8 +308,8 @@ impl Raft {
         settled.into_iter().chain(review).fold(tick, Instant::min)
     }
 
-    /// Writes a commit index that no other write has included for half a tick. No timer is set for
-    /// this: the next heartbeat wakes the step.
+    /// Writes the commit index to the log if it has waited for half a tick, and no write of entries
+    /// has included it. No timer is set for this wait, because the next heartbeat wakes the step.
     fn record_commit_if_due(&mut self, now: Instant, host: &dyn Host) -> Result<(), FatalError> {
         if !self.driver.has_unrecorded_commit() {
             return Ok(());
@@ -335,7 +352,9 @@ impl Raft {
             self.driver.step(Input::TransferLeader(next));
         }
 
-        // Proposals that went to a former leader have had their time to be applied.
+        // The leader changed or was lost `SETTLE_TIMEOUTS` election timeouts ago. Proposals that
+        // went to the former leader and are still not applied are probably lost, so
+        // `leader_settled` tells their clients that the outcome is unknown.
         let has_settled = self
             .leader_changed_at
             .is_some_and(|since| now - since >= SETTLE_TIMEOUTS * self.election_timeout);
@@ -348,9 +367,10 @@ impl Raft {
 
     /// Returns the voter that should take over from this leader, whose disk is slow.
     ///
-    /// This leader's vote would wait for the same slow disk, so the others must be able to elect
-    /// the successor without it. They have shown that if they have committed entries that this
-    /// leader has not yet written. Otherwise the result is `None`.
+    /// This leader's vote would wait for the same slow disk, so the other voters must be able to
+    /// elect the successor without that vote. If entries are committed that this leader has not yet
+    /// written, the other voters evidently form a quorum by themselves. Without this evidence, the
+    /// result is `None`.
     fn successor(&self) -> Option<NodeId> {
         let voters = self.driver.conf_state().voters;
         let status = self.driver.status();
@@ -450,8 +470,9 @@ impl Raft {
         self.slow_log.began(number, LogIndex(last.index), self.shared.clock.now());
 
         // A faster follower may confirm a lease grant or revocation to a client before the leader
-        // has applied it. So the leader notes these entries, and withholds any response that would
-        // contradict them.
+        // has applied it. The leader must not contradict that confirmation, for example by
+        // responding "not found" to a renewal of the new lease. So the leader records which grants
+        // and revocations are in its log, and delays such responses.
         if self.shared.raft.view().is_leader {
             self.shared.raft.leases.appended(entries);
         }
@@ -463,7 +484,8 @@ impl Raft {
         let now = self.shared.clock.now();
         let before = self.shared.raft.replace_view(view, now).leader;
 
-        // The records of pending lease changes and checkpoints belong to one term of leadership.
+        // The lease grants and revocations recorded in `raft.leases`, and the checkpoints that the
+        // keeper has proposed, are valid only for one term of leadership. So both are reset.
         self.shared.raft.leases.clear();
         self.lease_keeper = view.led_term().map(|term| LeaseKeeper::new(term, now));
 
@@ -502,13 +524,16 @@ impl Raft {
         let is_allowed = self.release_filter.allows_snapshot(&self.shared, to);
         match &self.offered {
             Some((offered, view, jumps)) if *offered == LogIndex(index) && is_allowed => {
-                // Go's etcd ignores the context of this message.
+                // The message's `context` field carries the positions where the log has skipped
+                // terms, which identify the cluster's history. A follower that runs Go's etcd
+                // ignores the field.
                 message.context = jumps.encode().into();
                 tracing::info!(%to, index, bytes = view.image_len(), "sending snapshot");
                 host.send(Message::Peers(ToPeers::Snapshot(Box::new(message), Arc::clone(view))));
             }
-            // The database of this snapshot is gone, or the follower's release must not get it.
-            // Raft waits for the end of the transfer, so report a failure.
+            // This step no longer has the database of this snapshot, or the follower runs a release
+            // that must not receive it. Raft would keep waiting for the transfer to end, so report
+            // a failed transfer.
             _ => host.send(Input::SnapshotSent { to, ok: false }.into()),
         }
     }

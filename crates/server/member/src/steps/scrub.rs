@@ -18,7 +18,8 @@ use crate::steps::handles::ScrubHandles;
 
 /// Limit for the bytes that are read without a pause.
 const PART_BYTES_MAX: u64 = 1 << 20;
-/// The bytes of one second are read in at least this many parts, which spreads the load evenly.
+/// The bytes that the rate limit allows per second are read in at least this many parts, which
+/// spreads the load evenly.
 const PARTS_PER_SECOND: u64 = 10;
 
 /// Reads the log, the database and the newest `.snap` file at a limited rate.
@@ -26,7 +27,8 @@ pub struct Scrub {
     shared: ScrubHandles,
     snaps: SnapStore,
     stage: Stage,
-    /// When the next part is due; `None` if the step is off or waits for a message.
+    /// When to read the next part of a file, or to begin the next scan. `None` if scrubbing is
+    /// turned off, or while this step waits for `Log` to send a reader for the log.
     due: Option<Instant>,
 }
 
@@ -51,7 +53,8 @@ impl Scrub {
         Self { shared: shared.clone(), snaps, stage: Stage::Pause, due: next_pass(shared) }
     }
 
-    /// Checks the next part. Returns its size in bytes, or `None` at the end of the pass.
+    /// Checks about `budget_bytes` more of the files. Returns the number of bytes checked, or
+    /// `None` when the scan of all files is complete.
     fn advance(&mut self, budget_bytes: u64) -> Result<Option<u64>, ScrubError> {
         let ScrubHandles { options, state, .. } = &self.shared;
         let (bytes, next) = match &mut self.stage {
@@ -66,7 +69,8 @@ impl Scrub {
             }
         };
 
-        // This stage has read its last part, but the pass goes on with the next stage.
+        // `None` means that the current stage (the log or the database) is completely checked. The
+        // scan continues with the next stage, so the caller gets `Some(0)`.
         if bytes.is_none() {
             self.stage = next;
         }
@@ -108,7 +112,8 @@ impl Step for Scrub {
             return Ok(self.due.map_or(Next::Idle, Next::At));
         }
 
-        // A pass begins with the log, and only `Log` knows which records are completely written.
+        // A scan begins with the log. Only the `Log` step knows which records are completely
+        // written, so ask it for a reader, and wait for its response.
         if let Stage::Pause = self.stage {
             host.send(Message::Log(ToLog::Scrub));
             return Ok(Next::Idle);

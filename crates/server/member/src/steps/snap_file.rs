@@ -7,7 +7,8 @@ use wal::{WalError, WalSnapshot};
 use crate::clock::Clock;
 use crate::shared::stats::Stats;
 
-/// Durably writes the file of a snapshot. Returns the log record that will make the file valid.
+/// Durably writes the `.snap` file of a snapshot. Startup uses the file only if the log has a
+/// record of the snapshot. Returns that record, which the caller must get written to the log.
 pub(crate) fn save(
     clock: &dyn Clock,
     stats: &Stats,

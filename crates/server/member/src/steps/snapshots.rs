@@ -47,8 +47,9 @@ impl Snapshots {
     }
 
     fn save(&mut self, frozen: &Frozen, host: &dyn Host) -> Result<(), WalError> {
-        // An equally new snapshot exists, for example because the leader's was installed meanwhile.
-        // `Apply` still needs a response, or it would never begin another snapshot.
+        // A snapshot at this index or a later index exists already, for example because a snapshot
+        // from the leader was installed meanwhile. `Apply` still needs a response, or it would
+        // never begin another snapshot.
         if frozen.index <= self.newest {
             let (_, bytes) = self.saved;
             host.send(Message::Apply(ToApply::SnapshotSaved(self.newest, bytes)));
@@ -67,20 +68,24 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Returns the options with `--max-wals` raised to the segments that followers may still need.
+    /// Returns the options for a purge. Followers may still need the entries from raft's first
+    /// index on, so `--max-wals` is raised to at least the number of segments that hold those
+    /// entries.
     fn purge_options(&self) -> Options {
         let mut options = Options::clone(&self.shared.options);
         let first = self.shared.raft.first_index();
 
         if options.max_wals > 0 {
-            // If the directory cannot be listed, the purge reports that.
+            // A failure to list the directory is ignored here, because the purge lists it too, and
+            // reports the error.
             let needed = wal::segments_from(options.disk.as_ref(), &options.paths.wal, first);
             options.max_wals = options.max_wals.max(needed.unwrap_or(0) as u64);
         }
         options
     }
 
-    /// Releases the entries and files that the saved snapshot replaces.
+    /// Lets the other steps drop the entries and files that the last saved snapshot has made
+    /// obsolete. Called when the log's record of that snapshot is durable.
     fn release(&mut self, host: &dyn Host) -> Result<(), WalError> {
         let (LogIndex(index), bytes) = self.saved;
         tracing::info!(index, bytes, "saved snapshot to disk");

@@ -22,14 +22,14 @@ use crate::v2_watch::notice::V2Notice;
 
 type Found = Result<Option<Arc<V2Notice>>, V2Error>;
 
-/// Reads through the v2 history once for all waiting searches. A search that arrives meanwhile
-/// joins unless the pass is beyond its first event. So ten thousand clients that reconnect after a
-/// restart cost little more than one.
+/// Serves all waiting searches with one scan of the v2 history (a *pass*). A search that arrives
+/// during a pass joins it, unless the pass has already gone past the first event that the search
+/// needs. So ten thousand clients that reconnect after a restart cost little more than one client.
 pub struct V2Search {
     shared: V2SearchHandles,
     waiting: Vec<ToV2Search>,
     running: Searches<oneshot::Sender<Found>>,
-    /// Index of the next event of the current pass.
+    /// Index of the next event that the current scan of the history will read; 0 between scans.
     next: u64,
 }
 
@@ -50,17 +50,20 @@ impl Step for V2Search {
     fn run(&mut self, _: &dyn Host) -> Result<Next, FatalError> {
         let Self { shared, waiting, running, next } = self;
 
-        // A search joins the current pass unless the pass is already beyond its first event.
+        // A new search joins the current scan of the history, unless the scan has already gone past
+        // the first event that the search needs.
         for (search, reply) in waiting.extract_if(.., |(search, _)| search.from >= *next) {
             running.add(search, reply);
         }
 
-        // The pass has left these searches' ranges without a match, or their clients are gone.
+        // End the searches whose last event the scan has passed without finding a match, and the
+        // searches whose clients have disconnected.
         for (_, reply) in running.take(|search, reply| search.until < *next || reply.is_closed()) {
             drop(reply.send(Ok(None)));
         }
 
-        // The pass is over. The searches that came too late for it begin the next pass.
+        // No search is left, so this scan is over. Searches that arrived too late to join it begin
+        // the next scan.
         let Some(lowest) = running.lowest() else {
             *running = Searches::default();
             *next = 0;
@@ -95,8 +98,9 @@ fn read_chunk(
         return Ok(if from < end { next } else { u64::MAX });
     }
 
-    // A row is missing, so events that the searches still need may have been deleted. The searches
-    // that need them fail.
+    // The read stopped at a missing event, so old events have been deleted from the history.
+    // Searches that begin before the oldest remaining event may have missed a match, and fail with
+    // etcd's error 401 (event index cleared).
     let (oldest, index) = {
         let published = shared.state.read();
         let machine = &published.machine;

@@ -25,7 +25,8 @@ pub struct CatchUp {
     stage: Option<Stage>,
 }
 
-/// What happens next to a chunk that was read.
+/// The next action on a chunk of past events that was read from the database: add the previous
+/// values (`prev_kv`), or send the events to the watchers.
 enum Stage {
     AddPrevious(Chunk),
     Send(FetchedChunk),

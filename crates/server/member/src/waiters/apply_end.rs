@@ -6,7 +6,8 @@ use types::{EtcdError, LogIndex, NodeId, RequestId, Term};
 
 use super::{Deliveries, Outcome, WaiterTables};
 
-/// The end of the tables that the `Apply` step owns.
+/// The `Apply` step's handle to the tables of waiting requests. Through it, the step reports what
+/// it has applied.
 pub(crate) struct ApplyEnd(pub(super) Arc<WaiterTables>);
 
 impl ApplyEnd {
@@ -29,7 +30,8 @@ impl ApplyEnd {
         let mut responses = Deliveries::default();
         let now = self.0.clock.now();
 
-        // The proposals get their stage times before the timeline forgets their batch.
+        // Completing a proposal looks up in `timeline` when its entry was written and committed. So
+        // the proposals are completed before `timeline` drops the times of applied entries.
         tables.take_proposals(outcomes, now, &mut responses);
         tables.timeline.applied(index);
 
@@ -43,11 +45,14 @@ impl ApplyEnd {
         self.0.lock().removed = Some(id);
     }
 
-    /// Called when the first entry of `term` is applied. By then, this member has applied
-    /// everything from earlier terms that the new leader has. If a proposal was sent to a leader
-    /// that has exited or was removed, and it is still not applied, it fails now, with its outcome
-    /// unknown. Any other former leader forwards proposals that arrive too late, so these are
-    /// likely to be applied. They wait until `RaftEnd::leader_settled`.
+    /// Called when the first entry of `term` is applied. Fails the proposals that were lost with a
+    /// former leader.
+    ///
+    /// At this point, this member has applied every entry from earlier terms that the new leader
+    /// has. If a proposal was sent to a leader that has exited or was removed, and is still not
+    /// applied, it fails now, with its outcome unknown. A former leader that is still running
+    /// forwards late proposals to the new leader, so those proposals are likely to be applied. They
+    /// keep waiting until `RaftEnd::leader_settled`.
     pub(crate) fn term_began(&self, term: Term) {
         let mut tables = self.0.lock();
         tables.term = tables.term.max(term);

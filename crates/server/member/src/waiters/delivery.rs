@@ -17,10 +17,11 @@ pub struct Outcome {
     pub revision: Revision,
     /// Term of the log entry.
     pub term: Term,
-    /// The times of an applied proposal, which the waiters fill in. They are boxed because an
-    /// outcome is moved many times.
+    /// When the proposal passed each stage from raft to apply, filled in just before the outcome is
+    /// delivered. The times are boxed because an outcome is moved many times.
     pub passage: Option<Box<StageTimes>>,
-    /// Protects the rows of a reply that is [unread](apply::Response::Unread).
+    /// Set if the key-value pairs of the reply must still be read from the database (see
+    /// [`apply::Response::Unread`]). This guard keeps their revision readable until it is dropped.
     pub open: Option<Box<OpenRevision>>,
 }
 

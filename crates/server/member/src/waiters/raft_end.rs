@@ -7,7 +7,8 @@ use types::{EtcdError, LogIndex, NodeId, RequestId};
 
 use super::WaiterTables;
 
-/// The end of the tables that the `Raft` step owns.
+/// The `Raft` step's handle to the tables of waiting requests. Through it, the step reports their
+/// progress and their failures.
 pub(crate) struct RaftEnd(pub(super) Arc<WaiterTables>);
 
 impl RaftEnd {
@@ -53,8 +54,8 @@ impl RaftEnd {
         self.0.fail_reads(ids, error);
     }
 
-    /// Records a new leader. If its process was thought to have exited, that was wrong and is
-    /// forgotten.
+    /// Records a new leader. If `process_ended` has reported that this member's process had exited,
+    /// the report no longer holds, and is forgotten.
     pub(crate) fn leader_found(&self, leader: NodeId) {
         let mut tables = self.0.lock();
         tables.leader = Some(leader);
@@ -63,7 +64,8 @@ impl RaftEnd {
         }
     }
 
-    /// Records that the process of another member has exited.
+    /// Records that the process of the member `id` has exited, if that member is the last known
+    /// leader. `ApplyEnd::term_began` later fails the proposals that were lost with it.
     pub(crate) fn process_ended(&self, id: NodeId) {
         let mut tables = self.0.lock();
         if tables.leader == Some(id) {

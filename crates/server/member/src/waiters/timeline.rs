@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use types::LogIndex;
 
-/// Maximum number of writes, and of commits, that are tracked. Time spent in untracked ones is
-/// attributed to waiting for the quorum.
+/// Maximum number of log writes, and of batches of committed entries, whose times are kept. The
+/// time of a write or batch beyond this limit is reported as time spent waiting for the quorum.
 const BATCHES_MAX: usize = 8192;
 
-/// The times at which a request passed each raft stage. Stages that it never reached end at the
-/// time it gave up.
+/// The times at which a request passed each stage from raft to apply. If the client gave up, the
+/// stages that the request never reached have the time at which the client gave up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StageTimes {
     /// When raft took the request.
@@ -25,7 +25,7 @@ pub struct StageTimes {
 }
 
 impl StageTimes {
-    /// Returns the stage times of a request that is still in the queue.
+    /// Returns the stage times of a request that raft has not yet taken from its inbox.
     #[must_use]
     pub fn not_taken(now: Instant) -> Self {
         Self { taken: now, log_write: Duration::ZERO, committed: now, applied: now }
@@ -46,7 +46,8 @@ struct Commit {
     log_write: Duration,
 }
 
-/// The writes that are not committed, and the commits that are not applied.
+/// The times of the log writes whose entries are not committed yet, and of the batches of committed
+/// entries that are not applied yet.
 #[derive(Default)]
 pub(super) struct Timeline {
     writes: VecDeque<Write>,
@@ -79,8 +80,9 @@ impl Timeline {
     }
 
     pub(super) fn committed(&mut self, last_index: LogIndex, at: Instant) {
-        // A batch is charged with its slowest write. A quorum of other members may commit entries
-        // before this member's write has ended; that write counts up to the commit.
+        // The newly committed entries may span several log writes, and the slowest write counts as
+        // their write time. A quorum of other members may commit entries before this member's write
+        // has ended. In that case, the write is timed only up to the commit.
         let mut log_write = Duration::ZERO;
         while let Some(write) = self.writes.front().filter(|write| write.first_index <= last_index)
         {
@@ -103,9 +105,10 @@ impl Timeline {
         }
     }
 
-    /// Returns the stage times of a proposal, taken from the oldest batch that is not applied yet.
-    /// A proposal that is being completed belongs to that batch. If the client has given up
-    /// instead, that batch is what the proposal was waiting behind.
+    /// Returns the stage times of a proposal. Times are kept per batch of committed entries, and
+    /// the oldest batch that is not applied yet supplies them. If the proposal has just been
+    /// applied, it belongs to that batch. If its client has given up instead, the proposal was
+    /// waiting for that batch to be applied.
     pub(super) fn passage(&self, taken: Instant, now: Instant) -> StageTimes {
         let (committed, log_write) = match self.commits.front() {
             Some(commit) => (commit.at, commit.log_write),

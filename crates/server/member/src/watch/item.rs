@@ -5,7 +5,8 @@ use types::Revision;
 
 use super::SharedEvents;
 
-/// Bytes that a response counts towards the limits in addition to its events.
+/// The fixed overhead in bytes that is added to the size of a response's events when the response
+/// is counted against a queue's limits.
 pub(super) const ITEM_BYTES: usize = 128;
 
 /// One response on a watch stream, not encoded yet.
@@ -43,9 +44,9 @@ pub enum WatchItem {
     TooLarge {
         /// ID of the watcher.
         id: i64,
-        /// The last revision of the events that it has missed for this reason.
+        /// The revision of the last event that could not be sent.
         revision: Revision,
-        /// The size of those events.
+        /// The size of the response that could not be sent, in bytes.
         bytes: usize,
     },
     /// Events for a watcher, in order. The events of one revision are never split between two
@@ -67,7 +68,8 @@ pub enum WatchItem {
     },
 }
 
-/// A response for which the reader of a stream must reserve memory.
+/// Describes a response that is too large to be sent without a memory reservation. The task that
+/// reads the watch stream must reserve memory for the response before it can receive it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LargeEvents {
     /// ID of the watcher.
@@ -111,7 +113,8 @@ impl WatchItem {
         self.bytes() + self.bytes_on_disk()
     }
 
-    /// Describes a response with events.
+    /// Returns the watcher, last revision and size of this response, as needed to reserve memory
+    /// for it. Returns `None` if the response has no events.
     pub(super) fn as_large(&self) -> Option<LargeEvents> {
         let Self::Events { id, events, .. } = self else { return None };
         let (_, revision) = events.revisions();
@@ -127,8 +130,8 @@ impl WatchItem {
         ITEM_BYTES + events
     }
 
-    /// The memory that this response adds to a queue in which it is next to `neighbour`. It counts
-    /// as 0 if both responses share the same events.
+    /// The memory that this response adds to a queue in which it is next to `neighbour`. The result
+    /// is 0 if both responses share one allocation of events, which is then counted only once.
     pub(super) fn bytes_beside(&self, neighbour: Option<&Self>) -> usize {
         match (self, neighbour) {
             (Self::Events { events, .. }, Some(Self::Events { events: others, .. }))

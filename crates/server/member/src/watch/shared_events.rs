@@ -20,8 +20,8 @@ struct Inner {
 }
 
 impl SharedEvents {
-    /// Copies the events, and includes their previous pairs only with `prev_kv`. The bytes of the
-    /// pairs are shared, not copied.
+    /// Copies the events. Each event's previous key-value pair is included only if `prev_kv` is
+    /// set. The bytes of the pairs are shared, not copied.
     #[must_use]
     pub fn new(events: &[&Event], prev_kv: bool) -> Self {
         let copy = |event: &&Event| Event {
@@ -71,8 +71,9 @@ impl SharedEvents {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    /// Whether these are copies of `others`, which must be from the same chunk or revision.
-    /// Comparing pointers is enough, because each change has its own allocation for its pair.
+    /// Whether `self` holds copies of exactly the events in `others`. Both must come from the same
+    /// revision, or from the same chunk of past events. Comparing pointers is then enough, because
+    /// each event's key-value pair has its own allocation, which the copies share.
     pub(super) fn are_copies_of(&self, others: &[&Event]) -> bool {
         let is_copy = |(event, other): (&Event, &&Event)| Arc::ptr_eq(&event.kv, &other.kv);
         self.len() == others.len() && self.iter().zip(others).all(is_copy)

@@ -8,28 +8,32 @@ use types::Revision;
 
 use crate::message::Defragmented;
 
-/// How much of the database is rewritten at once, at least and at most.
+/// Lower and upper limit for the bytes that one defragmentation step rewrites.
 const STEP_BYTES_MIN: u64 = 8 << 20;
 const STEP_BYTES_MAX: u64 = 64 << 20;
 /// Each step reads all branch pages, so a step of fixed size would make the total work quadratic.
 /// Within the limits above, a step is the size of the database divided by this.
 const STEPS_PER_DATABASE: u64 = 256;
-/// Minimum number of steps in a round. Each commit between rounds frees more pages, and it takes a
-/// few steps before those pages can be cut off the end of the file.
+/// Minimum number of defragmentation steps between two commits of applied rows. Each such commit
+/// frees more pages, and it takes a few steps before those pages can be cut off the end of the
+/// file.
 const STEPS_MIN: usize = 8;
 
 type Client = oneshot::Sender<Defragmented>;
 
-/// The work on the pages of the database.
+/// The requested and running jobs that rewrite the pages of the database. `Flush` runs them in
+/// *rounds*: a round is the series of defragmentation steps between two commits of applied rows.
 #[derive(Default)]
 pub(super) struct Defragment {
     /// Defragmentations that clients have requested. They may wait a long time for a reader, such
     /// as a snapshot transfer, to release the old pages.
     shrinking: Jobs,
-    /// Packings that `--compact-before-quota` has requested. They go first, because writes may be
-    /// waiting for the space.
+    /// Jobs that `--compact-before-quota` has requested. They only fill half-empty pages, so that
+    /// fewer pages are in use, and do not shrink the file. They run before the `shrinking` jobs,
+    /// because writes may be waiting for the space.
     packing: Jobs,
-    /// Number of steps in the current round; `None` between rounds.
+    /// Number of steps that have run since the last commit of applied rows; `None` if no step may
+    /// run until after the next commit.
     steps: Option<usize>,
 }
 
@@ -44,7 +48,8 @@ struct Jobs {
 #[derive(Default)]
 struct Request {
     clients: Vec<Client>,
-    /// The revision of the last compaction before the request, once it was looked up.
+    /// The compaction at this revision must finish before the job begins. It is `None` until
+    /// `begin_if_ready` has read the store's compacted revision.
     compacted: Option<Revision>,
 }
 
@@ -54,7 +59,8 @@ impl Jobs {
         request.clients.retain(|client| !client.is_closed());
         request.clients.push(client);
 
-        // The new client expects the space of all compactions up to its own request.
+        // The new client expects the job to free the space of all compactions up to its own
+        // request. So `begin_if_ready` must read the compacted revision again.
         request.compacted = None;
     }
 
@@ -81,15 +87,16 @@ impl Defragment {
         self.packing.add(client);
     }
 
-    /// Begins the requested jobs if the compactions before them have deleted their rows. All
-    /// changes of `store` must be committed before the next round.
+    /// Begins each requested job once the compactions that preceded its request have deleted their
+    /// rows. Those deletions may still be uncommitted, so the caller must commit all changes of
+    /// `store` before it calls `move_pages` again.
     pub(super) fn begin_if_ready(&mut self, store: &mvcc::Store, sizes: Sizes) {
         let bytes = (sizes.in_use_bytes / STEPS_PER_DATABASE).clamp(STEP_BYTES_MIN, STEP_BYTES_MAX);
         self.shrinking.begin_if_ready(store, || Defragmenter::new(bytes));
         self.packing.begin_if_ready(store, || Defragmenter::packing(bytes));
     }
 
-    /// Plans a round after the commit that begins now.
+    /// If a job is running, lets a new series of steps follow the commit that begins now.
     pub(super) fn plan_round(&mut self) {
         self.steps = self.is_wanted().then_some(0);
     }
@@ -103,13 +110,15 @@ impl Defragment {
         self.is_wanted() || self.shrinking.requested.is_some() || self.packing.requested.is_some()
     }
 
-    /// Whether the round continues. It ends when the next commit is due, but not before it has run
-    /// `STEPS_MIN` steps.
+    /// Whether another defragmentation step should run before the next commit of applied rows. A
+    /// commit that is due goes first, but only once `STEPS_MIN` steps have run since the last
+    /// commit.
     pub(super) fn is_due(&self, is_commit_due: bool) -> bool {
         self.steps.is_some_and(|steps| steps < STEPS_MIN || !is_commit_due)
     }
 
-    /// Runs one step. After the last one, returns the result and the clients that wait for it.
+    /// Runs one step of a running job. If the step finishes the job, returns the job's result and
+    /// the clients that wait for it.
     pub(super) fn move_pages(
         &mut self,
         engine: &mut dyn Engine,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::options::tuning::Tuning;
 use crate::shared::state::Urgency;
 
-/// The time of the next commit, if anything waits for one.
+/// Tracks when the next commit to the database is due, if any change waits for a commit.
 pub(super) struct Schedule {
     interval: Duration,
     pause: Duration,
@@ -30,8 +30,9 @@ impl Schedule {
     pub(super) fn plan(&mut self, urgency: Urgency, now: Instant) {
         let wanted = match urgency {
             Urgency::None => None,
-            // A change that is reported right after a commit may have been applied while that
-            // commit ran. So its interval counts from the start of the commit.
+            // A change may wait at most `interval` for its commit. A change that is reported right
+            // after a commit may have been applied while that commit ran, so its waiting time
+            // counts from the start of that commit.
             Urgency::Later if !self.has_paused(now) => self.began.checked_add(self.interval),
             Urgency::Later => now.checked_add(self.interval),
             Urgency::Soon => self.ended.checked_add(self.pause),
@@ -44,7 +45,8 @@ impl Schedule {
         self.due
     }
 
-    /// Returns whether a commit must begin. If so, nothing is planned any more.
+    /// Returns whether a commit is due. If so, records that the commit begins now, and clears the
+    /// due time.
     pub(super) fn begin(&mut self, now: Instant) -> bool {
         let is_due = self.due.take_if(|due| *due <= now).is_some();
         if is_due {
@@ -57,7 +59,8 @@ impl Schedule {
         self.ended = now;
     }
 
-    /// Whether the pause after the last commit is over.
+    /// Whether at least [`Tuning::flush_pause`] has passed since the last commit ended. A shorter
+    /// `flush_interval` replaces that time.
     pub(super) fn has_paused(&self, now: Instant) -> bool {
         now.saturating_duration_since(self.ended) >= self.pause
     }

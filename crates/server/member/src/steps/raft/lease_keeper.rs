@@ -19,17 +19,21 @@ use crate::options::LeaseCheckpoints;
 use crate::shared::raft_state::logged_leases::LeaseChange;
 use crate::steps::handles::RaftHandles;
 
-/// Longest time between two reviews while there are leases.
+/// Longest time between two calls of `Leasing::review` while there are leases. That call (a
+/// *review*) advances the lease clock, and reports stalls and committed checkpoints.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(lease::READ_INTERVAL_MS);
-/// The log is stalled when entries wait, and none has been applied for this long.
+/// The log counts as stalled when it has unapplied entries, and no entry has been applied for this
+/// long. The lease clock stops during a stall, because clients may be unable to renew their leases.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Exists for one term of leadership.
+/// Keeps the lease clock running, and proposes *checkpoints*: log entries that record the remaining
+/// TTL of leases for the next leader. Each term of leadership has its own keeper.
 pub(super) struct LeaseKeeper {
     term: Term,
     reviewed_at: Instant,
     may_have_leases: bool,
-    /// Whether a renewal or a review has asked for a batch since the last batch was chosen.
+    /// Whether `run` should look for new checkpoints to propose. The flag is set periodically while
+    /// there are leases, and when a renewal waits for the checkpoint of its lease to be cleared.
     is_batch_wanted: bool,
     uncommitted: Option<Batch>,
     applied: LogIndex,
@@ -40,7 +44,8 @@ pub(super) struct LeaseKeeper {
 struct Batch {
     request: RequestId,
     checkpoints: Vec<(LeaseId, i64)>,
-    /// The index of the batch or of a later entry, once it is in the log.
+    /// The last index of the log right after the batch was appended; `None` until then. Once this
+    /// index is committed, so is the batch.
     index: Option<LogIndex>,
 }
 
@@ -61,8 +66,10 @@ impl LeaseKeeper {
         self.is_batch_wanted = true;
     }
 
-    /// Returns a proposal if there are checkpoints to write. `driver` must be drained. The caller
-    /// passes the proposal to it, drains it again, and calls [`LeaseKeeper::appended`].
+    /// Does the periodic work on leases, and returns a proposal if there are checkpoints to write.
+    ///
+    /// The caller must have drained the effects of `driver`. If it gets a proposal, it must pass
+    /// the proposal to `driver`, drain the effects again, and call [`LeaseKeeper::appended`].
     pub(super) fn run(
         &mut self,
         shared: &RaftHandles,
@@ -75,8 +82,10 @@ impl LeaseKeeper {
             |batch: &mut Batch| batch.index.is_some_and(|index| index <= driver.committed());
         let committed = self.uncommitted.take_if(is_committed);
 
-        // A review may come half an interval early, so that it shares the wake-up of a tick. A
-        // committed batch is reported at once, because renewals may be waiting for it.
+        // `review` advances the lease clock, and reports stalls and committed checkpoints. It may
+        // be called up to half an interval early, so that it can run with a raft tick and needs no
+        // wake-up of its own. A committed batch is reported at once, because renewals may be
+        // waiting for that commit.
         let earliest_review = self.reviewed_at + REVIEW_INTERVAL / 2;
         if committed.is_some() || now >= earliest_review {
             let is_stalled = self.waiting_since.is_some_and(|since| now >= since + STALL_TIMEOUT);
@@ -93,12 +102,14 @@ impl LeaseKeeper {
         self.next_batch(shared)
     }
 
-    /// Records the end of the log after a proposal.
+    /// Records the last index of the log after the proposal from [`LeaseKeeper::run`] was appended.
+    /// The batch of checkpoints counts as committed once that index is committed.
     pub(super) fn appended(&mut self, last: LogIndex) {
         self.uncommitted.iter_mut().for_each(|batch| batch.index = Some(last));
     }
 
-    /// Records proposals that raft has not appended. The next review chooses another batch.
+    /// Forgets the uncommitted batch of checkpoints if it is among the `requests` that raft has
+    /// rejected, so that a later call of [`LeaseKeeper::run`] can propose a new batch.
     pub(super) fn rejected(&mut self, requests: &[RequestId]) {
         if self.uncommitted.as_ref().is_some_and(|batch| requests.contains(&batch.request)) {
             self.uncommitted = None;
@@ -124,9 +135,11 @@ impl LeaseKeeper {
     }
 
     fn next_batch(&mut self, shared: &RaftHandles) -> Option<Input> {
-        // A Go member that has checkpoints turned off does not clear a visible one on a renewal. If
-        // it became the leader, it would renew a lease only by the TTL that remained at the last
-        // checkpoint. A hidden checkpoint would be of no use to it.
+        // Checkpoints are written only while all members run etch. A Go member that has checkpoints
+        // turned off still obeys a checkpoint in Go's format, but does not clear it on a renewal.
+        // If that member became the leader, it would renew the lease only by the TTL that remained
+        // at the checkpoint. A checkpoint in the `HiddenFromGo` format would be harmless, but
+        // useless, because Go ignores it.
         let is_all_etch = shared.summary.membership().members.keys().all(|id| {
             *id == shared.local || matches!(shared.releases.of(*id), Some(Release::Etch(_)))
         });

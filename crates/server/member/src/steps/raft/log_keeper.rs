@@ -15,12 +15,14 @@ use types::{LogIndex, NodeId, limits};
 /// Timeout for creating and sending a snapshot to a follower. After this time the log may be
 /// truncated, even if the leader never learns how the transfer ended.
 const TRANSFER_MAX: Duration = Duration::from_secs(900);
-/// With a large database, the log could be truncated before a follower has restarted or installed a
-/// snapshot. So the log is kept for a lagging follower while the snapshot that it would need is
-/// more than this many times the size of the log.
+/// With a large database, sending a snapshot is expensive, and the log could be truncated before a
+/// follower has restarted or installed a snapshot. So the log is kept for a lagging follower as
+/// long as the snapshot that the follower would need is more than this many times the size of the
+/// log.
 const SNAPSHOT_TO_LOG: u64 = 16;
-/// In that comparison, a smaller log counts as this size. A database of up to 256 MiB (16 times
-/// 16 MiB) is quick to send, and so never delays a truncation.
+/// When the size of a snapshot is compared with that of the log (see [`SNAPSHOT_TO_LOG`]), a
+/// smaller log counts as this size. So a database of up to 256 MiB (16 times 16 MiB), which is
+/// quick to send, never delays a truncation.
 const SMALL_LOG_BYTES: u64 = 16 << 20;
 
 /// How much of the log is kept.
@@ -28,19 +30,22 @@ const SMALL_LOG_BYTES: u64 = 16 << 20;
 pub(crate) struct Retention {
     /// How long a follower may take to fetch the rest of the log after it has received a snapshot.
     pub(crate) catch_up: Duration,
-    /// A snapshot truncates the log only after more entries than this, as in etcd, or if the log
-    /// has more than `bytes`. The snapshots in between only shorten the next start.
+    /// Not every snapshot truncates the log. A snapshot does so if more than this many entries were
+    /// added since the last snapshot that did, as in etcd, or if the log is larger than `bytes`.
+    /// The other snapshots only shorten the log replay at the next start.
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
 }
 
-/// Which followers still need the log, and the truncation that waits for them.
+/// Delays a requested truncation of the log while followers still need the entries.
 #[derive(Debug, Default)]
 pub(crate) struct LogKeeper {
     retention: Retention,
-    /// The last snapshot that has truncated the log, or with which the log began.
+    /// Index of the last snapshot that was allowed to truncate the log; at first, the applied index
+    /// at startup.
     truncating_snapshot: LogIndex,
-    /// Whether the last snapshot came too early to truncate the log.
+    /// Whether the last snapshot was saved before the log had exceeded a limit in [`Retention`].
+    /// That snapshot must not truncate the log.
     is_early: bool,
     /// For each follower that gets a snapshot: the time until which the log is kept for it.
     needed: BTreeMap<NodeId, Instant>,
@@ -87,8 +92,9 @@ impl LogKeeper {
         }
     }
 
-    /// Requests that the log be truncated up to this index as soon as no follower needs it, unless
-    /// the last snapshot came too early for that.
+    /// Requests that the log be truncated up to this index as soon as no follower needs the
+    /// entries. The request is ignored if the log had not exceeded a limit in [`Retention`] when
+    /// the last snapshot was saved.
     pub(crate) fn put_off(&mut self, index: LogIndex) {
         if !self.is_early {
             self.put_off = self.put_off.max(Some(index));

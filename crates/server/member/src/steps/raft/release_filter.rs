@@ -17,7 +17,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Decides what may be sent to members of other releases.
 #[derive(Default)]
 pub(super) struct ReleaseFilter {
-    /// The last entry that a follower needs and cannot apply.
+    /// The highest index of an entry that was not sent to a follower, because the follower's
+    /// release cannot apply that entry.
     withheld: Option<LogIndex>,
     complained_at: Option<Instant>,
 }
@@ -37,8 +38,9 @@ impl ReleaseFilter {
             }
             let Some(release) = shared.releases.of(NodeId(message.to)) else { return true };
 
-            // Raft would resend a dropped append forever, so the follower must get past the entry
-            // with a snapshot. A forwarded proposal is not in the log, and is simply lost.
+            // Raft would resend a dropped append forever. So the entry's index is recorded: `Raft`
+            // truncates the log up to it, and the follower gets a snapshot instead. A forwarded
+            // proposal is not in the log, and is simply lost.
             let harmful = message.entries.iter().rfind(|entry| !release.can_apply(entry));
             if is_append && let Some(entry) = harmful {
                 self.withheld = self.withheld.max(Some(LogIndex(entry.index)));
@@ -53,9 +55,10 @@ impl ReleaseFilter {
         self.withheld.take()
     }
 
-    /// Whether a follower may get a snapshot. Go's etcd 3.6 stops when it receives a snapshot with
-    /// v2 data. Later releases silently drop that data, and if such a member became the leader, its
-    /// snapshots would erase the data on other members too.
+    /// Whether a follower may get a snapshot. It may not if the cluster has v2 data and the
+    /// follower's release has no v2 store. Go's etcd 3.6 stops when it receives a snapshot with v2
+    /// data. Later releases silently drop the v2 data, and if a member with such a release became
+    /// the leader, its snapshots would erase the v2 data on other members too.
     pub(super) fn allows_snapshot(&mut self, shared: &RaftHandles, to: NodeId) -> bool {
         let Some(release) = shared.releases.of(to).filter(|it| !it.has_v2()) else { return true };
         if !shared.summary.has_v2_data() {

@@ -16,18 +16,22 @@ use types::LogIndex;
 /// Lower limit for [`SlowLog::timeout`]. Even on a healthy disk, a write can take longer than a
 /// very short election timeout.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
-/// A write lags if it takes at least half a timeout, and this many times as long as the followers
-/// took to commit its entries. Even identical disks can differ by a factor of two, because a write
-/// may first wait for the sync in progress.
+/// A write on the leader *lags* if it takes at least half of [`SlowLog::timeout`], and also this
+/// many times as long as the followers took to commit the same entries. Even identical disks can
+/// differ by a factor of two, because a write may first wait for the sync in progress.
 const LAG_FACTOR: u32 = 4;
-/// A write also lags if it is still pending this many timeouts after its commit.
+/// Regardless of [`LAG_FACTOR`], a write counts as lagging if it is still unfinished this many
+/// times [`SlowLog::timeout`] after the followers have committed its entries.
 const STUCK_TIMEOUTS: u32 = 10;
-/// A leader hands over when it has waited this many timeouts for lagging writes in a row.
+/// A leader transfers its leadership when consecutive lagging writes (see [`LAG_FACTOR`]) have
+/// taken this many times [`SlowLog::timeout`] in total.
 const LAG_TIMEOUTS: u32 = 2;
-/// Timeouts between two attempts. A transfer that fails blocks writes for an election timeout.
+/// Time between two attempts to transfer the leadership, in multiples of [`SlowLog::timeout`].
+/// Attempts must be rare, because a failed transfer blocks writes for an election timeout.
 const RETRY_TIMEOUTS: u32 = 5;
 
-/// The writes of entries that the `Log` step has not finished yet.
+/// Times this member's log writes, to detect that its disk is much slower than the disks of its
+/// followers.
 pub(super) struct SlowLog {
     /// The election timeout, but at least [`TIMEOUT_MIN`].
     timeout: Duration,
@@ -35,7 +39,8 @@ pub(super) struct SlowLog {
     /// When the last finished write began, and when it finished.
     began: Instant,
     ended: Instant,
-    /// The time spent on finished writes since the last one that did not lag.
+    /// The total time of the latest unbroken series of finished writes that lagged (see
+    /// [`LAG_FACTOR`]). A write that does not lag resets it to zero.
     lagged: Duration,
     next_attempt: Instant,
 }
@@ -66,7 +71,8 @@ impl SlowLog {
         self.pending.push_back(Write { number, last, began: now, commit_time: None });
     }
 
-    /// Records the commit index.
+    /// Notes how long it took to commit each unfinished write whose entries the commit index
+    /// `index` has just reached.
     pub(super) fn committed(&mut self, index: LogIndex, now: Instant) {
         let first = self.pending.partition_point(|write| write.commit_time.is_some());
         for write in self.pending.range_mut(first..).take_while(|write| write.last <= index) {
@@ -85,8 +91,9 @@ impl SlowLog {
         }
     }
 
-    /// Whether the last write or a pending one took at least half a timeout, and so could count as
-    /// lagging on a leader.
+    /// Whether the last finished write or an unfinished write has taken at least half of `timeout`.
+    /// If this member were the leader, a write that slow could count as lagging behind the
+    /// followers' disks.
     pub(super) fn may_lag(&self, now: Instant) -> bool {
         let pending = self.pending.front().map_or(Duration::ZERO, |write| now - write.began);
         pending.max(self.ended - self.began) >= self.lag_min()
@@ -112,8 +119,12 @@ impl SlowLog {
         now - write.began.max(self.ended)
     }
 
-    /// Returns the time spent on lagging writes in a row, if a pending write lags. That write need
-    /// not be the oldest, which may date from a time when all disks were slow.
+    /// Returns the total time of the current series of *lagging* writes, which are writes that take
+    /// much longer here than the followers took to commit them (see [`LAG_FACTOR`]). Returns zero
+    /// if no unfinished write lags.
+    ///
+    /// Any unfinished write counts, not only the oldest, because the oldest write may date from a
+    /// time when the followers' disks were slow too.
     fn lag(&self, now: Instant) -> Duration {
         // Only a write that the followers have committed can be compared with their disks.
         let long = self.pending.iter().take_while(|write| now - write.began >= self.lag_min());

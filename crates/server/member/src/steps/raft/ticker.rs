@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// would start an election before it has read the heartbeats that arrived meanwhile.
 const LATE_TICKS_MAX: u32 = 3;
 
-/// The ticks not yet delivered to raft.
+/// Counts the ticks that are due to raft, including ticks that the `Raft` step has slept through.
 pub(super) struct Ticker {
     length: Duration,
     next: Instant,
@@ -23,7 +23,8 @@ impl Ticker {
         Self { length, next: now + length, asleep_for: 0 }
     }
 
-    /// Returns the time of the first tick to wake for, if the next `quiet` ticks may be deferred.
+    /// Returns the time at which the `Raft` step must wake up. `quiet` is the number of upcoming
+    /// ticks that raft allows to be delivered late.
     pub(super) fn plan_wake_up(&mut self, quiet: usize) -> Instant {
         // The wake-up may be late, which adds up to `LATE_TICKS_MAX` ticks. The sleep is shorter by
         // that many ticks, so that the total stays within `quiet` and starts no election.
@@ -31,13 +32,15 @@ impl Ticker {
         self.next + self.asleep_for * self.length
     }
 
-    /// Returns how many ticks were slept through on purpose.
+    /// Returns how many ticks have passed during the sleep that `plan_wake_up` planned. The caller
+    /// must deliver them to raft.
     pub(super) fn take_slept(&mut self, now: Instant) -> u32 {
         let most = std::mem::take(&mut self.asleep_for);
         self.take(now, most)
     }
 
-    /// Returns how many further ticks are due, and forgets those above the limit.
+    /// Returns how many ticks are due in addition to those from `take_slept`, at most
+    /// `LATE_TICKS_MAX`. Any further missed ticks are dropped.
     pub(super) fn take_due(&mut self, now: Instant) -> u32 {
         let ticks = self.take(now, LATE_TICKS_MAX);
         if self.next <= now {

@@ -40,11 +40,14 @@ pub(super) fn read_chunk(
     Chunk::read(&pinned, backlog, horizon, bytes_max)
 }
 
-/// Rows of the overlay. If some were left out, also the last revision whose rows are all included.
+/// Rows copied from the overlay (the uncommitted rows in memory), each with a flag that marks a
+/// tombstone. If a size limit cut the copy short, the second field is the last revision that was
+/// copied completely.
 type Copied = (BTreeMap<RevKey, (bool, Bytes)>, Option<Revision>);
 
 fn join((mut rows, last): Copied, (mut newer, newer_last): Copied) -> Copied {
-    // If older rows were left out, the newer rows would follow a gap.
+    // If the copy of the older rows was cut short, appending the newer rows would leave a gap in
+    // the revisions. So the newer rows are dropped in that case.
     if last.is_none() {
         rows.append(&mut newer);
     }
@@ -120,7 +123,8 @@ impl History for Pinned {
             return Err(HistoryError(text));
         }
 
-        // A commit that has just ended leaves its rows in both places. Each row is visited once.
+        // Right after a commit, its rows are both in the database view and in the overlay. Skip the
+        // overlay's rows that the scan above has already visited.
         let newer = self.rows.range(from..).filter(|(revision, _)| Some(**revision) > last);
         for (revision, (tombstone, row)) in newer {
             if flow.is_break() {
