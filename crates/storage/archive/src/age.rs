@@ -50,8 +50,9 @@ impl FromStr for Recipient {
         let recipient =
             bech32(text, "age").map(|key| Self { key, text: text.to_ascii_lowercase() });
 
-        // Key agreement always fails for a few invalid keys. A trial encryption rejects them here,
-        // and not only when the first object is written.
+        // With a few invalid public keys, X25519 key agreement always fails. Without a check, the
+        // error would appear only when the first object is written. So encrypt an empty message
+        // now, and reject the key if the encryption fails.
         let usable =
             recipient.filter(|recipient| encrypt(std::slice::from_ref(recipient), b"").is_ok());
         usable.ok_or(
@@ -73,7 +74,7 @@ impl fmt::Debug for Identities {
 impl FromStr for Identities {
     type Err = String;
 
-    /// The error never contains the input.
+    /// Parses a key file. The input is secret, so the error message never quotes it.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
         let keys = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
@@ -147,7 +148,9 @@ impl Identities {
         Ok(plain)
     }
 
-    /// Returns the file key in a stanza, if that is for one of these keys.
+    /// Decrypts the file key from a *stanza*: the two header lines that hold the file key,
+    /// encrypted to one recipient. Returns `None` unless one of the secret keys in `self` decrypts
+    /// it.
     fn unwrap(&self, arguments: &str, body: &str) -> Option<FileKey> {
         let share = BASE64.decode(arguments.strip_prefix("-> X25519 ")?).ok()?;
         self.0.iter().find_map(|secret| {
@@ -230,8 +233,9 @@ fn zero_nonce() -> Nonce {
     Nonce::assume_unique_for_key([0; 12])
 }
 
-/// Returns a nonce with the number of the chunk, and whether it is the last of `count`. So a file
-/// whose chunks were reordered or cut off fails authentication.
+/// Returns the nonce for a chunk of the payload. It encodes the chunk's number, and whether the
+/// chunk is the last of `count` chunks. As a result, a file whose chunks were reordered or cut off
+/// fails authentication.
 fn chunk_nonce(number: usize, count: usize) -> Nonce {
     let mut nonce = [0; 12];
     nonce[3..11].copy_from_slice(&(number as u64).to_be_bytes());

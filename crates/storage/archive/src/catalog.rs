@@ -60,12 +60,14 @@ pub(crate) fn list<T: Ord>(
     Ok(found)
 }
 
-/// The objects of one base.
+/// The stored objects of one *base*, which is a copy of the database. The rows are in numbered
+/// *parts*. The *head* is written last, and its name says how many parts there are.
 #[derive(Clone, Debug)]
 pub struct Base {
     /// Its name.
     pub id: BaseId,
-    /// The number of parts that the head names.
+    /// The total number of parts, from the name of the head object, and that name's checksum
+    /// suffix. `None` if the head, which is written last, is not in the store.
     pub(crate) head: Option<(u64, Seal)>,
     pub(crate) parts: Vec<(u64, Seal)>,
 }
@@ -90,7 +92,8 @@ impl Base {
         Ok(base)
     }
 
-    /// Whether it has its head and all its parts.
+    /// Whether the base can be restored: the store has its head object, and all the parts that the
+    /// head's name counts.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.head.is_some() && self.missing_parts().next().is_none()
@@ -113,18 +116,21 @@ impl Base {
     }
 }
 
-/// The end of a history. Finding it takes only a few listings.
+/// Describes the newest objects of a history. Finding them takes only a few listings, because the
+/// segments (objects with log entries) are stored in numbered directories, called *groups*, and
+/// usually only the last group is listed.
 #[derive(Clone, Debug, Default)]
 pub struct Tail {
-    /// The segment with the highest end index in the last group.
+    /// The segment with the highest end index in the last directory that has segments.
     pub last: Option<SegmentId>,
-    /// The number of segments in that group.
+    /// The number of segments in the directory of `last`.
     pub group_len: usize,
-    /// The segments of that group that share entries with a neighbour, as those of two writers do.
+    /// The segments in the directory of `last` whose entries overlap those of an adjacent segment.
+    /// Segments overlap when two writers have archived the same indexes.
     pub overlapping: Vec<SegmentId>,
-    /// Whether a segment of that group is encrypted.
+    /// Whether any segment in the directory of `last` is encrypted.
     pub is_encrypted: bool,
-    /// All marks, ascending.
+    /// All [`Mark`]s of the history, in ascending order.
     pub marks: Vec<Mark>,
 }
 
@@ -136,7 +142,8 @@ impl Tail {
     pub fn of(store: &dyn Store, history: &HistoryId) -> Result<Self, StoreError> {
         let mut tail = Self { marks: marks(store, history)?, ..Self::default() };
 
-        // A group may have no complete segment, so go back until a group has one.
+        // The last directory may have no complete segment, for example after an interrupted write.
+        // So go back through the directories until one has a segment.
         for group in groups(store, history)?.into_iter().rev() {
             let segments = segments(store, history, group)?;
             tail.group_len = segments.len();
@@ -157,7 +164,7 @@ impl Tail {
         Ok(tail)
     }
 
-    /// Returns the index of the newest entry that a segment or a mark names.
+    /// Returns the highest log index in the name of the last segment or of any [`Mark`].
     #[must_use]
     pub fn index(&self) -> LogIndex {
         let ends = self.last.iter().map(|last| &last.end).chain(&self.marks);
@@ -165,14 +172,16 @@ impl Tail {
     }
 }
 
-/// All objects of a history.
+/// The listed objects of a *history*: an unbroken stretch of one cluster's log, with the copies of
+/// the database (*bases*) from which that log can be replayed.
 #[derive(Clone, Debug)]
 pub struct History {
     /// Its name.
     pub id: HistoryId,
     /// Where it came from.
     pub labels: Labels,
-    /// The newest state that a segment or mark names, whether or not that can be restored.
+    /// The newest state that appears in the name of a segment or of a [`Mark`]. If objects are
+    /// missing, this state may not be restorable.
     pub end: Mark,
     pub(crate) digests: Vec<(LogIndex, String)>,
     pub(crate) bases: Vec<Base>,
@@ -181,7 +190,8 @@ pub struct History {
     pub(crate) marks: Vec<Mark>,
 }
 
-/// States that can all be restored: those of a base, and of the entries that follow without a gap.
+/// A range of states that can all be restored. It begins with a copy of the database (a *base*),
+/// and continues as far as the archived log entries follow that copy without a gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RestorableRange {
     /// The history that they belong to.
@@ -208,7 +218,9 @@ impl History {
         let outline = |id| {
             let tail = Tail::of(store, &id)?;
 
-            // Bases before the newest complete base stay unlisted, and so look incomplete.
+            // To save requests, the objects of a base are listed only until the newest complete
+            // base is found. Older bases are included without their objects, and so look
+            // incomplete.
             let unlisted = |id| Base { id, head: None, parts: Vec::new() };
             let mut bases = Vec::from_iter(base_ids(store, &id)?.into_iter().map(unlisted));
             for base in bases.iter_mut().rev() {
@@ -233,8 +245,12 @@ impl History {
         histories(store)?.into_iter().map(outline).collect()
     }
 
-    /// Lists a history's objects. A running writer stores a mark after the segments that the mark
-    /// covers. So marks are listed first; otherwise a new mark could make entries look missing.
+    /// Lists a history's objects.
+    ///
+    /// A writer may add objects meanwhile. It first stores segments of entries, and then a
+    /// [`Mark`], which says up to which index the history is complete. If the marks were listed
+    /// last, a new mark could cover segments that the listing has missed, and their entries would
+    /// look lost. So the marks are listed first.
     fn of(store: &dyn Store, id: HistoryId) -> Result<Self, StoreError> {
         let marks = marks(store, &id)?;
         let bases = bases(store, &id)?;
@@ -262,7 +278,8 @@ impl History {
         last_mark(self.segments.iter().map(|(segment, _)| segment), &self.marks, index)
     }
 
-    /// Whether anything can be restored.
+    /// Whether the history has a complete copy of the database (a *base*), without which nothing
+    /// can be restored.
     #[must_use]
     pub fn has_base(&self) -> bool {
         self.bases.iter().any(Base::is_complete)
@@ -274,19 +291,22 @@ impl History {
         self.bases.iter().filter_map(|base| base.head).any(|(_, seal)| seal.is_encrypted)
     }
 
-    /// Forgets a segment, or the base that an object belongs to.
+    /// Removes an unreadable object from this listing, so that a restore can be planned without it.
+    /// If the object belongs to a base, the whole base is removed. The store is not changed.
     pub(crate) fn forget(&mut self, object: &str) {
         let id = self.id;
         self.bases.retain(|base| !object.starts_with(&format!("{}/", id.base_prefix(&base.id))));
         self.segments.retain(|(segment, seal)| object != format!("{}{seal}", id.segment(segment)));
     }
 
-    /// Returns what can be restored, oldest first. There are several spans if objects are missing.
+    /// Returns the ranges of states that can be restored, oldest first. There are several ranges if
+    /// entries are missing between two bases.
     #[must_use]
     pub fn spans(&self) -> Vec<RestorableRange> {
         let mut spans: Vec<RestorableRange> = Vec::new();
         for base in self.bases.iter().filter(|base| base.is_complete()).map(|base| base.id) {
-            // A base within the previous span only shortens the replay, and adds no states.
+            // The previous range already reaches this base's index. The base makes restores faster,
+            // because fewer entries are replayed, but it adds no restorable state.
             if spans.last().is_some_and(|span| base.index <= span.end.index) {
                 continue;
             }
@@ -324,8 +344,9 @@ impl History {
     }
 }
 
-/// Returns the last mark or segment end at or before `index`. It is chosen by index, not by time,
-/// because a clock may have been wrong.
+/// Returns the newest known position of a history at or before `index`, taken from the marks and
+/// from the ends of the segments. "Newest" is decided by index, not by time, because a clock may
+/// have been wrong.
 fn last_mark<'a>(
     segments: impl Iterator<Item = &'a SegmentId> + Clone,
     marks: &[Mark],
@@ -339,7 +360,8 @@ fn last_mark<'a>(
     // revision of all names up to `index` is the best estimate.
     let revision = all.clone().map(|(mark, _)| mark.revision).max().unwrap_or(0);
 
-    // A mark is written after the segment with its index, so the mark wins a tie.
+    // A mark and a segment may end at the same index. The mark was written after the segment, so
+    // the mark is preferred.
     let last = all.max_by_key(|(mark, is_mark)| (mark.index, *is_mark, mark.until_ms));
     let (last, _) = last.unwrap_or_default();
     Mark { revision, ..last }

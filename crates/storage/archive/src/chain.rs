@@ -16,7 +16,8 @@ use crate::catalog::{Base, base_ids, groups, segments};
 use crate::names::{BaseId, HistoryId};
 use crate::store::{Store, StoreError};
 
-/// How many of the newest bases a scan tries. If all are incomplete, a new base is needed.
+/// How many of the newest copies of the database (*bases*) a [`Scan`] examines. If none of them is
+/// usable, the scan reports that a new base is needed.
 const BASES_MAX: usize = 8;
 
 /// Why the newest entry cannot be restored.
@@ -30,27 +31,33 @@ pub enum Break {
     Missing(LogIndex),
 }
 
-/// A base, and the entries that the store had when their groups were last listed.
+/// What the writer knows about the objects that a restore of the newest entry needs: a copy of the
+/// database (the *base*), and the segments with the entries after it. Segments are stored in
+/// numbered directories, called *groups*. The chain records which entries each group had when it
+/// was last listed.
 #[derive(Clone, Debug)]
 pub struct Chain {
     history: HistoryId,
     /// The base that the chain begins with.
     pub base: BaseId,
-    /// For each group, its runs of consecutive entries.
+    /// For each directory of segments, the ranges of consecutive entries that it holds.
     runs: BTreeMap<u64, Vec<RangeInclusive<LogIndex>>>,
-    /// The group that was being filled at the last check.
+    /// The directory to which the writer was adding segments at the last check.
     open_group: u64,
-    /// The older group that was last listed.
+    /// The directory before `open_group` that was checked last. Each check lists one of these older
+    /// directories again, in rotation.
     rotation: u64,
 }
 
-/// A search for the chain, in steps of a few requests each.
+/// Builds a [`Chain`] by listing the store, and so finds out whether the newest entry can be
+/// restored. The work is split into steps of a few requests each.
 #[derive(Debug)]
 pub struct Scan {
     history: HistoryId,
-    /// Bases before this index are encrypted to unknown keys.
+    /// Bases before this index are not known to be encrypted to the current keys, so the scan does
+    /// not use them.
     base_index_min: LogIndex,
-    /// The index and the group of the newest entry.
+    /// The index of the newest entry, and the number of the directory that holds its segment.
     end: (LogIndex, u64),
     /// The chain so far, and the groups that are not listed yet.
     found: Option<(Chain, Vec<u64>)>,
@@ -68,13 +75,15 @@ pub enum Scanned {
 }
 
 impl Scan {
-    /// Starts a scan up to the entry whose index and group are `end`.
+    /// Starts a scan. `end` has the index of the newest entry, and the number of the directory that
+    /// holds its segment. Bases before `base_index_min` are ignored.
     #[must_use]
     pub fn new(history: HistoryId, base_index_min: LogIndex, end: (LogIndex, u64)) -> Self {
         Self { history, base_index_min, end, found: None }
     }
 
-    /// Finds the base, or lists one more group, newest first.
+    /// Runs one step. The first step finds the newest usable base. Each later step lists one more
+    /// directory of segments, newest first, until the result is known.
     ///
     /// # Errors
     /// The store failed. The step can be repeated.
@@ -97,7 +106,8 @@ impl Scan {
             return Ok(Scanned::Pending);
         };
 
-        // A gap may lie in a group that is not listed yet. It is a break once all are listed.
+        // An entry that seems to be missing may be in a directory that is not listed yet. So a gap
+        // is reported only after all directories are listed.
         Ok(match (chain.find_break(end), unlisted.last()) {
             (None, _) => Scanned::Intact(chain.clone()),
             (Some(found), None) => Scanned::Broken(found),
@@ -121,8 +131,9 @@ impl Scan {
 }
 
 impl Chain {
-    /// Checks the chain up to the entry whose index and group are given. Returns the number of
-    /// segments in that group, or the break.
+    /// Checks that the entry at index `end` can still be restored. `open_group` is the directory to
+    /// which the writer is adding segments. Returns the number of segments in that directory, or
+    /// the reason why the entry cannot be restored.
     ///
     /// # Errors
     /// The store failed.
@@ -135,8 +146,9 @@ impl Chain {
             return Ok(Err(Break::NoBase));
         }
 
-        // Listing every group would take too many requests. So each check lists the next older
-        // group, and starts over after the last.
+        // Segments may have disappeared from any older directory, but listing all of them would
+        // take too many requests. So each check lists only one older directory, in ascending order,
+        // and starts over after the last.
         let older = || self.runs.range(..self.open_group).map(|(group, _)| *group);
         if let Some(group) = older().find(|group| *group > self.rotation).or_else(|| older().next())
         {
@@ -144,8 +156,8 @@ impl Chain {
             self.rotation = group;
         }
 
-        // Groups that have been filled since the last check have segments that are not recorded
-        // yet.
+        // The writer may have moved on to a new directory since the last check. The directories
+        // that it has filled meanwhile have segments that `runs` does not include yet.
         while self.open_group < open_group {
             self.list_group(store, self.open_group)?;
             self.open_group += 1;
@@ -164,7 +176,8 @@ impl Chain {
     }
 
     fn find_break(&self, end: LogIndex) -> Option<Break> {
-        // The base stands for all entries up to its index, so the first run always begins at 0.
+        // The base replaces all entries up to its index, so it is added as a range that begins at
+        // 0. After merging, the first range ends at the last entry that can be restored.
         let runs = self.runs.values().flatten().cloned().chain([LogIndex(0)..=self.base.index]);
         let reached = *merge(runs.collect())[0].end();
         (reached < end).then_some(Break::Missing(reached.next()))

@@ -19,10 +19,12 @@ const PROPOSER_SHIFT_BITS: u32 = 48;
 /// Consecutive entries of the log.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Segment {
-    /// [`ArchivedEntry::link`] of the entry before the first; 0 at the start of a history.
+    /// [`ArchivedEntry::link`], a hash, of the entry that precedes this segment; 0 at the start of
+    /// a history. It lets a reader check that consecutive segments belong to the same log.
     #[prost(fixed64, tag = "1")]
     pub previous: u64,
-    /// When the writer saw the entries, in ascending order. The last record covers all of them.
+    /// By when the writer had applied the entries, in ascending order. Each record covers the
+    /// entries up to its index, and the last record reaches the end of the segment.
     #[prost(message, repeated, tag = "2")]
     pub seen: Vec<Seen>,
     /// The entries; the name of the object has the index of the first.
@@ -39,10 +41,13 @@ pub struct Seen {
     /// The time, by the writer's clock.
     #[prost(uint64, tag = "2")]
     pub unix_ms: u64,
-    /// By how many milliseconds that clock was behind the members' median; `None` if unknown.
+    /// By how many milliseconds the writer's clock was behind the median of all members' clocks;
+    /// `None` if unknown.
     #[prost(sint64, optional, tag = "3")]
     pub behind_ms: Option<i64>,
-    /// If the clocks were split evenly: by how many milliseconds the other half was ahead.
+    /// An even number of clocks has two medians, and it is unknown which of them is right.
+    /// `behind_ms` refers to the median that is nearer to the writer's clock. This field says by
+    /// how many milliseconds the other median was ahead of it; 0 if the two agreed.
     #[prost(sint64, tag = "4")]
     pub doubt_ms: i64,
     /// The members whose clocks differed from the median.
@@ -106,7 +111,8 @@ impl ArchivedEntry {
         hash.finish().as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
     }
 
-    /// Returns the member that stamped it, as in [`Skew::member`].
+    /// Returns the member that proposed this entry, as the low 16 bits of its ID (see
+    /// [`Skew::member`]).
     pub(crate) fn proposer(&self) -> Option<u64> {
         let id = match decode_payload(&self.data).ok()? {
             EntryPayload::Empty => return None,
@@ -116,7 +122,7 @@ impl ArchivedEntry {
         Some(id >> PROPOSER_SHIFT_BITS)
     }
 
-    /// Returns the time in its stamp.
+    /// Returns the time that the proposing member recorded in the entry, if the entry has one.
     pub(crate) fn unix_ms(&self) -> Option<u64> {
         if self.is_conf_change {
             return None;
@@ -131,7 +137,8 @@ fn without_secrets(data: &Bytes) -> Option<Bytes> {
     login.password = Default::default();
     login.simple_token = Default::default();
 
-    // The stamp is in a field that the message type does not know, so decoding has dropped it.
+    // The entry's time and author (its *stamp*) are in a field that `InternalRaftRequest` does not
+    // declare, so decoding has dropped them. Append them again.
     let mut encoded = request.encode_to_vec();
     if let Some(Stamp { unix_ms, author }) = Stamp::of(data) {
         stamp::append(&mut encoded, unix_ms, &Author::decode(author));
@@ -139,7 +146,7 @@ fn without_secrets(data: &Bytes) -> Option<Bytes> {
     Some(encoded.into())
 }
 
-/// Some rows of a base.
+/// One object of a *base* (a copy of the database), with some of the database's rows.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Part {
     /// The rows, in the order of the database.
@@ -161,7 +168,9 @@ pub struct Row {
     pub value: Bytes,
 }
 
-/// What a replay needs besides the rows of a base. It is written last, and so completes the base.
+/// The last object of a *base* (a copy of the database). It has the raft state and the settings
+/// that a restore needs, besides the rows, to replay the log. It is written after all rows, so its
+/// presence shows that the base was written completely.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Head {
     /// The term of the last entry in the base.
@@ -185,8 +194,8 @@ pub struct Head {
     /// `--v2-history-bytes`.
     #[prost(uint64, tag = "7")]
     pub v2_history_bytes: u64,
-    /// `--archive-recipient`. This field and the next two are used only to print start commands.
-    /// etch 0.3 did not write them.
+    /// `--archive-recipient`. This field and the next two are used only to print the commands that
+    /// start a restored cluster. etch 0.3 did not write them.
     #[prost(string, repeated, tag = "8")]
     pub recipients: Vec<String>,
     /// `--archive-retention`; 0 keeps everything.

@@ -6,12 +6,14 @@ use crate::catalog::list;
 use crate::names::{HistoryId, Seal, counter};
 use crate::store::{Store, StoreError};
 
-/// How many of the newest digests are kept. One would not be enough, because the newest digest may
-/// describe a state whose segments are not stored yet.
+/// How many of the newest digests are kept. One would not be enough: the log entries that lead to
+/// the newest digest's state may not be archived yet, so a trial restore may need the digest before
+/// it.
 const KEPT: usize = 2;
 
-/// A hash of keys, leases, users, roles and the v2 tree. It is comparable only between databases
-/// that have finished their compactions.
+/// A hash of keys, leases, users, roles and the v2 tree, with which a trial restore checks its
+/// result. The hashes of two databases are comparable only if both databases have finished their
+/// compactions.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Digest {
     /// CRC-32C of the rows.
@@ -49,7 +51,8 @@ pub(crate) fn digests(
     })
 }
 
-/// Deletes old digests. Keeps the newest ones, and that of the base at `base_index`.
+/// Deletes old digests. Keeps the newest digests, and the digest at `base_index`, which belongs to
+/// a copy of the database (a *base*).
 ///
 /// # Errors
 /// The store failed.

@@ -30,14 +30,16 @@ impl DirectoryStore {
         let disk = self.disk.as_ref();
         let dir = path.parent().unwrap_or(&self.root);
 
-        // An earlier attempt may have created the directories but failed to sync them. So an empty
-        // directory is treated like a missing directory.
+        // An earlier attempt may have created the directories but failed to sync them, so that a
+        // crash could still lose them. That attempt has left `dir` empty. So an empty directory is
+        // created and synced again, like a missing directory.
         if self.list_path(dir)?.is_empty() {
             disk.create_dir_all(dir)?;
             disk::sync_names_above(disk, dir, usize::MAX)?;
         }
 
-        // Two writers of the same name write the same bytes, so they may share this file.
+        // Two writers may store the same object at once. An object's name determines its content,
+        // so both write the same bytes, and can safely share this temporary file.
         let unfinished =
             PathBuf::from(OsString::from_iter([path.as_os_str(), UNFINISHED.as_ref()]));
         let written = disk.open(&unfinished, OpenMode::CreateOrOpen).and_then(|file| {
@@ -83,8 +85,9 @@ impl Store for DirectoryStore {
         let path = self.path_to_change(name);
         let written = self.write(&path, &content);
         if written.is_err() {
-            // Each attempt at a base creates a new directory. On a full volume, these empty
-            // directories would use up the inodes.
+            // Each attempt to store a copy of the database (a *base*) creates a new directory. On a
+            // full volume, the attempts keep failing, and their empty directories would use up the
+            // inodes.
             drop(self.remove_if_empty(path.parent().unwrap_or(&self.root)));
         }
         written.map_err(failed("write", &path))

@@ -18,22 +18,25 @@ pub enum Error {
         /// What is wrong with it.
         reason: String,
     },
-    /// An object is encrypted, and no identity was given.
+    /// An object is encrypted, and no secret key (an *identity* in `age`) was given.
     #[error("the archive is encrypted")]
     NoIdentity,
-    /// An object is encrypted, and none of the identities opens it.
+    /// The named object is encrypted, and none of the given secret keys decrypts it.
     #[error("{0} cannot be decrypted with any of the given keys")]
     WrongIdentity(String),
-    /// The archive has no complete base.
+    /// The archive has no complete copy of the database (a *base*), from which a restore must
+    /// start.
     #[error("the archive has nothing to restore")]
     Empty,
     /// No history has the state that was asked for.
     #[error("the archive does not have that state")]
     NotCovered,
-    /// The target may mean a state in more than one history.
+    /// The requested state matches more than one history, so the operator must choose which history
+    /// to restore.
     #[error("several histories match the requested state")]
     Ambiguous,
-    /// A clock has jumped, so the time may mean either of these two entries.
+    /// A restore to a point in time was requested. A member's clock was wrong, so either of these
+    /// two entries may have been the newest entry at that time.
     #[error("a member's clock was wrong, so that time may mean entry {0} or entry {1}")]
     UnclearTime(LogIndex, LogIndex),
 }

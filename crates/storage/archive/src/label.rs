@@ -16,39 +16,50 @@ use crate::store::{Store, StoreError};
 /// member is left at a recorded address, the next writer begins a new history.
 const ADDRESSES_MAX: usize = 256;
 
-/// One fact about a history.
+/// One fact about a *history*, which is an unbroken stretch of one cluster's log.
 ///
-/// A *choice* is one run of `etcdutl archive choose`. Choices are numbered in ascending order.
+/// If several histories compete for the newest state, the operator picks one with
+/// `etcdutl archive choose`. Each run of that command is a *choice*. Choices are numbered in
+/// ascending order, and the highest number counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Label {
-    /// It began at this revision.
+    /// The history began at this revision.
     Began(u64),
-    /// It has the same log as another history, at least up to this index.
+    /// The history has the same log as the named history, at least up to this index.
     Follows(HistoryId, LogIndex),
-    /// Its cluster was restored from a snapshot of another cluster at this index.
+    /// The history's cluster was restored from a snapshot that the named cluster took at this
+    /// index.
     Restored(ClusterId, LogIndex),
-    /// Its cluster was recovered from a member of another cluster at this index, or has moved to
-    /// other addresses.
+    /// The history's cluster was recovered from the data directory of a member of the named
+    /// cluster, at this index. A cluster that has moved to other addresses counts as recovered from
+    /// itself.
     Recovered(ClusterId, LogIndex),
-    /// Its cluster was restored a second time from the same snapshot, and so has the ID and the
-    /// origin of an earlier history.
+    /// The history's cluster was restored from a snapshot that had been restored before. So an
+    /// earlier history has the same cluster ID and the same origin.
     RestoredAgain,
-    /// It is encrypted to the keys with this [fingerprint](crate::Sealer::fingerprint), from this
-    /// index on.
+    /// From this index on, the history is encrypted to the keys with this
+    /// [fingerprint](crate::Sealer::fingerprint).
     Keys(u64, LogIndex),
-    /// A member of its cluster runs at [this address](Self::address), which was vacated this many
-    /// times before.
+    /// A member of the history's cluster runs at an address. The first number is the [hash of the
+    /// address](Self::address). The second counts how often the address was
+    /// [vacated](Self::Vacated) before, so that using the address again yields a new label.
     Address(u64, u64),
-    /// Cancels the [`Self::Address`] with the same numbers.
+    /// No member runs at an address any more. Labels are only ever added, so this label cancels the
+    /// [`Self::Address`] with the same numbers.
     Vacated(u64, u64),
-    /// While its cluster is idle, a mark is written at this interval, in milliseconds.
+    /// While the history's cluster gets no writes, it uploads a sign of life (a
+    /// [`Mark`](crate::Mark)) at this interval, in milliseconds.
     Interval(u64),
-    /// The operator's choice with this number was against this history.
+    /// In the choice with this number, the operator picked another history, and so excluded this
+    /// history from restores.
     Rejected(u64),
-    /// The operator's choice with this number was for a successor. This history ended at this time,
-    /// and counts as rejected if it is written again.
+    /// In the choice with this number (the first field), the operator picked a history that has
+    /// taken over from this history. The second field is the time, in Unix milliseconds, at which
+    /// this history ended. If it is written after that time, its cluster is still running, and the
+    /// history counts as rejected.
     Superseded(u64, u64),
-    /// The operator's choice with this number was for this history's log.
+    /// In the choice with this number, the operator picked this history, or a history whose log
+    /// this history continues.
     Chosen(u64),
 }
 
@@ -63,13 +74,14 @@ pub struct Labels(pub Vec<Label>);
 /// are empty before etch 0.6.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Origin {
-    /// The new cluster. Go's tools copy the row into other clusters, where it means nothing.
+    /// The ID of the new cluster. Go's tools copy this row unchanged into other clusters, so the
+    /// row is valid only in the cluster with this ID.
     #[prost(fixed64, tag = "1")]
     pub cluster: u64,
     /// The cluster that the data came from; 0 for a snapshot of Go's etcd, which does not name it.
     #[prost(fixed64, tag = "2")]
     pub source: u64,
-    /// The index of the last entry of that cluster.
+    /// The index of the last entry that was taken from the `source` cluster.
     #[prost(uint64, tag = "3")]
     pub index: u64,
     /// Whether the data came from a data directory, not from a snapshot.
@@ -87,17 +99,20 @@ pub struct Origin {
     /// The encoded [`types::TermJumps`] of the source's log.
     #[prost(bytes = "vec", tag = "8")]
     pub term_jumps: Vec<u8>,
-    /// A hash of a snapshot's raised revision, lease IDs, alarms, auth settings and v2 keys; 0 for
-    /// a data directory.
+    /// A hash that tells whether two members were restored from the same snapshot; 0 if the data
+    /// came from a data directory. It covers the revision after `--bump-revision`, and the
+    /// snapshot's lease IDs, alarms, auth settings and v2 keys.
     #[prost(fixed64, tag = "9")]
     pub fingerprint: u64,
-    /// The `fingerprint` in the source's own row; 0 if it had none.
+    /// If the `source` cluster was itself restored from a snapshot, the `fingerprint` in its
+    /// `Origin` row; otherwise 0.
     #[prost(fixed64, tag = "10")]
     pub source_fingerprint: u64,
 }
 
 impl Label {
-    /// Returns the hash of one of a member's peer URLs. The scheme does not count.
+    /// Returns the hash that identifies a member's address in [`Self::Address`]. It is computed
+    /// from one of the member's peer URLs, without the scheme.
     #[must_use]
     pub fn address(peer_url: &str, client_urls: &[String]) -> u64 {
         let add = |hash, url: &str| {
@@ -196,7 +211,8 @@ impl Labels {
         self.followed().any(|(history, index)| history == other && end <= index)
     }
 
-    /// Returns where the members ran last. etch 0.4 and earlier recorded no addresses.
+    /// Returns the hashes of the addresses at which the cluster's members last ran. etch 0.4 and
+    /// earlier recorded no addresses.
     pub fn addresses(&self) -> impl Iterator<Item = u64> {
         self.0.iter().filter_map(|label| match *label {
             Label::Address(hash, count) if !self.0.contains(&Label::Vacated(hash, count)) => {
@@ -209,8 +225,9 @@ impl Labels {
     /// Returns the labels to add, so that [`Self::addresses`] returns `current`.
     #[must_use]
     pub fn address_changes(&self, current: &[u64]) -> Vec<Label> {
-        // Labels are only added, so a vacated address needs a new label when it is used again. The
-        // count makes that label differ from the cancelled label.
+        // Labels are never deleted: a `Vacated` label cancels the `Address` label with the same
+        // hash and count. If a member returns to that address, the same `Address` label would still
+        // be cancelled. So the new label gets the next higher count.
         let count = |hash| {
             let counts = self.0.iter().filter_map(|label| match *label {
                 Label::Vacated(other, count) if other == hash => Some(count.saturating_add(1)),
@@ -233,8 +250,8 @@ impl Labels {
         added.chain(vacated.filter(|it| !self.0.contains(it))).collect()
     }
 
-    /// Returns the number and the label of the operator's last choice. Of two labels with the same
-    /// number, [`Label::Chosen`] wins.
+    /// Returns the number of the last run of `etcdutl archive choose` that labelled this history,
+    /// and the label that it wrote. Of two labels with the same number, [`Label::Chosen`] wins.
     #[must_use]
     pub fn last_choice(&self) -> Option<(u64, Label)> {
         let choices = self.0.iter().filter_map(|label| match *label {
@@ -268,7 +285,8 @@ impl Labels {
             _ => None,
         };
 
-        // Labels are sorted, so in reverse an origin comes before the less informative `Began`.
+        // The labels are sorted by variant. Searching in reverse finds `Restored` or `Recovered`
+        // before the less informative `Began`.
         self.0.iter().rev().find_map(describe).unwrap_or_else(|| "origin unknown".to_owned())
     }
 }
@@ -290,7 +308,8 @@ impl Origin {
         Self::decode(row).ok().filter(|origin| origin.cluster == cluster.0)
     }
 
-    /// Returns the equivalent label.
+    /// Returns the [`Label::Restored`] or [`Label::Recovered`] that records this origin in the
+    /// archive.
     #[must_use]
     pub fn label(&self) -> Label {
         let label = if self.is_recovered { Label::Recovered } else { Label::Restored };
