@@ -18,7 +18,6 @@ pub struct Publish {
     shared: PublishHandles,
     taken: Waiting,
     /// Whether this step was told of new events after it last fetched events from the `WatchHub`.
-    /// `WatchHub`.
     has_more: bool,
 }
 
