@@ -2,7 +2,8 @@
 //!
 //! Owns:       the index, the current and the compacted revision.
 //! Uses:       `tree`, `key_entry`, `kv`, `types`.
-//! Never:      reads or writes rows of the database; it returns the changes to them as [`Op`]s.
+//! Never:      reads or writes rows of the database; it returns the changes to the rows as
+//!             [`Op`](types::Op)s.
 //! Invariants: see the crate header.
 //! Source:     etcd's v3 API.
 
@@ -27,22 +28,25 @@ pub const NEVER_COMPACTED: Revision = Revision(-1);
 #[derive(Clone, Debug)]
 pub struct Store {
     pub(crate) index: Tree<KeyEntry>,
-    /// The revisions of the rows without a key, ascending. Restoring a snapshot with
-    /// `--bump-revision` writes such a row to raise the revision. etcd compacts and hashes these
-    /// rows as changes of the empty key, and so does this store; but they are not in the index, so
-    /// no read can find them.
+    /// The revisions of the database rows that belong to no user key, ascending. Restoring a
+    /// snapshot with `--bump-revision` writes one of these rows to raise the store's revision. etcd
+    /// compacts and hashes them as changes of the empty key, and so does this store. They are not
+    /// in the index, so no read can find them.
     pub(crate) raises: Vec<RevKey>,
     pub(crate) current_revision: Revision,
     pub(crate) compacted_revision: Revision,
     pub(crate) finished_compaction: Revision,
-    /// The highest revision at which a compaction has begun to delete rows. All that is visible at
-    /// this or a later revision still exists. Reads in several steps use this to detect that rows
-    /// of their revision may be missing.
+    /// The revision of the newest compaction that has begun to delete rows. Every row that a read
+    /// at this or a later revision needs still exists. A large read runs in several steps, and a
+    /// compaction may begin between two of them. So each step compares the read's revision with
+    /// this field, to detect that rows may be missing.
     pub(crate) trimmed_revision: Revision,
     pub(crate) limits: Limits,
-    /// The memory that the latest pairs of all keys take.
+    /// The bytes of memory that the index uses for the latest key-value pairs of all keys.
     pub(crate) held_bytes: usize,
-    /// The keys that large deletes have removed, but whose tombstones are not written yet.
+    /// The unfinished deletes. A delete of many keys hides the keys from reads at once, but writes
+    /// their tombstones in later steps; see [`Store::delete_step`]. This field tracks the keys that
+    /// still lack their tombstones.
     pub(crate) deletions: Deletions,
 }
 
@@ -86,7 +90,8 @@ impl Store {
         self.limits = limits;
     }
 
-    /// The memory that the latest pairs take, which [`Limits::memory_bytes`] is compared with.
+    /// The bytes of memory that the index uses for the latest key-value pairs of all keys. While
+    /// this number exceeds [`Limits::memory_bytes`], new values are kept only in the database.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         self.held_bytes
@@ -122,15 +127,17 @@ impl Store {
         self.count_between(&[], None)
     }
 
-    /// The latest pair of a key.
+    /// The current key-value pair of a key, or `None` if the key does not exist or is deleted.
     #[must_use]
     pub fn latest(&self, key: &[u8]) -> Option<&Latest> {
         self.live(self.index.get(key)?)
     }
 
-    /// CRC-32C over the current revision, the compacted revision and all live pairs. It is equal on
-    /// members that applied the same entries, whatever the progress of their compactions, unless
-    /// a delete is unfinished.
+    /// CRC-32C over the current revision, the compacted revision and the current key-value pairs.
+    ///
+    /// Members that have applied the same log entries get the same digest, however many rows their
+    /// compactions have deleted so far. The exception is a member that is still writing the
+    /// tombstones of a large delete; see [`Store::unfinished_delete`].
     #[must_use]
     pub fn digest(&self) -> u32 {
         let mut digest = crc32c::crc32c(&self.current_revision.0.to_be_bytes());
@@ -192,7 +199,8 @@ impl Store {
         one.into_iter().chain(several.into_iter().flatten())
     }
 
-    /// Estimates the bytes that a range returns, from the current sizes of its first keys.
+    /// Estimates the size in bytes of the reply to a range request: the expected number of pairs,
+    /// times the average size that the first keys of the range have at the current revision.
     #[must_use]
     pub fn estimate_bytes(&self, request: &RangeRequest) -> usize {
         const SAMPLE_KEYS: usize = 256;
@@ -210,7 +218,8 @@ impl Store {
         self.estimate_pairs(request) * average_bytes
     }
 
-    /// Estimates the pairs that a range returns, ignoring its revision and filters.
+    /// Estimates the number of key-value pairs in the reply to a range request. The estimate counts
+    /// the current keys, and ignores the request's revision and filters.
     #[must_use]
     pub fn estimate_pairs(&self, request: &RangeRequest) -> usize {
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());

@@ -34,7 +34,7 @@ pub(crate) use range::Wanted;
 /// The maximum number of entries in a leaf and of children in an inner node. A full leaf takes
 /// 1.5 KiB, and a million keys need three levels of inner nodes.
 const FANOUT: usize = 64;
-/// The buffer of a node reaches its full size in this many steps.
+/// The `Vec` of a node grows by `1 / GROWTH_STEPS` of the node's maximum size at a time.
 const GROWTH_STEPS: usize = 8;
 
 /// An entry of the tree.
@@ -49,15 +49,17 @@ pub(crate) trait Entry {
     fn changed_at(&self) -> Revision;
 }
 
-/// The number of entries in a subtree.
+/// A summary of a subtree, with which a range can count or skip the subtree without visiting it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Counts {
     all: usize,
     live: usize,
-    /// An upper bound for the last revision that created or deleted an entry of the subtree. From
-    /// this revision on, `live` is the correct count.
+    /// No entry of the subtree was created or deleted after this revision, though the last creation
+    /// or deletion may be older. So `live` is also the right count for a read at this revision or
+    /// any later revision.
     stable_since: Revision,
-    /// An upper bound for the last revision that changed an entry of the subtree in any way.
+    /// No entry of the subtree was changed after this revision, though the last change may be
+    /// older.
     changed_at: Revision,
 }
 
@@ -81,7 +83,8 @@ struct Child<E> {
     node: Node<E>,
 }
 
-/// By how much the numbers of entries in a subtree have changed.
+/// The effect of a change of one entry on the [`Counts`] of each subtree that contains the entry.
+/// `all` and `live` are added to the counts; the two revisions replace lower revisions.
 #[derive(Clone, Copy, Debug, Default)]
 struct Shift {
     all: isize,
@@ -95,7 +98,8 @@ impl Shift {
     fn of(was_live: bool, entry: &impl Entry) -> Self {
         let changed_at = entry.changed_at();
         match isize::from(entry.is_live()) - isize::from(was_live) {
-            // An update changes no count, so it leaves `stable_since` alone.
+            // The entry was neither created nor deleted, so the counts and `stable_since` stay as
+            // they are.
             0 => Self { changed_at, ..Self::default() },
             live => Self { all: 0, live, stable_since: changed_at, changed_at },
         }
@@ -130,9 +134,10 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         }
     }
 
-    /// Calls `change` with the entry of a key, or with `None` if the key has no entry. In that
-    /// case, an entry that `change` returns is inserted; it must have this key. `change` must not
-    /// alter the key of an existing entry.
+    /// Changes or inserts the entry of a key.
+    ///
+    /// If the key has an entry, `change` gets the entry, and must not alter its key. Otherwise
+    /// `change` gets `None`, and may return a new entry with this key, which is then inserted.
     pub(crate) fn upsert<R>(
         &mut self,
         key: &[u8],
@@ -225,7 +230,8 @@ fn insert_entry<E: Entry, const MAX: usize>(
     // inserted in ascending order therefore fill all leaves.
     let cut = if at == MAX { MAX } else { MAX / 2 };
     let mut right = split(entries, cut);
-    // After a cut at the end, `at` equals `cut`, but the old leaf is still full.
+    // `right` is empty if the leaf was cut at its end. `at > cut` is false in that case, but the
+    // entry must still go into the new leaf, because the old leaf is full.
     if at > cut || right.is_empty() {
         insert_exact::<E, MAX>(&mut right, at - cut, entry);
     } else {
@@ -248,9 +254,9 @@ fn insert_child<E: Entry, const MAX: usize>(
         return None;
     }
 
-    // As with leaves, an insert at the end leaves the old node nearly full, so that ascending keys
-    // fill the nodes. The cut is then at `MAX - 1`: with a cut at `MAX`, `at > cut` would be false,
-    // and the child would go into the full node.
+    // If the new child comes last, the old node stays nearly full, so that keys inserted in
+    // ascending order fill the nodes. The cut for that case is `MAX - 1`. With a cut at `MAX`, the
+    // test `at > cut` below would be false, and the child would go into the full node.
     let cut = if at == MAX { MAX - 1 } else { MAX / 2 };
     let mut right = split(children, cut);
     if at > cut {
@@ -259,7 +265,8 @@ fn insert_child<E: Entry, const MAX: usize>(
         insert_exact::<_, MAX>(children, at, child);
     }
 
-    // The lower bound of a first child is ignored, so it moves up to bound the new node.
+    // A search ignores the lower bound of a node's first child. So the bound is taken from that
+    // child, and becomes the lower bound of the new node as a whole.
     let low = std::mem::take(&mut right.first_mut()?.low);
     Some(Child { low, counts: sum(&right), node: Node::Inner(Inner::new(right)) })
 }
@@ -272,8 +279,8 @@ fn split<T>(items: &mut Vec<T>, cut: usize) -> Vec<T> {
     right
 }
 
-/// Inserts an item and enlarges the buffer in small steps. Doubling would leave a quarter of the
-/// index unused.
+/// Inserts an item, and enlarges a full `Vec` by a small, fixed step. The usual doubling of the
+/// capacity would leave about a quarter of the nodes' memory unused.
 fn insert_exact<T, const MAX: usize>(items: &mut Vec<T>, at: usize, item: T) {
     if items.len() == items.capacity() {
         items.reserve_exact((MAX / GROWTH_STEPS).max(1));
@@ -347,8 +354,9 @@ fn join<E>(children: &mut Vec<Child<E>>, left: usize) {
         }
         (Node::Inner(inner), Node::Inner(mut more)) => {
             let more = more.children_mut();
-            // The first child of the right node has no valid lower bound, because that of a first
-            // child is ignored. After the join it needs one, and takes the bound of the right node.
+            // A node's first child has no valid lower bound, because searches ignore that bound.
+            // The first child of the right node is about to follow other children, so it needs a
+            // bound, and takes the lower bound of the right node as a whole.
             if let Some(first) = more.first_mut() {
                 first.low = right.low;
             }
@@ -374,7 +382,8 @@ pub(crate) fn common_len(left: &[u8], right: &[u8]) -> usize {
 }
 
 fn count<E: Entry>(entries: &[E]) -> Counts {
-    // An entry does not tell when it was created or deleted, but its last change is an upper bound.
+    // `Entry` has no method for the revision that created or deleted an entry. `stable_since` may
+    // be too high, so the revision of the last change of any kind is used instead.
     let changed_at = entries.iter().map(Entry::changed_at).max().unwrap_or_default();
     Counts { all: entries.len(), live: count_live(entries), stable_since: changed_at, changed_at }
 }
@@ -410,7 +419,8 @@ impl Counts {
         Self { all: self.all + other.all, live: self.live + other.live, stable_since, changed_at }
     }
 
-    /// Subtracts the entries that a split has moved away. The revisions remain valid upper bounds.
+    /// Subtracts the entries that a split has moved to another node. `stable_since` and
+    /// `changed_at` are left alone, because they are only upper bounds and may be too high.
     fn take(&mut self, other: Self) {
         self.all -= other.all;
         self.live -= other.live;

@@ -4,7 +4,8 @@
 //! Uses:       `store`, `writer`, `compare`; the caller's `LeaseView` and `History`.
 //! Never:      applies a request partially: a failed request changes nothing.
 //! Invariants: a request has one main revision; its changes have sub revisions counted from zero.
-//!             A request that deletes many keys is only begun; see [`Store::delete_step`].
+//!             A request that deletes many keys leaves their tombstones to later steps; see
+//!             [`Store::delete_step`].
 //! Source:     etcd's v3 API, internals/peer-protocol.md.
 
 use std::collections::BTreeSet;
@@ -26,15 +27,16 @@ use crate::writer::{Abort, Writer};
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Outcome<R> {
-    /// The reply to the client, without what is in `unread`.
+    /// The reply to the client. It is incomplete if `unread` is set.
     pub reply: R,
-    /// The pairs that must still be read for the reply.
+    /// The cursors for the key-value pairs that the reply still lacks; see [`Unread`].
     pub unread: Option<Box<Unread>>,
     /// The changed rows of the `key` bucket, in order of their revisions.
     pub ops: Vec<Op>,
     /// One event for each change, in the same order.
     pub events: Vec<Event>,
-    /// The changes of lease attachments: key, old lease, new lease, where zero means none.
+    /// The keys whose lease has changed, each with its old and its new lease. The lease ID 0 means
+    /// "no lease".
     pub attach: Vec<(Bytes, LeaseId, LeaseId)>,
 }
 
@@ -62,7 +64,8 @@ pub struct Event {
 }
 
 impl Event {
-    /// The memory in bytes that counts towards the limits of queues.
+    /// The size in bytes with which this event counts towards the limits of event queues. A
+    /// previous pair that is only in the database does not count.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let prev = self.prev.as_ref().and_then(PairRef::in_memory);
@@ -149,14 +152,15 @@ impl Store {
     /// Applies a delete of a range.
     pub fn delete_range(&mut self, request: &DeleteRangeRequest) -> Outcome<DeleteReply> {
         let mut writer = Writer::new(self);
-        // A delete outside a transaction has no puts beside it.
+        // Only a transaction can both delete a range and put a key in that range.
         let has_put = |_: &KeyRange| false;
         let reply = writer.delete_range(request, &has_put);
         writer.commit(reply)
     }
 
-    /// Applies a range that has come through the log. Like a range in a transaction, it is left
-    /// [unread](Unread) if it has many keys or needs the database.
+    /// Applies a range request that is an entry of the Raft log. If the range has many keys, or
+    /// needs values from the database, the reply is empty and the outcome has a cursor that reads
+    /// the pairs later; see [`Unread`]. A range in a transaction is treated in the same way.
     ///
     /// # Errors
     ///
@@ -181,8 +185,8 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Returns a nested `Result`. The inner error is for the client, and nothing has changed. The
-    /// outer error is a fault of this member.
+    /// Returns a nested `Result`. The inner error is the reply to the client. The outer error means
+    /// that this member could not read its database. In both cases the store is unchanged.
     pub fn txn(
         &mut self,
         request: &TxnRequest,
@@ -257,7 +261,8 @@ impl Store {
         for op in path.ops {
             match &op.request {
                 Some(Request::RequestTxn(_)) => {
-                    // `check_operations` chooses no nested branches, so there may be none to check.
+                    // `check_operations` does not evaluate the compares of nested transactions. It
+                    // passes an empty `nested`, so their operations are not checked.
                     if let Some(path) = nested.next() {
                         self.check_path(path, check)?;
                     }
@@ -285,10 +290,12 @@ impl Store {
         if known { Ok(()) } else { Err(EtcdError::LeaseNotFound) }
     }
 
-    /// Checks the revision of a range inside a transaction. As in etcd, a negative revision is
-    /// compared with the compacted revision like any other, although it means "latest" outside a
-    /// transaction. So it is refused as compacted, except for -1 in a store that was never
-    /// compacted.
+    /// Checks the revision of a range inside a transaction.
+    ///
+    /// Outside a transaction, a negative revision means "latest". Inside a transaction, etcd
+    /// compares a negative revision with the compacted revision like any other, and so does this
+    /// check. The range therefore fails with `Compacted`, unless its revision is -1 and the store
+    /// was never compacted, because the compacted revision of that store is -1 too.
     pub(crate) fn check_range_op(&self, op: &Request) -> Result<(), EtcdError> {
         let Request::RequestRange(range) = op else { return Ok(()) };
         match range.revision {
@@ -318,7 +325,8 @@ impl Path<'_> {
     }
 }
 
-/// Executes `path`, which is `root` or nested in it.
+/// Executes the operations of the selected branch `path`. `root` is the selected branch of the
+/// outermost transaction; a delete needs it to find the puts of the whole request.
 fn execute(
     writer: &mut Writer<'_>,
     path: &Path<'_>,

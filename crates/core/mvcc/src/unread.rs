@@ -19,15 +19,22 @@ use crate::range::{CursorStep, Cursors, RangeCursor, RangeReply, ReplyMemory, Un
 use crate::store::Store;
 use crate::txn::OpReply;
 
-/// The pairs that the reply to a write lacks.
+/// The key-value pairs that must still be read to complete the reply to a write.
+///
+/// Every member applies a write, but at most one member has a client that waits for the reply. So
+/// applying the write skips expensive reads that only the reply needs: ranges over many keys, and
+/// values that are not in memory. It leaves a cursor for each skipped read, which only the member
+/// with the client runs.
 #[derive(Clone, Debug, Default)]
 pub struct Unread {
-    /// For each cursor, the position of its operation among the executed ranges, puts and deletes.
+    /// For each cursor, the operation whose reply the cursor completes. The request's ranges, puts
+    /// and deletes are numbered from 0 in the order of execution, across nested transactions.
     positions: Vec<usize>,
     cursors: Cursors,
 }
 
-/// A reply that must be completed before a client gets it.
+/// The reply to a write, together with the cursors for the key-value pairs that it still lacks (see
+/// [`Unread`]). The reply must be completed before a client gets it.
 #[derive(Clone, Debug)]
 pub struct UnreadReply {
     outline: OpReply,
@@ -40,7 +47,7 @@ impl Unread {
         self.cursors.push(cursor);
     }
 
-    /// Joins these parts with the reply that lacks them.
+    /// Combines these cursors with `outline`, the incomplete reply of the same write.
     #[must_use]
     pub fn of(self, outline: OpReply) -> UnreadReply {
         UnreadReply { outline, unread: self }
@@ -48,7 +55,8 @@ impl Unread {
 }
 
 impl UnreadReply {
-    /// The reply without the unread pairs. It shows which operations have run.
+    /// The incomplete reply, without the key-value pairs that must still be read. It shows which
+    /// operations have run.
     #[must_use]
     pub fn outline(&self) -> &OpReply {
         &self.outline
@@ -81,7 +89,8 @@ impl UnreadReply {
         self.unread.cursors.scan_bytes()
     }
 
-    /// Completes the reply in a single step, with any amount of memory.
+    /// Runs all cursors to their end and returns the complete reply, without a limit on the number
+    /// of visited keys or on memory.
     ///
     /// # Errors
     ///
@@ -97,7 +106,8 @@ impl UnreadReply {
         }
     }
 
-    /// Completes the reply, after the last step.
+    /// Reads the values that are not in memory, and returns the complete reply. Call it after
+    /// [`UnreadReply::step`] has returned [`CursorStep::Done`].
     ///
     /// # Errors
     ///
@@ -109,7 +119,8 @@ impl UnreadReply {
     ) -> Result<Result<OpReply, EtcdError>, HistoryError> {
         let Self { mut outline, unread: Unread { positions, cursors } } = self;
 
-        // The cursors are in the order of their operations, so one pass matches them up.
+        // The cursors are in the same order as the operations that they belong to. So a single
+        // pass over the operations can give each cursor's result to its operation.
         Ok(cursors.into_replies(history, memory)?.map(|ranges| {
             let mut parts = positions.into_iter().zip(ranges).peekable();
             let mut position = 0;

@@ -12,7 +12,8 @@
 //!
 //! A revision is *published* once its events were offered to the synced watchers, which happens
 //! some time after it is applied. A watcher is *behind* if it still needs a published revision;
-//! etcd calls that unsynced. Such a watcher is *blocked* while its stream has no room for events.
+//! etcd calls that unsynced. A watcher that is behind is *blocked* while its stream has no room for
+//! events.
 //!
 //! To save memory, a large delete may keep events only for the keys that were watched when it
 //! began. Its revision is then *narrowed*.
@@ -49,8 +50,9 @@ use index::Index;
 pub use chunk::{Chunk, FetchedChunk};
 pub use contract::{Backlog, Created, Horizon, Refusal, Sink, Start, WatchSpec, WatcherKey};
 
-/// Bytes of the latest revisions that stay in memory while no watcher is behind. They serve clients
-/// that list keys and then watch from the list's revision.
+/// The size limit for the events of past revisions that stay in memory while no watcher is behind.
+/// A client typically lists keys and then watches from the list's revision, which may be slightly
+/// old by then. These events let its watcher catch up without a read of the database.
 const RECENT_AT_REST_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +60,8 @@ enum State {
     Synced,
     /// Needs past events, and waits in the queue `Watchers::waiting` for its turn.
     Behind {
-        /// The value of `Watchers::round` when the watcher joined the queue.
+        /// The watcher's sort key in the queue: the value of the counter `Watchers::round` when the
+        /// watcher joined.
         served: u64,
     },
     /// Needs past events, but its stream has no room for them.
@@ -75,8 +78,9 @@ struct Watcher {
     state: State,
     /// Whether the watcher has received no event since the last check for progress notifications.
     is_quiet: bool,
-    /// Whether the watcher has been synced, and its stream has not been full since. If such a
-    /// watcher is behind, the member is the cause, not the client; see [`Backlog::has_kept_up`].
+    /// Whether the watcher has been synced at some time, and its stream has not been full since. If
+    /// this is true and the watcher is behind, the cause is not a slow client: the member did not
+    /// keep the watcher's events in memory. See [`Backlog::has_kept_up`].
     has_kept_up: bool,
 }
 
@@ -87,8 +91,9 @@ struct Stream {
     blocked: BTreeSet<i64>,
     /// The number of synced watchers of this stream.
     synced: usize,
-    /// Those synced watchers whose start was in the future when they were created: start revision
-    /// and watcher ID.
+    /// The start revision and the ID of each synced watcher that was created with a start revision
+    /// in the future. The stream must report no progress while such a start is still in the
+    /// future; see [`Watchers::progress_of`].
     ahead: BTreeSet<(Revision, i64)>,
 }
 
@@ -105,7 +110,7 @@ pub struct Watchers {
     /// Boxed, because ascending IDs leave the nodes of the map half empty.
     watchers: BTreeMap<WatcherKey, Box<Watcher>>,
     streams: BTreeMap<u64, Stream>,
-    /// The synced watchers.
+    /// Finds the synced watchers whose range contains a key.
     index: Index<WatcherKey>,
     /// The queue of the watchers that are behind and not blocked. It is sorted by the value that
     /// `round` had when each watcher joined, so the watcher that has waited longest comes first.
@@ -117,18 +122,20 @@ pub struct Watchers {
     round: u64,
     /// Counts the calls of `plan_backlog`, which alternates between two ways to choose watchers.
     backlogs: u64,
-    /// The newest revisions, consecutive up to `published`.
+    /// The events of the newest revisions, without gaps up to `published`. Watchers that are only
+    /// slightly behind catch up from these events instead of from the database.
     recent: VecDeque<Recent>,
     recent_bytes: usize,
     recent_bytes_max: usize,
     published: Revision,
-    /// The narrowed revisions that are not published yet, each with the keys for which it has
-    /// events.
+    /// The unpublished revisions of large deletes that keep events only for some keys, each with
+    /// those keys; see [`Watchers::narrow`].
     narrowed: BTreeMap<Revision, Arc<RangeSet>>,
 }
 
 impl Watchers {
-    /// Creates an empty set of watchers for a store whose current revision is `published`.
+    /// Creates an empty set of watchers. Pass the store's current revision as `published`: live
+    /// delivery begins with the revision after it.
     #[must_use]
     pub fn new(published: Revision) -> Self {
         Self {
@@ -147,7 +154,8 @@ impl Watchers {
         }
     }
 
-    /// Keeps at most this many bytes of the latest revisions while watchers are behind.
+    /// Sets the size limit for the events of past revisions that are kept in memory, so that
+    /// watchers can catch up without a read of the database.
     pub fn set_recent_bytes(&mut self, bytes_max: usize) {
         self.recent_bytes_max = bytes_max;
     }
@@ -170,7 +178,8 @@ impl Watchers {
         self.watchers.is_empty()
     }
 
-    /// The number of watchers that are behind.
+    /// The number of watchers that still need past events; etcd calls them unsynced. This includes
+    /// the watchers whose streams are full.
     #[must_use]
     pub fn behind(&self) -> usize {
         self.waiting.len() + self.blocked
@@ -182,7 +191,7 @@ impl Watchers {
         self.waiting.iter().any(|(_, key)| key.stream == stream)
     }
 
-    /// Whether a watcher that is behind needs one of these revisions next.
+    /// Whether there is an unsynced watcher whose first missing revision lies in `revisions`.
     #[must_use]
     pub fn any_behind_in(&self, revisions: std::ops::Range<Revision>) -> bool {
         self.behind() > 0
@@ -192,14 +201,16 @@ impl Watchers {
             })
     }
 
-    /// Whether a compaction at `at` must wait before it deletes rows, because a watcher that has
-    /// [kept up](Backlog::has_kept_up) may still need them. A slow client cannot prolong the wait:
-    /// its watcher either gets the events, or fills its stream and no longer counts as having kept
-    /// up.
+    /// Whether a compaction at `at` must wait before it deletes rows.
+    ///
+    /// A watcher can lack events only because this member has not delivered them yet, although its
+    /// client reads fast enough. The watcher has then [kept up](Backlog::has_kept_up), and must not
+    /// lose the events to a compaction. A slow client cannot prolong the wait: its watcher either
+    /// gets the events, or fills its stream and no longer counts as having kept up.
     #[must_use]
     pub fn hold_back(&self, at: Revision) -> bool {
-        // The revisions up to `at` are not all published. If `skip_to` drops their events, the
-        // synced watchers will need the rows.
+        // Some revisions up to `at` have not been delivered to the synced watchers yet. `skip_to`
+        // may still drop their events from memory, and the watchers would then need the rows.
         if self.published < at && !self.is_empty() {
             return true;
         }
@@ -208,9 +219,10 @@ impl Watchers {
         waiting.any(|watcher| watcher.has_kept_up && watcher.next <= at)
     }
 
-    /// Marks `revision` as narrowed, and returns the keys that are watched now. The caller then
-    /// needs to pass only the events of these keys to [`Watchers::publish`]. If a watcher of other
-    /// keys is created in the meantime, it reads the revision from history.
+    /// Lets a large delete at `revision` save memory by keeping only the events that a watcher can
+    /// receive. Returns the keys that are watched now. The caller needs to pass only the events of
+    /// these keys to [`Watchers::publish`]. If a watcher of other keys is created before that call,
+    /// the watcher reads the revision from the database.
     pub fn narrow(&mut self, revision: Revision) -> Arc<RangeSet> {
         let ranges = self.watchers.values().map(|watcher| watcher.spec.range.clone());
         let keys = Arc::new(ranges.collect());
@@ -245,14 +257,16 @@ impl Watchers {
         let id = of_stream.take_id(wanted);
         let key = WatcherKey { stream, id };
 
-        // "From now on" refers to the store's revision. `published` may lag behind it, and would
-        // give the client events from before its request.
+        // Start revision 0 asks for the changes after the store's current revision. `published`
+        // may lag behind the store, so starting after `published` could give the client events
+        // from before its request.
         let next = match start.revision {
             Revision::ZERO => start.current + 1,
             revision => revision,
         };
 
-        // A compacted start is not a refusal: the watcher gets its ID, and ends at once.
+        // A start revision that is already compacted is not a `Refusal`. The watcher is created and
+        // gets its ID, but ends at once.
         let is_gone = next < start.compacted;
         let state = if is_gone { State::Ended } else { State::Behind { served: self.round } };
         let watcher = Watcher { spec, next, state, is_quiet: true, has_kept_up: false };
@@ -314,7 +328,8 @@ impl Watchers {
         }
         self.published = revision;
 
-        // Sorting the events by key pays off only if there are several events to choose from.
+        // An `EventList` sorts the events by key, to find each watcher's events quickly. A revision
+        // with a single event does not need that work.
         let matched = self.matches(&events);
         if let [event] = &*events {
             matched.into_iter().for_each(|key| self.deliver(key, revision, &[event], sink));
@@ -326,15 +341,16 @@ impl Watchers {
             }
         }
 
-        // The events of a narrowed revision are incomplete, so no watcher may catch up from them.
+        // If a large delete has kept only the events of some keys (see `narrow`), they must not be
+        // stored in `recent`. A watcher that caught up from them would miss the other events.
         if narrowed.is_none() {
             self.remember(revision, events);
         }
     }
 
-    /// Marks all revisions up to `revision` as published without delivering their events, so that
-    /// watchers must read these events from history. Used after the installation of a snapshot, and
-    /// when too many events are waiting to be published.
+    /// Advances [`Watchers::published`] to `revision` without delivering events. The synced
+    /// watchers become unsynced, and read the skipped events from the database. Used after the
+    /// installation of a snapshot, and when too many events are waiting to be published.
     pub fn skip_to(&mut self, revision: Revision) {
         if revision <= self.published {
             return;
@@ -344,13 +360,14 @@ impl Watchers {
         self.leave_behind(revision, |_| true);
     }
 
-    /// Marks the revisions up to `revision` as published. The synced watchers for which `misses`
-    /// is true must read them from history.
+    /// Advances `published` to `revision` without delivering events. The synced watchers for which
+    /// `misses` is true must read the skipped revisions from the database; the others stay synced.
     fn leave_behind(&mut self, revision: Revision, misses: impl Fn(&Watcher) -> bool) {
         let first = self.published + 1;
         self.published = revision;
 
-        // The recent revisions must be consecutive, or catching up from them would skip events.
+        // The skipped revisions are not added to `recent`. If the older revisions stayed there, it
+        // would have a gap, and a watcher that caught up from it would miss events.
         self.recent.clear();
         self.recent_bytes = 0;
 
@@ -362,8 +379,9 @@ impl Watchers {
         for key in keys {
             self.detach(key);
             if let Some(watcher) = self.watchers.get_mut(&key) {
-                // A synced watcher has received everything before `first`, even if `next` is older.
-                // A watcher with a later start keeps that start.
+                // `publish` does not advance `next`, so the field may be stale: a synced watcher
+                // has received everything before `first`. A watcher whose start revision is after
+                // `first` keeps its start revision.
                 watcher.next = watcher.next.max(first);
             }
             self.add_to_index(key);
@@ -378,9 +396,10 @@ impl Watchers {
         }
     }
 
-    /// Records that a stream has discarded the queued events of a watcher, from the event `first`
-    /// on. `first` must be the first event of a response, so that no revision is delivered in part.
-    /// The watcher is blocked, and gets the events again after [`Watchers::unblock`].
+    /// Moves a watcher back to the event `first`, after its stream has discarded the watcher's
+    /// queued events from `first` on to free memory. `first` must be the first event of a response,
+    /// so that no revision is delivered in part. The watcher gets nothing until
+    /// [`Watchers::unblock`] is called, and then gets the discarded events again.
     ///
     /// # Panics
     /// If `first` is not an event that a [`Sink`] has received.
@@ -405,9 +424,10 @@ impl Watchers {
     pub fn progress_of(&self, stream: u64) -> Option<Revision> {
         let Stream { ids, synced, ahead, .. } = self.streams.get(&stream)?;
         let are_synced = !ids.is_empty() && *synced == ids.len();
-        // A client that resumed after `published` would get events from before a future start.
-        // For example, a watcher starts at 100, and progress at 50 is reported. After a disconnect,
-        // the client would watch from 51, and get the unwanted revisions 51 to 99.
+        // No progress is reported while a watcher's start revision is in the future, because a
+        // client resumes after the last reported revision. For example, a watcher starts at 100,
+        // and progress at 50 is reported. After a disconnect, the client would watch from 51, and
+        // get the unwanted revisions 51 to 99.
         let have_begun = ahead.last().is_none_or(|(next, _)| *next <= self.published + 1);
         (are_synced && have_begun).then_some(self.published)
     }
@@ -423,8 +443,9 @@ impl Watchers {
             }
 
             // The notification promises that the watcher has everything up to `published`, which
-            // is false for a watcher that is behind. And a client that resumed after `published`
-            // would get events from before a start revision that is still in the future.
+            // is false for a watcher that is behind. A watcher whose start revision is in the
+            // future gets no notification either: after a disconnect, its client would resume after
+            // `published`, and get events from before the start revision.
             let has_begun = watcher.next <= published + 1;
             let is_current = watcher.state == State::Synced && has_begun;
             if watcher.is_quiet && is_current {
@@ -435,7 +456,7 @@ impl Watchers {
         }
     }
 
-    /// Returns the synced watchers whose range has one of the events, in ascending order.
+    /// Returns the synced watchers that watch the key of at least one event, in ascending order.
     fn matches(&self, events: &[Event]) -> Vec<WatcherKey> {
         let remove_repeats = |keys: &mut Vec<WatcherKey>| {
             keys.sort_unstable();
@@ -445,9 +466,9 @@ impl Watchers {
         let mut found = Vec::new();
         for event in events {
             self.index.visit(&event.key, |key| found.push(key));
-            // A delete of a million keys would list a watcher of that range a million times, so
-            // repeats are removed on the way. With a list of over twice the number of watchers,
-            // each sort removes at least half of the list.
+            // A delete of a million keys would add a watcher of that range to `found` a million
+            // times, so duplicates are removed during the loop. Waiting until `found` has over
+            // twice as many items as there are watchers means that each sort at least halves it.
             let found_max = 2 * self.watchers.len();
             if found.len() > found_max {
                 remove_repeats(&mut found);
@@ -458,8 +479,9 @@ impl Watchers {
         found
     }
 
-    /// Delivers events of one revision that are in a watcher's range. If there are several, they must
-    /// all pass its filters.
+    /// Delivers events of one revision to a synced watcher. The events must be in the watcher's
+    /// range. If there are several events, the caller must also have applied the watcher's filters
+    /// (`no_put`, `no_delete`).
     fn deliver(
         &mut self,
         key: WatcherKey,
@@ -483,21 +505,23 @@ impl Watchers {
         if sink.events(key, watcher.spec.prev_kv, revision, events) {
             watcher.is_quiet = false;
         } else {
-            // The watcher must get this revision from history later, because the revision counts as
-            // published as soon as `publish` returns.
+            // The stream is full, and `publish` offers each revision only once. So the watcher
+            // becomes unsynced, and catches up from this revision when the stream has room again.
             self.block(key, revision);
         }
     }
 
-    /// Adds a watcher to the synced watchers if its next revision is not published yet, otherwise
-    /// to those that wait for past events. The watcher must not be in either set.
+    /// Makes a watcher synced if it needs no revision up to `published`. Otherwise, puts it into
+    /// the queue of watchers that wait for past events. The watcher must not be in `index` or
+    /// `waiting` yet.
     fn add_to_index(&mut self, key: WatcherKey) {
         let Some(watcher) = self.watchers.get_mut(&key) else { return };
         if watcher.next > self.published {
             watcher.state = State::Synced;
             watcher.has_kept_up = true;
 
-            // With these records, `progress_of` need not visit every watcher of the stream.
+            // `progress_of` must know whether all watchers of the stream are synced, and whether
+            // any starts in the future. `synced` and `ahead` tell it without a visit to each one.
             let of_stream = self.streams.entry(key.stream).or_default();
             of_stream.synced += 1;
             let starts_in_future = watcher.next > self.published + 1;
@@ -507,7 +531,8 @@ impl Watchers {
 
             self.index.insert(&watcher.spec.range, key);
         } else {
-            // The watcher joins the queue after those that joined when `round` was lower.
+            // The queue is sorted by `round`, which never decreases. So the watcher comes after the
+            // watchers that were already waiting before the last delivery of past events.
             watcher.state = State::Behind { served: self.round };
             self.waiting.insert((self.round, key));
         }
@@ -552,14 +577,15 @@ impl Watchers {
         }
     }
 
-    /// Adds a revision to the recent ones, and drops the oldest revisions beyond the limits.
+    /// Keeps the events of a revision in `recent`, for watchers that need to catch up. Drops the
+    /// oldest revisions from `recent` while it exceeds its limits.
     fn remember(&mut self, revision: Revision, events: Arc<[Event]>) {
         let bytes = events.iter().map(Event::bytes).sum();
         self.recent_bytes += bytes;
         self.recent.push_back(Recent { revision, bytes, events });
 
-        // The recent revisions spare watchers that are behind a read of the database. While no
-        // watcher is behind, a smaller budget is enough.
+        // `recent` lets watchers that are behind catch up without a read of the database. While no
+        // watcher is behind, only new watchers can use it, so it gets less memory.
         let wanted_bytes = if self.behind() == 0 { RECENT_AT_REST_BYTES } else { usize::MAX };
         let bytes_max = self.recent_bytes_max.min(wanted_bytes);
         while self.recent.len() > limits::WATCH_RECENT_REVISIONS || self.recent_bytes > bytes_max {

@@ -8,7 +8,8 @@
 //!             that a put keeps.
 //! Never:      drops a value from memory before the commit, because its row does not exist until
 //!             then.
-//! Invariants: the changes have consecutive sub revisions, those left to later steps included.
+//! Invariants: the changes have consecutive sub revisions. This includes the tombstones that a
+//!             large delete leaves to later steps.
 //! Source:     etcd's v3 API.
 
 use std::collections::BTreeSet;
@@ -52,8 +53,11 @@ impl From<HistoryError> for Abort {
 pub(crate) struct Writer<'a> {
     store: &'a mut Store,
     main: Revision,
-    /// The number of sub revisions of this revision that this writer does not use itself, because
-    /// other steps of a large delete write their tombstones.
+    /// The number of sub revisions of `main` that belong to changes which this writer does not
+    /// make. A large delete reserves a sub revision for each key, and [`Store::delete_step`] writes
+    /// the tombstones later, with a new writer for each step. For the request's writer, this is
+    /// the number of reserved sub revisions. For a step's writer, it is the step's first sub
+    /// revision.
     other_changes: i64,
     ops: Vec<Op>,
     events: Vec<Event>,
@@ -73,7 +77,8 @@ impl<'a> Writer<'a> {
         Self::continuing(store, first)
     }
 
-    /// Adds changes to a revision that may already have some. The next change gets `first`.
+    /// Creates a writer whose first change gets the revision `first`. The main revision may already
+    /// have changes, as when a step of a large delete writes further tombstones.
     pub(crate) fn continuing(store: &'a mut Store, first: RevKey) -> Self {
         Self {
             store,
@@ -89,14 +94,14 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// The revision that this request reads. Once the request has changed something, this is the
-    /// revision that it creates.
+    /// The revision at which the request's next operation reads. Until the request has changed a
+    /// key, this is the revision before the request. After that, it is the request's own revision.
     pub(crate) fn revision(&self) -> Revision {
         let has_changes = !self.replaced.is_empty() || self.other_changes != 0;
         if has_changes { self.main } else { self.main - 1 }
     }
 
-    /// Commits the changes if there is a reply, and undoes them otherwise.
+    /// Commits the changes if `reply` is `Ok`, and undoes them if the request has failed.
     #[inline]
     pub(crate) fn finish<R>(
         self,
@@ -121,8 +126,9 @@ impl<'a> Writer<'a> {
     }
 
     pub(crate) fn commit<R>(mut self, reply: R) -> Outcome<R> {
-        // A step of a large delete adds tombstones to a revision that later writes may have passed.
-        // The store's revision must not go back to it.
+        // Suppose that a large delete got revision 10, and other requests have since taken the
+        // store to revision 12. A later step of the delete still writes tombstones at revision 10,
+        // but must not set the store's revision back.
         self.store.current_revision = self.store.current_revision.max(self.revision());
         self.keep_within_budget();
 
@@ -130,7 +136,8 @@ impl<'a> Writer<'a> {
         Outcome { reply, unread, ops, events, attach }
     }
 
-    /// Accounts for the memory of the new pairs. Values that do not fit are kept only in the
+    /// Updates the store's memory usage for the pairs that this request has written and replaced.
+    /// New values that exceed the memory limit are dropped from memory, and kept only in the
     /// database.
     fn keep_within_budget(&mut self) {
         let Store { index, held_bytes, limits, .. } = &mut *self.store;
@@ -149,13 +156,14 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Runs a range. If it has many keys or needs the database, it is left unread, and an empty
-    /// reply stands in for it.
+    /// Runs a range request. If the range has many keys, or needs values from the database, this
+    /// returns an empty reply as a placeholder. It also records a cursor that reads the real reply
+    /// after the commit; see [`Unread`].
     pub(crate) fn range(&mut self, request: &RangeRequest) -> Result<RangeReply, Abort> {
         let mut cursor = self.store.cursor_at(request, self.revision())?;
 
-        // All ranges of a transaction share the limit. Once it is used up, each further range may
-        // still visit one key, so that a read of a single key is complete at once.
+        // All ranges of a transaction together may visit `keys_at_once` keys. After that, each
+        // further range may still visit one key, so that a read of a single key can finish here.
         let keys_max = self.store.limits.keys_at_once.saturating_sub(self.visited_keys).max(1);
         let (step, visited) = cursor.advance(self.store, keys_max)?;
         self.visited_keys += visited;
@@ -175,8 +183,8 @@ impl<'a> Writer<'a> {
     /// `prev_kv`. Later changes do not affect its result.
     #[cold]
     fn cursor_for_previous(&self, key: &[u8], range_end: &[u8]) -> RangeCursor {
-        // The cursor outlives the request. Sharing the request's buffer would keep all of it in
-        // memory.
+        // The cursor outlives the request. If it shared the request's buffer instead of copying
+        // the keys, the whole buffer would stay in memory.
         let key = Bytes::copy_from_slice(key);
         let range_end = Bytes::copy_from_slice(range_end);
         let request = RangeRequest { key, range_end, ..RangeRequest::default() };
@@ -187,8 +195,8 @@ impl<'a> Writer<'a> {
         cursor
     }
 
-    /// Counts a finished operation. If its reply lacks pairs, `unread` is the cursor that reads
-    /// them.
+    /// Counts a finished range, put or delete. If the operation's reply still lacks key-value
+    /// pairs, `unread` is the cursor that reads them after the commit.
     #[inline]
     fn end_operation(&mut self, unread: Option<RangeCursor>) {
         if let Some(cursor) = unread {
@@ -197,7 +205,8 @@ impl<'a> Writer<'a> {
         self.operations += 1;
     }
 
-    /// Puts a key. The database is read only if the put keeps a value that is not in memory.
+    /// Puts a key. The database is read only if the request has `ignore_value`, and the key's old
+    /// value is not in memory.
     pub(crate) fn put(
         &mut self,
         request: &PutRequest,
@@ -209,11 +218,13 @@ impl<'a> Writer<'a> {
         let latest = if needs_old { self.store.latest(&request.key) } else { None };
         let (old, unread) = match latest {
             None => (None, None),
-            // With `ignore_value`, the new pair contains the old value, so the read cannot wait.
+            // The old value is taken now if it is in memory anyway. With `ignore_value` it is taken
+            // now even from the database, because it becomes the value of the new pair.
             Some(latest) if request.ignore_value || latest.whole().is_some() => {
                 (Some(latest.load_locked(history)?), None)
             }
-            // Only the reply needs the value, so only the member that has the client reads it.
+            // The old value is in the database, and only the reply needs it, for `prev_kv`. The
+            // read is left to a cursor, which only the member with the waiting client runs.
             Some(_) => (None, Some(self.cursor_for_previous(&request.key, &[]))),
         };
         self.end_operation(unread);
@@ -239,8 +250,9 @@ impl<'a> Writer<'a> {
         Ok(PutReply { prev_kv, revision: self.main })
     }
 
-    /// Deletes a range, or defers a large one to later steps. `has_put` tells whether the request
-    /// also puts a key in a given range.
+    /// Deletes the keys of a range. A large delete is *deferred*: reads see the keys as deleted at
+    /// once, but [`Store::delete_step`] writes the tombstones later. `has_put` tells whether the
+    /// request also puts a key in a given range.
     pub(crate) fn delete_range(
         &mut self,
         request: &DeleteRangeRequest,
@@ -251,13 +263,14 @@ impl<'a> Writer<'a> {
         let before =
             request.prev_kv.then(|| self.cursor_for_previous(&request.key, &request.range_end));
 
-        // All changes of a transaction count against one limit, beyond which a delete is deferred.
-        // A delete of a single key gets the full limit, so that it is carried out at once.
+        // A delete is deferred if it would take the transaction beyond `keys_at_once` changes, so
+        // the earlier changes of the transaction reduce the room. They do not count for a delete of
+        // a single key, which is carried out at once.
         let limit = self.store.limits.keys_at_once;
         let room = limit.saturating_sub(self.replaced.len());
         let room = if request.range_end.is_empty() { limit } else { room };
 
-        // One key beyond the limit shows that the range is too large.
+        // Fetching one key more than `room` is enough to tell whether the range is too large.
         let mut keys = self.store.live_keys(&range, room.saturating_add(1));
         if keys.len() > room {
             if !has_put(&range) {
@@ -267,15 +280,16 @@ impl<'a> Writer<'a> {
             }
 
             // The request also puts a key in this range. A deferred delete records only its range,
-            // so its steps would delete that key even if the put came after the delete. Such a
-            // range is deleted at once, however large it is.
+            // so its steps would delete that key even if the put came after the delete. The range
+            // is therefore deleted at once, however large it is.
             keys = self.store.live_keys(&range, usize::MAX);
         }
 
         let pairs: Vec<Latest> = keys.iter().filter_map(|key| self.delete(key)).collect();
         let deleted = i64::try_from(pairs.len()).unwrap_or(i64::MAX);
 
-        // If a requested previous value is only on disk, the cursor reads all the pairs later.
+        // With `prev_kv`, the reply needs the deleted pairs. If any of their values is only in the
+        // database, the reply gets no pairs here, and the cursor `before` reads them all later.
         let wanted = if request.prev_kv { &pairs[..] } else { &[] };
         let in_memory: Option<Vec<Pair>> =
             wanted.iter().map(|pair| pair.whole().cloned()).collect();
@@ -285,9 +299,9 @@ impl<'a> Writer<'a> {
 
     /// Deletes the keys of a lease. If there are too many, later steps write their tombstones.
     pub(crate) fn delete_keys(&mut self, mut keys: BTreeSet<Bytes>) -> DeleteReply {
-        // A key stays attached to its lease until its tombstone is written, so `keys` may include
-        // keys that an unfinished delete covers. That delete has reserved sub revisions for them,
-        // so they must not be deleted a second time.
+        // An earlier large delete may still be writing its tombstones. A key stays attached to its
+        // lease until its tombstone is written, so `keys` may include keys of the earlier delete.
+        // These keys already have reserved sub revisions, and must not be deleted a second time.
         if self.store.unfinished_delete().is_some() {
             keys.retain(|key| !self.store.is_being_deleted(key));
         }
@@ -302,7 +316,8 @@ impl<'a> Writer<'a> {
         DeleteReply { deleted, prev_kvs: Vec::new(), revision: self.revision() }
     }
 
-    /// Reserves sub revisions for `count` keys, which later steps delete.
+    /// Reserves sub revisions for `count` tombstones that [`Store::delete_step`] writes later, and
+    /// returns the reply to the delete.
     #[cold]
     fn reserve(&mut self, count: usize) -> DeleteReply {
         let deleted = i64::try_from(count).unwrap_or(i64::MAX);
@@ -381,7 +396,9 @@ impl<'a> Writer<'a> {
     /// Whether an earlier operation of this request deleted the key.
     fn is_deleted_by_this(&self, key: &Bytes) -> bool {
         let changes_of = |entry: &KeyEntry| {
-            // The last change is the one being recorded, so the change before it decides.
+            // The entry's last change is the change that `record` is handling. The caller found no
+            // value before that change, so the second to last change, if any, is a tombstone. If
+            // the tombstone has this request's revision, this request wrote it.
             let before = entry.len().checked_sub(2)?;
             Some(entry.change(before).revision().main == self.main)
         };

@@ -25,13 +25,15 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         Self::from_level(leaves)
     }
 
-    /// Adds levels until there is a single root.
+    /// Builds the tree above `level`, the nodes of its lowest level: groups the nodes under new
+    /// parents, and repeats that with the parents until only the root is left.
     fn from_level(mut level: Vec<Child<E>>) -> Self {
         while level.len() > 1 {
             let mut children = level.into_iter();
             level = Vec::with_capacity(children.len().div_ceil(MAX));
             while let Some(mut first) = children.next() {
-                // The lower bound of a first child is ignored, so it moves up to the parent.
+                // A search ignores the lower bound of a node's first child. So the bound is taken
+                // from that child, and becomes the lower bound of the new parent.
                 let low = std::mem::take(&mut first.low);
                 let mut inner = Vec::with_capacity(MAX.min(children.len() + 1));
                 inner.push(first);

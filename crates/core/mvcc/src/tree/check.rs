@@ -68,7 +68,8 @@ fn check_node<E: Entry, const MAX: usize>(
                     found.changed_at <= changed_at,
                     "last change of child {at} from {low:?} on"
                 );
-                // The revisions are bounds, and need not be equal.
+                // The two stored revisions are only upper bounds, and may differ from the
+                // recomputed revisions. So only the numbers of entries are compared.
                 let found = Counts { stable_since, changed_at, ..found };
                 assert_eq!(found, child.counts, "counts of child {at} from {low:?} on");
 

@@ -6,7 +6,9 @@
 
 use super::common_len;
 
-/// For each item, the four bytes of its key after the prefix that all keys share.
+/// Speeds up the search for a key among the items (entries or children) of one node. For each item,
+/// it stores the *head* of the item's key: the four bytes after the prefix that all the keys share.
+/// For example, the keys `/pods/alpha` and `/pods/bravo` have the heads `alph` and `brav`.
 #[derive(Clone, Debug)]
 pub(super) struct Heads {
     prefix_len: usize,
@@ -19,7 +21,7 @@ pub(super) trait KeyOf<T>: Fn(&T) -> &[u8] {}
 impl<T, F: Fn(&T) -> &[u8]> KeyOf<T> for F {}
 
 impl Heads {
-    /// Reads the heads of items in ascending order.
+    /// Computes the heads of `items`, which must be sorted by key.
     pub(super) fn of<T>(items: &[T], key_of: impl KeyOf<T>) -> Self {
         // The keys are sorted, so all of them share the common prefix of the first and the last.
         let ends = items.first().zip(items.last());
@@ -39,8 +41,9 @@ impl Heads {
     ) -> Result<usize, usize> {
         let Some(last) = items.len().checked_sub(1) else { return Err(0) };
 
-        // Usually the node's heads all differ. If the node has the key, `near` is then that key,
-        // and the search reads no other.
+        // `near` is the key of the first item whose head is not below the head of `key`, or else
+        // the last key. Usually all heads of a node differ. In that case, if the node has `key`,
+        // `near` equals it, and the search ends after reading only one whole key.
         let head = head_of(key, self.prefix_len);
         let first = self.heads.partition_point(|other| *other < head);
         let near = key_of(&items[first.min(last)]);
@@ -64,8 +67,9 @@ impl Heads {
         found.map(|at| first + at).map_err(|at| first + at)
     }
 
-    /// Adds the head of a new key; `neighbour` is any other key of the node. Returns `false` and
-    /// does nothing if the new key lacks the prefix.
+    /// Adds the head of a new key. Only the length of the common prefix is stored, so the caller
+    /// passes any other key of the node as `neighbour`, from which the prefix is read. Returns
+    /// `false` and does nothing if the new key does not begin with the prefix.
     pub(super) fn insert<const MAX: usize>(
         &mut self,
         at: usize,

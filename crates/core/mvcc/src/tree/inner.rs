@@ -10,8 +10,8 @@ use super::heads::Heads;
 #[derive(Clone, Debug)]
 pub(super) struct Inner<E> {
     children: Vec<Child<E>>,
-    /// The heads of the lower bounds, built by the first search. The first child has none, because
-    /// its lower bound is ignored.
+    /// A few bytes of each child's lower bound, which speed up searches; see [`Heads`]. The first
+    /// search builds them. The first child is left out, because its lower bound is ignored.
     heads: OnceLock<Heads>,
 }
 
@@ -25,8 +25,9 @@ impl<E> Inner<E> {
     pub(super) fn child_of(&self, key: &[u8]) -> usize {
         let heads = self.heads.get_or_init(|| Heads::of(self.bounded(), low));
 
-        // The positions leave out the first child. A key that equals a lower bound belongs to that
-        // bound's child, and any other key to the child before the next greater bound.
+        // The search leaves out the first child, so position `at` in its result is child `at + 1`.
+        // If `key` equals the lower bound at `at`, it belongs to child `at + 1`. Otherwise `at` is
+        // the position of the next greater bound, and `key` belongs to the child before: `at`.
         heads.position(self.bounded(), low, key).map_or_else(|at| at, |at| at + 1)
     }
 
@@ -37,7 +38,7 @@ impl<E> Inner<E> {
 
     /// The children, for adding or removing some.
     pub(super) fn children_mut(&mut self) -> &mut Vec<Child<E>> {
-        // The heads would no longer match; the next search rebuilds them.
+        // The caller's changes would make the cached `heads` stale. The next search rebuilds them.
         self.heads.take();
         &mut self.children
     }

@@ -10,7 +10,8 @@ use super::heads::Heads;
 #[derive(Clone, Debug)]
 pub(super) struct Leaf<E> {
     entries: Vec<E>,
-    /// Built by the first search, so that startup need not read every key again.
+    /// A few bytes of each key, which speed up searches; see [`Heads`]. The first search builds
+    /// them, because building them with the tree would read every key again at startup.
     heads: OnceLock<Heads>,
 }
 
@@ -26,7 +27,7 @@ impl<E> Leaf<E> {
 
     /// The entries, for bulk changes.
     pub(super) fn entries_mut(&mut self) -> &mut Vec<E> {
-        // The heads would no longer match; the next search rebuilds them.
+        // The caller's changes would make the cached `heads` stale. The next search rebuilds them.
         self.heads.take();
         &mut self.entries
     }
@@ -49,7 +50,9 @@ impl<E: Entry> Leaf<E> {
 
     /// Inserts an entry at its position. The leaf has room for `MAX` entries.
     pub(super) fn insert<const MAX: usize>(&mut self, at: usize, entry: E) {
-        // A key without the common prefix changes all heads, so the next search rebuilds them.
+        // `heads` caches the bytes after the prefix that all keys of the leaf share. If the new key
+        // lacks that prefix, the whole cache is stale. It is then dropped, and the next search
+        // rebuilds it.
         let neighbour = self.entries.get(at).or(self.entries.last()).map(Entry::key);
         let known = self.heads.get_mut().zip(neighbour);
         let heads_are_updated =

@@ -11,11 +11,11 @@ use super::{Child, Counts, Entry, Leaf, Node, Tree, count_live};
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Wanted {
     All,
-    /// Those that were live at this revision.
+    /// The entries that were live at this revision.
     LiveAt(Revision),
-    /// Those that were created or deleted after this revision.
+    /// The entries that were created or deleted after this revision.
     UnstableAfter(Revision),
-    /// Those that were changed in any way after this revision.
+    /// The entries that were changed in any way after this revision.
     ChangedAfter(Revision),
 }
 
@@ -151,7 +151,7 @@ impl<'a, E: Entry> Iter<'a, E> {
             return;
         }
 
-        // The range ends in this leaf, so no further leaf must be visited.
+        // The range ends in this leaf. Clearing the path ends the iteration after this leaf.
         self.leaf = entries[..entries.partition_point(inside)].iter();
         self.path.clear();
     }

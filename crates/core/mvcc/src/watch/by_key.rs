@@ -8,7 +8,8 @@ use bytes::Bytes;
 #[derive(Clone, Debug)]
 pub(super) struct ByKey<W>(BTreeMap<Bytes, Watching<W>>);
 
-/// Most keys have one watcher, for which a set would take 200 bytes.
+/// The watchers of one key. Most keys have a single watcher, which is stored directly, because a
+/// `BTreeSet` with one element would take 200 bytes.
 #[derive(Clone, Debug)]
 enum Watching<W> {
     One(W),

@@ -36,12 +36,14 @@ impl Watchers {
         !self.waiting.is_empty()
     }
 
-    /// Chooses the watchers for the next chunk of history, or returns `None` if none needs any.
-    /// Call [`Watchers::catch_up_recent`] first, which may make a read of the database unnecessary.
+    /// Chooses the group of unsynced watchers that share the next read of the database, and the
+    /// revisions to read for them. Returns `None` if no watcher waits for past events. Call
+    /// [`Watchers::catch_up_recent`] first, which may make the read unnecessary.
     pub fn plan_backlog(&mut self) -> Option<Backlog> {
-        // Starting at the oldest revision that a watcher needs lets the most watchers share the
-        // read. But if that revision is far back, watchers at later revisions wait for many chunks.
-        // So every second read starts at the revision of the watcher that has waited longest.
+        // A read that starts at the oldest revision that any watcher needs can be shared by the
+        // most watchers. But each read covers only a limited number of events. If one watcher is
+        // far behind, the watchers that need only newer revisions would wait for many reads. So
+        // every second read starts at the next revision of the watcher that has waited longest.
         self.backlogs += 1;
         let first = if self.backlogs.is_multiple_of(2) {
             self.next_waiting().min_by_key(|(_, watcher)| watcher.next)
@@ -52,12 +54,13 @@ impl Watchers {
     }
 
     /// Delivers events of the newest revisions, which are in memory, to watchers that are behind.
-    /// One call delivers about as much as fits into one response: the chunk ends with the revision
-    /// that takes it over `bytes_max`. Returns `false` if the next watcher needs older revisions, or
-    /// if no watcher is waiting.
+    /// One call delivers about as much as fits into one response: it stops after the revision with
+    /// which the events reach `bytes_max`. Returns `false` if no watcher is waiting, or if the
+    /// watcher at the front of the queue needs a revision that is no longer in memory.
     ///
-    /// `compacted` is the compacted revision of the store; previous pairs from before that revision
-    /// are omitted.
+    /// `compacted` is the compacted revision of the store. Events up to that revision are sent
+    /// without their previous pairs (`prev_kv`), except to watchers that have
+    /// [kept up](Backlog::has_kept_up).
     pub fn catch_up_recent(
         &mut self,
         compacted: Revision,
@@ -81,9 +84,9 @@ impl Watchers {
             size.add(recent.events.len(), recent.bytes + bytes_on_disk(&recent.events));
 
             // An event's previous pair is the key's state one revision earlier. If the event is at
-            // or before the compacted revision, that state is compacted, and the pair is omitted. A
-            // watcher that has kept up gets the pair anyway, as it would have if the member had not
-            // delayed its events.
+            // or before the compacted revision, that state is compacted, and the pair is omitted.
+            // The exception is a watcher that is behind only because the member delayed its events
+            // (`has_kept_up`). It gets the pair, as it would have without the delay.
             let is_visible = backlog.has_kept_up || recent.revision > compacted;
             let events = &recent.events;
             let events = if is_visible { Arc::clone(events) } else { without_previous(events) };
@@ -96,16 +99,17 @@ impl Watchers {
         true
     }
 
-    /// Delivers a chunk of history to some of the watchers that it was read for. Returns whether
-    /// others remain, for which the caller must call again.
+    /// Delivers events that were read from the database to the watchers that they were read for.
+    /// One call does a limited amount of work. Returns `true` if some of the watchers have not been
+    /// handled yet; the caller must then call again with the same `chunk`.
     #[must_use]
     pub fn catch_up(&mut self, chunk: &mut FetchedChunk, sink: &mut dyn Sink) -> bool {
         let FetchedChunk { backlog, horizon, events } = chunk;
         let oldest = horizon.oldest(backlog.has_kept_up);
         let has_kept_up = backlog.has_kept_up;
 
-        // The chunk lacks the revisions before `oldest`. A watcher that needs them would silently
-        // miss events, so it is ended instead.
+        // The revisions before `oldest` are compacted, so the chunk lacks them. A watcher that
+        // needs one of these revisions is ended, because it would otherwise silently miss events.
         backlog.watchers.retain(|lagging| {
             if lagging.next < oldest && self.is_unchanged(lagging, has_kept_up) {
                 self.end(lagging.key);
@@ -118,19 +122,22 @@ impl Watchers {
         !backlog.watchers.is_empty()
     }
 
-    /// The waiting watchers that may join the next group, starting with the one served longest ago.
+    /// The watchers at the front of the queue `waiting`, as many as may share one read of past
+    /// events. The watcher that has waited longest comes first.
     fn next_waiting(&self) -> impl Iterator<Item = (WatcherKey, &Watcher)> {
         let keys = self.waiting.iter().take(limits::WATCH_CATCH_UP_WATCHERS);
         keys.filter_map(|(_, key)| Some((*key, &**self.watchers.get(key)?)))
     }
 
-    /// Returns a backlog that starts at the next revision of the watcher `first`. It includes the
-    /// other watchers at the front of the queue that need the same or a later revision.
+    /// Plans a read of past events that starts at the first revision which the watcher `first`
+    /// lacks. Other watchers at the front of the queue share the read if they need the same or a
+    /// later revision.
     fn backlog_of(&self, first: &Watcher) -> Backlog {
         let Watcher { next: from, has_kept_up, .. } = *first;
 
-        // Watchers that have kept up may read below the compacted revision, and others may not. One
-        // read has one such limit, so a group does not mix the two kinds.
+        // Watchers that are behind only because of the member (`has_kept_up`) may read revisions
+        // before the compacted revision, and other watchers may not. A read has a single oldest
+        // allowed revision, so a group contains only one of the two kinds.
         let watchers = self
             .next_waiting()
             .filter(|(_, watcher)| watcher.next >= from && watcher.has_kept_up == has_kept_up)
@@ -138,10 +145,10 @@ impl Watchers {
         Backlog { from, to: self.published, has_kept_up, watchers: watchers.collect() }
     }
 
-    /// Whether a watcher is still in the state that it had when its backlog was planned. The
-    /// watchers are not locked while a chunk is read. In that time, the client may have cancelled
-    /// the watcher and reused its ID, or the stream may have discarded queued events, which moves
-    /// `next` back.
+    /// Whether a watcher is still in the state that it had when it was chosen for a read of past
+    /// events. The watchers are not locked during a read of the database. In that time, the client
+    /// may have cancelled the watcher and reused its ID, or the stream may have discarded queued
+    /// events, which moves `next` back. The read may then lack events that the watcher needs.
     fn is_unchanged(&self, lagging: &Lagging, has_kept_up: bool) -> bool {
         self.watchers.get(&lagging.key).is_some_and(|watcher| {
             matches!(watcher.state, State::Behind { .. })
@@ -151,9 +158,9 @@ impl Watchers {
         })
     }
 
-    /// Delivers events to the watchers of a backlog, and removes each handled watcher from the
-    /// backlog. Stops after a certain amount of work, so that the caller does not hold its lock for
-    /// long.
+    /// Gives each watcher in `backlog` its share of `events`, and removes the watcher from
+    /// `backlog`. Stops after work that equals about `WATCH_CATCH_UP_EVENTS` delivered events, so
+    /// that the caller does not hold the lock on the watchers for long.
     fn serve<E: Borrow<Event>>(
         &mut self,
         backlog: &mut Backlog,
@@ -163,16 +170,17 @@ impl Watchers {
         /// The bookkeeping for one served watcher takes about as long as copying this many events.
         const WATCHER_COST: usize = 32;
 
-        // `waiting` is sorted by the value of `round` at which a watcher joined. Raising it sends
-        // the watchers that are served here, but are still behind, to the back of the queue.
+        // The queue `waiting` is sorted by the value that `round` had when each watcher joined. A
+        // watcher that is still behind after this delivery joins again with the higher value, and
+        // so goes to the back of the queue.
         self.round += 1;
 
         let mut work = 0;
         while work < limits::WATCH_CATCH_UP_EVENTS
             && let Some(lagging) = backlog.watchers.pop_front()
         {
-            // A size limit may have ended the chunk before the watcher's next revision. Such a
-            // watcher stays in the queue, and joins a later backlog.
+            // A size limit may have ended the read before the first revision that this watcher
+            // needs. The watcher then keeps its place in the queue, and shares a later read.
             let starts_after_chunk = lagging.next > backlog.to;
             if starts_after_chunk || !self.is_unchanged(&lagging, backlog.has_kept_up) {
                 continue;
@@ -182,9 +190,9 @@ impl Watchers {
             let wanted = events.select(&spec, next);
             work += WATCHER_COST + wanted.len();
 
+            // The header has the last revision that was read, not the store's current revision.
             // After a disconnect, some clients resume after the revision in the last response
-            // header. With a revision beyond the end of the chunk, they would miss the events in
-            // between.
+            // header. With a higher revision in the header, they would skip undelivered events.
             let header_revision = backlog.to;
             let is_stream_full =
                 !wanted.is_empty() && !sink.events(key, spec.prev_kv, header_revision, &wanted);
@@ -195,8 +203,8 @@ impl Watchers {
                 continue;
             }
 
-            // The watcher becomes synced if nothing was published after the end of the chunk.
-            // Otherwise it goes to the back of the queue.
+            // The watcher now has everything up to `backlog.to`. It becomes synced if no later
+            // revision has been published. Otherwise it goes to the back of the queue.
             self.detach(key);
             if let Some(watcher) = self.watchers.get_mut(&key) {
                 // A watcher that has received events needs no periodic progress notification.
@@ -208,7 +216,8 @@ impl Watchers {
     }
 }
 
-/// The size of the previous pairs that a response would read from the database.
+/// The total size of the events' previous pairs (`prev_kv`) that are not in memory. They are read
+/// from the database when a response is sent, and add to its size.
 fn bytes_on_disk(events: &[Event]) -> usize {
     let previous = events.iter().filter_map(|event| event.prev.as_ref());
     previous.filter(|pair| pair.in_memory().is_none()).map(PairRef::size).sum()

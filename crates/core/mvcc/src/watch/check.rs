@@ -56,7 +56,9 @@ impl Watchers {
         let synced: Vec<_> = synced.filter(|watcher| watcher.state == State::Synced).collect();
         assert_eq!(of_stream.synced, synced.len(), "synced watchers of stream {stream}");
 
-        // An entry stays in `ahead` after its start is reached, so only future starts are compared.
+        // `ahead` lists the watchers that were created with a start revision in the future. An
+        // entry stays there after its start revision is reached, so only the start revisions that
+        // are still in the future are compared.
         let last = synced.iter().map(|watcher| watcher.next).max();
         let last = last.filter(|next| *next > self.published + 1);
         let ahead = of_stream.ahead.last().map(|(next, _)| *next);

@@ -29,12 +29,15 @@ use crate::pair_ref::PairRef;
 use crate::store::Store;
 use crate::txn::{Event, EventKind};
 
-/// If few rows match the watchers, filling a chunk could take a scan of the whole history. So a
-/// chunk also ends after this many rows or bytes were scanned, and other watchers get a turn.
+/// A [`Chunk`] normally ends when it has enough events for one response. If few rows match its
+/// watchers, collecting that many events could take a scan of the whole history, while other
+/// watchers wait. So a chunk also ends after this many rows or bytes were scanned.
 const SCANNED_ROWS_MAX: usize = 65_536;
 const SCANNED_BYTES_MAX: usize = 16 << 20;
 
-/// The events of some consecutive revisions, while they are being read.
+/// The events of some consecutive past revisions, as they are being read from the database for a
+/// group of unsynced watchers. [`Chunk::read`], [`Chunk::look_up`] and [`Chunk::fetch`] are the
+/// three steps of the read.
 #[derive(Debug)]
 pub struct Chunk {
     backlog: Backlog,
@@ -53,7 +56,8 @@ pub struct FetchedChunk {
     pub(super) events: EventList<Event>,
 }
 
-/// The size of a chunk. It is full once it has reached a limit, so its last revision may exceed it.
+/// Counts the events and bytes collected for one response, and tells when to stop. Revisions are
+/// never split, so the last revision may take the counts beyond their limits.
 pub(super) struct ChunkSize {
     events: usize,
     bytes: usize,
@@ -69,12 +73,14 @@ impl Store {
 }
 
 impl Chunk {
-    /// Reads complete revisions of the backlog, about as many as fit into one response. The chunk
-    /// ends with the revision that takes it over `bytes_max`.
+    /// Reads the events that the watchers of `backlog` need, about as many as fit into one
+    /// response. Revisions are never split: the chunk ends after the revision with which its events
+    /// reach `bytes_max`.
     ///
-    /// The caller must read `horizon` and open the view `history` under one lock on the store.
-    /// Otherwise a compaction could delete rows in between, and events would be missing unnoticed.
-    /// Nothing is read for watchers that need revisions before the horizon.
+    /// The caller must call [`Store::horizon`] and open the database view `history` under one lock
+    /// on the store. Otherwise a compaction could delete rows between the two calls, and events
+    /// would be missing unnoticed. Nothing is read for watchers that need revisions older than
+    /// `horizon` allows.
     ///
     /// # Errors
     /// If the rows cannot be read.
@@ -110,7 +116,8 @@ impl Chunk {
                 || scanned_bytes >= SCANNED_BYTES_MAX;
             let is_new_revision = main > last;
             if main > chunk.backlog.to || (is_full && is_new_revision) {
-                // The backlog shrinks to what was read, because its watchers continue after `to`.
+                // After the delivery, the watchers continue at `backlog.to + 1`. So `to` must not
+                // be beyond the last revision that was read, or they would skip events.
                 chunk.backlog.to = chunk.backlog.to.min(main - 1);
                 return ControlFlow::Break(());
             }
@@ -183,8 +190,9 @@ impl Chunk {
         !self.without_previous.is_empty()
     }
 
-    /// Finds the rows of the previous pairs for at most `events_max` further events. An event gets
-    /// no previous pair if the revision before the event is compacted by the time of this call.
+    /// For watchers with `prev_kv`, looks up in the store's index which database row holds each
+    /// event's previous pair. One call handles at most `events_max` events. An event gets no
+    /// previous pair if the revision before the event is compacted by the time of this call.
     pub fn look_up(&mut self, store: &Store, events_max: usize) {
         let oldest = store.horizon().oldest(self.backlog.has_kept_up);
         let first = self.without_previous.len().saturating_sub(events_max);
@@ -192,8 +200,9 @@ impl Chunk {
         for position in self.without_previous.drain(first..) {
             let (revision, event) = &mut self.events[position];
             let before = *revision - 1;
-            // The revision before the event is compacted. The index may still have the previous
-            // pair, depending on how far the compaction has come, so the pair is always omitted.
+            // The revision before the event is compacted. Whether the index still has the previous
+            // pair depends on how far the compaction has come. The client's events must not depend
+            // on that timing, so the pair is always omitted.
             if before < oldest {
                 continue;
             }
@@ -205,9 +214,12 @@ impl Chunk {
         }
     }
 
-    /// Reads the previous pairs, which count towards the size of the chunk and may shorten it. One
-    /// revision can have any number of previous pairs, so those that do not fit stay on disk, and
-    /// only their size is kept.
+    /// Reads the previous pairs from the rows that [`Chunk::look_up`] has found.
+    ///
+    /// The pairs count towards the chunk's size limit, so the chunk may end at an earlier revision
+    /// than before. A revision cannot be split, and can have any number of previous pairs. The
+    /// pairs beyond the limit are therefore not kept in memory; their events get only a reference
+    /// to the row, and the size of the pair.
     ///
     /// # Errors
     /// If the rows cannot be read.

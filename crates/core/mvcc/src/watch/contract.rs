@@ -45,18 +45,20 @@ impl WatchSpec {
     }
 }
 
-/// The start of a watcher, and the revisions of the store at that moment.
+/// The revision at which a new watcher starts, and the store's revisions when it is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Start {
-    /// The first revision to deliver, or 0 for the next one.
+    /// The first revision to deliver, or 0 to start with the revision after `current`.
     pub revision: Revision,
-    /// The current revision of the store, which may be ahead of the published one.
+    /// The current revision of the store. Events are delivered some time after they are applied, so
+    /// it may be higher than [`Watchers::published`](super::Watchers::published).
     pub current: Revision,
     /// The compacted revision of the store.
     pub compacted: Revision,
 }
 
-/// The revisions that a group of watchers needs from history.
+/// The plan for one read of past events: a group of unsynced watchers that share the read, and the
+/// range of revisions that they need.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backlog {
     /// The first revision.
@@ -65,10 +67,11 @@ pub struct Backlog {
     pub to: Revision,
     /// Whether the watchers have *kept up*: they were synced, and fell behind only because the
     /// member did not keep their events in memory, not because their clients were slow. etcd would
-    /// have sent those events already, so a compaction must not end these watchers. It waits for
-    /// them before it deletes rows, and they may read below the compacted revision until then.
+    /// have sent those events already, so a compaction must not end these watchers. The compaction
+    /// waits for them before it deletes rows. As long as the rows exist, these watchers may read
+    /// revisions before the compacted revision.
     pub has_kept_up: bool,
-    /// The watchers that have not been served yet, starting with the next.
+    /// The watchers that have not been given their events from this read yet, in delivery order.
     pub(super) watchers: VecDeque<Lagging>,
 }
 
@@ -85,8 +88,8 @@ pub(super) struct Lagging {
 pub struct Horizon {
     /// The oldest revision that clients may ask for.
     pub compacted: Revision,
-    /// The oldest revision whose rows all exist. It is below `compacted` until the compaction
-    /// begins to delete rows.
+    /// The oldest revision whose rows all exist. A compaction raises `compacted` at once, but
+    /// deletes rows only later. Until it begins to delete them, `complete` is below `compacted`.
     pub complete: Revision,
 }
 
@@ -126,7 +129,8 @@ pub struct Created {
 pub trait Sink {
     /// Delivers events of one or more complete revisions to a watcher; `header_revision` is the
     /// revision in the response header. Returns `false` if the stream has no room; it has then
-    /// accepted none of the events. Previous pairs may still be on disk, but their size is known.
+    /// accepted none of the events. An event's previous pair may be only a reference to a database
+    /// row, but the reference includes the size of the pair.
     fn events(
         &mut self,
         watcher: WatcherKey,

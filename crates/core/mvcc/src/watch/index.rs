@@ -5,7 +5,7 @@ use types::KeyRange;
 use super::by_key::ByKey;
 use super::intervals::{End, Intervals};
 
-/// The ranges of some watchers, which `W` identifies.
+/// Finds the watchers whose range contains a given key. `W` is the type that identifies a watcher.
 #[derive(Clone, Debug)]
 pub(super) struct Index<W> {
     pub(super) keys: ByKey<W>,

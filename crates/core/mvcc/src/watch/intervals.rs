@@ -140,7 +140,8 @@ fn remove<W: Copy + Ord>(link: Link<W>, start: &Bytes, end: &End, watcher: W) ->
 fn join<W: Copy + Ord>(left: Link<W>, right: Link<W>) -> Link<W> {
     let Some(right) = right else { return left };
 
-    // The first node of the right subtree sorts between both sides, so it can be their parent.
+    // The first node of the right subtree sorts after the whole left subtree, and before the rest
+    // of the right subtree. So it can become the parent of both.
     let (rest, mut first) = take_first(right);
     first.left = left;
     first.right = rest;
@@ -168,8 +169,10 @@ fn balance<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
     let left = height(&node.left);
     let right = height(&node.right);
 
-    // A rotation moves the inner grandchild to the other side at the same depth. If that grandchild
-    // is the higher one, the imbalance would only change sides, so the child is rotated first.
+    // Suppose that the left subtree is too high. A right rotation moves the left child's right
+    // subtree to the right side, at the same depth. If that subtree is the higher of the child's
+    // two subtrees, the right side would become too high instead. In that case, the child is
+    // rotated left first. The case of a right subtree that is too high is the mirror image.
     if left > right + 1 {
         let child = node.left.take().expect("the higher side has a node");
         let child =
