@@ -1,7 +1,7 @@
 //! The errors of `/v2/auth`, with their messages and HTTP statuses.
 
-/// Why a request for users, roles or the auth switch is refused. The messages are etcd's, including
-/// the missing full stops.
+/// Why a request about users or roles, or to enable or disable auth, is refused. The messages are
+/// exactly etcd's, which is why only some of them end with a full stop.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the texts say it")]
 pub enum AuthError {

@@ -1,6 +1,6 @@
-//! Parses JSON as Go does: field names match in any case, a repeated field is applied again, and
-//! anything after the first value is ignored. `null` clears a list or an optional field, and leaves
-//! any other field unchanged.
+//! Parses JSON as Go does. Field names match in upper or lower case. If a field appears twice, its
+//! second value is decoded on top of the first. Anything after the first JSON value of the input is
+//! ignored. `null` clears a list or an optional field, and leaves any other field unchanged.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ use crate::{List, Permissions};
 #[error("not the JSON of a user or a role")]
 pub struct MalformedError;
 
-/// A value; objects keep the order of their fields.
+/// A parsed JSON value. An object keeps its fields in their order, including repeated fields.
 pub(crate) enum Json {
     Null,
     Text(String),

@@ -7,8 +7,8 @@
 //!             as strings.
 //! Invariants: the user `root` gets the role `root` whenever it is created or parsed, so revoking
 //!             that role has no lasting effect. After a grant or a revocation, lists are sorted
-//!             and have no duplicates. No input causes a panic, unlike in Go, where an empty
-//!             pattern does.
+//!             and have no duplicates. No input causes a panic, whereas Go's etcd panics on an
+//!             empty key pattern in a permission.
 //! Source:     etcd 3.4 `etcdserver/api/v2auth`.
 
 pub mod paths;

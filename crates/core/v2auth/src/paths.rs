@@ -9,8 +9,8 @@ pub const ROLES: &str = "/2/roles";
 /// The file that tells whether auth is enabled.
 pub const ENABLED: &str = "/2/enabled";
 
-/// Whether auth is enabled if the file [`ENABLED`] has this content. As in etcd, auth is disabled
-/// if the content is invalid.
+/// Whether auth is enabled, given the `content` of the file [`ENABLED`]. As in etcd, invalid
+/// content means that auth is disabled.
 #[must_use]
 pub fn is_enabled(content: &str) -> bool {
     content.trim_ascii() == "true"

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::json::{self, MalformedError};
 use crate::{AuthError, List};
 
-/// The role that permits everything, and the user who always has it.
+/// The name of the role that permits everything, and of the user who always has that role.
 pub const ROOT: &str = "root";
 /// The role of clients without credentials.
 pub const GUEST: &str = "guest";
@@ -17,8 +17,9 @@ pub struct Role {
     pub name: String,
     /// The keys that the role may access.
     pub permissions: Permissions,
-    /// Permissions that a request adds. If a request creates a role and has an empty `grant`, the
-    /// role is stored and returned with this empty field, as in Go.
+    /// Permissions that a request adds. A stored role normally has `None` here. But if the request
+    /// that creates a role has a `grant` without any pattern, the role is stored and returned with
+    /// that empty `grant`, as in Go.
     pub grant: Option<Permissions>,
     /// Permissions that a request removes. An empty `revoke` is stored and returned like an empty
     /// `grant`.
@@ -57,7 +58,7 @@ pub struct KeyAccess<'a> {
 }
 
 impl Role {
-    /// The role [`ROOT`], which is not stored.
+    /// The role [`ROOT`]. It is built in, and has no file in the v2 store.
     #[must_use]
     pub fn root() -> Self {
         Self::open(ROOT)
@@ -113,8 +114,8 @@ impl Role {
         Ok(request)
     }
 
-    /// Applies this role, which a client sent as a request, to `old`, the existing role with this
-    /// name.
+    /// Computes the role that results from a request. `self` is the body of the client's request,
+    /// and `old` is the stored role with the same name, if there is one.
     ///
     /// # Errors
     /// The reason why the change is refused.
@@ -175,15 +176,15 @@ impl Role {
         out
     }
 
-    /// Whether this request is meant to change an existing role. A request without changes creates
-    /// a role.
+    /// Whether this request grants or revokes at least one pattern, and so is meant to change an
+    /// existing role. Any other request is meant to create a role.
     fn is_change(&self) -> bool {
         self.grant.iter().chain(&self.revoke).any(|change| !change.is_empty())
     }
 }
 
 /// Whether a pattern permits an access. A pattern without a trailing `*` never permits a recursive
-/// access, not even to that very key.
+/// access, even if the pattern equals the requested key.
 fn matches(pattern: &str, access: KeyAccess<'_>) -> bool {
     match pattern.strip_suffix('*') {
         Some(prefix) => access.key.starts_with(prefix),

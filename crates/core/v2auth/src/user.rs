@@ -33,7 +33,8 @@ pub struct UserChange {
     pub user: User,
     /// Whether the user was created.
     pub is_new: bool,
-    /// Whether the reply has status 201. As in etcd, a user created with roles gets status 200.
+    /// Whether the reply has status 201 instead of 200. This differs from `is_new` in one case: as
+    /// in etcd, a request that creates a user with a list of roles gets status 200.
     pub is_created: bool,
 }
 
@@ -159,9 +160,10 @@ impl UserRequest {
     /// # Errors
     /// The reason why the change is refused.
     pub fn apply(&self, old: Option<&User>, hash: Option<String>) -> Result<UserChange, AuthError> {
-        // The same request creates and changes users, so its fields decide. Grants and revocations
-        // always mean a change, and a list of roles always means a creation. A request with neither
-        // sets the password if the user exists, and creates the user otherwise.
+        // The API uses one kind of request both to create and to change a user, so the fields of
+        // the body tell which is meant. Grants and revocations always mean a change, and a list of
+        // roles always means a creation. A request with neither sets the password if the user
+        // exists, and creates the user otherwise.
         let is_change = self.is_for_roles() || (old.is_some() && !self.has_roles());
         if is_change {
             let old = old.ok_or_else(|| AuthError::NoUser(self.name.clone()))?;
@@ -169,7 +171,8 @@ impl UserRequest {
             return Ok(UserChange { user, is_new: false, is_created: false });
         }
 
-        // Go's etcd checks the password first, so that error wins even if the user exists.
+        // If the password is missing and the user already exists, Go's etcd reports the missing
+        // password. So the password is checked first.
         let hash = hash.ok_or_else(|| AuthError::EmptyPassword(self.name.clone()))?;
         if old.is_some() {
             return Err(AuthError::UserExists(self.name.clone()));
