@@ -72,7 +72,7 @@ pub struct Event {
 /// A node as shown in an event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeView {
-    /// The path with its namespace.
+    /// The full path, including the namespace prefix, such as `/1` for user keys.
     pub key: Arc<str>,
     /// The value of a file, shared with the tree; `None` for directories and removed nodes.
     pub value: Option<Arc<str>>,
@@ -80,8 +80,8 @@ pub struct NodeView {
     pub dir: bool,
     /// The expiration in unix nanoseconds, or `None` if the node does not expire.
     pub expiration: Option<i64>,
-    /// The remaining TTL in seconds when the event happened, or `None` if it is computed when the
-    /// reply is written.
+    /// The remaining TTL in seconds when the event happened. If this is `None` for a node that
+    /// expires, the TTL is computed from `expiration` when the reply is written.
     pub ttl: Option<i64>,
     /// The visible children, if the directory was listed.
     pub nodes: Option<Vec<Self>>,

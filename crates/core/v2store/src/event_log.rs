@@ -28,12 +28,14 @@ const STATE_BYTES: usize = 179;
 /// Size of the six 64-bit numbers that follow the format byte in the state row.
 const STATE_NUMBERS_BYTES: usize = 48;
 
-/// Maximum number of old rows that each new event deletes. Deleting one row per event would only
-/// keep the number of rows constant. The additional deletions gradually remove the surplus after a
-/// limit was lowered, and the rows of an earlier history.
+/// Maximum number of old rows that are deleted with each new event. Deleting one row per event
+/// would only keep the number of rows constant. The additional deletions gradually remove the
+/// surplus after a limit was lowered. They also remove the rows that a member leaves behind when it
+/// rebuilds its tree from a `.snap` file and starts a new history.
 const SWEEP_ROWS: usize = 8;
-/// Approximate number of marks in memory. A mark records the total size of all rows before an
-/// event. A new mark is set whenever `1 / PARTS` of a limit has been used since the last mark.
+/// Sets the distance between two [`Mark`]s: a new mark is added once the events since the last mark
+/// have used `1 / PARTS` of the count limit or of the size limit. So this is also about the number
+/// of marks in memory.
 const PARTS: u64 = 256;
 
 /// The limits of the history.
@@ -50,14 +52,17 @@ impl HistoryLimits {
     pub const UNLIMITED: Self = Self { events: u64::MAX, bytes: u64::MAX };
 }
 
-/// The index of an event, and the total size of all rows before this event.
+/// A sample of the history's size: the index of an event, and the total size of all rows written
+/// before that event. Keeping the size of every row in memory would be too costly for a long
+/// history, so the size limit is enforced with a few hundred of these samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Mark {
     index: u64,
     total: u64,
 }
 
-/// The range of events in the database.
+/// Tracks which v2 events are kept as rows of the database, and deletes the oldest rows when the
+/// history exceeds its [`HistoryLimits`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventLog {
     limits: HistoryLimits,
@@ -67,34 +72,42 @@ pub struct EventLog {
     next: u64,
     /// The total size of all rows ever written.
     total: u64,
-    /// The oldest row that is not deleted yet. Rows from there up to `first` have expired.
+    /// The index of the oldest row that is not deleted yet. The rows in `swept..first` are
+    /// *expired*: the limits have pushed their events out of the history, and they await deletion.
     swept: u64,
-    /// Rows of an earlier history, either all before the oldest event or all after the newest one.
+    /// The indexes of the rows that remain from an *earlier history*, and await deletion. A member
+    /// abandons its history and starts a new one when it rebuilds its tree from a `.snap` file. The
+    /// remaining rows lie either all before the oldest event or all after the newest event.
     leftover: Range<u64>,
     /// The marks in ascending order; the first mark is at or before the event `first`.
     marks: VecDeque<Mark>,
 }
 
-/// The contents of the row that stores the state of the history, except for the range of events.
+/// The parts of the v2 store's state that are saved in the row [`STATE_KEY`], besides the
+/// [`EventLog`] itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SavedHistory {
-    /// The position in Go's ring buffer where the newest 1000 events begin.
+    /// Go's etcd keeps the newest 1000 events in a ring buffer, and `.snap` files record the
+    /// buffer's layout. This is the position of the oldest event in that buffer.
     pub front: usize,
     /// The operation counters.
     pub stats: Stats,
 }
 
 impl EventLog {
-    /// An empty history for a store at `index`. `rows` is the range of rows that an earlier history
-    /// may have left in the database.
+    /// Starts an empty history for a store at `index`. The database may still have event rows of a
+    /// history that the member has abandoned. `rows` is the range of their indexes; they are
+    /// deleted gradually as new events arrive.
     #[must_use]
     pub fn new(limits: HistoryLimits, index: u64, rows: Range<u64>) -> Self {
         let next = index + 1;
 
-        // Old rows that reach up to `next` lie directly before the new history, so they are deleted
-        // like expired rows, from `swept` on. If they end earlier, for example because Go's etcd
-        // ran in between and wrote no rows, that sweep would have to cross a gap without rows. So
-        // they are deleted as `leftover` instead.
+        // The old rows can be deleted in two ways. Suppose that the new history starts at index
+        // 300. If the old rows are 1..500, those below 300 directly precede the new history. They
+        // are deleted like its own oldest rows, by advancing `swept`, and 300..500 is `leftover`.
+        // But the old rows may be only 1..200, for example because Go's etcd ran in between and
+        // wrote no rows. `swept` would then have to step through 200..300, where there is nothing
+        // to delete. So all the old rows become `leftover` instead.
         let swept = if rows.is_empty() || rows.end < next { next } else { rows.start.min(next) };
 
         let mut log = Self {
@@ -122,15 +135,15 @@ impl EventLog {
         self.first..self.next
     }
 
-    /// The approximate size of the rows in the database. The error is at most the size of the rows
-    /// between two marks.
+    /// The approximate size in bytes of the rows of the kept events. Sizes are sampled only at some
+    /// events, so the result may include the rows between the oldest sample and the oldest event.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.marks.front().map_or(0, |mark| self.total - mark.total)
     }
 
-    /// Like [`EventLog::bytes`], plus the expired rows that still exist, which are assumed to have
-    /// the average size.
+    /// Like [`EventLog::bytes`], plus the rows that are no longer part of the history but are not
+    /// deleted yet. Each of those rows is assumed to have the average size of a kept row.
     #[must_use]
     pub fn held_bytes(&self) -> u64 {
         let expired_rows = (self.first - self.swept.min(self.first))
@@ -139,7 +152,8 @@ impl EventLog {
         self.bytes().saturating_add((self.bytes() / kept_rows).saturating_mul(expired_rows))
     }
 
-    /// Adds an event: appends its row and the deletions of expired rows to `ops`.
+    /// Adds an event. Appends to `ops` the write of its row, and the deletions of a few rows that
+    /// are no longer part of the history.
     pub fn push(&mut self, event: &Event, ops: &mut Vec<Op>) {
         let index = event.node.modified_index;
         if index != self.next {
@@ -150,22 +164,23 @@ impl EventLog {
             self.marks.clear();
         }
 
-        // The row and the mark both record the total size before this event, so update the total
-        // after them.
+        // The row and a new `Mark` both record the total size of the rows before this event. So
+        // `total` is increased only after both are made.
         let row = event_rows::encode(event, self.total);
         self.mark(index);
         self.total = self.total.saturating_add(event_rows::cost(&row));
         self.next = index + 1;
         ops.push(Op::put(Bucket::V2Events, row_key(index).to_vec(), row));
 
-        // The new row may have overwritten a leftover row. Take it out of `leftover` first, or the
-        // sweep would delete the new row.
+        // The new row may have overwritten a row of an abandoned history at the same index. That
+        // index must leave `leftover` before `sweep` runs, or `sweep` would delete the new row.
         self.shorten_leftover();
         self.trim();
         self.sweep(ops);
     }
 
-    /// Sets a mark at the event `index`, if the last mark is far enough behind.
+    /// Records the current total size as a [`Mark`] for the event `index`, if enough events or
+    /// bytes have been written since the last mark.
     fn mark(&mut self, index: u64) {
         let (events, bytes) = self.mark_spacing();
         let is_due = |mark: &Mark| index - mark.index >= events || self.total - mark.total >= bytes;
@@ -174,13 +189,15 @@ impl EventLog {
         }
     }
 
-    /// The number of events and the number of bytes after which a new mark is set.
+    /// The number of events, and the number of bytes, after either of which the next [`Mark`] is
+    /// recorded.
     fn mark_spacing(&self) -> (u64, u64) {
         let events = self.limits.events.max(CAPACITY as u64);
         (events.div_ceil(PARTS), self.limits.bytes.div_ceil(PARTS).max(1))
     }
 
-    /// Removes events beyond the limits from the range. Their rows are deleted later.
+    /// Advances `first` past the oldest events while the history exceeds its limits.
+    /// [`EventLog::sweep`] deletes their rows later.
     fn trim(&mut self) {
         // A `.snap` file holds the newest 1000 events, so these are kept whatever the limits are.
         let events_min = CAPACITY as u64;
@@ -189,8 +206,9 @@ impl EventLog {
         let first_by_count = self.next.saturating_sub(self.limits.events.max(events_min));
         self.first = self.first.max(first_by_count);
 
-        // Sizes are known only at the marks, so the size limit drops all events between two marks
-        // at once. This loop also drops the marks whose events the count limit has removed.
+        // The total size is known only at the sampled events in `marks`. So the size limit drops
+        // all events from the oldest mark up to the second mark at once. The loop also drops the
+        // oldest mark if the count limit has already removed all of these events.
         while let [Some(oldest), Some(second)] = [self.marks.front(), self.marks.get(1)] {
             let is_too_large =
                 self.total - oldest.total > self.limits.bytes && second.index <= always_kept_from;
@@ -204,7 +222,8 @@ impl EventLog {
         }
     }
 
-    /// Deletes up to [`SWEEP_ROWS`] rows: first expired rows, then rows of an earlier history.
+    /// Deletes up to [`SWEEP_ROWS`] rows that are no longer needed: first the rows that the limits
+    /// have pushed out of the history, then the `leftover` rows of an abandoned history.
     fn sweep(&mut self, ops: &mut Vec<Op>) {
         for _ in 0..SWEEP_ROWS {
             let cursor = if self.swept < self.first {
@@ -223,13 +242,13 @@ impl EventLog {
 
     /// Takes the rows that new events have overwritten out of `leftover`.
     fn shorten_leftover(&mut self) {
-        // Leftover rows that end before `next` are older than this history, so no new row has
-        // overwritten them.
+        // If the leftover rows end before `next`, they all precede the current history, and no new
+        // row has overwritten them. Otherwise only those from `next` on are still leftover.
         if self.leftover.end >= self.next {
             self.leftover.start = self.leftover.start.max(self.next);
         }
 
-        // The state row stores an empty range as zeros.
+        // The format of the row that `state_op` writes requires zeros for an empty range.
         if self.leftover.is_empty() {
             self.leftover = 0..0;
         }
@@ -256,9 +275,10 @@ impl EventLog {
         Op::put(Bucket::V2Meta, STATE_KEY, row)
     }
 
-    /// Restores the event log of a store at `index` from the row with the state of the history.
-    /// Returns `None` if that row does not match the store or the event rows. `total_at` reads the
-    /// total size that is stored in the row of an event.
+    /// Restores the event log of a store at `index` from `state`, the row that
+    /// [`EventLog::state_op`] wrote. Returns `None` if `state` does not match the store or the
+    /// event rows. `total_at` reads the row of the event with a given index, and returns its
+    /// [running total](event_rows::total_of), or `None` if there is no valid row.
     ///
     /// # Errors
     /// Errors of `total_at`.
@@ -279,7 +299,8 @@ impl EventLog {
             return Ok(None);
         }
 
-        // The marks are not stored. Rebuild them from the running totals in the event rows.
+        // The size samples in `marks` are not saved. Each event row records the total size of the
+        // rows before it, so the samples can be rebuilt from the rows.
         if log.first < log.next {
             let Some(total) = total_at(log.first)? else { return Ok(None) };
             let oldest = Mark { index: log.first, total };
@@ -294,8 +315,9 @@ impl EventLog {
         Ok(Some((log, past)))
     }
 
-    /// Adds marks between `start` and `end`, so that neighbouring marks are not too far apart.
-    /// Returns `false` if the rows are inconsistent.
+    /// Rebuilds the [`Mark`]s from `start` up to `end`, so that neighbouring marks are at most
+    /// [`EventLog::mark_spacing`] apart, or only one event. Returns `false` if a row is missing, or
+    /// if the totals in the rows contradict each other.
     fn restore_marks<E>(
         &mut self,
         start: Mark,

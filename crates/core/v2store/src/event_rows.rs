@@ -36,7 +36,7 @@ const FIELDS_RESERVED_BYTES: usize = 64;
 /// The fields of an event that decide which watchers see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EventHead<'a> {
-    /// The path of the node with its namespace.
+    /// The full path of the node, including the namespace prefix, such as `/1` for user keys.
     pub path: &'a str,
     /// Whether this is a renewal of a TTL, which watchers do not see.
     pub refresh: bool,
@@ -45,7 +45,7 @@ pub struct EventHead<'a> {
 }
 
 impl<'a> EventHead<'a> {
-    /// Returns the head of an event that is in memory.
+    /// Extracts the fields from a decoded event.
     #[must_use]
     pub fn of(event: &'a Event) -> Self {
         let removes = matches!(event.action, Action::Delete | Action::Expire);
@@ -56,7 +56,8 @@ impl<'a> EventHead<'a> {
         }
     }
 
-    /// Parses the head of a row, or returns `None` if the row is malformed.
+    /// Reads the fields from the start of an event's database row, without decoding the rest.
+    /// Returns `None` if the row is malformed.
     #[must_use]
     pub fn parse(row: &'a [u8]) -> Option<Self> {
         let mut reader = Reader(row);
@@ -87,7 +88,9 @@ pub(crate) fn cost(row: &[u8]) -> u64 {
     KEY_BYTES + ROW_OVERHEAD_BYTES + row.len() as u64
 }
 
-/// The total size of all rows before this one, as stored in `row`; `None` if the row is malformed.
+/// Reads the running total from an event's row: the total size of all event rows that were written
+/// before it. The difference between two running totals is the size of the rows between the two
+/// events. Returns `None` if the row is malformed.
 #[must_use]
 pub fn total_of(row: &[u8]) -> Option<u64> {
     let mut reader = Reader(row);
@@ -95,7 +98,8 @@ pub fn total_of(row: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(reader.fixed()?))
 }
 
-/// Encodes an event; `total` is the size of all rows before it.
+/// Encodes an event as a database row. `total` is the total size of all event rows that were
+/// written before; see [`total_of`].
 pub(crate) fn encode(event: &Event, total: u64) -> Bytes {
     let value = event.node.value.as_deref();
     let prev = event.prev_node.as_ref();
@@ -103,7 +107,8 @@ pub(crate) fn encode(event: &Event, total: u64) -> Bytes {
     let text_bytes: usize = values.into_iter().flatten().map(str::len).sum();
     let mut row = Vec::with_capacity(event.node.key.len() + text_bytes + FIELDS_RESERVED_BYTES);
 
-    // The head comes first, so that a search can skip an event without decoding its nodes.
+    // The fields that decide which watchers see the event come first, so that a search for a
+    // watcher's events can skip a row without decoding its nodes.
     let head = EventHead::of(event);
     let flags = [
         (head.refresh, REFRESH),
@@ -179,8 +184,10 @@ fn set_bits(flags: &[(bool, u8)]) -> u8 {
     flags.iter().filter(|(is_set, _)| *is_set).fold(0, |bits, (_, bit)| bits | bit)
 }
 
-/// Appends an encoded node. `modified_index` and `same_as` are only passed for the node before the
-/// event; `same_as` is the value after the event.
+/// Appends an encoded node. For the node after the event, `modified_index` and `same_as` are
+/// `None`; the row key already is that node's modified index. For the node before the event, the
+/// caller passes its modified index, and as `same_as` the value after the event, so that an
+/// unchanged value is not stored twice.
 fn push_node(
     row: &mut Vec<u8>,
     node: &NodeView,
@@ -216,9 +223,10 @@ fn push_node(
     }
 }
 
-/// Decodes a node that [`push_node`] wrote. `modified_index` is passed for the node after the
-/// event, which does not store it. `same_as` is passed for the node before the event, and is the
-/// value after the event.
+/// Decodes a node that [`push_node`] wrote. The row omits two things, which the caller supplies.
+/// For the node after the event, `modified_index` is the index from the row key. For the node
+/// before the event, `same_as` is the value after the event, which is used if the value did not
+/// change.
 fn read_node(
     reader: &mut Reader<'_>,
     key: &Arc<str>,
