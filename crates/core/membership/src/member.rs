@@ -2,9 +2,10 @@
 //! every member.
 //!
 //! Owns:       [`Membership`].
-//! Uses:       `json` for contexts, `rows` for the changed rows.
-//! Never:      depends on facts that differ between members, such as connections and progress (see
-//!             `strict`).
+//! Uses:       `json` for the `context` field of a configuration change, `rows` for the database
+//!             writes.
+//! Never:      depends on facts that differ between members, such as open connections or the
+//!             replication progress. The checks that need those facts are in `strict`.
 //! Invariants: see [`Membership::check_invariants`].
 //! Source:     internals/peer-protocol.md, etcd `membership/cluster.go`.
 
@@ -16,7 +17,8 @@ use types::{ClusterId, NodeId, Op};
 
 use crate::{Change, ClusterVersion, MembershipError, json, rows};
 
-/// Default of `--max-learners`; it must be equal on all members.
+/// Default of `--max-learners`. The flag must have the same value on all members, because each
+/// member decides on its own whether a committed addition of a learner exceeds the limit.
 pub const MAX_LEARNERS_DEFAULT: usize = 1;
 
 /// One member of the cluster.
@@ -28,9 +30,11 @@ pub struct Member {
     pub peer_urls: Vec<String>,
     /// Whether the member is a learner, which receives the log but has no vote.
     pub is_learner: bool,
-    /// Name of the member; empty until the member has started and published its name.
+    /// Name of the member; empty until the member has started and announced ("published") its name
+    /// to the cluster through a log entry.
     pub name: String,
-    /// URLs for clients; empty until the member has published itself.
+    /// URLs at which clients reach this member; empty until the member has started and announced
+    /// them to the cluster through a log entry.
     pub client_urls: Vec<String>,
 }
 
@@ -42,8 +46,8 @@ impl Member {
         !self.name.is_empty()
     }
 
-    /// Returns how messages name the member: `"NAME" (ID)`, with its peer URLs in place of the name
-    /// until it has started.
+    /// Returns the text that identifies the member in messages for users: `"NAME" (ID)`. A member
+    /// that has not started has no name yet, so its peer URLs take the place of the name.
     #[must_use]
     pub fn label(&self) -> String {
         let name = if self.is_started() { self.name.clone() } else { self.peer_urls.join(",") };
@@ -117,8 +121,8 @@ impl Membership {
         }
 
         match change.change_type {
-            // A promotion has the same change type as an addition. Only the context tells them
-            // apart.
+            // Promoting a learner uses the same change type as adding a member. Only a flag in the
+            // JSON of the change's `context` field tells the two apart.
             ConfChangeType::AddNode | ConfChangeType::AddLearnerNode => {
                 let (member, is_promote) = context_of(change, id)?;
                 if is_promote {
@@ -128,8 +132,9 @@ impl Membership {
                 }
             }
 
-            // Two concurrent removals can both pass the checks of their proposers. A cluster
-            // without voters could never commit another entry.
+            // Suppose that the last two voters are removed at the same time. Each request can pass
+            // the checks made before it is proposed, because the other voter still exists. The
+            // second removal must fail here: a cluster without voters could never commit again.
             ConfChangeType::RemoveNode if self.voters().map(|voter| voter.id).eq([id]) => {
                 Err(MembershipError::LastVoter)
             }
@@ -145,15 +150,20 @@ impl Membership {
                     return Ok(Change::UpdatePeerUrls(id, peer_urls));
                 }
 
-                // Go etcd before 3.6 may also take the learner flag from the entry. While such a
-                // member can be in the cluster, all members must do the same to stay in agreement.
+                // The entry's learner flag differs from the stored flag, and the cluster may have
+                // members that run Go etcd before 3.6. Those members may overwrite the stored flag
+                // with the entry's flag. This member does the same, to agree with them on who is a
+                // learner.
                 Ok(Change::OverwriteRaftAttributes { id, peer_urls, is_learner })
             }
         }
     }
 
-    /// Builds the context of a proposal for new peer URLs. The context repeats the member's learner
-    /// flag, so that members of all versions come to the same result.
+    /// Builds the `context` field of a configuration change that gives a member new peer URLs.
+    ///
+    /// Some versions of etcd overwrite the member's learner flag with the flag in the context, and
+    /// others keep the stored flag. The context carries the current flag, so both behaviours give
+    /// the same result.
     #[must_use]
     pub fn update_context(&self, id: NodeId, peer_urls: &[String]) -> Bytes {
         let is_learner = self.members.get(&id).is_some_and(|member| member.is_learner);
@@ -217,9 +227,10 @@ impl Membership {
         }
     }
 
-    /// Returns whether all members keep the learner flag when peer URLs change. etcd fixed this in
-    /// 2026 (pull request 21719) for 3.5 and later, but only a cluster version of 3.6 guarantees
-    /// the fix.
+    /// Returns whether every member is sure to leave the learner flag unchanged when it applies an
+    /// update of peer URLs. Go etcd had a bug that overwrote the flag. The fix (pull request 21719,
+    /// in 2026) is in 3.5 and later, but only a cluster version of 3.6 or later guarantees that
+    /// every member has it.
     fn keeps_learners_on_update(&self) -> bool {
         self.version.is_some_and(|version| version >= ClusterVersion::V3_6)
     }
@@ -270,7 +281,8 @@ impl Membership {
     }
 }
 
-/// Returns the member in the context of a change, and whether the change is a promotion.
+/// Parses the JSON in the `context` field of a configuration change. Returns the member that it
+/// describes, and whether the change promotes a learner. The member must have the ID `id`.
 fn context_of(change: &ConfChange, id: NodeId) -> Result<(Member, bool), MembershipError> {
     let (member, is_promote) =
         json::parse_context(&change.context).map_err(|_| MembershipError::BadContext)?;

@@ -19,7 +19,8 @@ pub const HEALTH_INTERVAL_MS: u64 = 5_000;
 /// The part of the leader's log that a learner must have before it can be promoted, in tenths.
 const LEARNER_READY_TENTHS: u128 = 9;
 
-/// The proposer's connections to its peers. Times are monotonic milliseconds of the proposer.
+/// The peer connections of the *proposer*, the member that is about to propose a membership change.
+/// All times are milliseconds on the proposer's monotonic clock.
 #[derive(Clone, Debug, Default)]
 pub struct Connections {
     /// ID of the proposer, which counts as connected to itself.
@@ -38,8 +39,8 @@ impl Connections {
         id == self.local || self.active_since_ms.get(&id).is_some_and(long_enough)
     }
 
-    /// Whether a member has no connection at all. A member that has just connected is neither
-    /// connected nor down.
+    /// Whether the proposer has no connection to a member at all. This is not the opposite of
+    /// [`Self::is_connected`]: for a member that has only just connected, both are false.
     fn is_down(&self, id: NodeId) -> bool {
         id != self.local && !self.active_since_ms.contains_key(&id)
     }
@@ -59,7 +60,8 @@ impl Membership {
     /// Checks whether a member may be added.
     ///
     /// # Errors
-    /// Too few members are started or connected.
+    /// Too few voters have [started](crate::Member::is_started), or too few are connected to the
+    /// proposer.
     pub fn check_add(
         &self,
         is_learner: bool,
@@ -76,11 +78,12 @@ impl Membership {
             return Err(EtcdError::MemberNotEnoughStarted);
         }
 
-        // The check of connections also applies when a learner is added, as in every release of
-        // etcd.
+        // Unlike the check above, the check of connections also applies when the new member is a
+        // learner, as in every release of etcd.
         let connected = self.count_connected(connections);
         let needed = match rule {
-            // A single voter could never grow either, because the quorum of two voters is two.
+            // The quorum of two voters is two, and the new voter is not connected yet. Without this
+            // exception, a cluster with a single voter could never grow.
             Rule::Quorum if voters == 1 => 1,
             Rule::Quorum => quorum(voters + 1),
             Rule::All => voters,
@@ -141,7 +144,8 @@ impl Membership {
 }
 
 /// Checks whether a learner has enough of the leader's log to become a voter
-/// (internals/peer-protocol.md). Both arguments are `match` indexes of the leader's progress.
+/// (internals/peer-protocol.md). The arguments are raft's `match` indexes as the leader tracks
+/// them: the last log index that the learner is known to have, and the same for the leader itself.
 ///
 /// # Errors
 /// The learner is too far behind.

@@ -2,9 +2,10 @@
 //!
 //! Owns:       the paths and values under `/0`.
 //! Uses:       `json`, `rows::parse_id`.
-//! Never:      changes the tree; it returns writes as values, and receives the nodes as pairs.
-//! Invariants: [`writes`] returns the same store operations as Go etcd, so that the v2 index grows
-//!             equally on every member.
+//! Never:      changes or reads the tree itself. It returns the writes for the caller to execute,
+//!             and the caller passes in each node as a path and a value.
+//! Invariants: [`writes`] returns the same store operations as Go etcd. Each operation raises the
+//!             v2 store's index, which must stay equal on all members.
 //! Source:     internals/disk-formats.md, etcd 3.4's v2 API.
 
 use types::{ClusterId, NodeId};
@@ -70,7 +71,8 @@ pub fn removed_path(id: NodeId) -> String {
 }
 
 /// Returns the member whose published name and client URLs are stored at `path`; `None` for any
-/// other path. A v2 PUT to such a path is a membership entry (internals/peer-protocol.md).
+/// other path. etcd 3.4 publishes a member with a v2 PUT to this path, so applying that PUT must
+/// update the membership too (internals/peer-protocol.md).
 #[must_use]
 pub fn attributes_owner(path: &str) -> Option<NodeId> {
     let id = path.strip_prefix(MEMBERS_PATH)?.strip_prefix('/')?.strip_suffix("/attributes")?;
@@ -121,8 +123,8 @@ pub fn version_write(version: ClusterVersion) -> V2Write {
 }
 
 impl Membership {
-    /// Returns the whole membership as the nodes of a new tree, in the order in which they must be
-    /// created.
+    /// Returns the path and value of each node that a new v2 tree needs to describe this
+    /// membership, in the order in which the nodes must be created.
     #[must_use]
     pub fn to_v2_leaves(&self) -> Vec<(String, String)> {
         let mut leaves = Vec::new();
@@ -140,11 +142,11 @@ impl Membership {
         leaves
     }
 
-    /// Restores the membership from the files of a v2 tree (path and value of each). Other paths
-    /// are skipped.
+    /// Restores the membership from the leaves of a v2 tree (the nodes that are not directories),
+    /// each given as a path and a value. Leaves that do not belong to the membership are skipped.
     ///
     /// # Errors
-    /// A node is malformed, or a member has published itself without having been added.
+    /// A node is malformed, or a member has an `attributes` node but no `raftAttributes` node.
     pub fn from_v2_leaves(
         cluster_id: ClusterId,
         leaves: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,

@@ -16,9 +16,11 @@ impl ClusterVersion {
     pub const V3_4: Self = Self { major: 3, minor: 4 };
     /// The last release with the v2 API.
     pub const V3_5: Self = Self { major: 3, minor: 5 };
-    /// The first release with a storage version, and the last that reads v2 requests about members.
+    /// The first release that records the version of the database's layout (the *storage version*).
+    /// It has no v2 store, but is the last release to apply the v2 log entries that publish a
+    /// member or set the cluster version.
     pub const V3_6: Self = Self { major: 3, minor: 6 };
-    /// The first release that reads no v2 request at all.
+    /// The first release that cannot apply any log entry with a v2 request.
     pub const V3_7: Self = Self { major: 3, minor: 7 };
     /// The highest cluster version that etch serves.
     pub const NEWEST: Self = Self { major: 3, minor: 8 };
@@ -35,8 +37,9 @@ impl ClusterVersion {
         Self { minor: self.minor.saturating_add(1), ..self }
     }
 
-    /// Returns the version of the database's layout at a cluster version. All versions before 3.6
-    /// have the same layout.
+    /// Returns the storage version (the version of the database's layout) that belongs to the
+    /// cluster version `cluster`. All versions before 3.6 have the same layout, which is reported
+    /// as 3.5. The result is also 3.5 if the cluster has no version yet.
     #[must_use]
     pub fn storage(cluster: Option<Self>) -> Self {
         cluster.map_or(Self::V3_5, |version| version.max(Self::V3_5))
