@@ -77,8 +77,9 @@ fn check_key(key: &[u8]) -> Result<(), EtcdError> {
 fn check_ops(request: &TxnRequest, ops_max: usize, levels: usize) -> Result<(), EtcdError> {
     let levels = levels.checked_sub(1).ok_or(EtcdError::TooManyOps)?;
 
-    // The longest of the three lists counts against the limit. Each nested transaction may have as
-    // many operations as are left after that.
+    // Of the compares, the success branch and the failure branch, only the longest list counts
+    // against the limit. Each nested transaction gets the rest of the limit for itself. With a
+    // limit of 128 and a longest list of 100, each nested transaction may have 28 operations.
     let ops = request.compare.len().max(request.success.len()).max(request.failure.len());
     let left = ops_max.checked_sub(ops).ok_or(EtcdError::TooManyOps)?;
 
@@ -104,9 +105,12 @@ struct Touched {
 }
 
 impl Touched {
-    /// Collects the keys that `ops` changes: first those of its deletes, then those of nested
-    /// transactions, then those of its puts. Because of this order, which is etcd's, a put in one
-    /// nested transaction is accepted if a later nested transaction deletes the same key.
+    /// Collects the keys that `ops` changes, and fails if a key is put twice, or both put and
+    /// deleted.
+    ///
+    /// As in etcd, the deletes are collected first, then the nested transactions, then the puts,
+    /// and a put is checked only against the keys collected before it. So one conflict goes
+    /// unnoticed: a nested transaction puts a key, and a later nested transaction deletes that key.
     fn of(ops: &[RequestOp]) -> Result<Self, EtcdError> {
         let mut touched = Self::default();
         for op in ops {
@@ -141,7 +145,8 @@ impl Touched {
             self.add_put(key, put_by_success)?;
         }
 
-        // The deletes come last, because one branch may delete a key that the other branch puts.
+        // One branch may delete a key that the other branch puts. If the deletes were added before
+        // the puts, `add_put` would refuse that put as a conflict.
         self.deletes.merge(success.deletes);
         self.deletes.merge(failure.deletes);
         Ok(())
@@ -165,9 +170,12 @@ impl Touched {
 struct Ranges(BTreeMap<Bytes, Bytes>);
 
 impl Ranges {
-    /// Adds a range. In other requests, a `range_end` of one zero byte means "all keys from `key`
-    /// on". Here it is taken literally, which gives an empty range. etcd 3.4.23 and later do the
-    /// same, so a transaction may delete all keys from `key` on and also put one of them.
+    /// Adds the range of a delete request.
+    ///
+    /// A `range_end` of one zero byte normally means "all keys from `key` on". The check for
+    /// duplicate keys takes that byte as an ordinary end key, which gives an empty range. etcd
+    /// 3.4.23 and later do the same, so a transaction may delete all keys from `key` on and also
+    /// put one of them.
     fn insert(&mut self, key: &Bytes, range_end: &Bytes) {
         let end = if range_end.is_empty() { successor(key) } else { range_end.clone() };
         self.insert_range(key.clone(), end);

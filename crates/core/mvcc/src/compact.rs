@@ -1,4 +1,5 @@
-//! Compaction: scheduled by a log entry, carried out in steps, completed by a marker.
+//! Compaction: a log entry schedules it, steps delete the old rows, and a final write to the `meta`
+//! bucket records that it has finished.
 //!
 //! ```text
 //! compact(at) -> scheduledCompactRev      new reads of revisions before `at` are refused;
@@ -47,31 +48,34 @@ impl Store {
         (self.compacted_revision > self.finished_compaction).then_some(self.compacted_revision)
     }
 
-    /// Returns the database operations that delete those of `rows` which a compaction at revision
-    /// `at` does not keep.
+    /// Runs one step of the compaction at revision `at`. Removes the obsolete rows among `rows`
+    /// from the index, and returns the operations that delete them from the database.
     ///
-    /// Each row is given as its revision, whether it is a tombstone, and its user key. The calls
-    /// for one compaction must together pass all rows in ascending order, starting with the first;
-    /// they may leave out the rows that the compaction [keeps](Store::compaction_keeps). Rows after
-    /// `at` are ignored, and `at` is limited to the compacted revision.
+    /// `rows` are entries of the `key` bucket, each given as its revision, whether it is a
+    /// tombstone, and its user key. The calls for one compaction must together pass all rows in
+    /// ascending order, starting with the oldest; they may leave out the rows that the compaction
+    /// [keeps](Store::compaction_keeps). Rows after `at` are ignored. If `at` is above the revision
+    /// last passed to [`Store::compact`], that revision is used instead.
     pub fn compact_step(&mut self, rows: &[(RevKey, bool, Bytes)], at: Revision) -> Vec<Op> {
         let at = at.min(self.compacted_revision);
-        // From here on, a read in progress at an older revision could miss rows, and must fail.
+        // A read that runs in steps at a revision before `at` may need the rows deleted below.
+        // Raising `trimmed_revision` makes its next step fail instead of returning too few keys.
         self.trimmed_revision = self.trimmed_revision.max(at);
 
         let due = rows.iter().filter(|(revision, ..)| revision.main <= at);
         due.filter_map(|(revision, tombstone, key)| {
             let mut is_kept = false;
             if key.is_empty() && !tombstone {
-                // A restore with `--bump-revision` writes a row without a key, which is listed in
-                // `raises` instead of the index. As with a key, only the newest such row stays.
+                // Restoring a snapshot with `--bump-revision` writes a row without a key, only to
+                // raise the revision. These rows are listed in `raises` instead of the index. They
+                // are compacted like the puts of one key: only the newest row up to `at` stays.
                 is_kept = self.raise_at(at) == Some(*revision);
                 self.raises.retain(|raise| is_kept || raise != revision);
             } else {
                 self.index.retain(key, |entry| {
                     is_kept = entry.kept_by_compaction(at) == Some(*revision);
-                    // `forget` returns false for the key's last row, which removes the key from the
-                    // index.
+                    // `forget` returns false if this row is the key's last one. `retain` then
+                    // removes the key from the index.
                     is_kept || entry.forget(*revision)
                 });
             }
@@ -89,11 +93,12 @@ impl Store {
             || key.is_empty() && self.raise_at(at) == Some(revision)
     }
 
-    /// The oldest revision at which a new compaction would delete the row of `key` at `revision`,
-    /// or `None` if no compaction that is possible now would delete that row.
+    /// How far the store must be compacted to free the row of `key` at `revision`: the lowest
+    /// revision for which a new compaction deletes the row. Returns `None` if no compaction that
+    /// [`Store::compact`] accepts now would delete the row.
     ///
-    /// The result is inexact for a tombstone of the current revision. It is the current revision,
-    /// although only a compaction after the next write can delete that tombstone.
+    /// The result is too low for a tombstone of the current revision. The method returns the
+    /// current revision, although only a compaction after the next write can delete the tombstone.
     #[must_use]
     pub fn freed_at(&self, key: &[u8], revision: RevKey) -> Option<Revision> {
         let entry = self.index.get(key)?;
@@ -101,10 +106,12 @@ impl Store {
         let change = entry.change(position);
 
         let at = if change.revision() != revision {
-            // The same transaction changed the key again.
+            // The transaction that wrote the row changed the key again, so the row is already
+            // obsolete at its own revision.
             revision.main
         } else if change.is_tombstone() {
-            // A compaction at the tombstone's own revision keeps it.
+            // A compaction at the tombstone's own revision keeps the tombstone, so the next
+            // revision is the first to free it.
             (revision.main + 1).min(self.current_revision)
         } else if position + 1 < entry.len() {
             // A put is visible until the next change of its key.
@@ -119,15 +126,17 @@ impl Store {
         (at <= self.current_revision).then_some(at)
     }
 
-    /// The newest revision bump (a row without a key) up to `at`. A compaction at `at` keeps this
-    /// row.
+    /// Restoring a snapshot with `--bump-revision` writes a row without a key. Returns the revision
+    /// of the newest of these rows at or before `at`, which a compaction at `at` keeps.
     pub(crate) fn raise_at(&self, at: Revision) -> Option<RevKey> {
         self.raises.iter().rfind(|raise| raise.main <= at).copied()
     }
 
-    /// Records that the compaction at revision `at` has deleted all its rows, and returns the
-    /// database operations that store this. A snapshot that was installed in the meantime may have
-    /// brought a later finished compaction, so the recorded revision never decreases.
+    /// Records that the compaction at revision `at` has deleted all its obsolete rows, and returns
+    /// the database operations that write `finishedCompactRev`.
+    ///
+    /// While the compaction ran, the member may have installed a snapshot in which a later
+    /// compaction has already finished. So the recorded revision is never lowered.
     pub fn compact_finish(&mut self, at: Revision) -> Vec<Op> {
         self.finished_compaction = self.finished_compaction.max(at.min(self.compacted_revision));
         vec![put_marker(FINISHED, self.finished_compaction)]

@@ -60,7 +60,8 @@ pub(crate) fn holds_for(compare: &Compare, pair: &Pair) -> Result<bool, HistoryE
     Ok(holds(compare, &view))
 }
 
-/// Whether a compare is true for its range, given the verdicts for all pairs in that range.
+/// Whether a compare is true for its whole key range. `verdicts` yields the result of the compare
+/// for each key that exists in the range, and is empty if no key exists there.
 pub(crate) fn holds_for_all(
     compare: &Compare,
     verdicts: impl Iterator<Item = Result<bool, HistoryError>>,
@@ -91,9 +92,11 @@ fn holds(compare: &Compare, pair: &KvView<'_>) -> bool {
     }
 }
 
-/// Compares a field of `pair` with the operand in `compare`. An operand whose type does not fit the
-/// field counts as missing, and a missing operand counts as zero or empty. If the field is unknown,
-/// the result is always "equal".
+/// Compares the field of `pair` that `compare.target` selects with the operand in `compare`.
+///
+/// If the operand is missing or is meant for another field (say, a lease ID in a compare of
+/// versions), zero or the empty value is used instead. If `compare.target` is unknown, the result
+/// is always "equal".
 fn ordering(compare: &Compare, pair: &KvView<'_>) -> Ordering {
     let union = compare.target_union.as_ref();
     match CompareTarget::try_from(compare.target) {

@@ -1,13 +1,18 @@
 //! Incremental deletes of many keys: a range, several ranges in one transaction, or a lease's keys.
 //!
-//! The request takes its revision and reserves a sub revision for each key at once. From then on
-//! the store shows the keys as deleted. Their tombstones, rows and events follow
-//! step by step. Meanwhile other requests can write, and start further deletes.
+//! Writing a million tombstones at once would block all other writes for seconds. So a large delete
+//! at first only takes its revision and reserves a sub revision for each key. From then on the
+//! store shows the keys as deleted. Their tombstones, rows and events follow step by step, and
+//! until the last step the delete is *unfinished*. Meanwhile other requests can write, and start
+//! further deletes.
 //!
 //! The keys that wait for their tombstones are kept in *parts*, each with consecutive reserved sub
 //! revisions. A part is either a *span*, which stands for the live keys of a range, or a *list* of
-//! a lease's keys. A key is *taken early* if it gets its tombstone out of turn, so that a put of
-//! that key need not wait for the steps.
+//! a lease's keys.
+//!
+//! A client may put a key again before the steps have reached that key. The key then gets its
+//! tombstone at once, ahead of the keys before it, so that the put need not wait. This is called
+//! *taking the key early*.
 //!
 //! Owns:       the keys that still lack their tombstones.
 //! Uses:       `store`, `writer`.
@@ -33,30 +38,37 @@ use crate::writer::Writer;
 pub(crate) use parts::Deletions;
 use parts::{Keys, List, Part, Span};
 
-/// What the rest of the store needs to show the keys as deleted.
+/// A large delete writes its tombstones in later steps, but its keys must look deleted at once.
+/// These methods register the keys of such a delete, and hide them from reads.
 impl Store {
-    /// The latest pair of an entry, unless the key is deleted.
+    /// The latest pair of an entry, or `None` if the key is deleted. A key also counts as deleted
+    /// while it waits for its tombstone from a large delete.
     #[inline]
     pub(crate) fn live<'a>(&self, entry: &'a KeyEntry) -> Option<&'a Latest> {
         let latest = entry.latest()?;
         if self.pending_tombstone(entry).is_some() { None } else { Some(latest) }
     }
 
-    /// If a delete covers this key but has not written its tombstone yet, returns the revision of
-    /// the next tombstone of the part that has the key. The main revision is that of the delete;
-    /// the key's own sub revision may be higher.
+    /// If a large delete has removed this key but has not written its tombstone yet, returns
+    /// roughly the revision that the tombstone will get.
+    ///
+    /// The main revision is exact. The sub revision is the first unwritten one of the [`Part`] (the
+    /// group of waiting keys) that contains the key, so the key's own sub revision may be higher.
     #[inline]
     pub(crate) fn pending_tombstone(&self, entry: &KeyEntry) -> Option<RevKey> {
-        // A span's range can include keys that were deleted earlier. They get no second tombstone.
+        // The range of a large delete can include keys that already have a tombstone from an
+        // earlier delete. Those keys get no second tombstone.
         if self.unfinished_delete().is_none() || entry.latest().is_none() {
             return None;
         }
         self.deletions.covering(entry.key())
     }
 
-    /// If `key` lies in a span whose delete comes before the revision `end`, returns the last entry
-    /// of the span that lacks its tombstone. A read that sees the delete finds no live key in the
-    /// span, so it can skip to that entry.
+    /// Lets a read skip the keys that a large range delete has removed, but whose tombstones are
+    /// not written yet. The read sees all changes before the revision `end`.
+    ///
+    /// If `key` lies in a [`Span`] of those keys, and the read sees the delete, returns the last
+    /// entry of the span that still lacks its tombstone. The read can continue after that entry.
     pub(crate) fn end_of_pending(&self, key: &[u8], end: RevKey) -> Option<&KeyEntry> {
         let (_, span) = self.deletions.span_around(key).filter(|(part, _)| part.next < end)?;
         self.index.nth_live(self.index.rank(span.end.as_deref()).checked_sub(1)?)
@@ -68,8 +80,8 @@ impl Store {
         self.count_without_deletes(from, until, Revision::MAX)
     }
 
-    /// The number of keys in `from..until` that have no tombstone, minus the keys that are covered
-    /// by unfinished deletes at or before the revision `through`.
+    /// Counts the keys in `from..until` that have no tombstone. Keys that wait for their tombstone
+    /// from a large delete are left out too, if that delete's revision is at most `through`.
     pub(crate) fn count_without_deletes(
         &self,
         from: &[u8],
@@ -85,14 +97,16 @@ impl Store {
         let spans =
             self.deletions.overlapping(from, until).filter(|(part, _)| part.next.main <= through);
         let in_spans = spans.map(|(part, span)| match span.clip(from, until) {
-            // The whole span is in the range, and its part knows the count without a search.
+            // The span lies entirely in `from..until`, so its stored count can be used without a
+            // search of the index.
             clipped if clipped == (&span.start[..], span.end.as_deref()) => part.count,
             (from, until) => self.count_unlisted(from, until),
         });
         all.saturating_sub(in_spans.sum::<usize>() + self.deletions.listed(from, until, through))
     }
 
-    /// The number of keys in `from..until` that have no tombstone and are in no list.
+    /// Counts the keys in `from..until` that have no tombstone, except those that wait for one in
+    /// the [`List`] of a revoked or expired lease.
     fn count_unlisted(&self, from: &[u8], until: Option<&[u8]>) -> usize {
         let listed = self.deletions.listed(from, until, Revision::MAX);
         self.index.count(from, until).saturating_sub(listed)
@@ -107,8 +121,9 @@ impl Store {
             return entries.filter(is_live).take(keys_max).map(copy_key).collect();
         }
 
-        // The spans of unfinished deletes may have millions of keys, none of which is live. Only
-        // the gaps between the spans are searched.
+        // The ranges of unfinished deletes may have millions of keys that are still in the index
+        // but count as deleted. To avoid visiting them, only the gaps between those ranges are
+        // searched.
         let gaps = self.deletions.gaps(range);
         let entries = gaps.iter().flat_map(|gap| self.entries_in(gap));
         entries.filter(is_live).take(keys_max).map(copy_key).collect()
@@ -122,8 +137,10 @@ impl Store {
     /// Marks the live keys of a range as deleted, and returns their number. Later steps write their
     /// tombstones; `first` is the revision of the first tombstone.
     pub(crate) fn defer_range(&mut self, range: &KeyRange, first: RevKey) -> usize {
-        // A key that an earlier delete covers belongs to that delete. So each gap between the
-        // existing spans becomes a part, and the keys in lists are not counted.
+        // An earlier unfinished delete may have removed some keys of this range already, and will
+        // write their tombstones itself. So this delete takes only the gaps between the earlier
+        // deletes' ranges, each gap as one `Part`. It does not count the keys in those gaps that
+        // an unfinished lease revocation has removed.
         let mut total = 0;
         for gap in self.deletions.gaps(range) {
             let count = self.count_unlisted(&gap.start, gap.end.as_deref());
@@ -164,7 +181,8 @@ impl Store {
         self.deletions.of(revision).map(|part| part.count).sum()
     }
 
-    /// Whether an unfinished delete covers this key and has not reached it.
+    /// Whether `key` is in the range or the lease of a large delete whose steps have not reached
+    /// the key yet. Before putting the key, the caller must pass it to [`Store::delete_step`].
     #[must_use]
     pub fn is_being_deleted(&self, key: &[u8]) -> bool {
         self.deletions.covering(key).is_some()
@@ -178,12 +196,14 @@ impl Store {
         from: &[u8],
         until: Option<&[u8]>,
     ) -> bool {
-        // The two counts differ only by the keys that this delete covers.
+        // The first count leaves out the waiting keys of all deletes up to `revision`, the second
+        // only those of earlier deletes. The difference is the waiting keys of this delete.
         let count = |through| self.count_without_deletes(from, until, through);
         count(revision) < count(revision - 1)
     }
 
-    /// The ranges that the delete at `revision` has not reached.
+    /// The key ranges in which the large delete at `revision` has yet to write tombstones. The keys
+    /// of a lease are not stored as ranges, and are not returned.
     pub fn ranges_being_deleted(&self, revision: Revision) -> impl Iterator<Item = KeyRange> {
         let spans = self.deletions.of(revision).filter_map(Part::span).cloned();
         spans.map(|Span { start, end }| match end {
@@ -216,8 +236,9 @@ impl Store {
         Some(writer.commit(first))
     }
 
-    /// Returns the first keys of the oldest part, with the revision of the first key's tombstone.
-    /// The rest of the part stays pending.
+    /// Takes the keys for the next step from the front of `part`, and returns them with the
+    /// revision of the first key's tombstone. The caller has removed `part` from `self.deletions`;
+    /// the remaining keys are inserted there again.
     fn take_first(&mut self, mut part: Part) -> (RevKey, Vec<Bytes>) {
         let keys_max = self.limits.keys_at_once.max(1);
         let (skipped, keys) = match &mut part.keys {
@@ -232,12 +253,14 @@ impl Store {
                 let live = entries.into_iter().filter(|entry| entry.latest().is_some());
                 let keys = live.map(copy_key).collect();
                 span.start = rest;
-                // A span has no keys to skip, because taking a key early splits the span.
+                // No sub revisions are skipped. Unlike a list, a span contains no key that got its
+                // tombstone ahead of the steps, because `take_key` cuts that key out of the span.
                 (0, keys)
             }
         };
 
-        // The skipped keys were taken early, and their tombstones have used their sub revisions.
+        // A list may have begun with `skipped` keys that got their tombstones ahead of the steps
+        // (see `take_key`). Their sub revisions are used up, so this step starts after them.
         let first = skip(part.next, skipped);
         let next = skip(first, keys.len());
         let count = part.count - keys.len();
@@ -245,7 +268,9 @@ impl Store {
         (first, keys)
     }
 
-    /// Like [`Store::take_first`], for one key that the part covers. The key need not exist.
+    /// Takes only `key` out of `part`, ahead of the keys before it, so that the key can be put
+    /// again. The result is like that of [`Store::take_first`]. If the part is a range, `key` need
+    /// not exist in the index.
     fn take_key(&mut self, part: Part, key: &Bytes) -> (RevKey, Vec<Bytes>) {
         // `key` may share the buffer of its request, and storing it would keep that buffer in
         // memory.
@@ -265,8 +290,8 @@ impl Store {
                 let exists = self.index.get(&key).and_then(KeyEntry::latest).is_some();
                 let passed = before + usize::from(exists);
 
-                // The span is split around the key, so that later steps do not delete a new pair
-                // of that key.
+                // The key is about to be put again. If it stayed in the span, a later step would
+                // delete the new value. So the span is split into the keys before and after it.
                 let keys = Keys::Span(Span { start, end: Some(key.clone()) });
                 self.deletions.insert(Part { keys, next, count: before });
 

@@ -29,8 +29,10 @@ pub struct HashReply {
     pub compact_revision: Revision,
     /// The revision up to which rows are included.
     pub hash_revision: Revision,
-    /// Whether a healthy Go member may compute a different hash from the same history
-    /// (decision 0007). etch members always agree with each other.
+    /// Whether a healthy member that runs Go etcd may compute a different hash from the same
+    /// history (decision 0007). This happens if the store was compacted and no key exists at the
+    /// hashed revision: Go then includes old rows that it has not deleted yet. etch members always
+    /// agree with each other.
     pub may_be_ambiguous: bool,
 }
 
@@ -38,7 +40,8 @@ pub struct HashReply {
 /// lock on the store.
 ///
 /// The rows must come from a read view of the database that was opened while the store was still
-/// locked for [`Store::hash_plan`]. A view opened later may lack rows.
+/// locked for [`Store::hash_plan`]. In a view opened later, a compaction may have deleted rows that
+/// the hash includes.
 #[derive(Clone, Debug)]
 pub struct HashPlan {
     revision: Revision,
@@ -87,9 +90,10 @@ impl Store {
         let compacted = self.compacted_revision;
         let raise = self.raise_at(revision);
 
-        // The steps search the index for the rows at or before the compacted revision that the hash
-        // includes. Without a compaction, it includes every row, so the plan needs no steps. A
-        // negative revision has no rows, and needs no steps either.
+        // Of the rows at or before the compacted revision, the hash includes only those that a
+        // compaction at `revision` would keep. `HashPlan::step` searches the index for these rows.
+        // The search is unnecessary if the store was never compacted, because every row is then
+        // included, and for a negative `revision`, which has no rows.
         let is_compacted = compacted > Revision::ZERO;
         let needs_steps = is_compacted && revision > Revision::ZERO;
 
@@ -99,14 +103,17 @@ impl Store {
             keep: Vec::from_iter(raise),
             // The steps begin at the empty key, which sorts first.
             next: needs_steps.then(Vec::new),
-            // The hash is ambiguous until a row is found that a compaction would keep.
+            // In a compacted store, Go's hash can differ from this one if a compaction at
+            // `revision` would keep no row. That is assumed until a kept row is found: either
+            // `raise` (a keyless row written by `--bump-revision`), or a key in `HashPlan::step`.
             may_be_ambiguous: is_compacted && raise.is_none(),
         })
     }
 }
 
-/// Computes the hash that [`Store::hash_kv`] would have returned for a compaction's revision just
-/// before that compaction. It uses the rows that the compaction reads anyway.
+/// Computes a hash as a by-product of a compaction, from the rows that the compaction reads anyway.
+/// For a compaction at revision R, the result is what [`Store::hash_kv`] would have returned for R
+/// just before the compaction.
 #[derive(Clone, Copy, Debug)]
 pub struct CompactionHash {
     reply: HashReply,
@@ -126,11 +133,12 @@ impl CompactionHash {
         Self { reply }
     }
 
-    /// Takes the next row into account. `is_kept` is what [`Store::compaction_keeps`] says about it.
+    /// Feeds the next row of the `key` bucket to the hash, which includes or skips the row.
+    /// `is_kept` is the result of [`Store::compaction_keeps`] for the row.
     pub fn add(&mut self, revision: RevKey, tombstone: bool, value: &[u8], is_kept: bool) {
-        // The rule is that of `HashPlan::covers`. A row after the previous compaction always
-        // counts. An older row counts only if it is a put that is still visible at the hashed
-        // revision.
+        // This must select the same rows as `HashPlan::covers`. A row after the previous compaction
+        // is always hashed. An older row is hashed only if it is a put that is still visible at the
+        // hashed revision.
         let is_live = is_kept && !tombstone;
         if is_live || revision.main > self.reply.compact_revision {
             self.reply.hash = with_row(self.reply.hash, revision, tombstone, value);
@@ -147,15 +155,15 @@ impl CompactionHash {
         self.reply
     }
 
-    /// Whether Go's etcd is sure to compute the same hash, that is, whether the hash is
-    /// unambiguous.
+    /// Whether Go's etcd is sure to compute the same hash from the same history; see
+    /// [`HashReply::may_be_ambiguous`].
     #[must_use]
     pub fn is_comparable(&self) -> bool {
         !self.reply.may_be_ambiguous
     }
 }
 
-/// The hash before the first row, which covers the name of the bucket.
+/// The initial value of the hash. The name of the bucket is hashed before the first row.
 fn first_hash() -> u32 {
     crc32c::crc32c(b"key")
 }
@@ -166,7 +174,8 @@ fn with_row(hash: u32, revision: RevKey, tombstone: bool, value: &[u8]) -> u32 {
 }
 
 impl HashPlan {
-    /// The revision to hash. Compactions must not delete it before the last step.
+    /// The revision to hash. Until [`HashPlan::step`] is done, the caller must keep compactions
+    /// from deleting the rows that are visible at this revision.
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.revision
@@ -188,12 +197,13 @@ impl HashPlan {
         for entry in entries.by_ref().take(keys_max) {
             let Some(position) = entry.visible_at(self.revision) else { continue };
 
-            // A key that exists at the revision makes the hash unambiguous. The exception is a key
-            // that this very revision deletes and puts again, because Go's etcd 3.7 overlooks it.
+            // If any key exists at the hashed revision, Go's etcd computes the same hash. A key
+            // that this very revision deletes and puts again gives no such guarantee, because
+            // Go's etcd 3.7 overlooks that key.
             let is_recreated = position > 0 && entry.change(position - 1).main == self.revision;
             self.may_be_ambiguous &= is_recreated;
 
-            // Rows after the compacted revision always count, so `keep` need not list them.
+            // Rows after the compacted revision are always hashed, so `keep` need not list them.
             let kept = entry.change(position).revision();
             if kept.main <= self.compacted {
                 self.keep.push(kept);
@@ -244,9 +254,9 @@ impl HashPlan {
     /// some member are excluded. So is every tombstone at or before the compacted revision: newer
     /// releases of etcd keep a tombstone at exactly that revision, but older releases delete it.
     ///
-    /// etcd differs in one case: if a compaction at the hashed revision would keep nothing, it
-    /// includes all rows that still exist. Its hash then changes while the compaction runs, so this
-    /// behaviour is not copied; see [`HashReply::may_be_ambiguous`].
+    /// Go's etcd differs in one case: if a compaction at the hashed revision would keep no row, Go
+    /// hashes all rows that still exist. Go's hash then changes while a compaction deletes rows, so
+    /// etch does not copy this behaviour; see [`HashReply::may_be_ambiguous`].
     fn covers(&mut self, revision: RevKey) -> bool {
         // Rows ascend, and `keep` is sorted in descending order.
         while self.keep.pop_if(|kept| *kept < revision).is_some() {}

@@ -48,13 +48,15 @@ pub(crate) enum KeyEntry {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Single {
     pair: Latest,
-    /// The position of the put in its transaction, which only the key of the row records.
+    /// The sub revision of the put. It needs a field of its own, because the `KeyValue` message in
+    /// `pair` contains only main revisions.
     sub: i64,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Chain {
-    /// The key, or `None` if the stored pair in `latest` begins with it.
+    /// A copy of the key. To save memory, it is `None` if the key can be read from the first field
+    /// of the message in `latest`.
     key: Option<Box<[u8]>>,
     /// The create revision and the version at the first change. Both are zero if that change is a
     /// tombstone, because its row does not contain them.
@@ -89,7 +91,8 @@ impl KeyEntry {
         let key = view.key;
         let change = Change::new(revision, Kind::of_put(view.lease));
 
-        // `Single` takes the key and the main revision from the pair, so the pair must have both.
+        // The compact form `Single` stores neither the key nor the main revision, but reads them
+        // from the encoded message. It can be used only if the message has the right values.
         if latest.leading_key() == Some(key) && view.mod_revision == revision.main {
             return Self::Single(Single { pair: latest, sub: revision.sub });
         }
@@ -155,16 +158,17 @@ impl KeyEntry {
         self.newest_at(main).filter(|position| !self.change(*position).is_tombstone())
     }
 
-    /// Like [`KeyEntry::visible_at`], for a read between two changes of one revision. It sees the
-    /// changes before `end`.
+    /// Like [`KeyEntry::visible_at`], but exact to the sub revision: the read sees only the changes
+    /// before `end`. A range inside a transaction needs this to ignore later operations.
     pub(crate) fn visible_before(&self, end: RevKey) -> Option<usize> {
         let positions = 0..=self.newest_at(end.main)?;
         let position = positions.rev().find(|at| self.change(*at).revision() < end)?;
         (!self.change(position).is_tombstone()).then_some(position)
     }
 
-    /// The pair of the put at `position` without its value. `None` for an older put with a lease,
-    /// because only its row has the lease ID.
+    /// Returns all `KeyValue` fields of the put at `position` except the value, without reading the
+    /// database. Returns `None` if the put had a lease and is not the key's last change, because
+    /// the index no longer has the lease ID.
     pub(crate) fn fields_at(&self, position: usize) -> Option<KvView<'_>> {
         if let Some(latest) = self.latest_at(position) {
             return Some(latest.without_value());
@@ -200,9 +204,9 @@ impl KeyEntry {
         // version at `position` is the latest version minus the number of later puts, which saves a
         // walk through the changes.
         //
-        // The key was not deleted since if its latest pair has a create revision before the put. An
-        // equal revision is no proof, because one transaction can put a key, delete it and put it
-        // again.
+        // To rule out a delete after `position`, the code checks that the current key was created
+        // at a revision before the put at `position`. An equal revision is no proof, because one
+        // transaction can put a key, delete it and put it again.
         let later_puts = self.len() - 1 - position;
         if let Some(view) = self.latest().map(Latest::without_value)
             && (later_puts == 0 || view.create_revision < self.change(position).main)
@@ -243,8 +247,11 @@ impl KeyEntry {
         }
     }
 
-    /// Replaces the latest pair with its [stub](Latest::stub), which has no value. `held_bytes` is
-    /// a total that includes this entry's pair, and is adjusted to the size of the stub.
+    /// Frees the memory of the latest value, which must then be read from the database: the latest
+    /// pair is replaced with its [stub](Latest::stub), if it has one.
+    ///
+    /// `held_bytes` is the caller's sum of the sizes of all pairs in memory, and is updated for the
+    /// replacement. `memory_bytes` is the memory limit, which [`Latest::stub`] needs.
     pub(crate) fn drop_value(&mut self, held_bytes: &mut usize, memory_bytes: usize) {
         let revision = self.last().revision();
         let latest = match self {
@@ -275,18 +282,19 @@ impl KeyEntry {
             return false;
         }
 
-        // The key may be stored only in the pair that is about to be replaced.
+        // The chain may have no copy of the key other than the one inside its latest pair. So the
+        // key is copied before that pair is replaced.
         let key = Box::from(chain.key());
         chain.set_latest(&key, latest);
         self.normalise();
         true
     }
 
-    /// The revision of this key that a compaction at `at` keeps, if any: the newest one at or
-    /// before `at`, unless that is a tombstone from before `at`.
+    /// The revision of the one change at or before `at` that a compaction at `at` keeps, if any.
+    /// This is the key's newest change in that range, unless it is a tombstone from before `at`.
     ///
-    /// A watch may still start at `at`, and would miss a delete at that revision without its
-    /// tombstone. Go's etcd keeps that tombstone too, since 3.4.34 and 3.5.16.
+    /// A tombstone at exactly `at` stays, because a watch may still start at `at` and must get the
+    /// delete event. Go's etcd keeps that tombstone too, since 3.4.34 and 3.5.16.
     pub(crate) fn kept_by_compaction(&self, at: Revision) -> Option<RevKey> {
         let change = self.change(self.newest_at(at)?);
         (!change.is_tombstone() || change.main == at).then(|| change.revision())
@@ -313,7 +321,8 @@ impl KeyEntry {
 
     /// Appends the changes of this entry to `older`, an entry with earlier changes of the same key.
     ///
-    /// A tombstone without a put before it is dropped; etcd logs a warning and does the same.
+    /// A tombstone that would directly follow another tombstone is dropped, because the key is
+    /// already deleted; etcd logs a warning and does the same.
     pub(crate) fn append_to(self, mut older: Self) -> Self {
         let chain = match self {
             Self::Single(single) => {
@@ -374,14 +383,16 @@ impl Chain {
         }
     }
 
-    /// The short form of the entry, if that loses no information.
+    /// Converts the chain to the more compact [`Single`], or returns `None` if the conversion would
+    /// lose information.
     fn single(&self) -> Option<Single> {
         let pair = self.latest.as_ref()?;
         if self.key.is_some() || self.changes.len() != 1 {
             return None;
         }
 
-        // `Single` takes everything except the sub revision from the pair.
+        // `Single` stores only the sub revision, and reads everything else from the encoded pair.
+        // So the pair must agree with what the chain has recorded.
         let only = self.changes.last();
         let view = pair.without_value();
         let key = pair.leading_key()?;
@@ -416,12 +427,13 @@ impl Chain {
     fn drop_first(&mut self) -> bool {
         let Some(dropped) = self.changes.pop_first() else { return false };
 
-        // `first` must describe the change that becomes the first.
+        // `self.first` has the create revision and the version at the oldest change, so it must be
+        // recomputed for the change that is now the oldest.
         let next = self.changes.at(0);
         self.first = if next.is_tombstone() {
             Origin::default()
         } else if dropped.is_tombstone() {
-            // The put after a tombstone begins a new generation.
+            // A put after a tombstone creates the key anew.
             Origin { create_revision: next.main, version: 1 }
         } else {
             Origin { version: self.first.version + 1, ..self.first }
@@ -439,7 +451,8 @@ impl Chain {
 
         let puts_since = i64::try_from(position - begin).unwrap_or(i64::MAX);
         let base = match begin {
-            // A compaction may have removed the start of the first generation.
+            // No tombstone precedes the put. A compaction may have removed the put that created the
+            // key, so counting starts from the values recorded for the oldest remaining change.
             0 => self.first,
             _ => Origin { create_revision: self.changes.at(begin).main, version: 1 },
         };

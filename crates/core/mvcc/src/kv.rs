@@ -15,8 +15,8 @@ use prost::encoding::{encode_varint, encoded_len_varint};
 use types::Revision;
 
 /// An encoded `KeyValue` message, as the index stores it. Replies and events share these bytes
-/// instead of copying them. Each message has its own allocation, so holding it keeps no other data
-/// in memory.
+/// instead of copying them. Each message has its own allocation and is never a slice of a larger
+/// buffer, so a reference to the message keeps no other data in memory.
 pub type Pair = Arc<[u8]>;
 
 const VARINT: u64 = 0;
@@ -89,7 +89,8 @@ impl<'a> KvView<'a> {
     /// Like [`KvView::encode`], but returns the type that the index stores.
     #[must_use]
     pub fn encode_pair(&self) -> Pair {
-        // Converting a vector would copy the value a second time.
+        // The message is encoded directly into the `Arc`. Encoding into a `Vec` and converting the
+        // `Vec` to an `Arc` would copy the value a second time.
         let mut pair: Pair = std::iter::repeat_n(0, self.encoded_len()).collect();
         self.append_to(&mut Arc::get_mut(&mut pair).expect("a new pair is not shared"));
         pair

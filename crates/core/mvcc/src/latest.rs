@@ -7,8 +7,9 @@
 //!
 //! Owns:       the layout of a stub, which exists only in memory.
 //! Uses:       `kv`; `History` for the values of stubs.
-//! Never:      passes a stub off as a pair.
-//! Invariants: no `KeyValue` message begins with a zero byte, because no field has the number 0.
+//! Never:      returns the bytes of a stub as if they were a `KeyValue` message.
+//! Invariants: the first byte tells a stub from a pair. A stub begins with a zero byte, and no
+//!             `KeyValue` message does, because no field has the number 0.
 //! Source:     docs/decisions/0050-values-beyond-the-memory-budget.md.
 
 use prost::encoding::encoded_len_varint;
@@ -21,7 +22,10 @@ use crate::pair_ref::PairRef;
 const STUB_MARK: u8 = 0;
 const STUB_HEAD_BYTES: usize = 13;
 
-/// The latest pair of a key, with or without its value.
+/// The current `KeyValue` message (*pair*) of a key, as the index holds it.
+///
+/// If the value does not fit into the memory budget, the index holds only a *stub*: all other
+/// fields, and the information needed to read the value from the database.
 #[derive(Clone, Debug)]
 pub struct Latest(Pair);
 
@@ -63,7 +67,8 @@ struct StubHead {
     checksum: u32,
 }
 
-/// A pair and its stub are equal.
+/// Equality does not depend on whether the value is in memory. If either side lacks its value, the
+/// checksums of the complete messages are compared.
 impl PartialEq for Latest {
     fn eq(&self, other: &Self) -> bool {
         match (self.whole(), other.whole()) {
@@ -79,8 +84,12 @@ impl Latest {
         Self(pair)
     }
 
-    /// Returns the stub for the row at `revision`, or `None` if it would save no memory. With a
-    /// `memory_bytes` limit that has no room for any pair, even the shortest values get stubs.
+    /// Builds the stub for the `KeyValue` message `row`, which the database stores at `revision`. A
+    /// stub has all fields except the value, behind a header of [`STUB_HEAD_BYTES`].
+    ///
+    /// Returns `None` if the value is no longer than that header, because the stub would save no
+    /// memory. The exception is a memory limit (`memory_bytes`) below the size of the header, such
+    /// as zero: every value that is not empty is then replaced.
     pub(crate) fn stub(row: &[u8], revision: RevKey, memory_bytes: usize) -> Option<Self> {
         let view = KvView::parse(row).ok()?;
         let kept_bytes = if memory_bytes < STUB_HEAD_BYTES { 0 } else { STUB_HEAD_BYTES };
@@ -111,7 +120,7 @@ impl Latest {
         KvView { value: &[], ..KvView::parse(self.fields()).unwrap_or_default() }
     }
 
-    /// The value, as far as the index knows it.
+    /// The value if it is in memory, or else only its length.
     #[must_use]
     pub fn value(&self) -> Value<'_> {
         match self.stub_head() {
@@ -120,8 +129,9 @@ impl Latest {
         }
     }
 
-    /// The whole pair, from memory or else from its row. `None` if the key has changed since, and
-    /// a compaction has deleted that row.
+    /// Returns the complete `KeyValue` message, and reads it from the database if the value is not
+    /// in memory. Returns `None` if the database no longer has the message: after `self` was taken
+    /// from the index, the key was changed and a compaction deleted the old revision.
     ///
     /// # Errors
     ///
@@ -130,25 +140,29 @@ impl Latest {
         self.to_ref().load(history)
     }
 
-    /// The whole pair, or else its row and its size.
+    /// Returns the pair if its value is in memory. Otherwise returns the revision under which the
+    /// database stores the pair, and the pair's size. Reads nothing from the database.
     #[inline]
     pub(crate) fn to_ref(&self) -> PairRef {
         let Some(head) = self.stub_head() else { return PairRef::InMemory(self.0.clone()) };
         let revision = RevKey::new(self.without_value().mod_revision, head.sub.into());
 
-        // The value is preceded by its tag and its length.
+        // The size of the pair must include the missing value, which protobuf encodes as a one-byte
+        // tag, the length and the bytes.
         let value_bytes = 1 + encoded_len_varint(head.value_len.into()) + head.value_len as usize;
         PairRef::on_disk(revision, self.fields().len() + value_bytes)
     }
 
-    /// Like [`Self::load`], for callers that hold the store's lock. The row must then exist.
+    /// Like [`Self::load`], for callers that hold the store's lock. The key cannot change under the
+    /// lock, and no compaction deletes a key's latest pair, so a missing row is an error.
     pub(crate) fn load_locked(&self, history: &dyn History) -> Result<Pair, HistoryError> {
         let missing =
             || HistoryError(format!("no row at revision {}", self.without_value().mod_revision));
         self.load(history)?.ok_or_else(missing)
     }
 
-    /// The key, if the pair begins with it.
+    /// The user key, if it is the first field of the encoded message, as in all messages that etcd
+    /// and this server write.
     #[inline]
     pub(crate) fn leading_key(&self) -> Option<&[u8]> {
         leading_key(&self.0).or_else(|| self.key_of_stub())

@@ -1,7 +1,8 @@
 //! Limits on a store's memory and on the work done in one step. They never affect results, so they
 //! may differ between members.
 
-/// A pair above this size in bytes counts as large.
+/// A `KeyValue` message above this size in bytes counts as large. Its value stays in memory only
+/// within [`Limits::bulk_bytes`].
 const LARGE_BYTES: usize = 4096;
 /// The memory limit divided by this is reserved for new small values.
 const SMALL_RESERVE_DIVISOR: usize = 4;
@@ -9,12 +10,15 @@ const SMALL_RESERVE_DIVISOR: usize = 4;
 /// The limits of one store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// While the latest pairs take more bytes than this, new values are kept only in the database.
+    /// The memory budget for the current `KeyValue` messages of all keys, in bytes. While they take
+    /// more than this, newly written values are kept only in the database.
     pub memory_bytes: usize,
     /// A request that deletes more keys than this is carried out in steps of this many keys; see
-    /// [`Store::delete_step`](crate::Store::delete_step). The range operations of a writing
-    /// transaction together also visit about this many keys at most. The rest is [read
-    /// later](crate::Unread).
+    /// [`Store::delete_step`](crate::Store::delete_step).
+    ///
+    /// The same number limits, roughly, how many keys the range operations of a writing transaction
+    /// visit in total while the transaction is applied. The remaining keys are [read
+    /// afterwards](crate::Unread), and only for the reply.
     pub keys_at_once: usize,
 }
 
@@ -22,8 +26,9 @@ impl Limits {
     /// All values stay in memory, and each delete is complete at once.
     pub const NONE: Self = Self { memory_bytes: usize::MAX, keys_at_once: usize::MAX };
 
-    /// The memory limit for large values, and for all values loaded at startup. The remaining
-    /// quarter is reserved for new small values, which benefit most from being in memory.
+    /// Three quarters of [`Limits::memory_bytes`]. Large values, and all values loaded at startup,
+    /// stay in memory only up to this limit. The last quarter is reserved for newly written small
+    /// values, which benefit most from being in memory.
     #[must_use]
     pub fn bulk_bytes(self) -> usize {
         self.memory_bytes - self.memory_bytes / SMALL_RESERVE_DIVISOR

@@ -10,14 +10,16 @@ use types::{KeyRange, Revision};
 use crate::kv::{KvView, Pair};
 use crate::watch::WatchSpec;
 
-/// Where a contender is in its queue.
+/// The position of a *contender* (a client that wants a lock or stands in an election) in the wait
+/// queue. Each contender has one key in the queue, and the oldest key wins.
 #[derive(Debug)]
 pub enum Place {
-    /// It holds the lock.
+    /// The contender's key is the oldest, so the contender holds the lock or leads the election.
     First,
-    /// It is waiting, and must check again when one of these watchers gets an event.
+    /// The contender must wait. It should start these watches, and check its position again when
+    /// one of them reports an event.
     Behind(Vec<WatchSpec>),
-    /// Its key was deleted, usually because its lease expired or was revoked.
+    /// The contender's key was deleted, usually because the key's lease expired or was revoked.
     Lost,
 }
 
@@ -26,7 +28,7 @@ pub enum Place {
 pub fn first_of(name: &[u8]) -> RangeRequest {
     RangeRequest {
         key: [name, b"/"].concat().into(),
-        // This is the byte after the slash.
+        // `0` follows `/` in ASCII, so the range covers exactly the keys with the prefix `NAME/`.
         range_end: [name, b"0"].concat().into(),
         sort_target: SortTarget::Create.into(),
         sort_order: SortOrder::Ascend.into(),
@@ -36,8 +38,10 @@ pub fn first_of(name: &[u8]) -> RangeRequest {
 }
 
 /// Returns the request for the two newest keys of a queue that were created at or before
-/// `max_create_revision`. Given the create revision of a contender's key, these are that key and
-/// its predecessor. `queue` is from [`first_of`].
+/// `max_create_revision`. `queue` must be a result of [`first_of`].
+///
+/// A waiting client passes the create revision of its own key, and gets that key and the key
+/// directly ahead of it in the queue.
 #[must_use]
 pub fn last_two(queue: &RangeRequest, max_create_revision: Revision) -> RangeRequest {
     let sort_order = SortOrder::Descend.into();
@@ -49,7 +53,8 @@ pub fn last_two(queue: &RangeRequest, max_create_revision: Revision) -> RangeReq
     }
 }
 
-/// Returns the position of the contender with the key `own`, given the response to [`last_two`].
+/// Returns the position in the queue of the client whose key is `own`. `found` must be the pairs
+/// that the request from [`last_two`] has returned.
 #[must_use]
 pub fn place(own: &[u8], found: &[Pair]) -> Place {
     let keys = || found.iter().map(|pair| KvView::parse(pair).unwrap_or_default().key);
@@ -60,8 +65,9 @@ pub fn place(own: &[u8], found: &[Pair]) -> Place {
         return Place::First;
     }
 
-    // The contender moves up when its predecessor is deleted. It also watches its own key, so that
-    // it notices when it loses its position.
+    // `found` has the client's own key and the key directly ahead of it, and both are watched. If
+    // the key ahead is deleted, the client may have become first. If its own key is deleted, the
+    // client has dropped out of the queue and must stop waiting.
     let deletion = |key| WatchSpec {
         range: KeyRange::One(Bytes::copy_from_slice(key)),
         no_put: true,

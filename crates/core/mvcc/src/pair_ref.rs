@@ -1,4 +1,5 @@
-//! A pair, or the row from which it can be read when somebody needs it.
+//! A reference to an encoded `KeyValue` message (a *pair*): either the bytes themselves, or the
+//! revision under which they can be read from the database later.
 //!
 //! Owns:       nothing.
 //! Uses:       `History` for the rows.
@@ -41,7 +42,8 @@ impl PairRef {
         }
     }
 
-    /// The size of the pair in bytes, or 0 if only its row can tell.
+    /// The size of the pair in bytes, or 0 if the size is unknown until the pair is read from the
+    /// database.
     #[inline]
     #[must_use]
     pub fn size(&self) -> usize {

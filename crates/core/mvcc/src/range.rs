@@ -59,8 +59,9 @@ pub enum CursorStep {
 pub struct RangeCursor {
     range: KeyRange,
     read_revision: Revision,
-    /// A range in a writing transaction sees only the changes of the operations before it. This is
-    /// the sub revision of the first change of `read_revision` that such a range does not see.
+    /// Set for a range inside a writing transaction, which must not see the changes of the
+    /// transaction's later operations. The range ignores the changes of `read_revision` from this
+    /// sub revision on.
     unseen_sub: Option<i64>,
     header_revision: Revision,
     limit: Option<usize>,
@@ -72,9 +73,11 @@ pub struct RangeCursor {
     /// The key after which the next step continues.
     visited: Option<Box<[u8]>>,
     items: Vec<Item>,
-    /// Takes the place of `items` if the limit is applied after a sort.
+    /// Used instead of `items` if the range is sorted first and then cut to its limit. It keeps
+    /// only the pairs that can still be within the limit.
     selection: Option<Box<Selection>>,
-    /// The memory of the pairs in `items` that were built without their values.
+    /// The memory allocated for a `keys_only` request, which needs a copy of each pair without its
+    /// value.
     built_bytes: usize,
     /// The number of pairs that [`RangeCursor::drain`] has returned.
     drained: usize,
@@ -83,11 +86,13 @@ pub struct RangeCursor {
     is_done: bool,
 }
 
+/// Which parts of each key-value pair a range returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Shape {
     Full,
     CountOnly,
-    /// Pairs without their values. Only an old pair with a lease must be read from its row.
+    /// For `keys_only`: pairs without their values. The index can build them, except for a
+    /// superseded put with a lease, whose lease ID must be read from the database.
     Keys,
     /// For a caller that ignores values. Like `Keys`, but a pair that is in memory is returned with
     /// its value, because removing the value would take a copy.
@@ -174,8 +179,9 @@ impl Store {
         let order = Order::of(request);
         let filters = Filters::of(request);
 
-        // For a request without a sort order or filters, etcd reads only the first `limit + 1`
-        // pairs in key order. It then sorts just these by the sort target (`txn/range.go`).
+        // If a request has a limit, but no sort order and no filters, etcd applies the limit first:
+        // it reads only the first `limit + 1` pairs in key order. If the request names a sort
+        // target, etcd then sorts just those pairs (`txn/range.go`).
         let is_cut_first = request.sort_order == i32::from(SortOrder::None) && !filters.any();
 
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
@@ -184,15 +190,17 @@ impl Store {
 
         let skipped = match (order, limit) {
             (Order::Sorted { target: SortTarget::Key, .. }, Some(limit)) if !filters.any() => {
-                // Ascending key order is `Order::Natural`, so this sort is descending, and returns
-                // only the last keys of the range. One key beyond the limit is needed for `more`.
+                // A sort by key is always descending here, because ascending key order is
+                // `Order::Natural`. The reply thus has only the last `limit` keys of the range, and
+                // the cursor can skip the others. It reads one extra key to tell whether the reply
+                // must set `more`.
                 self.skip_to_last(&range, read_revision, limit.saturating_add(1))
             }
             _ => None,
         };
 
-        // If the limit applies after the sort, every key must be visited. A selection keeps only
-        // the best candidates, instead of the whole range.
+        // If the limit applies after the sort, any key of the range may end up in the reply. To
+        // avoid collecting the whole range, a `Selection` keeps only the pairs that sort first.
         let selection = match (order, limit) {
             (Order::Sorted { target, descending }, Some(limit)) if !is_cut_first => {
                 Some(Box::new(Selection::new(target, descending, limit)))
@@ -229,9 +237,9 @@ impl RangeCursor {
         self.read_revision
     }
 
-    /// Makes a range inside a writing transaction ignore that transaction's change `next` and all
-    /// later changes. The cursor then gives the same result even if it continues after the
-    /// transaction.
+    /// Makes a range inside a writing transaction ignore the changes of the transaction's later
+    /// operations. `next` is the revision that the first of those changes will get. The cursor then
+    /// gives the same result even if its remaining steps run after the transaction has ended.
     pub(crate) fn stop_before(&mut self, next: RevKey) {
         // A range at an older revision sees none of the transaction's changes anyway.
         if self.read_revision == next.main {
@@ -246,12 +254,15 @@ impl RangeCursor {
         self.read_revision - i64::from(self.unseen_sub.is_some())
     }
 
-    /// Allows pairs without their values, for a caller that ignores them.
+    /// Tells the cursor that the caller does not need the values, so that no pair is read from the
+    /// database just for its value. A returned pair may or may not have its value.
     pub(crate) fn ignoring_values(self) -> Self {
         Self { shape: Shape::Fields, ..self }
     }
 
-    /// The memory that the steps so far have allocated, and that the list in the reply will take.
+    /// Estimates the memory that this range needs so far, in bytes: what the cursor has allocated,
+    /// plus the vector of pairs that the reply will need. Values that must still be read from the
+    /// database are not included.
     #[must_use]
     pub fn scan_bytes(&self) -> usize {
         let selected = self.selection.as_deref().map_or(0, Selection::len);
@@ -293,8 +304,8 @@ impl RangeCursor {
             visited = self.collect(store, keys_max);
         }
 
-        // The reply includes the number of all keys in the range, even beyond the limit. Once the
-        // pairs are complete, the index counts the remaining keys without visiting most of them.
+        // The reply's `count` includes the keys beyond the limit. Once the cursor has all the pairs
+        // that it needs, the index counts the remaining keys without visiting most of them.
         if !self.is_done && self.counts_in_bulk() && visited < keys_max {
             let after = self.visited.as_deref();
             let step = store.count_step(&self.range, after, self.read_revision, keys_max - visited);
@@ -307,7 +318,8 @@ impl RangeCursor {
         Ok((if self.is_done { CursorStep::Done } else { CursorStep::More }, visited))
     }
 
-    /// Visits at most `keys_max` keys, and stops early when the rest can be counted in bulk.
+    /// Visits at most `keys_max` keys, and collects the pairs for the reply. Stops early once the
+    /// remaining keys only need to be counted, if the index can count them without visiting each.
     /// Returns the number of visited keys.
     fn collect(&mut self, store: &Store, keys_max: usize) -> usize {
         let range = self.range.clone();
@@ -317,9 +329,10 @@ impl RangeCursor {
         let wanted = Wanted::LiveAt(whole);
         let mut entries = store.entries(&range, after.as_deref(), wanted);
 
-        // If the range sees every change in the index, the latest pair of each key is the answer.
-        // `current_revision` alone cannot tell that: while a transaction makes its changes, the
-        // index already has changes of the next revision, which is then `header_revision`.
+        // If the index has no change that is too new for this range, the range can take each key's
+        // latest pair without searching the key's history. `current_revision` alone does not show
+        // the newest change: a running transaction has already added changes of the next revision
+        // to the index. For a range inside that transaction, `header_revision` is that revision.
         let is_newest = whole >= store.current_revision.max(self.header_revision);
         let sees_delete = store.unfinished_delete().is_some_and(|at| at <= self.read_revision);
         let is_plain_list = self.shape == Shape::Full
@@ -332,8 +345,9 @@ impl RangeCursor {
             && let Some(mut entry) = entries.next()
         {
             if sees_delete && store.pending_tombstone(entry).is_some_and(|at| at < end) {
-                // The key is deleted; its tombstone is just not written yet. If the delete covers a
-                // range of keys, the same is true for the rest of that range, which is skipped.
+                // A large delete has removed the key, but has not written its tombstone yet. If it
+                // is a range delete, the following keys of its range are deleted too, and the
+                // cursor jumps past them.
                 if let Some(last) = store.end_of_pending(entry.key(), end) {
                     entry = last;
                     entries = store.entries(&range, Some(last.key()), wanted);
@@ -351,7 +365,8 @@ impl RangeCursor {
             }
         }
 
-        // The store may change before the next step, so the position is kept as a key.
+        // The store may change before the next step, so the iterator cannot be kept. The cursor
+        // remembers the last visited key instead.
         self.is_done = entries.next().is_none();
         if !self.is_done {
             self.visited = last.map(|entry| Box::from(entry.key())).or(after);
@@ -359,16 +374,20 @@ impl RangeCursor {
         visited
     }
 
-    /// The number of collected pairs that the cursor can still return.
+    /// The number of pairs that the steps have collected and that the cursor has not returned yet.
+    /// Pairs beyond the limit of the request do not count.
     #[must_use]
     pub fn pending(&self) -> usize {
         let allowed = self.limit.map_or(usize::MAX, |limit| limit.saturating_sub(self.drained));
         self.selection.as_deref().map_or(self.items.len(), Selection::len).min(allowed)
     }
 
-    /// Runs one step towards a chunk of at most `pairs_max` pairs. The step visits at most
-    /// `keys_max` keys, and no more keys than there are pairs missing in the chunk. If the
-    /// remaining keys are only counted, only `keys_max` limits the step.
+    /// Runs one step of a range that is streamed in chunks of at most `pairs_max` pairs, which the
+    /// caller takes with [`RangeCursor::drain`].
+    ///
+    /// The step visits at most `keys_max` keys. It also must not collect more than one chunk: with
+    /// `pairs_max` 100 and 70 pairs already collected, it visits at most 30 keys. This second limit
+    /// does not apply once the remaining keys are only counted.
     ///
     /// # Errors
     ///
@@ -390,8 +409,9 @@ impl RangeCursor {
         self.step(store, missing)
     }
 
-    /// Returns the next collected pairs, in key order. The chunk ends with the pair that makes it
-    /// `bytes_max` bytes long or longer. Only for ranges without a sort.
+    /// Removes the next chunk of collected pairs from the cursor, and returns it in key order. The
+    /// chunk ends as soon as its size reaches `bytes_max`, so its last pair may exceed that limit.
+    /// Must be used only for ranges without a sort.
     ///
     /// # Errors
     ///
@@ -463,7 +483,8 @@ impl RangeCursor {
     fn visit_newest(&mut self, entry: &KeyEntry, is_plain_list: bool) {
         let Some(latest) = entry.latest() else { return };
 
-        // A plain list has no filter or sort, so a pair in memory goes straight into the reply.
+        // This is the fast path for a range that returns keys and values without a filter or a sort
+        // (`is_plain_list`). If the value is in memory, the stored pair is used without decoding.
         if is_plain_list && let Some(pair) = latest.whole() {
             self.count += 1;
             self.items.push(Item { pair: PairRef::InMemory(pair.clone()), rank: 0 });
@@ -472,7 +493,8 @@ impl RangeCursor {
         }
     }
 
-    /// Counts the put at `position` of a key, and collects its pair if the reply may need it.
+    /// Handles a key that exists at the revision being read: counts the key, and collects its pair
+    /// if the reply may need it. `position` is the index of the visible put in the key's changes.
     fn visit(&mut self, entry: &KeyEntry, position: usize) {
         // The count of the reply ignores the limit and the filters.
         self.count += 1;
@@ -495,15 +517,17 @@ impl RangeCursor {
             return selection.offer(item);
         }
 
-        // A pair without its value is a new allocation, whereas a whole pair is shared.
+        // For `keys_only`, `locate` has allocated a copy of the pair without its value, which
+        // `scan_bytes` must report. A complete pair is shared with the index and is not counted.
         if self.shape == Shape::Keys {
             self.built_bytes += load::allocated(item.pair.size());
         }
         self.items.push(item);
     }
 
-    /// Whether the remaining keys are counted without visiting each. The index can count like that
-    /// only at the end of a revision, not between two changes of a transaction.
+    /// Whether the remaining keys can be counted by the index, without visiting each key. The index
+    /// can count the keys only as of a complete revision. So a range that sees only the first
+    /// changes of a transaction must visit every key.
     fn counts_in_bulk(&self) -> bool {
         self.only_counts() && self.unseen_sub.is_none()
     }
@@ -539,7 +563,8 @@ impl RangeCursor {
             sort(&mut items, target, descending);
         }
 
-        // The limit comes before the load, so that no value is read just to be dropped.
+        // The items are cut to the limit before the missing values are read from the database, so
+        // that no value is read just to be dropped.
         let more = self.limit.is_some_and(|limit| items.len() > limit);
         items.truncate(self.limit.unwrap_or(usize::MAX));
         loader.load(&mut items)?;
@@ -564,7 +589,9 @@ impl Shape {
         }
     }
 
-    /// Returns what the index knows about the pair of the put at `position`.
+    /// Returns the pair of the put at `position` in the form that this shape needs, or a reference
+    /// to its row with a known size. `None` means that the index knows neither the pair nor its
+    /// size, so the caller must read the row from the database.
     fn locate(self, entry: &KeyEntry, position: usize) -> Option<PairRef> {
         let latest = entry.latest_at(position);
         let fields = || entry.fields_at(position).map(|view| view.encode_pair());
@@ -587,9 +614,11 @@ impl Shape {
 }
 
 impl Order {
-    /// Returns the sort order of a request. An unknown order sorts nothing, as in etcd 3.5. An
-    /// unknown target counts as the key; it can only occur in a log entry of another member,
-    /// because this member refuses such requests earlier.
+    /// Returns the sort order of a request. With an unknown `sort_order`, the pairs stay in key
+    /// order, as in etcd 3.5.
+    ///
+    /// An unknown `sort_target` is treated as "by key". This member refuses such a target before it
+    /// proposes a request, so the case arises only in a log entry that another member proposed.
     fn of(request: &RangeRequest) -> Self {
         let Ok(order) = SortOrder::try_from(request.sort_order) else { return Self::Natural };
         let target = SortTarget::try_from(request.sort_target).unwrap_or(SortTarget::Key);
@@ -648,8 +677,8 @@ impl Filters {
     }
 }
 
-/// Sorts `items`, which must be in key order. Items that are equal for this sort stay in key order;
-/// etcd does not guarantee that.
+/// Sorts `items`, which must be in key order. Items with the same value of the sort target stay in
+/// key order. Go's etcd does not guarantee any order for such ties.
 fn sort(items: &mut [Item], target: SortTarget, descending: bool) {
     let compare = |a: &Item, b: &Item| match target {
         SortTarget::Key => Ordering::Equal,

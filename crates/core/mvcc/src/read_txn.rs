@@ -49,7 +49,8 @@ fn range_of(op: &RequestOp) -> Option<&RangeRequest> {
     }
 }
 
-/// The compares of a transaction in progress, and its branches.
+/// The first phase of a read-only transaction, in which [`ReadTxn::step`] reads the keys that the
+/// compares need. [`ReadTxn::decide`] then selects the branch to run.
 #[derive(Clone, Debug)]
 pub struct ReadTxn {
     revision: Revision,
@@ -83,8 +84,9 @@ impl Store {
             Some(if needs_values { cursor } else { cursor.ignoring_values() })
         });
 
-        // The store may change before the branch is known. So the ranges of both branches are
-        // checked against this state and bound to their revisions right away.
+        // The store may change before the compares have selected a branch, but the whole
+        // transaction must read one revision. So the cursors of both branches are created now,
+        // which validates and fixes the revision that each cursor reads.
         let success = self.plan(&request.success);
         let failure = self.plan(&request.failure);
         let planned = success.iter().chain(&failure).flatten();
@@ -128,7 +130,8 @@ impl ReadTxn {
         self.cursors.step(store, keys_max)
     }
 
-    /// Like [`RangeCursor::scan_bytes`].
+    /// Estimates the memory that reading the compares needs so far; see
+    /// [`RangeCursor::scan_bytes`].
     #[must_use]
     pub fn scan_bytes(&self) -> usize {
         self.cursors.scan_bytes()
@@ -163,7 +166,8 @@ impl ReadTxn {
             });
             succeeded = holds_for_all(compare, pairs.map(|pair| holds_for(compare, &pair?)))?;
 
-            // A missing row has ended the pairs early, so the verdict cannot be trusted.
+            // If a compaction has deleted a row, the iteration stopped at that row. The later keys
+            // were not compared, so `succeeded` cannot be trusted.
             if is_compacted {
                 return Ok(Err(EtcdError::Compacted));
             }
@@ -172,7 +176,8 @@ impl ReadTxn {
             }
         }
 
-        // An unreadable revision is an error only in the selected branch.
+        // A range at a compacted or future revision fails the transaction only if the range is in
+        // the selected branch.
         let planned = if succeeded { self.success } else { self.failure };
         let cursors: Result<Vec<RangeCursor>, EtcdError> = planned.into_iter().collect();
         Ok(cursors.map(|cursors| ReadBranch {
@@ -183,7 +188,8 @@ impl ReadTxn {
     }
 }
 
-/// The ranges of the selected branch.
+/// The second phase of a read-only transaction, which reads the ranges of the branch that the
+/// compares have selected.
 #[derive(Clone, Debug)]
 pub struct ReadBranch {
     succeeded: bool,

@@ -11,7 +11,7 @@
 //!
 //! Owns:       the store while it is being built.
 //! Uses:       `store`, `tree`, `key_entry`, `kv`.
-//! Never:      trusts the rows: a malformed row causes a fault, not a panic. It starts no threads,
+//! Never:      trusts the rows: a malformed row causes an error, not a panic. It starts no threads,
 //!             but a caller can fill each [`Run`] in a thread of its own.
 //! Invariants: restoring the rows of a store gives an equal store, however the rows are divided
 //!             into runs.
@@ -30,8 +30,8 @@ use crate::latest::Latest;
 use crate::store::{NEVER_COMPACTED, Store};
 use crate::tree::{Tree, common_len};
 
-/// Number of rows that are sorted at a time. Each sort joins the entries of a key and frees the
-/// memory of all its pairs except the latest.
+/// Number of new rows after which a [`Run`] sorts them by key. The sort merges the rows of each key
+/// into one index entry and frees the superseded values, so sorting in chunks saves memory.
 const CHUNK_ROWS: usize = 65_536;
 /// The largest accepted main revision; it leaves room for further revisions.
 const MAIN_MAX: i64 = i64::MAX >> 1;
@@ -41,7 +41,7 @@ const MAIN_MAX: i64 = i64::MAX >> 1;
 pub struct Restored {
     /// The store.
     pub store: Store,
-    /// Lease and key of each live pair with a lease, in key order.
+    /// The lease ID and the key for each existing key that is attached to a lease, in key order.
     pub attachments: Vec<(LeaseId, Bytes)>,
 }
 
@@ -52,12 +52,14 @@ pub struct Restorer {
     runs: Vec<Run>,
 }
 
-/// Consecutive rows of the `key` bucket, which are being sorted by key.
+/// Turns consecutive rows of the `key` bucket, which come in revision order, into index entries in
+/// key order. A caller can divide the bucket into several runs, fill them in parallel, and pass
+/// them to [`Restorer::add`].
 #[derive(Debug)]
 pub struct Run {
     /// The revisions of the first and the last row.
     bounds: Option<(RevKey, RevKey)>,
-    /// The revisions of the rows without a key.
+    /// The revisions of the rows without a key, which a restore with `--bump-revision` writes.
     raises: Vec<RevKey>,
     /// Chunks that are already sorted by key, followed by unsorted entries.
     items: Vec<Item>,
@@ -72,7 +74,8 @@ pub struct Run {
     /// The memory that the pairs of `items` take, and its limit.
     held_bytes: usize,
     held_bytes_max: usize,
-    /// The number of items at the front whose values were dropped.
+    /// The position in `items` at which the next value is dropped if memory runs out. The items
+    /// before this position have been handled already.
     without_values: usize,
 }
 
@@ -85,8 +88,8 @@ struct Item {
 }
 
 impl Store {
-    /// Restores a store from the rows of the `key` bucket in ascending order and the two compaction
-    /// markers in the bucket `meta`.
+    /// Restores a store from the rows of the `key` bucket, in ascending order. The other arguments
+    /// are the values of `finishedCompactRev` and `scheduledCompactRev` in the bucket `meta`.
     ///
     /// # Errors
     ///
@@ -108,11 +111,12 @@ impl Store {
 }
 
 impl Restorer {
-    /// Begins a restore with the two compaction markers from the bucket `meta`.
+    /// Begins a restore. The arguments are the values of `finishedCompactRev` and
+    /// `scheduledCompactRev` in the bucket `meta`.
     #[must_use]
     pub fn new(finished_compact: Option<Revision>, scheduled_compact: Option<Revision>) -> Self {
-        // A scheduled compaction may have deleted some rows before it was interrupted, so it counts
-        // even if it has not finished.
+        // A scheduled compaction may have deleted some rows before it was interrupted. So older
+        // revisions must be unreadable even if the compaction has not finished.
         let finished = finished_compact.unwrap_or(NEVER_COMPACTED);
         let compacted = finished.max(scheduled_compact.unwrap_or(NEVER_COMPACTED));
 
@@ -121,8 +125,9 @@ impl Restorer {
         store.compacted_revision = compacted;
         store.trimmed_revision = compacted;
 
-        // The current revision normally comes from the last row, but that may be a tombstone.
-        // The compaction may have deleted the newest rows, but the revision must not go back.
+        // The current revision normally comes from the last row. But if the newest rows were
+        // tombstones, a compaction may have deleted them. The revision must not go back, so it is
+        // at least the compacted revision.
         store.current_revision = store.current_revision.max(compacted);
         Self { store, runs: Vec::new() }
     }
@@ -149,7 +154,7 @@ impl Restorer {
     ///
     /// # Errors
     ///
-    /// If a compaction marker is not a valid revision.
+    /// If the compacted revision that was passed to [`Restorer::new`] is out of range.
     pub fn finish(self) -> Result<Restored, HistoryError> {
         let mut store = self.store;
         if !(NEVER_COMPACTED..=Revision(MAIN_MAX)).contains(&store.compacted_revision) {
@@ -161,7 +166,8 @@ impl Restorer {
         let entries = entries.inspect(|entry| store.held_bytes += entry.held_bytes());
         store.index = Tree::from_sorted(entries);
 
-        // Finding the attachments parses every pair, which a store without leases can skip.
+        // To find the keys that are attached to leases, every pair must be parsed. This is skipped
+        // if no row had a lease.
         let attached = |entry: &KeyEntry| {
             let lease = entry.latest()?.without_value().lease;
             (lease != 0).then(|| (LeaseId(lease), Bytes::copy_from_slice(entry.key())))
@@ -175,8 +181,8 @@ impl Restorer {
 }
 
 impl Run {
-    /// Begins a run whose pairs may take `bytes_max` of memory. Beyond that, the oldest values are
-    /// kept only in the database.
+    /// Begins an empty run whose key-value pairs may take `bytes_max` of memory. Beyond that limit,
+    /// the oldest values are dropped from memory, and must be read from the database when needed.
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
         Self {
@@ -235,7 +241,8 @@ impl Run {
         self.items.push(Item { head: head_of(&view.key[prefix_len..]), entry });
         self.is_sorted = false;
 
-        // Over the limit, values are dropped from the front, so that the newest stay in memory.
+        // If the pairs exceed the memory limit, the values of the first items are dropped. These
+        // items come from older rows, so the newest values stay in memory.
         while self.held_bytes > self.held_bytes_max
             && let Some(oldest) = self.items.get_mut(self.without_values)
         {
@@ -267,16 +274,17 @@ impl Run {
             sorted => self.items.split_off(sorted),
         };
 
-        // Joining entries frees the pairs that later rows have replaced.
+        // `merge` combines the entries of each key and frees the superseded pairs, so the memory of
+        // the chunk is counted again afterwards.
         let held_bytes =
             |items: &[Item]| items.iter().map(|item| item.entry.held_bytes()).sum::<usize>();
         self.held_bytes -= held_bytes(&chunk);
         merge(&mut chunk);
         self.held_bytes += held_bytes(&chunk);
 
-        // Values are dropped from the front, and `without_values` marks how far that has come. The
-        // sort has mixed the chunk's items with and without values, so the mark must not lie inside
-        // the chunk.
+        // `push` drops values to save memory, and assumes that the items before `without_values`
+        // have been handled. The sort has mixed the chunk's handled and unhandled items. So if
+        // `without_values` points into the chunk, it goes back to the start of the chunk.
         self.without_values = self.without_values.min(self.sorted);
 
         if self.items.is_empty() {
@@ -287,8 +295,9 @@ impl Run {
         self.sorted = self.items.len();
     }
 
-    /// Shortens the common prefix to `len` bytes. Each item's `head` starts right after the prefix,
-    /// so the bytes that are cut off are put in front of it. No key needs to be read for that.
+    /// Shortens the common prefix of the run's keys to `len` bytes, and updates each item's `head`,
+    /// which must hold the key bytes right after the prefix. If the prefix shrinks from `/abc` to
+    /// `/a`, the head `xy` becomes `bcxy`. No key needs to be read for this update.
     fn shorten_prefix(&mut self, len: usize) {
         let Some(prefix) = self.prefix.as_mut().filter(|prefix| prefix.len() > len) else { return };
 
@@ -303,7 +312,8 @@ impl Run {
 
 /// Returns the entries of all runs in key order, with those of the same key joined.
 fn merge_runs(mut runs: Vec<Run>) -> impl Iterator<Item = KeyEntry> {
-    // Heads of different runs are comparable only if they start after the same prefix.
+    // Items are compared by `head`, the key bytes after their run's common prefix. Items of
+    // different runs can be compared only if all runs use the same prefix.
     let mut prefixes = runs.iter().filter_map(|run| run.prefix.as_deref());
     let first = prefixes.next().unwrap_or_default();
     let prefix_len = prefixes.fold(first.len(), |len, other| len.min(common_len(first, other)));
@@ -351,7 +361,8 @@ impl Item {
     }
 }
 
-/// The first 16 bytes of a key after the common prefix, padded with zeros, as a sortable number.
+/// Computes an [`Item::head`] from `end`, the part of a key after the common prefix. The first 16
+/// bytes, padded with zeros, are read as a big-endian number, so that heads sort like keys.
 fn head_of(end: &[u8]) -> u128 {
     let mut head = [0; size_of::<u128>()];
     head.iter_mut().zip(end).for_each(|(to, from)| *to = *from);

@@ -1,4 +1,5 @@
-//! Direct reads of the index, for callers that scan the store without pinning a revision.
+//! Direct reads of the index, for callers that need no consistent view of one revision. Each call
+//! sees the store as it is at that moment, and nothing keeps a compaction from running in between.
 
 use std::ops::Bound;
 
@@ -20,7 +21,7 @@ pub struct KeyChange {
 
 impl Store {
     /// Calls `visit` with the latest pair of each key in `from..until`. Examines at most `keys_max`
-    /// keys, deleted ones included, and returns the next key if there is one.
+    /// keys, deleted ones included. If keys remain, returns the `from` for the next call.
     pub fn scan_latest<'a>(
         &'a self,
         from: &[u8],
@@ -34,14 +35,17 @@ impl Store {
         entries.next().map(|entry| entry.key().to_vec())
     }
 
-    /// Visits the changes between `since` and `before`, both exclusive, of up to `keys_max` keys
-    /// that follow the key `after` in a range. Returns the last key examined if more may follow.
+    /// Calls `visit` for each change of a key in `range` whose revision lies between `since` and
+    /// `before`, both exclusive. The changes of each key come newest first.
+    ///
+    /// One call examines up to `keys_max` keys, starting after the key `after`. If more keys may
+    /// follow, it returns the last examined key, which is the `after` for the next call.
     ///
     /// `visit` gets the key, the revision, and whether the change is a delete. It returns `false`
     /// to skip that key's older changes.
     ///
-    /// Compacted changes are omitted as in [`Store::changes_of`], and so are the tombstones that a
-    /// large delete has not written yet.
+    /// Compacted changes are omitted as in [`Store::changes_of`]. The tombstones that a large
+    /// delete has not written yet (see [`Store::delete_step`]) are omitted too.
     pub fn visit_changes(
         &self,
         range: &KeyRange,
@@ -67,8 +71,9 @@ impl Store {
         last
     }
 
-    /// Returns up to `changes_max` changes of a key before a revision, newest first. Compacted
-    /// changes are omitted, except the one whose value the compaction kept.
+    /// Returns up to `changes_max` changes of a key before the revision `before`, newest first.
+    /// Changes older than the compacted revision are omitted, except the put that is still visible
+    /// at the compacted revision.
     #[must_use]
     pub fn changes_of(&self, key: &[u8], before: Revision, changes_max: usize) -> Vec<KeyChange> {
         let Some(entry) = self.index.get(key) else { return Vec::new() };
@@ -80,7 +85,8 @@ impl Store {
         let changes = (oldest..=newest).rev().map(|position| entry.change(position));
         let changes = changes.map(|change| (change.main, change.is_tombstone()));
 
-        // A large delete counts as done, even if it has not written this key's tombstone yet.
+        // A large delete writes its tombstones in later steps. If this key still waits for its
+        // tombstone, the delete is missing from the key's changes, and must be added to the result.
         let unfinished = self.pending_tombstone(entry).map(|at| at.main).filter(|at| *at < before);
         (unfinished.map(|at| (at, true)).into_iter().chain(changes))
             .map(|(revision, is_delete)| KeyChange { revision, is_delete })
@@ -90,8 +96,10 @@ impl Store {
     }
 
     /// The position of a key's oldest change that is not compacted away: its newest change at or
-    /// before the compacted revision, or else its first change. If that change is a tombstone that
-    /// a large delete has not written yet, the result is one past the last position.
+    /// before the compacted revision, or else its first change.
+    ///
+    /// A large delete at or before the compacted revision may not have written the key's tombstone
+    /// yet. All recorded changes are then obsolete, and the result is one past the last position.
     fn oldest_kept(&self, entry: &KeyEntry) -> usize {
         if self.pending_tombstone(entry).is_some_and(|at| at.main <= self.compacted_revision) {
             return entry.len();

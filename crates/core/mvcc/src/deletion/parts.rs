@@ -1,10 +1,11 @@
-//! The keys that unfinished deletes have not reached, by revision and by key.
+//! The keys that large deletes have removed, but whose tombstones are not written yet. They can be
+//! looked up by the revision of the delete and by key.
 //!
 //! The parent module defines the terms *part*, *span*, *list* and *taken early*.
 //!
 //! Invariants: every part has at least one key. Spans do not overlap, and no key is in two lists. A
-//!             key in a list can also lie in a span. The list is then the older of the two, and
-//!             writes the key's tombstone.
+//!             key in a list can also lie in a span. In that case the list belongs to the earlier
+//!             delete, and that delete writes the key's tombstone.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -14,15 +15,17 @@ use types::{KeyRange, RevKey, Revision};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deletions {
-    /// By [`Part::next`], which identifies a part.
+    /// All groups of keys that wait for their tombstones. The map key is [`Part::next`], which is
+    /// unique and serves as the ID of the part.
     parts: BTreeMap<RevKey, Part>,
-    /// The parts with a span, by its start.
+    /// The IDs of the parts that are key ranges, by the first key of the range.
     spans: BTreeMap<Bytes, RevKey>,
-    /// The parts with a list.
+    /// The IDs of the parts that are the keys of a lease.
     lists: BTreeSet<RevKey>,
 }
 
-/// Keys whose tombstones get consecutive sub revisions.
+/// A group of keys that one large delete has removed, and whose tombstones are not written yet. The
+/// tombstones get consecutive sub revisions, in key order.
 #[derive(Clone, Debug)]
 pub(super) struct Part {
     pub(super) keys: Keys,
@@ -38,20 +41,22 @@ pub(super) enum Keys {
     List(List),
 }
 
-/// The live keys from a start key to an optional exclusive end.
+/// A key range from `start` to the exclusive `end`; `None` means no end. In a [`Part`], it stands
+/// for the keys in the range that have no tombstone yet, without listing them.
 #[derive(Clone, Debug)]
 pub(super) struct Span {
     pub(super) start: Bytes,
     pub(super) end: Option<Bytes>,
 }
 
-/// The keys of a lease.
+/// The keys of a revoked or expired lease that wait for their tombstones. They are listed one by
+/// one, because they need not form a range.
 #[derive(Clone, Debug)]
 pub(super) struct List {
-    /// Ascending.
+    /// The keys that the steps of the delete have not passed yet, in ascending order.
     keys: VecDeque<Bytes>,
-    /// The keys that were taken early. They also stay in `keys`, because a key's position there
-    /// determines its sub revision.
+    /// The keys that got their tombstones ahead of the steps, so that they could be put again. They
+    /// also stay in `keys`, because each key's position there determines its sub revision.
     taken: BTreeSet<Bytes>,
 }
 
@@ -82,7 +87,7 @@ impl Deletions {
         }
     }
 
-    /// The oldest part.
+    /// The ID of the part with the lowest revision, whose tombstones the next step writes.
     #[inline]
     pub(super) fn first(&self) -> Option<RevKey> {
         self.parts.first_key_value().map(|(id, _)| *id)
@@ -94,9 +99,11 @@ impl Deletions {
         self.parts.range(ids).map(|(_, part)| part)
     }
 
-    /// The oldest part that covers a key.
+    /// The ID of the part whose list or range contains `key`. If two parts contain the key, returns
+    /// the part of the earlier delete, which writes the tombstone.
     pub(super) fn covering(&self, key: &[u8]) -> Option<RevKey> {
-        // If a key is both in a list and in a span, the list is older.
+        // Lists are searched first: if a key is both in a list and in a span, the list belongs to
+        // the earlier delete.
         let listed = self.lists().find(|(_, list)| list.contains(key)).map(|(id, _)| id);
         listed.or_else(|| self.span_around(key).map(|(part, _)| part.next))
     }
@@ -132,8 +139,8 @@ impl Deletions {
         gaps
     }
 
-    /// Counts the keys in `from..until` that still wait in a list, for the deletes at or before the
-    /// revision `through`.
+    /// Counts the keys in `from..until` that wait for their tombstones in the [`List`] of a lease.
+    /// Only lists whose delete has a revision of at most `through` are counted.
     pub(super) fn listed(&self, from: &[u8], until: Option<&[u8]>, through: Revision) -> usize {
         let lists = self.lists().take_while(|(id, _)| id.main <= through);
         lists.map(|(_, list)| list.count(from, until)).sum()
@@ -169,7 +176,7 @@ impl Part {
 }
 
 impl Span {
-    /// Returns the bounds of the keys that are also in `from..until`.
+    /// Returns the start and the end of the intersection of this span with `from..until`.
     pub(super) fn clip<'a>(
         &'a self,
         from: &'a [u8],
@@ -184,20 +191,23 @@ impl List {
         Self { keys: keys.into_iter().collect(), taken: BTreeSet::new() }
     }
 
-    /// Removes the first keys that still need tombstones. Also returns the number of keys before
-    /// them that were taken early.
+    /// Removes and returns up to `keys_max` keys from the front, for the next step of the delete.
+    /// Keys at the very front that already have their tombstones (see [`List::take_key`]) are
+    /// dropped instead; the first result is their number.
     pub(super) fn take_first(&mut self, keys_max: usize) -> (usize, Vec<Bytes>) {
-        // The keys at the front that were taken early leave both `taken` and `keys`.
+        // The leading keys that already have their tombstones are removed from `taken` by the
+        // closure, and from `keys` by `drain`.
         let skipped = self.keys.iter().take_while(|key| self.taken.remove(*key)).count();
         self.keys.drain(..skipped);
 
-        // The tombstones of one step get consecutive sub revisions, so the step must end before the
-        // next key that was taken early.
+        // The tombstones of one step get consecutive sub revisions. A key in `taken` has used its
+        // sub revision already, so the step must end before the first key in `taken`.
         let count = self.position(self.taken.first().map(AsRef::as_ref)).min(keys_max);
         (skipped, self.keys.drain(..count).collect())
     }
 
-    /// Takes a key early, and returns its position.
+    /// Records that `key` gets its tombstone now, ahead of the keys before it. Returns the key's
+    /// position in the list, which determines the tombstone's sub revision.
     pub(super) fn take_key(&mut self, key: Bytes) -> usize {
         let position = self.position(Some(&key));
         self.taken.insert(key);
@@ -215,7 +225,7 @@ impl List {
         self.position(until).saturating_sub(self.position(Some(from)) + taken)
     }
 
-    /// The number of keys before `end`, including those that were taken early.
+    /// The number of listed keys before `end`, including those in `taken`.
     fn position(&self, end: Option<&[u8]>) -> usize {
         self.keys.partition_point(|key| is_before(key, end))
     }

@@ -8,7 +8,8 @@ use types::{KeyRange, Revision};
 use crate::store::Store;
 use crate::tree::Wanted;
 
-/// One step of a count.
+/// The result of [`Store::count_step`]: the number of `keys` that it counted, and how many index
+/// entries it `visited` to do so.
 pub(super) struct Counted<'a> {
     pub(super) keys: usize,
     pub(super) visited: usize,
@@ -17,9 +18,11 @@ pub(super) struct Counted<'a> {
 }
 
 impl Store {
-    /// Counts the keys after the key `after` that existed at `revision`, as far as one step gets.
-    /// The result is the number of keys that exist now, corrected by the creations and deletions
-    /// since `revision`. Visits at most `keys_max` keys, which must not be zero.
+    /// Runs one step of counting the keys of `range` that existed at `revision`. The step starts
+    /// after the key `after`, and visits at most `keys_max` keys, which must not be zero.
+    ///
+    /// The index knows how many keys exist now. The step corrects that number by visiting the keys
+    /// that may have been created or deleted since `revision`.
     pub(super) fn count_step<'a>(
         &'a self,
         range: &'a KeyRange,
@@ -34,8 +37,8 @@ impl Store {
         let mut last = None;
         let mut entries = self.entries(range, after, Wanted::UnstableAfter(revision));
         // If no key was created or deleted after `revision`, the current count needs no correction.
-        // Comparing `revision` with `current_revision` would not prove that, because a running
-        // transaction has changed the index without raising `current_revision`.
+        // The index itself must be asked, because `revision == current_revision` is no proof: a
+        // running transaction changes the index before it raises `current_revision`.
         if self.index.stable_since() > revision {
             for entry in entries.by_ref().take(keys_max) {
                 existed += usize::from(entry.visible_at(revision).is_some());
@@ -45,8 +48,8 @@ impl Store {
             }
         }
 
-        // The step covers the keys up to the last visited key. If no entry is left to visit, it
-        // covers the rest of the range instead, which `None` stands for.
+        // This step counts the keys up to the last visited key. If no entry is left to visit, it
+        // counts up to the end of the range instead, and `last` becomes `None`.
         if last.is_some() && entries.next().is_none() {
             last = None;
         }
@@ -65,8 +68,9 @@ impl Store {
         revision: Revision,
         keep: usize,
     ) -> Option<(&[u8], usize)> {
-        // The rank of a key is the number of keys before it that have no tombstone now. Ranks help
-        // only if exactly those keys existed at `revision`.
+        // The skip is computed from ranks: a key's rank is the number of keys before it that have
+        // no tombstone now. Ranks are wrong for `revision` if a key was created or deleted since
+        // then, or if a large delete has removed keys without writing their tombstones yet.
         if self.index.stable_since() > revision || self.unfinished_delete().is_some() {
             return None;
         }

@@ -30,8 +30,8 @@ impl Cursors {
             }
 
             let (step, visited) = cursor.advance(store, left)?;
-            // Visiting a range without keys counts as visiting one key, so that many such ranges
-            // cannot make a step long.
+            // A range without keys still takes time, so it counts as one visited key. Otherwise one
+            // step could go through any number of empty ranges.
             left -= visited.max(1).min(left);
             if step == CursorStep::Done {
                 self.finished += 1;
@@ -63,7 +63,8 @@ impl Cursors {
         history: &dyn History,
         memory: &dyn ReplyMemory,
     ) -> Result<Result<Vec<RangeReply>, EtcdError>, HistoryError> {
-        // All ranges run even after one has found no room, so that `memory` learns the whole size.
+        // If `memory` has no room for one reply, the later ranges are still processed. They add
+        // their sizes to `memory`, so that the caller learns how much memory a retry needs.
         let replies = self.all.into_iter().map(|cursor| cursor.into_reply(history, memory));
         Ok(replies.collect::<Result<Vec<_>, _>>()?.into_iter().collect())
     }

@@ -1,7 +1,8 @@
 //! Reads the values that a reply needs from the database, within the memory that the caller grants.
 //!
-//! Invariants: once memory runs out, no further pair is kept. Unless the reply can never fit, the
-//!             read goes on to measure it, so that the caller learns how much memory a retry needs.
+//! Invariants: once memory runs out, no further pair is kept. The read still adds up the sizes of
+//!             the remaining pairs, so that the caller learns how much memory a retry needs. It
+//!             stops at once only if the reply can never fit.
 //! Source:     docs/decisions/0050-values-beyond-the-memory-budget.md.
 
 use types::{EtcdError, RevKey};
@@ -11,26 +12,30 @@ use crate::history::{History, HistoryError};
 use crate::kv::Pair;
 use crate::pair_ref::PairRef;
 
-/// The size of the reference counts in front of a pair.
+/// The size of the two reference counts that an `Arc` stores in front of the bytes of a [`Pair`].
 const PAIR_HEAD_BYTES: usize = 16;
-/// The smallest distance between two block sizes of the allocator.
+/// The allocator rounds each allocation up to a size class. This is the smallest distance between
+/// two size classes.
 const SIZE_STEP_MIN_BYTES: usize = 16;
 /// The size of a memory page. Pages that are never touched take no memory, so rounding up an
 /// allocation wastes at most this much.
 const PAGE_BYTES: usize = 4096;
 
-/// The memory for the pairs that one request reads from the database.
+/// The memory budget for the key-value pairs that one request reads from the database. The caller
+/// implements it to bound the size of replies.
 pub trait ReplyMemory {
-    /// Adds `bytes` to the size of the reply, and tells whether there is room for the sum.
+    /// Adds `bytes` to the running total for this reply, and returns whether the new total fits.
     fn reserve(&self, bytes: usize) -> Room;
 }
 
-/// The result of [`ReplyMemory::reserve`]. Without room, the read ends with `RequestTooManyRequests`.
+/// The result of [`ReplyMemory::reserve`]. Unless it is `Now`, the read fails with
+/// `RequestTooManyRequests`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
-    /// The reply may grow.
+    /// The reply fits so far, and the read continues.
     Now,
-    /// The reply does not fit now, but may fit later. The read continues only to measure the rest.
+    /// The reply does not fit now, but may fit later. The read keeps no further pairs, and
+    /// continues only to add up their sizes, so that the caller knows what a retry needs.
     Later,
     /// The reply needs more than this [`ReplyMemory`] will ever grant, so the read stops.
     Never,
@@ -106,11 +111,13 @@ impl Loader<'_> {
         let mut room = self.memory.reserve(sizes.filter(|size| *size > 0).map(allocated).sum());
 
         for (revision, position) in rows {
-            // A size of 0 means unknown. Such a pair is missing from the reservation above.
+            // The index does not know the size of a pair from an older revision, and `size` returns
+            // 0. The reservation above does not include that pair, so it is added after the read.
             let is_counted = items[position].pair.size() > 0;
             match room {
                 Room::Never => break,
-                // The read only measures the reply, and this pair's size is already included.
+                // The reply does not fit, so the loop only adds up sizes for a retry. This pair's
+                // size is already in the total, so its row need not be read.
                 Room::Later if is_counted => continue,
                 Room::Now | Room::Later => {}
             }
@@ -132,8 +139,8 @@ impl Loader<'_> {
 pub(super) fn allocated(len: usize) -> usize {
     let bytes = PAIR_HEAD_BYTES + len;
 
-    // The allocator has four sizes between two powers of two, so these sizes are an eighth of the
-    // upper power apart.
+    // The allocator has four size classes per doubling, for example 1280, 1536, 1792 and 2048
+    // bytes. So the classes are an eighth of the next power of two apart.
     let size_step = bytes.next_power_of_two() / 8;
     bytes.next_multiple_of(size_step.clamp(SIZE_STEP_MIN_BYTES, PAGE_BYTES))
 }

@@ -8,17 +8,20 @@ use types::RevKey;
 use super::load::{Interrupted, Loader, Room, allocated};
 use super::{Item, PairRef, SortTarget};
 
-/// The first items in sort order among those offered so far.
+/// The best candidates for the reply to a sorted range with a limit. The range offers its items one
+/// by one, and the selection keeps only those that sort first, instead of the whole range.
 #[derive(Clone, Debug)]
 pub(super) struct Selection {
     target: SortTarget,
     descending: bool,
     limit: usize,
     offered: usize,
-    /// At most `limit + 1` items; the extra one sets `more`. The last in sort order is on top.
+    /// The items that sort first so far, at most `limit + 1`. The extra item shows that the reply
+    /// must set `more`. The top of the heap is the item that sorts last, and is replaced first.
     kept: BinaryHeap<Candidate>,
-    /// In a sort by value: the row and position of each value that is not in memory. These cannot
-    /// be compared yet, because a step never reads the database.
+    /// In a sort by value, the items whose values are not in memory: the revision of each row, and
+    /// the item's position in key order. [`RangeCursor::step`](super::RangeCursor::step) never
+    /// reads the database, so these items are compared only in [`Selection::finish`].
     unread: Vec<(RevKey, usize)>,
 }
 
@@ -55,15 +58,17 @@ impl Selection {
         !self.unread.is_empty() || self.kept.iter().any(|candidate| candidate.item.is_stored())
     }
 
-    /// Compares the unread values one at a time, and returns the selected items in sort order.
+    /// Returns the selected items in sort order. In a sort by value, first reads the values that
+    /// are not in memory, one at a time, and keeps those that sort among the first.
     pub(super) fn finish(mut self, loader: &Loader<'_>) -> Result<Vec<Item>, Interrupted> {
         // The database stores rows in revision order. Reading them in that order lets rows on the
         // same page share one disk read.
         let mut unread = std::mem::take(&mut self.unread);
         unread.sort_unstable();
 
-        // At worst, the selection holds the `limit + 1` largest values at the same time. So the
-        // reservation follows the sum of their sizes, which `largest` tracks.
+        // `kept` holds at most `limit + 1` values at a time, and in the worst case they are the
+        // largest values. So memory is reserved for the `limit + 1` largest sizes read so far,
+        // which are in `largest`. When a size displaces a smaller one, the difference is reserved.
         let mut largest = BinaryHeap::new();
         let mut room = Room::Now;
         for (revision, position) in unread {
@@ -113,7 +118,8 @@ impl Ord for Candidate {
             }
         };
 
-        // Ties stay in ascending key order even in a descending sort, as without a selection.
+        // Ties stay in ascending key order even in a descending sort. This matches `range::sort`,
+        // which sorts the ranges that do not use a `Selection`.
         if self.descending { order.reverse() } else { order }.then(by_key)
     }
 }
