@@ -54,7 +54,8 @@ impl Alarms {
         self.raised.range((kind, 0)..=(kind, u64::MAX)).next().is_some()
     }
 
-    /// Executes an alarm request. Returns the alarms for the response, and the changed rows.
+    /// Lists, raises or disarms alarms, as the request says. Returns the alarms that the response
+    /// must list, and the writes to the bucket `alarm`.
     pub(crate) fn apply(&mut self, request: &AlarmRequest) -> (Vec<AlarmMember>, Vec<Op>) {
         let member = AlarmMember { member_id: request.member_id, alarm: request.alarm };
         let entry = (request.alarm, request.member_id);
@@ -95,8 +96,8 @@ impl Alarms {
 
         self.check_corrupt()?;
 
-        // Transactions that only read or delete cost nothing. They must pass, so that clients can
-        // free space.
+        // A transaction that only reads or deletes has a cost of 0. A NOSPACE alarm must not block
+        // it, so that clients can free space.
         if self.is_raised(AlarmType::Nospace) && cost() > 0 {
             return Err(EtcdError::NoSpace);
         }

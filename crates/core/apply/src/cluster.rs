@@ -28,8 +28,8 @@ pub(crate) const DOWNGRADE_KEY: &[u8] = b"downgrade";
 /// Whether a log entry is new, or is replayed after a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// The entry is replayed. Its index is not above the consistent index, so its v3 changes are
-    /// already in the database.
+    /// The entry was already applied before the restart. Its index is not above the consistent
+    /// index, so its v3 changes are in the database and must not be made a second time.
     Replay,
     /// The entry is new: its index is above the consistent index, so the database does not contain
     /// its changes.
@@ -58,12 +58,14 @@ pub(crate) struct Cluster {
     pub(crate) lowered_from: Option<ClusterVersion>,
 }
 
-/// The membership as of the last replayed entry.
+/// A second copy of the membership, which exists only while log entries are replayed after a
+/// restart. The copy follows the replayed entries, so that each replayed configuration change is
+/// validated against the members at its position in the log.
 #[derive(Debug)]
 pub(crate) struct Replay {
     pub(crate) members: Membership,
-    /// The member rows that were read from the database, if they cannot be trusted. At the end of
-    /// the replay, they are replaced with the replayed membership.
+    /// The member rows of the database, if a release that can leave wrong rows may have written
+    /// them. At the end of the replay, the stored rows are corrected to match `members`.
     pub(crate) distrusted_rows: Option<MemberRows>,
 }
 
@@ -76,8 +78,9 @@ impl Cluster {
         Self { members, replay, downgrade, lowered_from: None }
     }
 
-    /// Returns the most recent membership that can be trusted: the replayed membership while the
-    /// member rows are being rebuilt, and otherwise the membership at the consistent index.
+    /// Returns the most recent membership that can be trusted. Normally this is the membership
+    /// stored in the database. While [`Cluster::is_rebuilding`] is true, it is the membership as
+    /// of the last replayed log entry.
     pub(crate) fn members(&self) -> &Membership {
         match &self.replay {
             Some(Replay { members, distrusted_rows: Some(_) }) => members,
@@ -85,7 +88,9 @@ impl Cluster {
         }
     }
 
-    /// Whether [`Cluster::members`] follows the replay instead of the database.
+    /// Whether the membership is being rebuilt by replaying the log after a restart. That is
+    /// necessary if the member rows of the database may be wrong, as some releases of etcd 3.5
+    /// leave them.
     pub(crate) fn is_rebuilding(&self) -> bool {
         self.replay.as_ref().is_some_and(|replay| replay.distrusted_rows.is_some())
     }
@@ -96,13 +101,13 @@ impl Cluster {
         self.members.version
     }
 
-    /// Returns the row with the downgrade info.
+    /// Returns the stored JSON that says whether a downgrade is in progress, and to which version.
     pub(crate) fn downgrade(&self) -> Option<&Bytes> {
         self.downgrade.as_ref()
     }
 
-    /// Returns the membership to which an entry is applied: the replayed one for a replayed entry,
-    /// and the current one for a new entry.
+    /// Returns the membership to which an entry is applied. An entry that is replayed after a
+    /// restart gets the copy in [`Replay`], and a new entry gets the current membership.
     pub(crate) fn at(&self, stage: Stage) -> &Membership {
         match (&self.replay, stage) {
             (Some(replay), Stage::Replay) => &replay.members,
@@ -130,8 +135,8 @@ impl Cluster {
     ) -> Result<Effect, String> {
         let members = self.at_mut(stage);
         if members.removed.contains(&id) {
-            // The member was removed before this entry with its name was applied. etcd ignores such
-            // entries too.
+            // A member can be removed after it has proposed its name and URLs, but before that
+            // entry is applied. The entry is then ignored, as in Go etcd.
             return Ok(Effect::default());
         }
 
@@ -152,8 +157,9 @@ impl Cluster {
         version: ClusterVersion,
         server: ClusterVersion,
     ) -> Result<Effect, FatalError> {
-        // A replayed entry may set a version that a later downgrade has lowered again. The version
-        // in the database was checked when the state machine was restored.
+        // Only a new entry is checked against this server's version. An entry that is replayed
+        // after a restart may set a higher version, which a later downgrade has lowered again.
+        // `Machine::restore` has already checked the version that is stored in the database.
         if stage == Stage::New {
             check_version(version, server)?;
         }
@@ -170,12 +176,16 @@ impl Cluster {
         }
 
         let mut local = vec![Local::ClusterVersionSet(version)];
-        // Until now, the log could get v2 requests, at which Go's 3.6 or 3.7 stops.
+        // Up to cluster version 3.5, the log can receive v2 requests. Go etcd 3.6 stops when it
+        // applies a v2 write, and 3.7 at any v2 request. If one of those releases is started on
+        // this member's data, it must not replay the old entries, so a raft snapshot is requested.
         if before.is_some_and(ClusterVersion::has_v2) && !version.has_v2() {
             local.push(Local::LogOutdated);
         }
 
-        // The older release would stop at the entry that set the higher version.
+        // A downgrade lowers the version so that an older release can be started on this member's
+        // data. The older release would stop if it replayed the earlier entry that set the higher
+        // version, so a raft snapshot is requested.
         if let Some(before) = before
             && before > version
         {
@@ -212,16 +222,17 @@ impl Cluster {
         Effect { ops, ..Effect::default() }
     }
 
-    /// Ends the replay. If the member rows of the database could not be trusted, the replayed
-    /// membership replaces them. Returns the rows that must be rewritten.
+    /// Ends the replay of log entries that follows a restart. If the member rows of the database
+    /// could not be trusted, the membership computed by the replay becomes the current membership.
+    /// Returns the writes that correct the stored rows.
     pub(crate) fn finish_replay(&mut self) -> Vec<Op> {
         let Some(Replay { members, distrusted_rows }) = self.replay.take() else {
             return Vec::new();
         };
         let Some(rows) = distrusted_rows else { return Vec::new() };
 
-        // Only the member rows are distrusted. The version row is up to date, so the replayed
-        // version is needed only if that row is missing.
+        // The row with the cluster version is up to date even if the member rows are wrong. So the
+        // version found by the replay is used only if the database has no version row.
         let known_version = self.members.version;
         let version = known_version.or(members.version);
 
@@ -248,7 +259,8 @@ impl Cluster {
         }
     }
 
-    /// Removes the results that a replayed entry must not produce a second time.
+    /// Combines the results of an entry into an [`Effect`]. For an entry that is replayed after a
+    /// restart, it omits the row changes, and the local actions that must not be repeated.
     fn effect(&self, stage: Stage, ops: Vec<Op>, v2: Vec<V2Write>, local: Vec<Local>) -> Effect {
         match stage {
             Stage::New => Effect { ops, v2, local },

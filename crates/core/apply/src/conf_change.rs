@@ -46,8 +46,9 @@ impl Machine {
         let change = ConfChange::decode(entry.data.clone())
             .map_err(|error| bad_entry(entry, &error.to_string()))?;
 
-        // A replayed change must get the same decision as the first time. So it is validated
-        // against the members at its position in the log, not against those of the database.
+        // After a restart, changes that are already in the database are replayed, and each must get
+        // the same decision as the first time. So a change is validated against the members at its
+        // position in the log, not against the possibly newer members in the database.
         let outcome = self.cluster.at(stage).validate(&change);
         if outcome == Err(MembershipError::BadContext) {
             // A malformed change stops this member instead of being refused. Go etcd stops here
@@ -85,7 +86,8 @@ impl Machine {
             Ok(change) => {
                 let effect = self.cluster.change(stage, &change, self.settings.local);
                 self.add_cluster_results(effect, &mut applied);
-                // A replayed entry must not overwrite the row with an older configuration.
+                // An entry that is replayed after a restart must not write `meta/confState`,
+                // because the database may already hold a newer raft configuration.
                 if stage == Stage::New {
                     let row = conf_state_to_json(conf_state);
                     applied.ops.push(Op::put(Bucket::Meta, CONF_STATE, row));

@@ -103,8 +103,9 @@ pub struct SnapshotBase {
     pub term: Term,
     /// The v2 tree in the snapshot; `None` if there is no snapshot, or if etcd 3.8 wrote it.
     pub v2: Option<v2store::Store>,
-    /// The raft configuration of the snapshot. It comes from the record in the WAL, or if that has
-    /// none, from the `.snap` file. It is empty when there is no snapshot.
+    /// The raft configuration of the snapshot. It comes from the snapshot's record in the WAL, or
+    /// from the `.snap` file if the record has no configuration. It is empty when there is no
+    /// snapshot.
     pub conf_state: raftpb::ConfState,
 }
 
@@ -124,7 +125,8 @@ impl SnapshotBase {
     }
 }
 
-/// What a restore returns in addition to the state machine.
+/// The work that [`crate::Machine::restore`] leaves to its caller: messages to log, rows to write,
+/// and a compaction to resume.
 #[derive(Debug, Default)]
 pub struct Restored {
     /// Messages about the restore for the operator, one line each.
@@ -157,7 +159,7 @@ pub struct Applied {
     /// Rows changed by the entry. They must be written together with the result of
     /// [`crate::Machine::meta_ops`] for the same entry.
     pub ops: Vec<Op>,
-    /// Changes of v3 keys. All of them have the revision in the field `revision`.
+    /// The changes of v3 keys, for watchers. All of them were made at [`Applied::revision`].
     pub events: Vec<mvcc::Event>,
     /// Number of keys that were deleted with their lease.
     pub revoked_keys: u64,
@@ -196,8 +198,8 @@ pub enum Response {
     DeleteRange(DeleteReply),
     /// Response to a transaction.
     Txn(TxnReply),
-    /// One of the four responses above, without its key-value pairs. The member that serves the
-    /// client must still read the pairs.
+    /// A response to a range, put, delete or transaction that still lacks its key-value pairs.
+    /// The member that serves the client must read the pairs before it sends the response.
     Unread(Box<UnreadReply>),
     /// Response to a compaction. The compacted rows are deleted later.
     Compaction,
@@ -214,7 +216,8 @@ pub enum Response {
     LeaseCheckpoint,
     /// Response to an alarm request: the alarms that were listed, raised or disarmed.
     Alarm(Vec<AlarmMember>),
-    /// Response to a login: the index of its entry, which is a part of the token.
+    /// Response to a login. It holds the log index of the login's entry, which becomes part of the
+    /// client's auth token.
     LoggedIn(LogIndex),
     /// Response without any fields.
     Empty,
@@ -238,7 +241,7 @@ pub enum Local {
     /// A compaction up to this revision was accepted. The compacted rows may be deleted after the
     /// rows of this entry are durable in the database.
     CompactionScheduled(Revision),
-    /// A lease was granted. If this member is the leader, it starts the deadline of the lease.
+    /// A lease was granted. If this member is the leader, it starts counting down the lease's TTL.
     LeaseGranted {
         /// ID of the lease.
         id: LeaseId,
@@ -247,20 +250,22 @@ pub enum Local {
     },
     /// A lease was revoked.
     LeaseRevoked(LeaseId),
-    /// The checkpoint of a lease was written or cleared.
+    /// The checkpoint of a lease (its remaining time, as recorded in the log) was set or cleared.
     LeaseCheckpointed {
         /// The lease.
         id: LeaseId,
         /// Its remaining time; 0 clears the checkpoint.
         remaining_seconds: i64,
     },
-    /// An empty entry was applied, such as the one with which a leader begins its term. All entries
-    /// of earlier terms are applied by then, so a new leader can start the deadlines of the leases.
+    /// An empty entry was applied. A new leader appends an empty entry at the start of its term.
+    /// Once it has applied that entry, it has applied all entries of earlier terms and knows all
+    /// leases, so it can start counting down their TTLs.
     FirstEntryOfTerm,
     /// The cluster version was set.
     ClusterVersionSet(ClusterVersion),
-    /// The log may have earlier entries at which the release of the new cluster version would stop.
-    /// The member must take a raft snapshot soon, so that this release does not replay them.
+    /// The cluster version has changed, and the etcd release of the new version would stop if it
+    /// replayed certain earlier log entries. For example, etcd 3.7 stops at a v2 request. The
+    /// member must take a raft snapshot soon, so that a restart no longer replays those entries.
     LogOutdated,
     /// The set of alarms changed.
     AlarmsChanged,
@@ -299,8 +304,9 @@ pub struct Frozen {
     pub term: Term,
     /// Revision of the key-value store.
     pub revision: Revision,
-    /// The positions at which the log skipped terms. The receiver of a snapshot uses them to check
-    /// that the snapshot continues the receiver's own log.
+    /// The indexes at which the term in the log rises by more than one. They help to identify a log
+    /// whose entries are compacted: the receiver of a snapshot uses them to check that the snapshot
+    /// continues the receiver's own log.
     pub term_jumps: types::TermJumps,
     /// The v2 tree, which also contains the members.
     pub v2: v2store::Store,

@@ -3,7 +3,7 @@
 //! Owns:       [`RequestKind`].
 //! Uses:       `proto`.
 //! Never:      influences how an entry is applied.
-//! Invariants: the number of a kind is its index in [`RequestKind::ALL`].
+//! Invariants: the discriminant of a kind is its index in [`RequestKind::ALL`].
 //! Source:     etcd's `applierV3backend.Apply` and `applyV2Request`.
 
 use proto::v2_request::V2Request;

@@ -79,7 +79,8 @@ impl Machine {
             return Ok(Err(error));
         }
 
-        // As with a put, exceeding the quota changes only the reply.
+        // As in `put_entry`, a transaction that exceeds this member's quota still takes effect, so
+        // that all members keep the same data. Only its reply is an error.
         let over_quota = self.is_over_quota(cost);
         let leases = &self.leases;
         let outcome = self.kv.txn(request, &|id: LeaseId| leases.read().exists(id), history)?;
@@ -90,11 +91,12 @@ impl Machine {
         }))
     }
 
-    /// Checks a transaction without applying it. `chosen` are the operations that it would run.
+    /// Checks whether a transaction would be refused, without applying it. The caller has already
+    /// evaluated the compares, and passes the operations that would run as `chosen`.
     ///
     /// # Errors
     ///
-    /// The error that the transaction would get now, apart from its permissions.
+    /// The error that applying the transaction would produce now. Permissions are not checked.
     pub fn check_txn(&self, request: &TxnRequest, chosen: &[RequestOp]) -> Result<(), EtcdError> {
         self.alarms.check_write(|| txn_cost(request))?;
         self.kv.check_operations(chosen, &|id: LeaseId| self.leases.read().exists(id))
@@ -126,8 +128,8 @@ impl Machine {
         for (key, old, new) in attach {
             let mut leases = self.leases.write();
             leases.detach(old, &key);
-            // Only the bytes of the key are copied. A slice would keep the whole key-value pair in
-            // memory as long as the lease exists.
+            // `key` shares its buffer with the value. The lease gets a copy of the key, because the
+            // shared buffer would keep the value in memory for as long as the key is attached.
             leases.attach(new, Bytes::copy_from_slice(&key));
         }
 

@@ -24,14 +24,16 @@ use crate::request::Request;
 #[derive(Debug)]
 #[must_use]
 pub struct Continued {
-    /// The rows and events that this step adds to those of the deleting entry.
+    /// The tombstone rows and delete events that this step produced. They belong to the revision
+    /// of the log entry that requested the delete.
     pub applied: Applied,
-    /// The position of these events among all events of the entry.
+    /// The position of this step's first event among all events of that log entry.
     pub position: usize,
 }
 
 impl Machine {
-    /// Whether a normal entry can be applied now; see [`Machine::blocking_keys`].
+    /// Whether a normal entry can be applied now. It cannot if it may put a key whose tombstone an
+    /// unfinished large delete has yet to write; see [`Machine::blocking_keys`].
     #[inline]
     #[must_use]
     pub fn can_apply(&self, entry: &Entry) -> bool {
@@ -57,16 +59,21 @@ impl Machine {
         keys
     }
 
-    /// Runs [`mvcc::Store::delete_step`]. The caller must not commit any rows while a delete is
-    /// unfinished. The commit would record the deleting entry as applied, so after a crash the
-    /// remaining tombstones would never be written.
+    /// Writes the next tombstones of the oldest unfinished large delete, or only the tombstone of
+    /// `key` if a key is given. Returns `None` if there is nothing to write. See
+    /// [`mvcc::Store::delete_step`].
+    ///
+    /// The caller must not commit any rows while a delete is unfinished. The commit would record
+    /// the deleting entry as applied, so after a crash the remaining tombstones would never be
+    /// written.
     pub fn delete_step(&mut self, key: Option<&Bytes>) -> Option<Continued> {
         let outcome = self.kv.delete_step(key)?;
         let mut applied = Applied { revision: outcome.reply.main, ..Applied::default() };
         let (first, _) = self.add_results(outcome, &mut applied);
 
-        // With its tombstone, each deleted key was detached from its lease. So after the last step,
-        // the leases have nothing left to hide.
+        // `delete_began` told the lease table to hide deleted keys that are still attached to a
+        // lease. Each step detaches the keys whose tombstones it writes, so after the last step no
+        // key needs to be hidden.
         if self.kv.unfinished_delete().is_none() {
             self.leases.write().stop_hiding();
         }
@@ -74,7 +81,8 @@ impl Machine {
         Some(Continued { applied, position: usize::try_from(first.sub).unwrap_or(usize::MAX) })
     }
 
-    /// Called after an entry has started an incremental delete.
+    /// Records that the entry just applied has deleted many keys, and has left their tombstones to
+    /// later calls of [`Machine::delete_step`].
     #[cold]
     pub(crate) fn delete_began(&mut self, applied: &mut Applied) {
         let revision = self.kv.current_revision();

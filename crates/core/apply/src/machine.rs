@@ -48,17 +48,17 @@ pub struct Machine {
     pub(crate) cluster: Cluster,
     pub(crate) conf_state: ConfState,
     pub(crate) v2: v2store::Store,
-    /// The history of v2 events in the database.
+    /// Tracks which past v2 events are stored in the database.
     pub(crate) v2_events: v2store::EventLog,
     pub(crate) authors: authors::Log,
-    /// The last entry that was passed to the state machine. During a replay, this is the last
-    /// replayed entry.
+    /// The last entry that was passed to the state machine. After a restart, it starts at the raft
+    /// snapshot, and catches up with `consistent` as the log is replayed.
     pub(crate) applied: Position,
-    /// The last entry whose v3 changes are in the state. During a replay, it is ahead of the last
-    /// replayed entry.
+    /// The last entry whose v3 changes are in the state (etcd's consistent index). After a restart,
+    /// it comes from the database, so it can be ahead of `applied`.
     pub(crate) consistent: Position,
-    /// The last entry whose v2 changes are in the state. During a replay, it may be ahead of the
-    /// last replayed entry.
+    /// The last entry whose changes are in the v2 tree. After a restart, it equals `consistent` if
+    /// the tree was read from the database, and `applied` if the tree is rebuilt from the log.
     pub(crate) v2_applied: Position,
     pub(crate) term_jumps: TermJumps,
     pub(crate) storage_bytes: i64,
@@ -105,15 +105,17 @@ impl Machine {
                 let revision_before = self.kv.current_revision();
                 let reply = self.apply_v3(stage, entry, &request, history, &mut applied)?;
 
-                // Stamps are stored by revision, so an entry that changes no key gets no stamp.
+                // The time and author of a change (its *stamp*) are stored under the revision. An
+                // entry that changes no key creates no revision, so it gets no stamp.
                 if self.settings.records_authors && self.kv.current_revision() != revision_before {
                     self.stamp_revision(entry, identity(&request).name, &mut applied);
                 }
                 applied.reply = Some(Reply::V3(reply));
 
-                // A large delete leaves its tombstones to later steps (decision 0051). If this
-                // entry began such a delete, the revision that it created is unfinished. The first
-                // test is only a shortcut for the usual case, in which no delete is unfinished.
+                // A delete of many keys takes effect at once, but `delete_step` writes its
+                // tombstones later (decision 0051). This entry began a large delete if its revision
+                // still lacks tombstones. Checking `unfinished_delete` first is only a shortcut
+                // for the usual case, in which no large delete is in progress.
                 let began_large_delete = self.kv.unfinished_delete().is_some()
                     && self.kv.is_unfinished(revision_before + 1);
                 if began_large_delete {
@@ -126,9 +128,14 @@ impl Machine {
         Ok(applied)
     }
 
-    /// Returns the rows that must be part of every commit to the database: the index and term of
-    /// the last entry in the database, the position of the v2 rows, the state of the v2 history,
-    /// the cluster version before the last downgrade, the term jumps, and the newest stamps.
+    /// Returns the rows that must be part of every commit to the database:
+    ///
+    /// - the index and term of the last entry in the database;
+    /// - the last entry in the rows of the v2 tree ([`V2Position`]);
+    /// - the state of the stored history of v2 events;
+    /// - the cluster version before the last downgrade;
+    /// - the indexes at which the log skips terms ([`TermJumps`]);
+    /// - the times and authors of the newest changes.
     #[must_use]
     pub fn meta_ops(&self) -> Vec<Op> {
         let v2 = V2Position {
@@ -150,7 +157,8 @@ impl Machine {
     }
 
     /// Returns a copy of the state for a `.snap` file or for a snapshot sent to a peer. Returns
-    /// `None` during a replay, because the parts of the state then belong to different log indexes.
+    /// `None` while the log is replayed after a restart: the key-value store is then already at a
+    /// later log index than, for example, raft's configuration.
     #[must_use]
     pub fn freeze(&self) -> Option<Frozen> {
         if self.is_replaying() {
@@ -221,8 +229,8 @@ impl Machine {
         &self.v2
     }
 
-    /// Returns the limits of the v2 history in the database, and the range of events that it
-    /// contains.
+    /// Returns the record of which past v2 events the database stores, and of the limits on how
+    /// many it may store.
     #[must_use]
     pub fn v2_events(&self) -> &v2store::EventLog {
         &self.v2_events
@@ -234,8 +242,9 @@ impl Machine {
         self.v2.observe_time(now_unix_ns);
     }
 
-    /// Returns the members. While the member rows are being rebuilt after a restart, these are the
-    /// members as of the last replayed entry.
+    /// Returns the members. If the member rows of the database could not be trusted at a restart,
+    /// the membership is rebuilt by replaying the log. Until that replay ends, the result is the
+    /// membership as of the last replayed entry.
     #[must_use]
     pub fn membership(&self) -> &membership::Membership {
         self.cluster.members()
@@ -259,8 +268,8 @@ impl Machine {
         &self.conf_state
     }
 
-    /// Returns the index of the last entry that was passed to the state machine, including replayed
-    /// entries.
+    /// Returns the index of the last entry that was passed to the state machine. While the log is
+    /// replayed after a restart, this index is below [`Machine::consistent_index`].
     #[must_use]
     pub fn applied_index(&self) -> LogIndex {
         self.applied.index
@@ -363,9 +372,10 @@ impl Machine {
         }
         self.applied = position;
 
-        // During a replay, the database is ahead of the entry, and its positions must not move
-        // back. Equal indexes are included because Go etcd 3.4 stores no term in the database: the
-        // last replayed entry has the index of the database, and supplies the missing term.
+        // While the log is replayed after a restart, `consistent` and `v2_applied` can be ahead of
+        // this entry, and must not move back. They are overwritten if the index is equal, because
+        // Go etcd 3.4 stores the consistent index without its term. The replayed entry with that
+        // index supplies the missing term.
         if self.consistent.index <= position.index {
             self.consistent = position;
         }
@@ -373,7 +383,8 @@ impl Machine {
             self.v2_applied = position;
         }
 
-        // A replayed request is usually not executed again, so its reply would be wrong.
+        // Most requests are skipped when they are replayed, because the database already has their
+        // changes. The reply computed for a skipped request would be wrong, so no reply is kept.
         if stage == Stage::Replay {
             applied.reply = None;
         }
@@ -384,7 +395,8 @@ impl Machine {
         applied.revision = self.kv.current_revision();
     }
 
-    /// Returns whether the v2 changes of the next entry must still be made in the v2 tree.
+    /// Returns whether the next entry must be applied to the v2 tree. It must not be if the entry
+    /// is replayed after a restart, and the tree read from the database already has its changes.
     pub(crate) fn wants_v2(&self) -> bool {
         self.v2_applied.index <= self.applied.index
     }
@@ -425,8 +437,9 @@ impl Machine {
         }
 
         Ok(match request {
-            // Members and versions are applied during a replay too, because the replayed membership
-            // and the v2 tree may lack them.
+            // Requests about members and versions are applied even when the log is replayed after a
+            // restart. The replay has its own copy of the membership, which starts at the raft
+            // snapshot and so lacks these changes. The v2 tree may have started there too.
             Request::Cluster(request) => Ok(self.cluster_entry(stage, entry, request, applied)?),
             // The database already has the changes of all other replayed requests.
             _ if stage == Stage::Replay => Ok(Response::Empty),

@@ -1,7 +1,7 @@
 //! The database rows that record the last log entry whose changes are in the database.
 //!
-//! Owns:       `meta/consistent_index`, `meta/term`, `etchV2Meta/position`, and the *pinned* rows,
-//!             which are valid only together with that index and term.
+//! Owns:       `meta/consistent_index`, `meta/term`, `etchV2Meta/position`, and the *pinned* rows.
+//!             A pinned row is valid only while the database ends at the log entry that it names.
 //! Uses:       `types`.
 //! Never:      decides which rows are trusted; `restore` does that.
 //! Invariants: a row is read exactly as it was written, or it is refused.
@@ -27,7 +27,8 @@ pub(crate) const STORAGE_VERSION: &[u8] = b"storageVersion";
 pub(crate) const V2_POSITION: &[u8] = b"position";
 /// Key of the row with the cluster version before the last downgrade, in the bucket `etchV2Meta`.
 pub(crate) const LOWERED_FROM: &[u8] = b"loweredFrom";
-/// Key of the row with the log's term jumps, in the bucket `etchV2Meta`.
+/// Key of the row that lists the indexes at which the log skips terms ([`types::TermJumps`]), in
+/// the bucket `etchV2Meta`.
 pub(crate) const TERM_JUMPS: &[u8] = b"termJumps";
 
 /// Version number of the format of the v2 rows and of the row with their position.
@@ -45,7 +46,7 @@ pub struct V2Position {
     pub index: LogIndex,
     /// The term of the entry.
     pub term: Term,
-    /// The index of the v2 tree after the entry.
+    /// The v2 tree's own index after the entry. It counts changes of the tree, not log entries.
     pub v2_index: u64,
 }
 
@@ -61,8 +62,8 @@ impl V2Position {
         Op::put(Bucket::V2Meta, V2_POSITION, row)
     }
 
-    /// Decodes the position of the v2 rows. Returns `None` for a row in the format of another
-    /// version.
+    /// Decodes a row that [`V2Position::to_op`] produced. Returns `None` if the row has another
+    /// length or format version.
     #[must_use]
     pub fn parse(row: &[u8]) -> Option<Self> {
         if row.len() != V2_POSITION_LEN || row[0] != FORMAT {
@@ -79,8 +80,8 @@ impl V2Position {
     }
 }
 
-/// Returns the rows with positions in the log that must be part of every commit to the database:
-/// those that Go etcd reads, and the one for the v2 rows.
+/// Returns the rows that record the last log entry in the database, which every commit must
+/// include: `consistent_index` and `term`, which Go etcd reads too, and the [`V2Position`].
 pub(crate) fn meta_ops(index: LogIndex, term: Term, v2: V2Position) -> Vec<Op> {
     vec![
         v2.to_op(),
@@ -89,17 +90,18 @@ pub(crate) fn meta_ops(index: LogIndex, term: Term, v2: V2Position) -> Vec<Op> {
     ]
 }
 
-/// Returns a pinned row of `etchV2Meta`, or `None` if `value` is empty.
+/// Returns the write of a *pinned* row to the bucket `etchV2Meta`, or `None` if `value` is empty.
 ///
-/// Go etcd can write to the database without updating etch's rows, which leaves them outdated. To
-/// detect that, a pinned row begins with the index and term of `last`, the last entry in the
-/// database, and is ignored if they do not match. So the row must be part of every commit.
+/// If Go etcd runs on this database for a while, it applies entries without updating etch's own
+/// rows, which leaves those rows outdated. To detect an outdated value, a pinned row begins with
+/// the index and term of `last`, the last entry in the database. [`read_pinned`] ignores the row if
+/// the database ends at another entry, so the row must be rewritten with every commit.
 pub(crate) fn pinned_op(key: &'static [u8], last: Position, value: &[u8]) -> Option<Op> {
     (!value.is_empty()).then(|| Op::put(Bucket::V2Meta, key, [&pin(last), value].concat()))
 }
 
-/// Returns the value of a pinned row. The value is empty if the row is missing, or was written at a
-/// position other than `last`.
+/// Returns the value of a row that [`pinned_op`] wrote. The result is empty if the row is missing,
+/// or if it is outdated: it was written when the database ended at an entry other than `last`.
 pub(crate) fn read_pinned(
     source: &dyn Source,
     key: &[u8],
@@ -109,7 +111,7 @@ pub(crate) fn read_pinned(
     Ok(row.strip_prefix(&*pin(last)).unwrap_or_default().to_vec())
 }
 
-/// Returns the prefix that ties the value of a pinned row to a position.
+/// Encodes the index and term with which [`pinned_op`] prefixes a value.
 fn pin(last: Position) -> Vec<u8> {
     [last.index.0, last.term.0].map(u64::to_be_bytes).concat()
 }

@@ -11,7 +11,8 @@ use types::{EtcdError, LeaseId};
 
 use crate::kind::RequestKind;
 
-/// The one request among the many optional fields of an `InternalRaftRequest`.
+/// The request in a v3 log entry. An `InternalRaftRequest` has an optional field for each kind of
+/// request; this enum holds the field that is set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Request<'a> {
     Range(&'a pb::RangeRequest),
@@ -26,12 +27,14 @@ pub(crate) enum Request<'a> {
     Authenticate(&'a pb::InternalAuthenticateRequest),
     Auth(Change<'a>),
     Cluster(ClusterRequest<'a>),
-    /// A read that a Go member sent through the log. Only that member needs the result.
+    /// A request that changes nothing, such as a read of users or roles that a member running Go
+    /// etcd sent through the log. Only the proposing member needs the result.
     NoEffect,
     Unknown,
 }
 
-/// A request about members or versions. Unlike other requests, it is also applied during a replay.
+/// A request about members or versions. Unlike other v3 requests, it is applied again when the log
+/// is replayed after a restart, even if the database already has its changes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ClusterRequest<'a> {
     Version(&'a membershippb::ClusterVersionSetRequest),
@@ -154,9 +157,10 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Checks permissions at apply time. All members must refuse the same writes, so exactly those
-    /// writes are checked that Go etcd checks here. The others, such as compactions and lease
-    /// grants, are authorized only by the member that proposes them.
+    /// Checks the user's permissions when the entry is applied. Members that run etch and members
+    /// that run Go etcd must refuse the same writes, or their data would diverge. So this method
+    /// checks exactly the writes that Go etcd checks when it applies an entry. Other requests, such
+    /// as compactions and lease grants, are authorized only by the member that proposes them.
     pub(crate) fn authorize(self, may: &Authorizer<'_>) -> Result<(), EtcdError> {
         match self {
             Self::Range(range) => may.read(&range.key, &range.range_end),

@@ -72,9 +72,9 @@ impl Machine {
 
         let (kv, leases) = restore_kv(source, &settings, &mut restored)?;
 
-        // Go etcd does not update the v2 rows, so they may be outdated. They are checked before the
-        // members are read: current v2 rows prove that etch wrote the database last, and then the
-        // member rows can be trusted too.
+        // Only etch stores the v2 tree in database rows. If Go etcd has run on this database since,
+        // those rows are outdated. They are checked before the members are read: up-to-date v2 rows
+        // prove that etch wrote the database last, so the member rows can be trusted too.
         let replay_from = Position { index: base.index, term: base.term };
         let stored = v2::restore_stored_tree(source, &settings, consistent, &base, &mut restored)?;
         let trust = Trust { consistent, v2: stored.is_some() };
@@ -84,7 +84,8 @@ impl Machine {
         cluster.lowered_from =
             membership::ClusterVersion::parse(&String::from_utf8_lossy(&lowered_from));
 
-        // Without trusted v2 rows, the tree starts from the snapshot and the replay completes it.
+        // If the v2 tree could not be read from the database, it starts as the tree in the raft
+        // snapshot. Replaying the log entries after the snapshot brings it up to date.
         let SnapshotBase { v2: base_tree, conf_state, .. } = base;
         let StoredTree { tree: v2, events: v2_events } = match stored {
             Some(stored) => stored,
@@ -125,13 +126,15 @@ impl Machine {
 
     /// Finishes a restore with the checks that need all parts of the state.
     fn complete(&mut self, source: &dyn Source, restored: &mut Restored) -> Result<(), FatalError> {
-        // If there are entries to replay, `Machine::finish` ends the replay at the last of them.
+        // If the database is ahead of the raft snapshot, the log entries in between must be
+        // replayed first. `Machine::finish` completes the state after the last of those entries.
         if self.is_replaying() {
             return Ok(());
         }
 
-        // The database ends exactly at the snapshot. The position is taken from the snapshot,
-        // because a database written by Go etcd 3.4 lacks the term.
+        // The database and the raft snapshot end at the same log entry. Its index and term are
+        // taken from the snapshot (`self.applied`), because Go etcd 3.4 stores no term in the
+        // database.
         self.consistent = self.applied;
         self.v2_applied = self.applied;
         restored.ops.append(&mut self.cluster.finish_replay());
@@ -141,8 +144,8 @@ impl Machine {
                 conf_state_from_json(&row).is_ok_and(|found| found == self.conf_state);
             let has_snapshot = self.consistent.index > LogIndex(0);
             if !matches_snapshot && has_snapshot {
-                // The row with raft's configuration is outdated after a restore with Go etcd. The
-                // snapshot has the correct configuration.
+                // When Go etcd restores a backup as a new cluster, it leaves the old voters in this
+                // row. The raft snapshot has the correct configuration.
                 restored.notes.push(
                     "meta/confState differs from the raft snapshot; using the snapshot".to_owned(),
                 );
@@ -168,7 +171,8 @@ pub(crate) fn restore_auth(
     Ok(store)
 }
 
-/// Returns the term jumps up to the last entry in a database.
+/// Returns the indexes at which the log skips terms, as a database has recorded them up to its
+/// last entry. The list is empty if the record is missing or outdated.
 ///
 /// # Errors
 /// The database cannot be read.
@@ -273,7 +277,10 @@ fn restore_leases(source: &dyn Source, settings: &Settings) -> Result<lease::Tab
 
         // As in Go etcd, a stored TTL is raised if it is below the current minimum, which grows
         // with the election timeout.
-        // Go stores a hidden checkpoint like any other, and may have renewed the lease since.
+        //
+        // A negative remaining TTL is a checkpoint that etch wrote into the log in a form that Go
+        // ignores (decision 0010). Go may still store the number in this row, and may have renewed
+        // the lease since without clearing it. So a negative value counts as no checkpoint.
         leases.restore(LeaseId(lease.id), lease.ttl.max(ttl_min), lease.remaining_ttl.max(0));
         Ok(())
     })?;
@@ -309,9 +316,9 @@ fn restore_cluster(
         check_version(version, settings.server_version)?;
     }
 
-    // etcd 3.5.0 to 3.5.19 can leave wrong member rows. The rows are correct if etch wrote the
-    // database last, which trusted v2 rows prove, or if it has a storage version, which etcd writes
-    // since 3.6.
+    // etcd 3.5.0 to 3.5.19 can leave wrong member rows, so the rows are trusted only if another
+    // release wrote the database last. Up-to-date v2 rows prove that it was etch. A row with the
+    // storage version proves that it was etcd 3.6 or later.
     let is_from_etch = trust.v2;
     let is_from_3_6_or_later =
         || source.get(Bucket::Meta, STORAGE_VERSION).map(|row| row.is_some());
@@ -323,8 +330,9 @@ fn restore_cluster(
         return Ok(Cluster::new(members, None, downgrade));
     }
 
-    // Replayed configuration changes are validated against the members at their position in the
-    // log. So the replay has its own membership, which starts at the snapshot.
+    // The log entries after the raft snapshot will be replayed. Each configuration change among
+    // them must be validated against the members at its position in the log. So the replay gets its
+    // own copy of the membership, which starts with the members in the snapshot.
     let replay = match members_at(base, settings)? {
         Some(replay_members) => Replay {
             members: replay_members,

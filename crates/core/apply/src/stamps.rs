@@ -16,14 +16,15 @@ use crate::machine::Machine;
 const NANOS_PER_MILLI: i64 = 1_000_000;
 
 impl Machine {
-    /// Returns the newest stamps, which may not be in the database yet.
+    /// Returns the times and authors of the newest changes, which may not be in the database yet.
     #[must_use]
     pub fn authors(&self) -> &authors::Log {
         &self.authors
     }
 
-    /// Records the stamp of the revision that the entry created. Entries from Go etcd carry no
-    /// stamp. For them, only the `user` from the request header is recorded, if there is one.
+    /// Records the time and author (the *stamp*) of the revision that the entry created. An entry
+    /// proposed by Go etcd carries no stamp. In that case only `user`, the name in the request
+    /// header, is recorded, unless the name is empty.
     pub(crate) fn stamp_revision(&mut self, entry: &Entry, user: &str, applied: &mut Applied) {
         let revision = self.kv.current_revision().0.cast_unsigned();
         let mut author = Vec::new();
@@ -42,8 +43,9 @@ impl Machine {
         }
     }
 
-    /// Records the stamp of the v2 events that the entry produced. A SYNC request, which removes
-    /// expired keys, carries a time even if Go etcd proposed it.
+    /// Records the time and author of the v2 events that the entry produced. A SYNC request, which
+    /// removes expired keys, has its own time field. So its events get a time even if Go etcd
+    /// proposed it.
     pub(crate) fn stamp_events(
         &mut self,
         entry: &Entry,
@@ -70,7 +72,8 @@ impl Machine {
     }
 }
 
-/// The rows of stamps in a database.
+/// An adapter through which the crate `authors` reads the times and authors of changes from a
+/// database.
 pub struct StampRows<'a>(pub &'a dyn Source);
 
 impl authors::Rows for StampRows<'_> {

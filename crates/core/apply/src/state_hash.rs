@@ -35,8 +35,9 @@ impl Hasher {
 }
 
 impl Machine {
-    /// Returns a hash of all replicated state after the last entry in the database. The result has
-    /// no meaning while the log is replayed or a delete is unfinished.
+    /// Returns a hash of all replicated state at [`Machine::consistent_index`]. The result has no
+    /// meaning while the log is replayed after a restart, or while a large delete has tombstones
+    /// left to write.
     #[must_use]
     pub fn state_hash(&self) -> u64 {
         let mut hasher = Hasher(Hasher::OFFSET);

@@ -17,8 +17,8 @@ use crate::machine::Machine;
 use crate::position::read_number;
 use crate::restore::restore_auth;
 
-/// The database limits the length of keys, so a user name is cut to this length in the key of its
-/// password revision.
+/// Maximum number of bytes of a user name that go into the key of the user's `passwordRevision/`
+/// row. Longer names are truncated, because the database limits the length of keys.
 const NAME_MAX_BYTES: usize = 32_000;
 
 /// The auth revision at which each user's password was set, by user name.
@@ -27,7 +27,7 @@ pub(crate) type PasswordRevisions = BTreeMap<Vec<u8>, u64>;
 /// The passwords of all users at one auth revision.
 pub struct Passwords {
     auth_revision: u64,
-    /// The hash and the password revision, by user name.
+    /// For each user name, the password hash and the auth revision at which the password was set.
     users: BTreeMap<Vec<u8>, (Vec<u8>, u64)>,
 }
 
@@ -49,7 +49,9 @@ impl Passwords {
         Self { auth_revision: store.revision(), users: users.collect() }
     }
 
-    /// Returns the rows of password revisions that a received snapshot lacks.
+    /// Returns the writes that add missing *password revisions* to a snapshot received from the
+    /// leader. A password revision is the auth revision at which a user's password was set; JWTs
+    /// from before that revision are rejected.
     ///
     /// Go etcd records no password revisions, so after installing its snapshot, this member would
     /// accept JWTs for old passwords. The revisions are therefore estimated by comparing each hash
@@ -65,8 +67,9 @@ impl Passwords {
                 // that predate that revision. Little is lost, because etcd refuses a JWT with an
                 // old auth revision at its next request for a key anyway.
                 Some(_) if *stored <= before.auth_revision => self.auth_revision,
-                // The user is new, or the snapshot has recorded the change. Either way, the
-                // password was set after `before`, which gives a lower bound.
+                // The user is new, or the snapshot has recorded when the password changed. In both
+                // cases the password was set after `before.auth_revision`, so the next revision is
+                // a lower bound.
                 _ => self.auth_revision.min(before.auth_revision + 1),
             };
 
@@ -77,8 +80,9 @@ impl Passwords {
 }
 
 impl Machine {
-    /// Returns the auth revision at which a user's password was set. It is an estimate, or 0, if
-    /// the change was applied by Go's etcd or etch 0.4, which do not record it.
+    /// Returns the auth revision at which a user's password was set. Go etcd and etch 0.4 do not
+    /// record this revision. If one of them applied the password change, the result is an estimate
+    /// or 0.
     #[must_use]
     pub fn password_revision(&self, name: &[u8]) -> u64 {
         self.password_revisions.get(name).copied().unwrap_or(0)
@@ -99,7 +103,8 @@ impl Machine {
         // The user may have been deleted, or auth switched off, while the login was in the log.
         self.auth.password_hash(&login.name)?;
 
-        // Go members that issue JWTs write logins without a token.
+        // A member that runs Go etcd and issues JWTs proposes logins without a simple token, so
+        // this member has no token to remember.
         if !login.simple_token.is_empty() {
             let user = login.name.clone();
             let secret = login.simple_token.clone();
@@ -134,7 +139,8 @@ impl Machine {
             applied.ops.push(self.record_password_revision(name));
         }
 
-        // A user who was just added has no old hash, and no tokens to invalidate.
+        // Deleting a user or setting a password invalidates the user's tokens. `old_hash` is `None`
+        // for a user who was just added, and who has no tokens yet.
         applied.local.push(Local::AuthChanged { logged_out: old_hash.and(user) });
         Ok(Response::Empty)
     }

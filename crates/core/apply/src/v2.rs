@@ -77,8 +77,9 @@ impl Machine {
         Ok(())
     }
 
-    /// Sets the reply to a v2 entry about members or the cluster version: the change that the entry
-    /// made in the v2 tree. An entry from a removed member changes nothing, and gets an error.
+    /// Sets the reply to a v2 PUT that publishes a member's attributes or sets the cluster version.
+    /// The reply is the event that the PUT produced in the v2 tree. Publishing the attributes of a
+    /// removed member produces no event, so the reply is then a "key not found" error.
     fn reply_mirrored(&self, request: &V2Request, applied: &mut Applied) {
         let missing = || V2Error::new(V2Code::KeyNotFound, request.path.as_str(), self.v2.index());
         let result = applied.v2_events.last().map(|event| event.as_ref().clone());
@@ -87,8 +88,9 @@ impl Machine {
     }
 }
 
-/// Writes a membership change into the v2 tree. This cannot fail in a tree that members have
-/// written. If it fails nevertheless, the tree stays unchanged on every member.
+/// Writes a change of the members or the cluster version into the v2 tree. The write cannot fail
+/// if the tree's copy of the membership is intact. If it fails nevertheless, the tree stays
+/// unchanged on every member.
 pub(crate) fn write_to(tree: &mut Store, write: &V2Write) -> v2store::Applied {
     let forever = Lifetime::default();
     let is_dir = false;
@@ -104,8 +106,8 @@ pub(crate) fn write_to(tree: &mut Store, write: &V2Write) -> v2store::Applied {
     }
 }
 
-/// Adds the events and changed rows of a v2 operation to `applied` and the events to the stored
-/// history. Returns the result for the client.
+/// Adds the events and changed rows of a v2 operation to `applied`, and appends the events to
+/// `log`, the history of v2 events in the database. Returns the result for the client.
 pub(crate) fn add_results(
     outcome: v2store::Applied,
     log: &mut EventLog,
@@ -124,8 +126,9 @@ pub(crate) fn add_results(
 /// Returns whether a v2 request is a PUT without conditions. As in Go etcd 3.4, only such requests
 /// can publish a member or set the cluster version.
 ///
-/// The caller also requires that the whole path matches. Go etcd accepts a client's key that merely
-/// contains `/0/members/<id>/attributes`, and can then crash.
+/// The caller also requires that the request's whole path is one of the reserved paths. Go etcd is
+/// less strict: it takes any client's key that merely contains `/0/members/<id>/attributes` for a
+/// member's attributes, and can then crash.
 fn is_plain_put(request: &V2Request) -> bool {
     request.method == "PUT"
         && request.prev_exist.is_none()
@@ -144,11 +147,12 @@ pub(crate) struct StoredTree {
     pub(crate) events: EventLog,
 }
 
-/// Reads the v2 tree and its history from the database.
+/// Reads the v2 tree and its history of past events from the database.
 ///
-/// Returns `None` if the caller must rebuild the tree from the raft snapshot and the log. That is
-/// the case if the rows cannot be trusted, for example because they do not end at the last log
-/// entry in the database. It is also the case if the history is missing and a rebuild is possible.
+/// Returns `None` if the caller must rebuild the tree from the raft snapshot (`base`) and the log.
+/// A rebuild is needed if the tree's rows cannot be trusted, for example because they were written
+/// at an earlier log entry than the rest of the database. A rebuild is also chosen, where possible,
+/// if the event history is missing.
 pub(crate) fn restore_stored_tree(
     source: &dyn Source,
     settings: &Settings,
@@ -185,8 +189,9 @@ pub(crate) fn restore_stored_tree(
     }))
 }
 
-/// Returns the position of the v2 rows. Returns `None` if the rows belong to another cluster, or do
-/// not end at the last log entry in the database.
+/// Returns the log entry at which the rows of the v2 tree were last written. Returns `None` if the
+/// rows cannot be trusted: that entry is unknown or is not `consistent`, the last entry in the
+/// database, or the rows belong to another cluster.
 fn trusted_position(
     source: &dyn Source,
     cluster_id: ClusterId,
@@ -211,7 +216,8 @@ fn restore_tree(source: &dyn Source, position: V2Position) -> Result<Store, Fata
         .map_err(|error| bad_row(Bucket::V2, error.path.as_bytes(), error.to_string()))
 }
 
-/// The range of events in the history, the saved state of the history, and the latest events.
+/// The v2 event history as read from the database: the range of stored events, the saved operation
+/// counters and ring buffer position, and the newest events, which are kept in memory.
 type StoredHistory = (EventLog, SavedHistory, Vec<Arc<Event>>);
 
 /// Reads the v2 event history from the database. Returns `None` if it does not end at `index`, the
@@ -250,8 +256,8 @@ fn restore_history(
     Ok(is_whole.then_some((log, past, newest)))
 }
 
-/// Replaces v2 rows that are not trusted with the given v2 tree. The new rows do not include the
-/// position of the v2 rows, because every commit to the database writes that row.
+/// Adds writes to `restored` that replace the stored v2 tree, which cannot be trusted, with `tree`.
+/// The [`V2Position`] row is not among the writes, because every commit to the database writes it.
 pub(crate) fn rebuild(
     source: &dyn Source,
     settings: &Settings,
@@ -275,8 +281,8 @@ pub(crate) fn rebuild(
     start_history(source, settings, tree, restored)
 }
 
-/// Starts a new history in the database with the v2 events in memory. The events of an earlier
-/// history are deleted gradually.
+/// Starts a new history of v2 events in the database, with the events that `tree` holds in memory.
+/// If the database has rows of an earlier history, they are deleted gradually, not here.
 fn start_history(
     source: &dyn Source,
     settings: &Settings,
@@ -303,7 +309,7 @@ fn start_history(
 
     if events.bounds() != (first..index + 1) {
         // The events in memory have gaps, or do not end at the index of the v2 tree. No etcd
-        // version writes such a history, so it is not used.
+        // version produces events like these, so they are discarded and the history starts empty.
         let events = EventLog::new(limits, index, stale);
         return Ok(StoredTree { tree: tree.without_history(), events });
     }
