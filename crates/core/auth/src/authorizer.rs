@@ -12,7 +12,8 @@ use crate::store::{Account, ROOT, Store};
 pub struct Identity<'a> {
     /// Name of the user.
     pub name: &'a str,
-    /// The auth revision at which the user's credentials were valid.
+    /// The value of [`Store::revision()`] when the user's credentials were verified. If users or
+    /// roles have changed since, requests for keys fail with `AuthOldRevision`.
     pub revision: u64,
 }
 
@@ -43,8 +44,8 @@ impl<'a> Authorizer<'a> {
         }
     }
 
-    /// Requires that the client has identified itself. As in etcd, the name in a certificate
-    /// counts even if there is no such user.
+    /// Requires that the request has a user name, but not that the user exists. As in etcd, the
+    /// name in a client certificate is therefore enough, even if no user has that name.
     pub fn login(&self) -> Verdict {
         let is_missing = self.store.is_enabled && self.identity.name.is_empty();
         if is_missing { Err(EtcdError::UserEmpty) } else { Ok(()) }
@@ -55,7 +56,7 @@ impl<'a> Authorizer<'a> {
         self.role(ROOT)
     }
 
-    /// Requires this role or the role `root`.
+    /// Requires that the user has the given role or the role `root`.
     pub fn role(&self, role: &str) -> Verdict {
         if !self.store.is_enabled {
             return Ok(());
@@ -66,7 +67,7 @@ impl<'a> Authorizer<'a> {
         permit_if(account.has_role(ROOT) || account.has_role(role))
     }
 
-    /// Requires that the client is this user or has the role `root`.
+    /// Requires that the client is the user `name` or has the role `root`.
     pub fn user(&self, name: &str) -> Verdict {
         if self.identity.name == name { self.login() } else { self.root() }
     }
@@ -106,7 +107,8 @@ impl<'a> Authorizer<'a> {
 
     /// Requires the permission to write all keys of a lease.
     pub fn write_lease(&self, id: LeaseId) -> Verdict {
-        // The ID 0 means "no lease". Root may write all keys, so they need not be listed.
+        // The ID 0 means "no lease". A user with the role `root` may write every key, so the keys
+        // of the lease need not be checked one by one.
         if id == LeaseId(0) || self.root().is_ok() {
             return Ok(());
         }
@@ -121,7 +123,8 @@ impl<'a> Authorizer<'a> {
         self.root().or_else(|_| keys.try_for_each(|key| self.read(key, &[])))
     }
 
-    /// Returns the keys that the user may read and those that it may write, or `None` for all keys.
+    /// Returns `[readable, writable]`: the keys that the user may read, and the keys that the user
+    /// may write. Returns `None` if the user may access all keys.
     pub fn key_sets(&self) -> Result<Option<[&'a KeySet; 2]>, EtcdError> {
         Ok(self.limited()?.map(|account| [&account.readable, &account.writable]))
     }
@@ -134,7 +137,8 @@ impl<'a> Authorizer<'a> {
         permit_if(self.limited()?.is_none_or(|account| granted(account).covers(key, range_end)))
     }
 
-    /// Returns the user's account, or `None` if the user may access all keys.
+    /// Returns the account whose permissions limit the user's access to keys. Returns `None` if
+    /// there is no limit, because auth is off or the user has the role `root`.
     fn limited(&self) -> Result<Option<&'a Account>, EtcdError> {
         if !self.store.is_enabled {
             return Ok(None);

@@ -9,8 +9,8 @@ use types::{Bucket, EtcdError, Op};
 
 use crate::store::{ROOT, Store};
 
-/// The bcrypt cost for plaintext passwords in the log. It is a constant, so that all members store
-/// the same hash.
+/// The bcrypt cost with which a plaintext password in a log entry is hashed. Each member computes
+/// the hash itself, so the cost is a constant: all members must store the same hash.
 const CLEAR_PASSWORD_COST: u32 = 10;
 /// Maximum length of a name of a user or role, because the name is the key of a database row.
 const NAME_MAX_BYTES: usize = 32_768;
@@ -35,8 +35,9 @@ pub enum Change<'a> {
 type Rows = Result<Vec<Op>, EtcdError>;
 
 impl Store {
-    /// Makes a change and returns the changed rows. `salt` is used if the change has a plaintext
-    /// password, as etcd 3.4 writes it; it must be unique to the log entry.
+    /// Applies a change and returns the changed rows. A log entry written by etcd 3.4 contains the
+    /// plaintext password, which this method hashes with `salt`. The salt must be unique to the
+    /// log entry.
     ///
     /// # Errors
     /// etcd's error for an invalid change, such as a duplicate name or an unknown role.
@@ -176,14 +177,16 @@ impl Store {
         let mut role = self.role(&request.name)?.clone();
         let granted = &mut role.key_permission;
 
-        // Granting the same range again only changes the type of the permission. Go looks for that
-        // range only in the first permission with this start key, and adds a duplicate if the range
-        // comes later. All members must store the same permissions, so etch does the same.
+        // Granting a range that the role already has only changes the permission's type. But Go
+        // etcd compares the range only with the role's first permission that has the same start
+        // key. If a role has [a, b) followed by [a, c), granting [a, c) again adds a duplicate. All
+        // members must store the same permissions, so etch does the same.
         let first = granted.iter_mut().find(|granted| granted.key == key);
         if let Some(same) = first.filter(|first| first.range_end == range_end) {
             same.perm_type = *perm_type;
         } else {
-            // Slices would keep the buffer of the log entry in memory.
+            // The request's `key` and `range_end` point into the log entry's buffer. They are
+            // copied, so that the stored role does not keep the whole buffer in memory.
             let [key, range_end] = [key, range_end].map(|bytes| Bytes::copy_from_slice(bytes));
             let at = granted.partition_point(|granted| granted.key <= key);
             granted.insert(at, Permission { perm_type: *perm_type, key, range_end });

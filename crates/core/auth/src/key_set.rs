@@ -3,7 +3,7 @@
 use proto::authpb::Permission;
 use types::{KeyRange, RangeSet};
 
-/// The keys of some permissions.
+/// The set of keys that a list of permissions covers. A request's keys are checked against it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeySet(RangeSet);
 
@@ -22,7 +22,8 @@ impl KeySet {
         self.0.intervals()
     }
 
-    /// Whether the set contains `key` and all other keys of the range of a request.
+    /// Whether the set contains `key` and every other key up to `range_end`. As in an etcd request,
+    /// the end is exclusive, and an empty `range_end` stands for `key` alone.
     #[must_use]
     pub fn covers(&self, key: &[u8], range_end: &[u8]) -> bool {
         // An end of one zero byte stands for a range without an upper bound.

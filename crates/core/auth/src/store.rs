@@ -44,7 +44,8 @@ impl Account {
 }
 
 impl Store {
-    /// Adds a row of one of the [`BUCKETS`]. Returns `None` if the row is malformed.
+    /// Loads a database row from one of the [`BUCKETS`] into the store. Returns `None` if the row
+    /// is malformed.
     pub fn restore(&mut self, bucket: Bucket, key: &[u8], value: &[u8]) -> Option<()> {
         match (bucket, key) {
             (Bucket::Auth, ENABLED_KEY) => self.is_enabled = value == [1],
@@ -62,7 +63,8 @@ impl Store {
         Some(())
     }
 
-    /// Ends a restore. For a new database, returns the row with the first auth revision.
+    /// Completes the store after all rows were passed to [`Store::restore`]. A new database has no
+    /// auth revision yet. In that case, sets the revision to 1 and returns the row to write.
     pub fn finish_restore(&mut self) -> Option<Op> {
         (self.revision == 0).then(|| self.next_revision())
     }
@@ -157,7 +159,8 @@ impl Store {
         let row = Op::put(Bucket::AuthRoles, role.name.clone(), role.encode_to_vec());
         self.roles.insert(role.name.clone(), Arc::new(role));
 
-        // The rows of these users stay the same; only their merged permissions change.
+        // Each user's account caches the merged permissions of the user's roles, so the accounts
+        // that have this role are recomputed. Their database rows stay the same.
         for user in self.holders(&row.key) {
             self.put_user(user);
         }

@@ -39,7 +39,8 @@ impl Tokens {
         for _ in 0..CHECKS_PER_LOGIN {
             let Some(next) = self.to_check.pop_front() else { break };
             let is_valid = self.logins.get(&next).is_some_and(|login| now_ms < login.expires_ms);
-            // A full table drops valid tokens too.
+            // At `TOKENS_MAX`, a checked token is removed even if it is still valid, to make room
+            // for the new token.
             let has_room = self.logins.len() < TOKENS_MAX;
             if is_valid && has_room {
                 self.to_check.push_back(next);
