@@ -7,7 +7,8 @@ use proto::stamp::{Author, Stamp};
 pub struct Authorship {
     /// Milliseconds since 1970.
     pub unix_ms: i64,
-    /// `client`, `expiry` or `revert`.
+    /// Why the change was made: `client` for a client's request, `expiry` for an expired lease or
+    /// v2 key, or `revert` for a request that the client marked as undoing earlier changes.
     pub cause: String,
     /// The user, if there was one.
     pub user: String,

@@ -19,7 +19,8 @@ const FORMAT: u8 = 1;
 /// Bytes reserved for a new block: enough for 128 stamps of three bytes and a few authors.
 const BLOCK_CAPACITY_BYTES: usize = 512;
 
-/// What the stamps are numbered by.
+/// One of the two sequences of changes for which a time and an author (a *stamp*) are stored. A
+/// change is identified by its *number* in the sequence: a v2 index or a v3 revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Series {
     /// The indexes of the v2 tree.
@@ -29,7 +30,8 @@ pub enum Series {
 }
 
 impl Series {
-    /// Returns the key of the row with the stamp of this number.
+    /// Returns the key of the database row that holds the time and author of the change with this
+    /// revision or v2 index.
     #[must_use]
     pub fn row_key(self, number: u64) -> [u8; 9] {
         let mut key = [self as u8; 9];
@@ -37,26 +39,28 @@ impl Series {
         key
     }
 
-    /// Returns the first number of a row, if it belongs to this series.
+    /// Returns the first revision or v2 index that the row with this key covers. Returns `None` if
+    /// the key does not belong to this series.
     pub(crate) fn first_in(self, key: &[u8]) -> Option<u64> {
         let number = key.strip_prefix(&[self as u8])?.try_into().ok()?;
         Some(first_of(u64::from_be_bytes(number)))
     }
 }
 
-/// Returns the first number of the row that contains `number`.
+/// Rounds a revision or v2 index down to the first of the [`NUMBERS`] values that share its row.
 pub(crate) fn first_of(number: u64) -> u64 {
     number - number % NUMBERS
 }
 
-/// A row that is being filled.
+/// Builds the value of one database row, which holds the *stamps* (time and author) of up to
+/// [`NUMBERS`] consecutive revisions or v2 indexes.
 #[derive(Clone, Debug)]
 pub(crate) struct Block {
     pub(crate) first: u64,
     bytes: Vec<u8>,
     /// The position of each encoded author in `bytes`.
     authors: Vec<Range<usize>>,
-    /// The lowest number that may be stamped next.
+    /// The lowest revision or v2 index that [`Block::push`] still accepts.
     next: u64,
     /// The time of the last stamp.
     unix_ms: u64,
@@ -70,7 +74,8 @@ impl Block {
         Self { first, bytes, authors: Vec::new(), next: first, unix_ms: 0 }
     }
 
-    /// Builds a block from a row, with only the stamps whose numbers `keeps` accepts.
+    /// Rebuilds a block from a stored row that starts at the revision or v2 index `first`. A stamp
+    /// is copied only if `keeps` returns true for its revision or index.
     pub(crate) fn of(first: u64, row: &[u8], keeps: impl Fn(u64) -> bool) -> Self {
         let mut block = Self::new(first);
         for (number, stamp) in stamps(first, row).filter(|(number, _)| keeps(*number)) {
@@ -79,21 +84,21 @@ impl Block {
         block
     }
 
-    /// Adds the stamp for a number in this block, unless that number or a later one is already
-    /// stamped.
+    /// Appends the time and author for `number`, a revision or v2 index that this block covers.
+    /// Does nothing if the block already has a stamp for `number` or for a higher number.
     pub(crate) fn push(&mut self, number: u64, Stamp { unix_ms, author }: Stamp<'_>) {
         if number < self.next {
             return;
         }
 
-        // A stamp begins with its offset in the row and the slot of its author. A row has at most
-        // 128 stamps, so each of the two fits into a byte.
+        // An encoded stamp begins with `number - self.first` and the author's *slot*, which is the
+        // author's index in `self.authors`. A row has at most 128 stamps, so both fit into a byte.
         let known = self.authors.iter().rposition(|span| self.bytes[span.clone()] == *author);
         let slot = known.unwrap_or(self.authors.len());
         let offset = number - self.first;
         self.bytes.extend_from_slice(&[offset.to_le_bytes()[0], slot.to_le_bytes()[0]]);
 
-        // Only the first stamp of an author spells the author out.
+        // An author's bytes are stored only once per row. Later stamps refer to them by the slot.
         if known.is_none() {
             self.bytes.push(author.len().to_le_bytes()[0]);
             self.authors.push(self.bytes.len()..self.bytes.len() + author.len());
@@ -113,7 +118,8 @@ impl Block {
         &self.bytes
     }
 
-    /// Returns the change that stores this block, or deletes its row if it is empty.
+    /// Returns the database write that stores this block, or a delete of its row if the block has
+    /// no stamps.
     pub(crate) fn to_op(&self, series: Series) -> Op {
         let has_stamps = self.next > self.first;
         let value = has_stamps.then(|| Bytes::copy_from_slice(&self.bytes));
@@ -121,7 +127,8 @@ impl Block {
     }
 }
 
-/// Returns the stamps of a row in ascending order, up to the first malformed byte.
+/// Decodes a row that starts at the revision or v2 index `first`. Yields each revision or index
+/// with its time and author, in ascending order, and stops at the first malformed byte.
 pub(crate) fn stamps(first: u64, row: &[u8]) -> impl Iterator<Item = (u64, Stamp<'_>)> {
     let mut rest = row.strip_prefix(&[FORMAT]).unwrap_or_default();
     let mut authors = Vec::new();
@@ -132,7 +139,8 @@ pub(crate) fn stamps(first: u64, row: &[u8]) -> impl Iterator<Item = (u64, Stamp
         let offset = u64::from(*rest.split_off_first()?);
         let slot = *rest.split_off_first()?;
 
-        // The first unused slot introduces a new author, whose length and bytes follow.
+        // `slot` is an index into the authors decoded so far. An index just past the last of them
+        // introduces a new author, whose length and bytes follow.
         if usize::from(slot) == authors.len() {
             let length = *rest.split_off_first()?;
             authors.push(rest.split_off(..usize::from(length))?);

@@ -20,12 +20,14 @@ pub const CHANGES_MAX: usize = 1_000;
 const KEYS_MAX_BYTES: usize = 2 << 20;
 /// Values are truncated to this many bytes.
 pub const VALUE_MAX_BYTES: usize = 256;
-/// Number of keys that one step looks at.
+/// Maximum number of keys that one call of [`Selection::step`] examines.
 const STEP_KEYS: usize = 2_048;
-/// Each pass over the keys covers this many times more revisions than the previous pass.
+/// A [`Selection`] scans the keys in several passes, each for an older window of revisions. Each
+/// window is this many times as large as the previous window.
 const PASS_GROWTH: i64 = 8;
-/// After this many steps, the next pass covers all remaining revisions. Otherwise a request with
-/// few matches could read all keys of a busy range many times.
+/// Once a [`Selection`] has taken this many steps, its next pass over the keys covers all remaining
+/// revisions. Otherwise a request with few matches could scan all keys of a frequently written
+/// range many times, once for each window of revisions.
 const SHORT_STEPS_MAX: usize = 64;
 
 /// Finds the newest v3 changes that match a request. It works in steps, and the store may change
@@ -33,21 +35,24 @@ const SHORT_STEPS_MAX: usize = 64;
 ///
 /// The key index is ordered by key and not by revision, but it can skip keys that have not changed
 /// since a given revision. So the selection makes several passes over the keys until it has enough
-/// changes: first for the newest 8 revisions, then for the 64 before those, and so on.
+/// changes: first for about the newest 8 revisions, then for about 64 before those, and so on.
 pub struct Selection {
     range: KeyRange,
-    /// The last key that was looked at.
+    /// The last key that the current pass has examined; the next step continues after this key.
+    /// `None` at the start of a pass.
     reached: Option<Vec<u8>>,
     after: Revision,
-    /// The current pass covers the `pass_revisions` revisions before this position.
+    /// The exclusive upper bound of the changes that the current pass looks for. The exclusive
+    /// lower bound is `pass_revisions` revisions earlier, or `after` if that is higher.
     before: RevKey,
     pass_revisions: i64,
     steps: usize,
     limit: usize,
-    /// Each change with its key, and whether it is a delete. The oldest is on top.
+    /// The newest matching changes found so far: the revision, the key, and whether the change is a
+    /// delete. The oldest is on top of the heap, so that it is dropped first.
     newest: BinaryHeap<Reverse<(RevKey, Bytes, bool)>>,
     key_bytes: usize,
-    /// The newest change for which there was no room.
+    /// The newest change that was dropped from `newest` because the response would be too large.
     dropped: Option<RevKey>,
     compacted: Revision,
 }
@@ -87,7 +92,8 @@ impl Selection {
         }
     }
 
-    /// Examines the next keys that `may_read` allows. Returns whether more follow.
+    /// Examines a limited number of further keys, and skips those for which `may_read` returns
+    /// false. Returns whether the caller must call `step` again before [`Selection::finish`].
     pub fn step(&mut self, store: &Store, may_read: &dyn Fn(&[u8]) -> bool) -> bool {
         self.compacted = store.compacted_revision().max(Revision::ZERO);
 
@@ -96,8 +102,9 @@ impl Selection {
         let before = self.before;
         let since = Revision(before.main.0.saturating_sub(self.pass_revisions)).max(self.after);
 
-        // A change that is older than a dropped change cannot be among the newest. Returning
-        // `false` also skips the older changes of the same key.
+        // Once a change was dropped because the response is full, no older change can be part of
+        // the response. When the closure returns `false`, `visit_changes` skips the remaining,
+        // older changes of the same key.
         let mut add = |key: &[u8], at: RevKey, is_delete| {
             let is_newer_than_dropped = Some(at) > self.dropped;
             is_newer_than_dropped && may_read(key) && self.add(at, key, is_delete)
@@ -110,8 +117,8 @@ impl Selection {
         has_more_keys || self.begin_pass(since)
     }
 
-    /// Begins a pass over the revisions up to `through`. Returns `false` if no further pass is
-    /// needed.
+    /// Begins another pass over the keys, for the next older window of revisions, which ends with
+    /// the revision `through`. Returns `false` if no further pass is needed.
     fn begin_pass(&mut self, through: Revision) -> bool {
         // A dropped change means that the response is full, and further passes would find only
         // older changes.
@@ -147,7 +154,7 @@ impl Selection {
         if self.key_bytes > KEYS_MAX_BYTES { 1 } else { self.limit }
     }
 
-    /// Reads the values and the stamps of the selected changes.
+    /// Builds the response: reads the value, the time and the author of each selected change.
     ///
     /// # Errors
     /// The database cannot be read.
@@ -171,7 +178,8 @@ impl Selection {
             changes.push(change(key, number, value, stamps.stamp(number)?));
         }
 
-        // If changes were dropped, the client continues before the oldest selected change.
+        // If changes were dropped to limit the response, the client needs another page. `next`
+        // tells it to request the changes before the oldest selected change.
         let next = if self.dropped.is_some() { oldest } else { None };
         let next = next.map(|at| Place { revision: at.main.0, sub: at.sub });
         Ok(ChangesResponse { changes, next, compacted_revision: self.compacted.0 })

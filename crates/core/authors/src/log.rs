@@ -10,23 +10,26 @@ use types::{Bucket, Op};
 use crate::block::{Block, NUMBERS, Series, first_of};
 use crate::reader::Rows;
 
-/// Maximum number of expired v2 rows to delete each time a new row is started.
+/// Maximum number of rows about expired v2 events that [`Log::push_v2`] deletes each time it starts
+/// a new row.
 const SWEPT_ROWS_MAX: usize = 8;
 
-/// The rows that are still being filled. They are written with each commit, and once more when
-/// they are full.
+/// Records the time and author (the *stamp*) of new changes. One database row covers 128 revisions
+/// or v2 indexes, and this type holds the newest row for each API. A row is written with each
+/// commit while it is being filled, and once more when the next row is started.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     v2: Option<Block>,
     v3: Option<Block>,
-    /// The first number of the oldest row of the v2 series that may exist.
+    /// The first v2 index of the oldest row that may still exist. The deletion of expired rows
+    /// continues here.
     v2_oldest: Option<u64>,
 }
 
 impl Log {
-    /// Reopens the newest rows of a database at this revision and v2 index. A `v2_index` of `None`
-    /// means that the v2 tree is being rebuilt and its indexes may change, so deletions of all v2
-    /// stamps are added to `ops`.
+    /// Loads the rows that cover the database's current `revision` and `v2_index`, so that further
+    /// stamps can be appended to them. A `v2_index` of `None` means that the v2 tree is being
+    /// rebuilt and its indexes may change. Deletions of all v2 rows are then added to `ops`.
     ///
     /// # Errors
     /// The rows cannot be read.
@@ -42,7 +45,8 @@ impl Log {
         };
         let mut log = Self { v3: open(Series::V3, revision)?, ..Self::default() };
 
-        // If the v2 stamps stay valid, only their oldest row is needed: the sweep starts there.
+        // If the v2 tree is being rebuilt, this scan deletes every v2 row. Otherwise it only finds
+        // the oldest v2 row, at which `push_v2` will start to delete expired rows.
         rows.scan(&Series::V2.row_key(0), &mut |key, _| {
             let Some(first) = Series::V2.first_in(key) else { return ControlFlow::Break(()) };
             if v2_index.is_some() {
@@ -66,13 +70,15 @@ impl Log {
         open(&mut self.v3, Series::V3, revision, ops).push(revision, stamp);
     }
 
-    /// Records the stamp of a new v2 event. `oldest` is the first event that is still kept.
+    /// Records the stamp of a new v2 event. `oldest` is the index of the oldest event in the v2
+    /// event history; rows that cover only earlier events are deleted gradually.
     pub fn push_v2(&mut self, index: u64, stamp: Stamp<'_>, oldest: u64, ops: &mut Vec<Op>) {
         let is_new_row = self.v2.as_ref().is_none_or(|block| block.first != first_of(index));
         open(&mut self.v2, Series::V2, index, ops).push(index, stamp);
 
-        // The stamps expire with the event history. Each new row deletes a few expired rows, which
-        // keeps up with the new rows and bounds the work for one event.
+        // A stamp is no longer needed once its event has left the v2 event history. Whenever a row
+        // is started, a few rows of unneeded stamps are deleted. So rows can be deleted faster than
+        // they are added, while the work for one event stays bounded.
         let oldest_row = self.v2_oldest.get_or_insert(first_of(index));
         let sweeps = if is_new_row { SWEPT_ROWS_MAX } else { 0 };
         for _ in 0..sweeps {
@@ -91,8 +97,8 @@ impl Log {
     }
 }
 
-/// Returns the block for a number. If this starts a new block, the previous block's row is added to
-/// `ops`.
+/// Returns the block that covers `number`, a revision or v2 index. If `slot` holds a block for
+/// other numbers, that block's row is added to `ops`, and an empty block takes its place.
 fn open<'a>(
     slot: &'a mut Option<Block>,
     series: Series,

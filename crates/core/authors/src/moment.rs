@@ -38,13 +38,14 @@ pub fn find_moment(
         ControlFlow::Continue(())
     })?;
 
-    // The revisions between the best match and the next timestamp have no time, so any of them may
-    // have been current instead.
+    // Some revisions have no timestamp. If any lie between the best match and the next revision
+    // with a timestamp, each of them may have been current at `unix_ms` instead of the best match.
     let next_stamped = search.after_best().unwrap_or(readable.end() + 1);
     let unknown = next_stamped.saturating_sub(search.best() + 1);
 
-    // The best match has no time if it is the empty store. If unstamped revisions follow, they
-    // could all be years older than the target time, so the result is reported as unknown.
+    // The best match may be the revision of the empty store, which has no timestamp. If the
+    // revisions right after it have no timestamps either, they could all have been written years
+    // before `unix_ms`. "The store was empty" would then be wrong, so the result is unknown.
     let is_known = search.best_unix_ms() > 0 || (search.best() > 0 && unknown == 0);
     Ok(MomentResponse {
         revision: if is_known { search.best().cast_signed() } else { 0 },

@@ -9,10 +9,11 @@ use types::Op;
 use crate::block::{Block, Series, first_of};
 use crate::reader::Rows;
 
-/// Prunes stamps while a compaction scans the bucket `key` in revision order.
+/// Removes the stored time and author (the *stamp*) of each revision of which a compaction keeps
+/// no change. It follows the compaction's scan of the bucket `key`, in revision order.
 #[derive(Debug, Default)]
 pub struct Pruner {
-    /// The first revision of the next row of stamps.
+    /// The first revision of the oldest row of stamps that has not been pruned yet.
     next: u64,
     /// The revisions from `next` on that the compaction keeps, in ascending order.
     kept: VecDeque<u64>,
@@ -26,8 +27,9 @@ impl Pruner {
         }
     }
 
-    /// Returns the writes that remove the stamps of compacted revisions, in the rows that lie
-    /// entirely before the revision `passed`. [`Pruner::keep`] must already have been called for
+    /// Returns the writes that remove the stamps of compacted revisions. `passed` is the revision
+    /// that the compaction's scan has reached. A row of stamps covers 128 revisions, and is pruned
+    /// only if all of them are before `passed`. [`Pruner::keep`] must already have been called for
     /// every revision before `passed` that the compaction keeps.
     ///
     /// # Errors

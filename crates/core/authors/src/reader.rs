@@ -8,7 +8,8 @@ use proto::stamp::Stamp;
 
 use crate::block::{Series, first_of, stamps};
 
-/// Gets the key and the value of each row, until it returns `ControlFlow::Break`.
+/// The callback of [`Rows::scan`]. It receives the key and the value of each row, and ends the scan
+/// by returning `ControlFlow::Break`.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
 /// The rows of the bucket `etchAuthors` at one moment.
@@ -24,7 +25,8 @@ pub trait Rows {
     /// # Errors
     /// The database cannot be read.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
-        // The scan starts at the next higher key if the row is missing.
+        // If the row is missing, the scan starts at the next higher key, so the key of the first
+        // row must be compared with `key`.
         let mut found = None;
         self.scan(key, &mut |first, value| {
             found = (first == key).then(|| Bytes::copy_from_slice(value));
@@ -34,11 +36,12 @@ pub trait Rows {
     }
 }
 
-/// Finds the stamps of one series. It is fastest for numbers that are close to each other.
+/// Looks up the time and author (the *stamp*) of v3 revisions, or of v2 indexes. It caches the last
+/// row that it read, so it is fastest for revisions or indexes that are close to each other.
 pub struct Reader<'a> {
     rows: &'a dyn Rows,
     series: Series,
-    /// The first number and the value of the row that was read last.
+    /// The row that was read last: the first revision or v2 index that it covers, and its value.
     last: Option<(u64, Bytes)>,
 }
 
