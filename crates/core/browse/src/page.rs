@@ -10,8 +10,9 @@ use crate::view::{STEP_KEYS, Totals, View};
 
 /// A page ends once it reaches this size in bytes.
 const PAGE_BYTES: usize = 1 << 20;
-/// Number of keys read per step when listing a folder. It is small, because the keys inside a
-/// subfolder are not listed: a step that reaches a large subfolder reads the rest in vain.
+/// Number of keys that one scan of the store reads when a folder is listed. It is small, because
+/// the keys inside a subfolder are not listed: once a scan enters a large subfolder, all further
+/// keys that it reads are discarded.
 const CHILDREN_STEP_KEYS: usize = 32;
 
 /// How much a page may hold.
@@ -23,7 +24,7 @@ pub struct PageSize {
     pub with_values: bool,
 }
 
-/// Some entries, in the order of their keys.
+/// One page of a folder listing or of search results, with its entries in the order of their keys.
 #[derive(Clone, Debug, Default)]
 pub struct Page {
     /// The entries.
@@ -75,8 +76,9 @@ impl Page {
 
 impl<S: Source> View<'_, S> {
     /// Lists the keys and folders directly under `prefix`, starting at the key `from`, until the
-    /// page is full or `has_time` returns false. [`View::add_totals`] computes the totals later.
-    /// `separator` is the ASCII character that ends a folder's name.
+    /// page is full or `has_time` returns false. `separator` is the ASCII character that ends a
+    /// folder's name. The folders' key counts and sizes are left at zero; [`View::add_totals`]
+    /// fills them in.
     pub fn children(
         &self,
         prefix: &[u8],
@@ -94,8 +96,9 @@ impl<S: Source> View<'_, S> {
             for row in rows {
                 let fields = row.fields();
 
-                // Once a folder is listed, `rest` starts after it, and its other keys are skipped.
-                // A v2 directory has a row of its own, but is not its own child.
+                // Two kinds of rows are skipped. The first is a key in a subfolder that the page
+                // already lists: `rest` then starts after that subfolder. The second is the row of
+                // the v2 directory that is being listed, which is not its own child.
                 if !rest.contains(fields.key) || (fields.is_directory && fields.key == prefix) {
                     continue;
                 }
@@ -103,8 +106,9 @@ impl<S: Source> View<'_, S> {
                     return Page { next: Some(fields.key.to_vec()), ..page };
                 }
 
-                // A key with a further separator stands for the folder that contains it. The scan
-                // continues after that folder, so a large folder costs no more than one step.
+                // A key with another separator after `prefix` is listed as a subfolder: under the
+                // prefix `/app/`, the key `/app/db/host` becomes `/app/db/`. The listing continues
+                // after the subfolder, so even a large subfolder costs at most one scan.
                 let end = fields.key[prefix.len()..].iter().position(|byte| *byte == separator);
                 let entry = match end.map(|at| fields.key[..=prefix.len() + at].to_vec()) {
                     None => Entry::Row { row, found: None },
@@ -116,7 +120,8 @@ impl<S: Source> View<'_, S> {
                 page.push(entry, size);
             }
 
-            // The time is checked only after a step, so that each page makes progress.
+            // `has_time` is called only after a scan, so that each page makes progress even if the
+            // time was up from the start.
             let Some(next) = next else { return page };
             rest = rest.starting_at(&next);
             if !has_time() {
@@ -136,7 +141,8 @@ impl<S: Source> View<'_, S> {
                 *is_partial = next.is_some();
             }
 
-            // Time has run out, but the v3 store can count the keys without visiting them.
+            // Time ran out before all keys of this folder were visited. The v3 store can count keys
+            // without visiting them, so there only the size in bytes stays incomplete.
             if *is_partial {
                 totals.keys = self.count(&span).unwrap_or(totals.keys);
             }
@@ -169,7 +175,8 @@ impl<S: Source> View<'_, S> {
 
             for row in rows.drain(..) {
                 let row = if needs_values { row.with_value(self.source) } else { Some(row) };
-                // A value that is not in memory may have been removed since the scan.
+                // A value that is not in memory is read from the database, which may have removed
+                // it since the scan. The row is then skipped.
                 let Some(row) = row else { continue };
                 let fields = row.fields();
 

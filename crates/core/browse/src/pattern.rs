@@ -85,7 +85,9 @@ impl Pattern {
         self.find_in(row.key, row.value.in_memory())
     }
 
-    /// Returns `Some(None)` if the key matches, or else the position of a match in the value.
+    /// Matches the pattern against a key and its value. Returns `Some(None)` if the key matches.
+    /// Otherwise returns `Some(Some(position))` if the pattern searches values and matches at that
+    /// position in the value, and `None` if there is no match.
     #[must_use]
     pub fn find_in(&self, key: &[u8], value: Option<&[u8]>) -> Option<Option<Range<usize>>> {
         if self.regex.is_match(key) {
@@ -100,14 +102,16 @@ impl Pattern {
     }
 }
 
-/// Counts the characters and classes, with counted repetitions expanded. Recursion is safe, because
-/// the parser limits the tree's depth.
+/// Estimates the cost of matching a regular expression: counts its characters and classes, with
+/// counted repetitions expanded, so that `a{100}` counts as 100. Recursion is safe, because the
+/// parser limits the tree's depth.
 fn positions(tree: &Hir) -> usize {
     let inner = tree.kind().subs().iter().map(positions).fold(0, usize::saturating_add);
     match tree.kind() {
         HirKind::Literal(literal) => literal.0.len(),
         HirKind::Repetition(repetition) => {
-            // An unbounded repetition is a loop, so only its required copies are written out.
+            // An unbounded repetition such as `a{3,}` is matched by a loop, so it counts only with
+            // its minimum number of copies, and at least once.
             let copies = repetition.max.unwrap_or(repetition.min).max(1);
             inner.saturating_mul(copies as usize)
         }

@@ -8,7 +8,8 @@ use v2store::NodeView;
 
 use crate::span::Span;
 
-/// A store that is read in short steps, between which it may change.
+/// The v2 or v3 store, seen as a list of rows in key order. A long listing consists of many short
+/// calls of [`Source::scan`], and the store may change between the calls.
 pub trait Source {
     /// Passes the rows at the beginning of a span to `visit`, and looks at no more than `keys_max`
     /// keys, deleted ones included. Returns the key at which to continue, if any.
@@ -17,8 +18,9 @@ pub trait Source {
     /// Returns the number of keys in a span, if the store knows it without visiting them.
     fn count(&self, span: &Span) -> Option<u64>;
 
-    /// Reads a pair whose value is not in memory; `None` if it is gone. The default is for stores
-    /// that keep all values.
+    /// Reads a v3 key-value pair from the database, because its value is not in memory. Returns
+    /// `None` if the database no longer has the pair. The default implementation suits stores that
+    /// keep all values in memory.
     fn load(&self, _: &Latest) -> Option<Pair> {
         None
     }
@@ -31,7 +33,7 @@ pub enum Row<'a> {
     V3(Cow<'a, Latest>),
     /// A pair that was read from the database.
     Loaded(Pair),
-    /// A node as [`v2store::FlatKeys`] shows it.
+    /// A key or directory of the v2 tree, as listed by [`v2store::FlatKeys`].
     V2(Box<NodeView>),
 }
 

@@ -3,7 +3,8 @@
 use crate::source::{Row, Source};
 use crate::span::Span;
 
-/// Number of keys in one step of a long scan. It is limited because a step blocks writes.
+/// Number of keys that one call of [`Source::scan`] may read when totalling or searching keys. It
+/// is limited because the call holds the store's lock, which blocks writes.
 pub(crate) const STEP_KEYS: usize = 1024;
 
 /// A store without the keys that its user may not read.
@@ -25,8 +26,8 @@ pub struct Totals {
 }
 
 impl<S: Source> View<'_, S> {
-    /// Adds up the keys of a span, until it ends or `has_time` returns false. Also returns the key
-    /// at which to continue, if any.
+    /// Counts the readable keys of a span and adds up their sizes. If `has_time` returns false
+    /// before the end of the span, the result also has the key at which to continue.
     pub fn totals(&self, span: &Span, has_time: &dyn Fn() -> bool) -> (Totals, Option<Vec<u8>>) {
         let mut totals = Totals::default();
         let mut rest = span.clone();
@@ -46,20 +47,21 @@ impl<S: Source> View<'_, S> {
         }
     }
 
-    /// Like [`Source::scan`].
+    /// Like [`Source::scan`], but visits only the keys that the user may read.
     pub(crate) fn scan(
         &self,
         span: &Span,
         keys_max: usize,
         visit: impl FnMut(Row<'_>),
     ) -> Option<Vec<u8>> {
-        // One step reads only one readable part. When that part is exhausted, the caller continues
-        // at the start of the next part, and so never sees the keys in between.
+        // The span can overlap several of the user's readable ranges, but one call scans only the
+        // first overlap. When that overlap is exhausted, the start of the next overlap is returned
+        // as the key at which to continue, so the caller never sees the keys in between.
         let mut parts = self.parts(span);
         self.source.scan(&parts.next()?, keys_max, visit).or_else(|| Some(parts.next()?.from))
     }
 
-    /// Like [`Source::count`].
+    /// Like [`Source::count`], but counts only the keys that the user may read.
     pub(crate) fn count(&self, span: &Span) -> Option<u64> {
         self.parts(span).map(|part| self.source.count(&part)).sum()
     }
