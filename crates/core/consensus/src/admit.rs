@@ -35,9 +35,12 @@ pub(crate) fn admits(local: &Local, message: &Message) -> bool {
     is_addressed(local.id, message) && content_is_sane(local, message)
 }
 
-/// Returns whether the message was sent by another member to this one and its indexes and terms are
-/// plausible. Only a proposal may carry this member's own ID as its sender: a former leader sends a
-/// forwarded proposal back to the member that it came from.
+/// Returns whether the message was sent by another member to this member, and its indexes and terms
+/// are plausible.
+///
+/// Only a proposal may carry this member's own ID as its sender. Suppose that this member forwards
+/// a proposal to the leader, and then becomes the leader itself. The former leader forwards the
+/// proposal back to this member, with the sender unchanged.
 pub(crate) fn is_addressed(id: u64, message: &Message) -> bool {
     let may_be_own = message.message_type == MessageType::Prop;
     message.to == id
@@ -56,13 +59,14 @@ fn content_is_sane(local: &Local, message: &Message) -> bool {
     match message.message_type {
         // raft-rs panics on an empty proposal.
         MessageType::Prop => !message.entries.is_empty(),
-        // The only entry holds the context that identifies the read.
+        // A read index request has exactly one entry, which holds the context that identifies the
+        // read.
         MessageType::ReadIndex => message.entries.len() == 1,
-        // Only a leader accepts this message. A follower would forward it, and raft-rs panics if it
-        // forwards one that has a term.
+        // A request to transfer leadership is accepted only by a leader. A follower would forward
+        // the request, and raft-rs panics when it forwards a request whose term is set.
         MessageType::TransferLeader => local.leads,
-        // All remaining types need a term: raft-rs takes a message with term 0 for a local one, and
-        // skips its term checks.
+        // All remaining types need a term above 0. raft-rs treats a message with term 0 as coming
+        // from this member itself, and does not compare its term with the current term.
         MessageType::ReadIndexResp => message.term > 0 && message.entries.len() == 1,
         MessageType::App => message.term > 0 && entries_follow(message),
         MessageType::AppResp => message.term > 0 && acknowledges_known(local, message),
@@ -80,8 +84,10 @@ fn content_is_sane(local: &Local, message: &Message) -> bool {
 /// Whether the entries of an append continue its previous entry without a gap, in terms that never
 /// decrease and never exceed the leader's term.
 fn entries_follow(message: &Message) -> bool {
-    // `MemoryLog` reports term 0 for every index it does not hold, so index and term must both be 0
-    // or both be set.
+    // `index` and `log_term` name the entry before the appended entries, and raft accepts the
+    // append if its log has that term at that index. raft-rs reports term 0 for an index outside
+    // its log, so a `log_term` of 0 would match a missing entry. The two fields must therefore both
+    // be 0, which means the start of the log, or both be set.
     let anchored = (message.index == 0) == (message.log_term == 0);
 
     let mut index = message.index;
@@ -102,8 +108,9 @@ fn acknowledges_known(local: &Local, message: &Message) -> bool {
     !is_for_this_leader || message.reject || LogIndex(message.index) <= local.last_index
 }
 
-/// Returns whether a heartbeat proves that this member has lost entries: the commit index that a
-/// leader sends to a member never exceeds what that member has acknowledged.
+/// Returns whether a heartbeat proves that this member has lost entries. A leader never sends a
+/// member a commit index above what that member has acknowledged. So a commit index beyond the end
+/// of this member's log means that entries which it once acknowledged are gone.
 pub(crate) fn shows_gap(local: &Local, message: &Message) -> bool {
     Term(message.term) >= local.term && LogIndex(message.commit) > local.last_index
 }
