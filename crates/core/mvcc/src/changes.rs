@@ -20,15 +20,16 @@ const BLOCK: usize = 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Change {
     pub(crate) main: Revision,
-    /// The sub revision, followed by the bits of the [`Kind`]. Packing both saves eight bytes per
-    /// revision in the index.
+    /// The sub revision in the high bits, and the [`Kind`] in the two low bits. Sharing one field
+    /// saves eight bytes per revision in the index.
     sub_and_kind: i64,
 }
 
 /// What a change has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A put without a lease. The index can reconstruct all fields of its pair except the value.
+    /// A put without a lease. Even after later changes of the key, the index can reconstruct every
+    /// field of this put's `KeyValue` message except the value.
     Put = 0,
     /// A put with a lease. Once the key has changed again, the index no longer has the lease ID,
     /// which must then be read from the database.
@@ -71,7 +72,7 @@ impl Change {
 #[derive(Clone, Debug)]
 pub(crate) struct Changes {
     last: Change,
-    /// The changes after those in `older`, without the last change of the key.
+    /// The changes that come after those in `older` and before `last`.
     newer: VecDeque<Change>,
     older: Option<Box<Older>>,
 }
@@ -131,14 +132,16 @@ impl Changes {
     }
 
     pub(crate) fn push(&mut self, change: Change) {
-        // Growing `newer` further would copy ever more changes, so it becomes a block of `older`.
+        // A deque copies its elements when it grows. To bound that cost, a full `newer` is moved
+        // to `older` as one block, and a new `newer` begins.
         if self.newer.len() == BLOCK {
             let full = std::mem::take(&mut self.newer);
             self.older.get_or_insert_default().blocks.push_back(full);
         }
 
-        // The first push would allocate room for several changes. Most deleted keys are never put
-        // again, so for a tombstone only the one slot that is needed is allocated.
+        // An empty deque allocates room for several elements on its first push. If this change
+        // deletes the key, that room would probably stay unused, because most deleted keys are
+        // never put again. So only one slot is allocated.
         if change.is_tombstone() && self.newer.is_empty() {
             self.newer.reserve_exact(1);
         }
@@ -153,7 +156,8 @@ impl Changes {
         {
             self.newer = older.blocks.pop_back().unwrap_or_default();
             if older.blocks.is_empty() {
-                // This is also the first block, which still contains the removed changes.
+                // The block that became `newer` was also the first block. It still starts with the
+                // `gone` changes that `pop_first` has only marked as removed.
                 self.newer.drain(..older.gone);
                 self.older = None;
             }
@@ -175,7 +179,9 @@ impl Changes {
             return first;
         };
 
-        // `at` relies on full blocks, so a block is freed only when all its changes are gone.
+        // `Changes::at` finds a change by dividing its position by `BLOCK`, so every block must
+        // stay full. The change is therefore only counted as removed, in `gone`. The block is freed
+        // once all its changes are removed.
         let first = *older.blocks.front()?.get(older.gone)?;
         older.gone += 1;
         if older.gone == BLOCK {
