@@ -7,19 +7,21 @@ use types::NodeId;
 use crate::protocol::Identity;
 use crate::resident::Resident;
 
-/// Who responds at the URLs that the cluster has for a starting member.
+/// Which process responds at the peer URLs that the cluster has recorded for a starting member. The
+/// answer tells whether the member's data is a copy of a member that is still running.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Occupant {
-    /// Nobody with that member's ID.
+    /// No process with the starting member's ID responds.
     Nobody,
-    /// The starting process.
+    /// The starting process has reached itself.
     Own,
-    /// Another process with that ID, at this URL.
+    /// Another process with the starting member's ID responds at this URL.
     Original(String),
 }
 
-/// Explains [`Ending::Copy`](crate::Ending::Copy). `remedy` tells how to make a cluster from the
-/// copy.
+/// Returns the message for a member that refuses to start because its data directory is a copy of
+/// the member that runs at `url`; see [`Ending::Copy`](crate::Ending::Copy). `remedy` tells the
+/// operator how to make a separate cluster from the copy.
 #[must_use]
 pub fn copy_reason(url: &str, remedy: &str) -> String {
     format!(
@@ -28,22 +30,24 @@ pub fn copy_reason(url: &str, remedy: &str) -> String {
     )
 }
 
-/// Whether a member's data belongs where it was started.
+/// Whether the addresses in a member's data agree with the name and addresses in its flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Address {
     /// The settings and the data describe the same cluster.
     Known,
-    /// The settings describe another member of that cluster.
+    /// The flags have the name and peer URL of another member of the data's cluster. For example,
+    /// the process `a` was started on the data directory of member `b`.
     Swapped {
-        /// The label of the member whose volume this is.
+        /// The name and ID of the member whose data directory this is (`b` in the example).
         owner: String,
-        /// The member whose settings these are.
+        /// The member whose name and peer URL the process uses (`a` in the example).
         place: NodeId,
     },
     /// The data has no member at this process's peer URLs, and no voter at a URL in
     /// `--initial-cluster`.
     New,
-    /// Like `New`, and another process with the member's ID has responded since the start.
+    /// Like `New`, and the data is known to be a copy: since this process started, another process
+    /// with the same member ID has responded.
     Copied,
 }
 
@@ -59,10 +63,12 @@ impl Address {
             return Self::Swapped { owner: owner.label(), place };
         }
 
-        // The only member of a cluster disturbs nobody, wherever it starts.
+        // If the data has no other member and `--initial-cluster` names none, the member contacts
+        // nobody. It can then start at any address without disturbing a cluster.
         let is_alone = listed.is_empty() && members.iter().all(|member| member.id == own.id);
-        // A learner in `--initial-cluster` does not show that the data is still at its old site,
-        // because the cluster may have been moved to the site of its standby.
+        // Suppose that a cluster has a learner at a second site, as a standby, and the operator
+        // moves the voters' data to that site. `--initial-cluster` then has the learner's URL,
+        // although the data was moved. So a learner's URL in that flag does not count as a match.
         let is_learner =
             |member: &Identity| membership.learners().any(|learner| learner.id == member.id);
         let is_in_settings = |member: &Identity| {
@@ -77,11 +83,13 @@ impl Address {
         }
     }
 
-    /// Returns the address after a round. `is_confirmed` tells that the cluster expects the member
-    /// at this address.
+    /// Returns the classification that holds after a round of queries to the other members.
+    /// `is_confirmed` tells that the cluster has this process's peer URL in its member list, or has
+    /// replied with this member among its voters.
     pub(crate) fn after(&self, occupant: &Occupant, is_confirmed: bool) -> Self {
         match (self, occupant) {
-            // The stored URL leads to this process, so the new URL is only another name for it.
+            // The process has reached itself at the URL that the cluster has for it. So the data
+            // was not moved, and the URL in the flags is only another name for the same address.
             (_, Occupant::Own) => Self::Known,
             // The cluster expects the member here, for example after `member update`.
             (Self::New | Self::Copied, _) if is_confirmed => Self::Known,

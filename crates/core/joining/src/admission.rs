@@ -8,33 +8,39 @@ use types::NodeId;
 
 use crate::protocol::{Identity, Presence};
 
-/// How long a member must be unreachable from all other members before a newcomer at a different
-/// address can take its name. A newcomer also waits this long for a learner slot before it joins
-/// as a voter, if that raises the quorum.
+/// How long a member must be unreachable from all other members before a newcomer (an empty member
+/// that asks to join) at a different address can take its name.
+///
+/// The same delay applies if `--max-learners` is reached and one more voter would raise the quorum:
+/// a newcomer waits this long for a learner slot before it joins as a voter.
 pub const SILENCE: Duration = Duration::from_secs(30);
 
-/// The next change of the membership.
+/// The membership change that the leader must propose next to admit a newcomer, an empty member
+/// that asks to join.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Remove the newcomer's predecessor.
+    /// Remove this member, which has the newcomer's name or peer URL and is no longer running.
     Remove(NodeId),
     /// Add the newcomer as this learner or voter.
     Add(Member),
 }
 
-/// Why the newcomer has to wait. Each string is a member's label.
+/// Why the leader cannot admit a newcomer (an empty member that asks to join) yet. The strings name
+/// members, in the format of [`Member::label`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdmissionError {
-    /// The newcomer does not respond at its URLs. Its volume may have been lost since it sent the
-    /// request.
+    /// The newcomer does not respond at its peer URLs. It may have lost its data directory, and
+    /// with it its ID, since it asked to join.
     #[error(
         "the leader cannot reach this member; check DNS, firewalls and --initial-advertise-peer-urls"
     )]
     Unreachable,
-    /// The newcomer's predecessor responds, or is connected to some member.
+    /// An existing member has the newcomer's name or peer URL, and is still running: it responds,
+    /// or some member is connected to it.
     #[error("member {0} has this name or peer URL and is alive; stop it, or choose another name")]
     Alive(String),
-    /// The newcomer's predecessor is unreachable, but may just be restarting.
+    /// An existing member at another address has the newcomer's name. That member is unreachable,
+    /// but may just be restarting.
     #[error(
         "member {0} has this name at another address; it is replaced once it has been unreachable for {SILENCE:?}"
     )]
@@ -47,7 +53,8 @@ pub enum AdmissionError {
         "--max-learners is reached; waiting until a learner is promoted or removed: {0}; to keep them, raise it on all members"
     )]
     Learners(String),
-    /// No further learner is allowed, and none is on its way to a promotion.
+    /// `--max-learners` is reached, and no learner is expected to be promoted. The newcomer joins
+    /// as a voter if this lasts for [`SILENCE`].
     #[error(
         "--max-learners is reached by {0}; joining as a voter unless that changes within {SILENCE:?}"
     )]
@@ -62,9 +69,12 @@ impl AdmissionError {
     }
 }
 
-/// Decides whether to admit a newcomer. `present` holds the responses from the newcomer's URLs and
-/// from all members' URLs. `silent_for` is how long this function has been returning
-/// a [timed](AdmissionError::is_timed) error.
+/// Returns the next membership change that is needed to admit `newcomer`, an empty member that asks
+/// to join.
+///
+/// The leader first asks who listens at the URLs of the newcomer and of all members, and passes the
+/// responses in `present`. `silent_for` is how long this function has been returning a
+/// [timed](AdmissionError::is_timed) error for this newcomer.
 ///
 /// # Errors
 /// Why nothing may change yet.
@@ -74,8 +84,8 @@ pub fn next_change(
     present: &[Presence],
     silent_for: Duration,
 ) -> Result<Change, AdmissionError> {
-    // The request may come from a volume that has been lost since, so the newcomer must have
-    // responded to the leader's call.
+    // The newcomer may have lost its data directory, and with it its ID, since it asked to join. So
+    // the leader requires a fresh response with that ID.
     let own = present
         .iter()
         .find(|presence| presence.id == newcomer.id)
@@ -110,8 +120,9 @@ pub fn next_change(
     }
 }
 
-/// Checks whether a newcomer that finds no learner slot may join as a voter. The leader cannot
-/// exceed the limit instead, because every member enforces it when it applies the entry.
+/// Checks whether a newcomer may join as a voter, because `--max-learners` is reached. The leader
+/// cannot add one learner too many instead, because every member enforces the limit when it applies
+/// the entry.
 fn check_direct_vote(
     membership: &Membership,
     newcomer: &Presence,
@@ -121,7 +132,7 @@ fn check_direct_vote(
     let voters = membership.voters().count();
     // With an even number of voters, one more does not raise the quorum: four voters need three
     // votes, and so do five. So even a newcomer that never starts does no harm. This is the usual
-    // case after the removal of a predecessor.
+    // case when a member is replaced, because the old member has just been removed.
     if newcomer.wants_vote && voters.is_multiple_of(2) {
         return Ok(());
     }
@@ -135,7 +146,8 @@ fn check_direct_vote(
         working.iter().filter(|voter| working.iter().all(|other| voter.reaches(other.id)));
     let keeps_quorum = 2 * connected.count() > voters + 1;
 
-    // A promotion will free a learner slot, which is the safer way to join.
+    // If a learner is expected to be promoted, its slot will become free. The newcomer waits for
+    // that slot, because joining as a learner is safer.
     let expects_promotion = membership
         .learners()
         .filter_map(presence)

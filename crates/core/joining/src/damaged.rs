@@ -1,5 +1,5 @@
-//! A member whose files can be neither opened nor repaired. It keeps them until the cluster works
-//! without it, because they may be the last copy.
+//! A member whose files can be neither opened nor repaired. The files may be the last copy of the
+//! data, so the member keeps them until the other members have a quorum without it.
 
 use types::{LogIndex, NodeId};
 
@@ -8,11 +8,13 @@ use crate::protocol::{Hello, Listed, Reply, Round, State};
 use crate::recovery::LostMajority;
 use crate::resident::{Action, Ending, Resident};
 
-/// Rounds to wait before this member assumes that no intact data is left. A member with data that
-/// is missing from `--initial-cluster` needs this time to say hello.
+/// How many rounds of hellos this member waits before it assumes that no member has intact data.
+/// This member cannot ask a member that is missing from `--initial-cluster`, so it must give that
+/// member time to send a hello of its own.
 const LISTEN_ROUNDS: u32 = 6;
 
-/// The state of such a member.
+/// The state of a member whose files can be neither opened nor repaired. The member asks the others
+/// until it may give up its files and rejoin, or until the operator decides what to do.
 pub struct Damaged {
     resident: Resident,
     last_id: Option<NodeId>,
@@ -22,8 +24,10 @@ pub struct Damaged {
 }
 
 impl Damaged {
-    /// Creates the state. `resident` has a new ID, because `last_id` may be unknown.
-    /// `salvageable` is the last entry that a recovery would have, or 0.
+    /// Creates the state. The member's ID may be unreadable, so `resident` has a new ID. `last_id`
+    /// is the ID that the data had when it was last opened, if that is known. `salvageable` is the
+    /// last log index that a recovery from the corrupt files would keep, or 0 if no recovery is
+    /// possible.
     #[must_use]
     pub fn new(
         resident: Resident,
@@ -53,7 +57,7 @@ impl Damaged {
         self.resident.begin_round()
     }
 
-    /// Ends a round. The result is never [`Action::Run`].
+    /// Decides what to do after the replies to one hello. The result is never [`Action::Run`].
     pub fn decide(&mut self, round: &Round) -> Action {
         let replies = || round.values().flatten();
 
@@ -76,7 +80,8 @@ impl Damaged {
             return Action::End(Ending::SetAside("the data is damaged"));
         }
 
-        // Without such a quorum, only the operator may give the files up.
+        // The other members have no quorum with a leader, so the corrupt files may be the last
+        // copy. They are given up only if the operator names this member in `--set-aside`.
         if self.resident.is_discarded() {
             return Action::End(Ending::DISCARDED);
         }
@@ -105,8 +110,9 @@ impl Damaged {
     }
 
     fn describe(&self) -> Reply {
-        // This member replies like an empty member, but with an empty `--initial-cluster`. That
-        // marks it as damaged, and keeps the other members from bootstrapping a new cluster.
+        // This member replies like an empty member, but reports an empty `--initial-cluster`. The
+        // other members recognise a damaged member by the empty list, and then do not bootstrap a
+        // new cluster.
         let listed = Listed::new();
         let obstacle = Some(self.description.clone());
         let salvageable = self.salvageable;

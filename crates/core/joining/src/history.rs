@@ -1,4 +1,6 @@
-//! Tells whether two members have the same history, or whether one history was made from the other.
+//! Tells whether two members have the same *history*: whether their data began from the same state,
+//! so that raft can keep it in agreement. Also tells whether one history was restored or recovered
+//! from the other.
 //!
 //! The cluster ID alone does not identify a history. `snapshot restore` derives it from the flags,
 //! so every restore with the same flags gives the same ID, whatever the snapshot holds. A history
@@ -17,11 +19,12 @@ impl Running {
             && (self.has_no_data() || other.has_no_data() || self.has_same_source(other))
     }
 
-    /// Whether this member's cluster was restored or recovered from the history of `old`.
+    /// Whether this member's cluster was restored or recovered from the data of `old`'s cluster.
     pub(crate) fn is_made_from(&self, old: &Self) -> bool {
-        // Suppose that cluster A was restored from a snapshot, and cluster B was later made from A.
-        // If the operator restores the same snapshot again, the new data has A's history, and would
-        // look like the source of B. But it is newer than B, so newly restored data is no source.
+        // Suppose that cluster A was restored from a snapshot, and cluster B was later recovered
+        // from A. Then the operator restores the same snapshot again. The new data has A's cluster
+        // ID and snapshot fingerprint, so B would seem to be made from it, although it is newer
+        // than B. So data that has just been restored never counts as the source.
         let is_source = self.source_log.source_fingerprint == old.source_log.fingerprint
             && !old.is_newly_restored();
         self.origin == Some(old.cluster) && (is_source || old.has_no_data())
@@ -32,7 +35,8 @@ impl Running {
         self.origin.is_some() && self.committed_term == Term::BOOTSTRAP
     }
 
-    /// A member that has joined knows only the ID of its cluster, until the leader sends the data.
+    /// Whether the member has joined a cluster, but has not received the data from the leader yet.
+    /// Until then it knows only the cluster's ID.
     fn has_no_data(&self) -> bool {
         self.voters.is_empty()
     }
@@ -41,9 +45,12 @@ impl Running {
         let ours = &self.source_log;
         let theirs = &other.source_log;
         match (ours.fingerprint, theirs.fingerprint) {
-            // Neither was restored, or etch 0.5 has restored both, and recorded no fingerprint.
+            // Neither cluster was restored, or both were restored by etch 0.5, which records no
+            // fingerprint of the snapshot.
             (0, 0) => true,
-            // A member that runs etch 0.5 does not report the snapshot's index either.
+            // Only one member has a fingerprint. The other may have been restored from the same
+            // snapshot by etch 0.5, so compare the source cluster and the snapshot's index instead.
+            // A member that still runs etch 0.5 does not report that index.
             (0, _) | (_, 0) => {
                 let (_, our_index) = ours.last;
                 let (_, their_index) = theirs.last;
@@ -56,8 +63,9 @@ impl Running {
 }
 
 impl Stored {
-    /// Returns the fingerprint that raft's peers must share: 0 if the cluster was never restored,
-    /// and `None` if the data does not tell.
+    /// Returns the fingerprint of the snapshot from which the cluster was restored. With automatic
+    /// membership, raft messages may be exchanged only between members with the same fingerprint.
+    /// It is 0 if the cluster was never restored, and `None` if the data does not tell.
     #[must_use]
     pub fn known_fingerprint(&self) -> Option<u64> {
         match self.source_log.fingerprint {

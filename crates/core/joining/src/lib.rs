@@ -1,11 +1,11 @@
 //! The decisions of `--initial-cluster-state=auto`: when empty members bootstrap, whom a leader
 //! admits, and whether a member with data may take part.
 //!
-//! In a *round*, a member sends a hello to the others, collects their replies, and then decides. A
-//! *volume* is the storage that holds one member's data directory. A *plan* names a cluster, its
-//! members, and the source of an empty member's first data. A *standby* must stay a learner. A
-//! member is *listed* if `--initial-cluster` names it. To *set data aside* is to move it to a
-//! backup directory and start empty.
+//! In a *round*, a member sends a [`Hello`] to the others, collects their replies, and then
+//! decides. A *volume* is the storage that holds one member's data directory. A *plan* names a
+//! cluster, its members, and the source of an empty member's first data. A *standby* is a member
+//! that must stay a learner. A member is *listed* if `--initial-cluster` names it. To *set data
+//! aside* is to move it to a backup directory and start empty.
 //!
 //! Owns:       the messages between members, and the state of a member between rounds.
 //! Uses:       `membership`.

@@ -10,17 +10,20 @@ use crate::protocol::{
 };
 use crate::recovery::LostMajority;
 
-/// Limit for the remembered senders of hellos that are not in `--initial-cluster`.
+/// The most members that are remembered because they have sent a hello although `--initial-cluster`
+/// does not name them.
 pub(crate) const UNLISTED_MAX: usize = 16;
 
-/// What an empty member does after a round.
+/// What a member without data does after it has sent a [`Hello`] to the others and collected their
+/// replies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// Wait, for the given reason, and then start another round.
     Wait(String),
-    /// Choose the source for a cluster of these members, and follow [`Plan::bootstrap`].
+    /// Start a new cluster of these members. The caller chooses the [`Source`] of the first data,
+    /// and follows the plan that [`Plan::bootstrap`] returns.
     Bootstrap(Vec<Identity>),
-    /// Follow this plan.
+    /// Store this plan, and start or join the cluster that it names.
     Follow(Plan),
     /// Start over with a new ID.
     ChangeId,
@@ -28,19 +31,20 @@ pub enum Decision {
 
 /// The state of an empty member.
 pub struct Newcomer {
-    /// Its identity. The ID must be durable. [`Decision::Follow`] can change it, so the caller must
-    /// persist it with the plan.
+    /// The member's identity. The caller must have stored the ID on disk. A round that ends with
+    /// [`Decision::Follow`] can change the ID, so the caller must store it again with the plan.
     pub own: Identity,
     /// The plan that the member follows. After a decision, the caller must persist the plan and set
     /// this field before the next reply.
     pub plan: Option<Plan>,
-    /// Why its last decision could not be carried out.
+    /// Why the caller could not carry out the last decision, for example because a restore failed.
+    /// Replies pass this message on to the other members.
     pub obstacle: Option<String>,
     /// Whether it has `--archive-url`.
     pub has_archive: bool,
-    /// The IDs in `--set-aside`. This member does not join while one of them is active, because it
-    /// would copy the history that the operator wants to discard. The list is cleared after the
-    /// first round in which none of them is active.
+    /// The IDs in `--set-aside`: the members whose data the operator wants to discard. This member
+    /// does not join while one of them still takes part in a cluster, because it would copy the
+    /// unwanted data. The list is cleared after the first round in which none of them takes part.
     pub discarded: Vec<NodeId>,
     listed: Listed,
     /// Members with data that have sent a hello but are not in `--initial-cluster`.
@@ -48,18 +52,20 @@ pub struct Newcomer {
     is_standby: bool,
     /// The known leader, which may be missing from `--initial-cluster`.
     leader: Option<Identity>,
-    /// The ID with which each listed member has last said hello.
+    /// For each name in `--initial-cluster`, the ID in the last hello from that member.
     seen: BTreeMap<String, NodeId>,
-    /// Whether a listed peer has said hello with a new ID during this round.
+    /// Whether a member from `--initial-cluster` has sent a hello with a new ID during this round.
     ///
-    /// That peer may have lost its volume. It has just been told that this member is empty, and may
-    /// plan a new cluster on that basis. A reply of this round may still carry a plan from the
-    /// peer's old volume, so this member must not take its first plan from this round.
+    /// That peer may have lost its data directory and started again. It has just been told that
+    /// this member is empty and has no plan, so it may plan a new cluster. But a reply of this
+    /// round may still carry a plan that the peer made before the loss. So this member must not
+    /// take its first plan from this round.
     is_round_stale: bool,
 }
 
 impl Newcomer {
-    /// Creates the state. A standby only joins a running cluster; it never helps to bootstrap one.
+    /// Creates the state. `listed` is `--initial-cluster`. A standby, a member that must stay a
+    /// learner, only joins a running cluster; it never helps to bootstrap a new cluster.
     #[must_use]
     pub fn new(own: Identity, plan: Option<Plan>, listed: Listed, is_standby: bool) -> Self {
         Self {
@@ -80,18 +86,21 @@ impl Newcomer {
     /// Responds to another member.
     pub fn reply(&mut self, Hello { from, is_empty, .. }: &Hello) -> Reply {
         if self.listed.contains_key(&from.name) {
-            // An ID belongs to one volume, so an ID that was not seen before may be a new volume.
+            // A member gets a new ID whenever it starts on a new data directory. So a sender whose
+            // ID was not seen before may have lost its previous data directory.
             let previous_id = self.seen.insert(from.name.clone(), from.id);
             self.is_round_stale |= previous_id != Some(from.id);
         } else if !is_empty && self.unlisted.len() < UNLISTED_MAX {
-            // A member with data shows that a cluster exists, even if the list lacks that member.
+            // A member with data shows that a cluster exists, even if `--initial-cluster` lacks
+            // that member. Remember it, so that the next rounds ask it too.
             self.unlisted.insert(from.name.clone(), from.peer_urls.clone());
         }
 
         self.describe()
     }
 
-    /// Describes this member to a leader that calls back.
+    /// Returns this member's response to the leader's query of who listens at its peer URL. The
+    /// leader sends that query before it admits the member.
     #[must_use]
     pub fn presence(&self) -> Presence {
         Presence { id: self.own.id, wants_vote: !self.is_standby, ..Presence::default() }
@@ -104,27 +113,30 @@ impl Newcomer {
         let mut receivers = self.listed.clone();
         receivers.extend(self.unlisted.clone());
         receivers.remove(&self.own.name);
-        // Only the leader can admit this member, and the list may lack the leader.
+        // Only the leader can admit this member, and `--initial-cluster` may lack the leader.
         if let Some(Identity { name, peer_urls, .. }) = self.leader.take() {
             receivers.entry(name).or_insert(peer_urls);
         }
 
         let hello = Hello {
             from: self.own.clone(),
-            // Do not ask to join while a member that is to be set aside may still be active.
+            // Do not ask to join while a member that `--set-aside` names may still run with its
+            // unwanted data.
             is_empty: self.discarded.is_empty(),
             takes_reservation: self.plan.is_none(),
         };
         (hello, receivers)
     }
 
-    /// Ends a round. It must have an entry for each receiver.
+    /// Decides what to do after the replies to one hello. `round` must have an entry for each
+    /// receiver that [`Self::begin_round`] has returned.
     pub fn decide(&mut self, round: &Round) -> Decision {
         let replies = || round.values().flatten();
         let running = || replies().filter_map(Reply::running);
         self.leader = running().find_map(|state| state.leader.clone());
 
-        // Joining now could copy the history that the operator wants to discard.
+        // While a member that `--set-aside` names still takes part in the cluster, joining could
+        // copy the data that the operator wants to discard.
         let must_be_set_aside =
             |reply: &&Reply| reply.active().is_some() && self.discarded.contains(&reply.from.id);
         if let Some(reply) = replies().find(must_be_set_aside) {
@@ -140,8 +152,9 @@ impl Newcomer {
             return Decision::ChangeId;
         }
 
-        // `member add` may have cost the cluster its quorum, and then no leader could admit this
-        // member under its own ID. So it takes the ID that was reserved.
+        // If the operator has run `member add` for this member's URLs, take the ID that the command
+        // has reserved. The added voter may have cost the cluster its quorum, and then there is no
+        // leader that could admit this member under the ID that it chose itself.
         if !self.is_round_stale
             && let Some((id, plan)) = reserved_place(round)
         {
@@ -150,7 +163,8 @@ impl Newcomer {
         }
 
         let decision = match self.best_plan(round) {
-            // The plan may come from a volume that has been lost since; see `is_round_stale`.
+            // A peer may have lost its data directory during this round, and the plan may date from
+            // before that loss; see `is_round_stale`.
             Some(_) if self.is_round_stale && self.plan.is_none() => {
                 Decision::Wait("another member has just started".to_owned())
             }
@@ -231,17 +245,19 @@ impl Newcomer {
         // A member can be offered several plans for the same cluster, for example if it is an
         // initial member and the others are already running. The lowest rank wins.
         offered.chain(self.plan.clone()).min_by_key(|plan| match plan.source {
-            // The member builds its first log from the plan alone, and depends on nobody for it.
+            // The cluster starts without data, so the member can build its first log from the plan
+            // alone, without help from a leader or an archive.
             Source::Nothing => 0,
-            // Prefer the leader to the archive: if a member starts late, retention may already have
-            // deleted the restore point.
+            // Prefer the leader's data to a restore from the archive: if a member starts late, the
+            // archive's retention may already have deleted the state to restore.
             Source::Leader => 1,
             Source::Archive(_) => 2,
         })
     }
 
     fn why_not_admitted(&self, round: &Round) -> String {
-        // Pass on the reason that another member gives, preferably a member that is active.
+        // Pass on the reason that another member gives. Prefer a member that takes part in its
+        // cluster to a member that is itself kept out.
         let mut states: Vec<_> = round.values().flatten().filter_map(Reply::running).collect();
         states.sort_by_key(|state| state.fence.is_some());
         for state in states {
@@ -289,7 +305,8 @@ impl Newcomer {
                 failures(round)
             ));
         }
-        // An unlisted member with data has said hello since this round began.
+        // A member with data that `--initial-cluster` lacks has sent a hello since this round
+        // began. So a cluster exists, although no reply of this round shows it.
         if let Some(name) = self.unlisted.keys().find(|name| !round.contains_key(*name)) {
             return Err(format!("{name} has data"));
         }
@@ -306,7 +323,8 @@ impl Newcomer {
             };
 
             match state {
-                // An empty list marks a member with corrupt data, which may be the last copy.
+                // A member with corrupt data reports an empty `--initial-cluster`. Its files may be
+                // the last copy of a cluster's data, so no new cluster is started.
                 State::Empty { listed, obstacle: Some(obstacle), .. } if listed.is_empty() => {
                     return Err(format!("{name} reports: {obstacle}"));
                 }
@@ -350,9 +368,9 @@ impl Newcomer {
 
 /// Returns the ID that `member add` has reserved for an empty member, and the plan to join with it.
 ///
-/// A member that lags may offer an ID that has been used since, so one offer is not enough: the
-/// leader must confirm the reservation. But adding a voter can cost the cluster its quorum, and
-/// with it the leader. So a confirmation by all other voters counts too.
+/// A member that lags may offer an ID that has been used since, so a single member's offer is not
+/// enough: the leader must offer the same ID. But adding a voter can cost the cluster its quorum,
+/// and with it the leader. So the ID is also taken if all other voters offer it.
 fn reserved_place(round: &Round) -> Option<(NodeId, Plan)> {
     let offers = || {
         round.values().flatten().filter_map(|reply| {

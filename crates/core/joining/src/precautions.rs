@@ -1,4 +1,5 @@
-//! Works out what raft must know at a start, because the member's data may be an old copy.
+//! Works out the restrictions under which raft starts, because the member's data may be an old
+//! copy.
 
 use membership::Membership;
 use types::{LogIndex, Term};
@@ -6,12 +7,15 @@ use types::{LogIndex, Term};
 use crate::protocol::{Reply, Running};
 use crate::survey::Survey;
 
-/// What raft must know at a start, because the member's data may be an old copy.
+/// Restrictions under which raft starts. A member's data may be an old copy, for example after the
+/// operator has rolled its disk back. Raft cannot detect an old copy by itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Precautions {
-    /// A committed entry, which any leader must have.
+    /// The term and index of an entry that is known to be committed. The member votes for no
+    /// candidate that lacks this entry, and does not campaign without it.
     pub committed: (Term, LogIndex),
-    /// Whether raft must skip terms, because the next election could otherwise reuse a term.
+    /// Whether the member must raise its term by a random amount. With old data, it could otherwise
+    /// hold an election in a term that the cluster has already used.
     pub skips_terms: bool,
 }
 
@@ -25,9 +29,9 @@ pub(crate) fn precautions(survey: &Survey<'_>, membership: &Membership) -> Preca
         })
     };
 
-    // Find the latest committed entry that a voter reports. Raft will refuse candidates that lack
-    // it. Learners do not count: a learner cannot become leader, so an entry that only a learner
-    // has would block every election.
+    // Find the latest committed entry that a voter reports. This member will refuse its vote to
+    // candidates that lack the entry. Learners do not count: a learner cannot become leader, so an
+    // entry that only a learner has would block every election.
     let voters = || peers().filter(|(reply, state)| state.has_voter(reply.from.id));
     let committed = voters()
         .filter(|(_, state)| !local.is_ahead_of(state))
@@ -40,9 +44,11 @@ pub(crate) fn precautions(survey: &Survey<'_>, membership: &Membership) -> Preca
         id == own.id
             || peers().any(|(reply, state)| reply.from.id == id && position(state) <= committed)
     };
-    // A sole voter's data may date from before its cluster grew, and then names nobody to ask.
+    // Data with a single voter may date from before the cluster grew. It does not name the members
+    // that were added later, so their replies cannot be awaited.
     let may_have_grown = local.voters.len() == 1 && local.committed_term > Term::BOOTSTRAP;
-    // The same snapshot may have been restored before, and that cluster has used the first terms.
+    // Newly restored data counts as old too. The same snapshot may have been restored before, and
+    // the cluster from that earlier restore has already used the first terms.
     let may_be_old = may_have_grown
         || local.is_newly_restored()
         || !membership.members.keys().copied().all(is_heard);

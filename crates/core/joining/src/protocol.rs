@@ -32,7 +32,7 @@ impl Identity {
         Self { id: member.id, name: member.name.clone(), peer_urls: member.peer_urls.clone() }
     }
 
-    /// Returns a voter that has not published its client URLs.
+    /// Converts the identity to a [`Member`] that is a voter and has no client URLs yet.
     #[must_use]
     pub fn to_member(&self) -> Member {
         let Self { id, name, peer_urls } = self.clone();
@@ -51,7 +51,8 @@ pub struct Hello {
     pub from: Identity,
     /// Whether the sender has no data, and wants to join.
     pub is_empty: bool,
-    /// Whether the sender would take the ID of a [`Reservation`]. etch 0.5 does not.
+    /// Whether the sender would take the ID that `member add` has reserved for it; see
+    /// [`Reservation`]. etch 0.5 never takes a reserved ID.
     #[serde(default)]
     pub takes_reservation: bool,
 }
@@ -84,12 +85,14 @@ impl Reply {
         if let State::Running(running) = &self.state { Some(running) } else { None }
     }
 
-    /// Whether the responder has corrupt data, which it reports as being empty with an empty list.
+    /// Whether the responder has corrupt data. It then replies with [`State::Empty`] and an empty
+    /// `--initial-cluster`.
     pub(crate) fn is_damaged(&self) -> bool {
         matches!(&self.state, State::Empty { listed, .. } if listed.is_empty())
     }
 
-    /// The state of a member that takes part in its cluster, or is about to.
+    /// Returns the responder's state if it has data and takes part in its cluster, or is about to.
+    /// Returns `None` if it is empty, or is kept out of its cluster by a [`Fence`].
     pub(crate) fn active(&self) -> Option<&Running> {
         self.running().filter(|state| state.fence.is_none())
     }
@@ -100,16 +103,18 @@ impl Reply {
 pub enum State {
     /// It has no data.
     Empty {
-        /// Its `--initial-cluster`. Empty if it has unusable data, so that nobody bootstraps.
+        /// Its `--initial-cluster`. A member with corrupt data sends an empty list instead, which
+        /// keeps the other members from bootstrapping a new cluster.
         listed: Listed,
         /// Whether it must stay a learner.
         is_standby: bool,
         /// Whether it has `--archive-url`.
         has_archive: bool,
-        /// What keeps the member from planning a cluster or starting, when it is responsible for
-        /// doing so.
+        /// Why it has failed to plan a new cluster or to start, for example because a restore
+        /// failed or its data is corrupt. Members that wait for it report this message.
         obstacle: Option<String>,
-        /// The last entry that a recovery from its unusable data would have, if one is possible.
+        /// If its data is corrupt: the last log index that a recovery from that data would keep.
+        /// `None` if no recovery is possible.
         #[serde(default)]
         salvageable: Option<LogIndex>,
     },
@@ -117,7 +122,8 @@ pub enum State {
     Running(Box<Running>),
 }
 
-/// A cluster, as one member knows it.
+/// The state of a member with data, and what that member knows about its cluster. Despite the name,
+/// a member that has not started raft yet replies with this state too.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Running {
     /// The cluster's ID.
@@ -135,14 +141,16 @@ pub struct Running {
     /// The term of the entry `committed`; 0 if unknown.
     #[serde(default)]
     pub committed_term: Term,
-    /// Whether the membership includes all changes up to that entry. Not sent.
+    /// Whether the member has applied the log up to `committed`, so that `voters` and `removed`
+    /// include all changes up to that index. The field is not sent to other members.
     #[serde(skip)]
     pub is_applied: bool,
     /// The former members.
     #[serde(default)]
     pub removed: BTreeSet<NodeId>,
-    /// Whether several members have published their client URLs. That tells a cluster that has
-    /// served from one that has only been restored.
+    /// Whether several members have published their client URLs, which a member does when it
+    /// starts. This distinguishes a cluster that has been in service from a cluster that has only
+    /// been restored.
     #[serde(default)]
     pub is_established: bool,
     /// Whether the responder's `--initial-cluster` lacks the sender.
@@ -154,16 +162,17 @@ pub struct Running {
     /// How much of the log of `origin` went into this cluster.
     #[serde(default)]
     pub source_log: SourceLog,
-    /// The writes that the operator knowingly gave up by recovering from this member: for each
-    /// member of `origin`, the position of its last write. Empty on all other members; see
-    /// [`Offer`](crate::Offer).
+    /// The writes that the operator knowingly gave up by choosing the responder with
+    /// `--recover-from`. For each member of `origin` that was among the choices, this holds the
+    /// term and index of that member's last write. The map is empty unless the cluster was
+    /// recovered from the responder; see [`Offer`](crate::Offer).
     #[serde(default)]
     pub waived: BTreeMap<NodeId, (Term, LogIndex)>,
     /// An upper bound for the position of the last write in the responder's log, committed or not.
     /// etch 0.5 does not send it.
     #[serde(default)]
     pub last_write: Option<(Term, LogIndex)>,
-    /// Whether the responder has passed its start check.
+    /// Whether the responder has passed its [`StartCheck`](crate::StartCheck), and runs raft.
     #[serde(default)]
     pub has_started: bool,
     /// The encoded [`types::TermJumps`] of its log; empty if unknown.
@@ -184,7 +193,8 @@ pub struct Reservation {
 }
 
 impl Reservation {
-    /// Returns the reservation for the sender of a hello, if there is one and the sender takes it.
+    /// Returns the member that `member add` has created for the peer URLs of a hello's sender.
+    /// Returns `None` if there is no such member, or the sender has data or would not take the ID.
     #[must_use]
     pub fn find(membership: &Membership, hello: &Hello) -> Option<Self> {
         if !hello.is_empty || !hello.takes_reservation {
@@ -203,7 +213,8 @@ impl Reservation {
 }
 
 impl Running {
-    /// Describes a cluster without a leader.
+    /// Builds the state of a member from its membership and its last committed entry. The result
+    /// names no leader; the caller fills in what else it knows.
     #[must_use]
     pub fn of(
         membership: &Membership,
@@ -248,8 +259,9 @@ impl Running {
 
     /// Whether this member knows of a promotion or a removal that `other` does not know of.
     pub(crate) fn is_ahead_of(&self, other: &Self) -> bool {
-        // A voter that `other` lacks was either promoted later, or has been removed since. Only the
-        // first case shows that this member is ahead.
+        // If this member has a voter that `other` lacks, there are two explanations: the voter was
+        // promoted and `other` has missed it, or the voter was removed and this member has missed
+        // it. Only the first explanation shows that this member is ahead.
         let is_new =
             |voter: &Identity| !other.has_voter(voter.id) && !other.removed.contains(&voter.id);
         self.shares_history(other)
@@ -264,12 +276,14 @@ impl Running {
     }
 }
 
-/// Why a member with data serves nobody.
+/// Why a member with data is *fenced*: it waits without starting raft, and serves no clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum Fence {
-    /// Its data belongs to a cluster at other addresses.
+    /// Its data was moved or copied from a cluster at other addresses, or belongs to another member
+    /// of its cluster.
     Moved,
-    /// Other members have a different history.
+    /// Other members have data that raft cannot reconcile with its data, for example because they
+    /// were restored from a backup.
     Conflict,
     /// Its committed entries differ from those of a leader of its cluster.
     Diverged,
@@ -286,7 +300,8 @@ pub enum Verdict {
     Removed,
 }
 
-/// How an empty member gets its first log.
+/// How an empty member gets its first log: the cluster that it starts or joins, and where the data
+/// comes from.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Plan {
     /// The cluster's ID.
@@ -324,25 +339,28 @@ pub enum Source {
     Leader,
 }
 
-/// Everything on which the result of a restore depends.
+/// Identifies the state from which a new cluster is restored. Each member restores on its own, so
+/// this holds everything on which the result depends.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct RestorePoint {
-    /// The SHA-256 of the snapshot file to restore instead of the archive. It is not a variant of
-    /// [`Source`], because etch 0.4 could then parse no reply of the restored cluster.
+    /// The SHA-256 of the snapshot file to restore instead of the archive. A restore from a file
+    /// has no variant of its own in [`Source`]: replies include the plan, so etch 0.4 could then
+    /// not parse any reply from the restored cluster.
     pub snapshot: Option<[u8; 32]>,
-    /// The archive's history; empty for a snapshot file.
+    /// Which of the cluster histories in the archive is restored; empty for a snapshot file.
     pub history: String,
-    /// The last entry.
+    /// The index of the last log entry to restore.
     pub index: LogIndex,
-    /// The highest revision in the archive.
+    /// The highest revision in the archive. A restore from a snapshot file raises the revision past
+    /// this value.
     pub revision_seen: u64,
-    /// The time that is recorded for the raised revision, in milliseconds since the Unix epoch. It
-    /// does not select the state to restore.
+    /// A restore raises the cluster's revision, and records this time for the new revision, in
+    /// milliseconds since the Unix epoch. The time does not select the state to restore.
     pub unix_ms: u64,
 }
 
-/// The server listening at a peer URL. The default represents one that does not identify itself,
-/// such as Go etcd.
+/// A server's response to the query of who listens at a peer URL. The default value stands for a
+/// server that does not identify itself, such as Go etcd.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Presence {
@@ -352,7 +370,7 @@ pub struct Presence {
     pub nonce: u64,
     /// Whether it has data and runs with `--initial-cluster-state=auto`.
     pub is_automatic: bool,
-    /// `--learner-serves-clients`.
+    /// Whether it has `--learner-serves-clients`, and so must stay a learner.
     pub is_standby: bool,
     /// `--leader-priority`.
     pub priority: u64,
@@ -362,7 +380,8 @@ pub struct Presence {
     pub connected: Vec<NodeId>,
     /// Whether it has begun to shut down.
     pub is_stopping: bool,
-    /// Whether it is empty and not a standby. etch 0.4 never says so.
+    /// Whether it has no data yet and may become a voter, unlike a standby, which must stay a
+    /// learner. etch 0.4 never sets this field.
     pub wants_vote: bool,
 }
 

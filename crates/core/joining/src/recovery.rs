@@ -10,17 +10,18 @@ use types::{ClusterId, LogIndex, NodeId, Term};
 
 use crate::protocol::{Identity, Reply, Round, Running, State};
 
-/// The survivors that a member has named in its log as the choices for `--recover-from`.
+/// The members that this member has named, in a log message, as the choices for `--recover-from`.
+/// These *survivors* still have data from which a new cluster can be made.
 ///
-/// An operator who sees these choices and picks this member knowingly gives up the writes of the
-/// other survivors. But the flag may also be left over from a rehearsal, and then nobody has chosen
-/// anything. To tell the two cases apart, the member stores the offer on its volume, and only the
-/// writes in a stored offer count as given up.
+/// An operator who sees these choices and picks this member knowingly gives up the writes that only
+/// the other survivors have. But the flag may also be left over from a recovery drill, and then
+/// nobody has chosen anything. To tell the two cases apart, the member stores the offer on disk
+/// when it names the choices. Only the writes in a stored offer count as given up.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Offer {
     /// The cluster to recover.
     pub cluster: ClusterId,
-    /// The last write of each member that was named.
+    /// The term and index of the last write of each member that was named as a choice.
     pub last_writes: BTreeMap<NodeId, (Term, LogIndex)>,
 }
 
@@ -38,8 +39,8 @@ impl Offer {
     }
 }
 
-/// The members from which a cluster can be recovered, the most complete first. Displayed as the
-/// flag that chooses each of them.
+/// The members from whose data a cluster can be recovered, sorted so that the member with the
+/// latest write comes first. `Display` prints the `--recover-from` flag for each member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Survivors {
     members: Vec<(LogIndex, Identity)>,
@@ -47,7 +48,8 @@ pub(crate) struct Survivors {
 }
 
 impl Survivors {
-    /// All replies with data must come from one cluster.
+    /// Finds and ranks the survivors among the senders of `replies`. All replies with data must
+    /// come from one cluster.
     pub(crate) fn among<'a>(replies: impl Iterator<Item = &'a Reply>) -> Self {
         let replies: Vec<_> = replies.collect();
 
@@ -84,7 +86,8 @@ impl Survivors {
         Self { members, offer }
     }
 
-    /// `None` if no survivor has intact data.
+    /// Returns the record of these choices that the member stores on disk, or `None` if no survivor
+    /// has intact data.
     pub(crate) fn offer(&self) -> Option<Offer> {
         self.offer.clone()
     }
@@ -99,7 +102,8 @@ impl fmt::Display for Survivors {
     }
 }
 
-/// A cluster that cannot regain a quorum. Its message gives the remedy.
+/// A cluster that cannot regain a quorum, because at least half of its voters have lost their data.
+/// `Display` prints the remedy for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LostMajority {
     empty: Vec<String>,
@@ -108,13 +112,15 @@ pub(crate) struct LostMajority {
 }
 
 impl LostMajority {
-    /// Returns the loss if the replies prove it. Silent voters prove nothing: they may return.
+    /// Returns `Some` if the replies prove that at least half of the voters have lost their data. A
+    /// voter that does not respond proves nothing, because it may return with its data.
     pub(crate) fn find(own: &Reply, round: &Round) -> Option<Self> {
         let replies = || round.values().flatten().chain([own]);
         let running = || replies().filter_map(Reply::active);
         let newest @ Running { voters, .. } = running().max_by_key(|state| state.committed)?;
 
-        // A leader shows that a quorum exists, and two histories are a conflict and not a loss.
+        // If a member has a leader, a quorum exists. If members began from different data, for
+        // example after a partial restore, the problem is a conflict and not a lost majority.
         if running().any(|state| state.leader.is_some() || !state.shares_history(newest)) {
             return None;
         }

@@ -1,4 +1,5 @@
-//! A member with data: whom it asks, and what it concludes while it runs.
+//! A member that has data (a *resident*): which members it sends hellos to, and what it concludes
+//! from their replies while it runs.
 
 use membership::Membership;
 use types::NodeId;
@@ -11,24 +12,27 @@ use crate::recovery::{LostMajority, Offer};
 use crate::rivals::Standing;
 use crate::survey::Survey;
 
-/// The operator's decisions. Each flag names member IDs, and a member that obeys gets a new ID. So
-/// a flag acts only once, even if it stays set.
+/// The flags with which the operator tells a waiting member what to do with its data. Each flag
+/// names member IDs, and a member that obeys a flag gets a new ID. So a flag acts only once, even
+/// if it stays set.
 #[derive(Clone, Debug, Default)]
 pub struct Orders {
-    /// `--recover-from`.
+    /// `--recover-from`: the member from whose data a new cluster is made.
     pub recover_from: Option<NodeId>,
-    /// `--set-aside`.
+    /// `--set-aside`: the members that must move their data to a backup directory and start empty.
     pub set_aside: Vec<NodeId>,
 }
 
-/// What a member with data does after a round.
+/// What a member with data does after it has sent a [`Hello`] to the others and collected their
+/// replies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Take part in the cluster.
     Run(Precautions),
     /// Report this reason, and start another round.
     Wait(String),
-    /// Store the offer, and wait for this reason, which names the choices for `--recover-from`.
+    /// Like `Wait`, with a reason that names the choices for `--recover-from`. The caller also
+    /// stores the [`Offer`], which records these choices.
     Offer(String, Offer),
     /// Stop.
     End(Ending),
@@ -50,15 +54,17 @@ impl Action {
 pub enum Ending {
     /// The cluster has removed it.
     Removed,
-    /// It sets its data aside for this reason, and starts again empty.
+    /// It moves its data to a backup directory for this reason, and starts again empty.
     SetAside(&'static str),
     /// It makes a new cluster from its data.
     Recover,
     /// Like `Recover`, but from corrupt data, of which only the database may be readable.
     Salvage,
-    /// It stores its rivals, and starts again to wait until they are gone.
+    /// It stores which members have data that conflicts with its own. Then it restarts, and waits
+    /// until the conflict is resolved.
     Conflict(Conflict),
-    /// Another process at this URL has its ID. It does nothing more.
+    /// Its data is a copy: another process at this URL has the same member ID. It only waits until
+    /// the operator restarts it.
     Copy(String),
 }
 
@@ -68,7 +74,8 @@ impl Ending {
         Self::SetAside("the cluster was restored or recovered without this member");
 }
 
-/// The state of a member with data.
+/// What a member with data needs to exchange hellos with the other members, both before and after
+/// it starts raft.
 #[derive(Clone)]
 pub struct Resident {
     /// Its identity.
@@ -76,14 +83,17 @@ pub struct Resident {
     /// `--initial-cluster`, without this member.
     pub(crate) listed: Listed,
     orders: Orders,
-    /// The offer from which the operator chose this member for a recovery.
+    /// If the cluster was recovered from this member: the choices for `--recover-from` that this
+    /// member had shown to the operator.
     accepted_offer: Option<Offer>,
-    /// Unknown members that have said hello since the last round.
+    /// Members that `--initial-cluster` lacks, and to which the next round sends a hello too.
+    /// Mostly they have sent a hello themselves since the last round.
     unlisted: Listed,
 }
 
 impl Resident {
-    /// Creates the state. `accepted_offer` is what the volume had stored at its last recovery.
+    /// Creates the state. `listed` is `--initial-cluster`. `accepted_offer` is the [`Offer`] that
+    /// was stored on disk when a cluster was last recovered from this member.
     #[must_use]
     pub fn new(
         own: Identity,
@@ -103,8 +113,9 @@ impl Resident {
         membership: &Membership,
         state: Running,
     ) -> Reply {
-        // Two kinds of sender are not asked back: a known voter, which raft hears from anyway, and
-        // a process with a member's ID at another address, which runs on a copy of that member.
+        // The next round also sends a hello to the sender, with two exceptions. A known voter needs
+        // none, because it exchanges raft messages with this member anyway. And a process that has
+        // a member's ID but another address runs on a copy of that member's data.
         let is_known = membership
             .members
             .get(&from.id)
@@ -131,8 +142,9 @@ impl Resident {
         }
     }
 
-    /// Whether a member that has a leader must still send hellos: while a listed member is not
-    /// `connected`, or after an unknown one has said hello.
+    /// Whether a member that has a leader must still send hellos, to look for members with
+    /// conflicting data. It must while a member from `--initial-cluster` is not among the
+    /// `connected` members, and after a member outside that list has sent a hello.
     #[must_use]
     pub fn has_doubts(&self, membership: &Membership, connected: &[NodeId]) -> bool {
         let peers = || connected.iter().filter_map(|id| membership.members.get(id));
@@ -154,8 +166,9 @@ impl Resident {
         local.leader.is_some() && self.survey(local, round).ahead().next().is_some()
     }
 
-    /// Ends a round of a running member. `is_current` tells that a linearizable read has succeeded
-    /// after the round and before `local` was taken.
+    /// Decides what a running member does after the replies to one hello. `local` is the member's
+    /// own state. `is_current` tells that a linearizable read has succeeded after the replies
+    /// arrived and before `local` was read, so that the member cannot merely be lagging.
     #[must_use]
     pub fn diagnose(&self, local: &Running, round: &Round, is_current: bool) -> Action {
         let local = &self.with_offer(local.clone());
@@ -172,7 +185,9 @@ impl Resident {
         let has_forked = survey.has_forked(is_current);
         let must_stop = match standing {
             Standing::Prevails => false,
-            // In a tie neither side may serve. A side that is not serving only has to wait.
+            // Neither of two conflicting clusters takes precedence, so neither may serve. This
+            // member must stop if its cluster has a leader or could elect one. Otherwise it only
+            // has to wait.
             Standing::Tied => survey.is_serving(local),
             Standing::Yields => true,
         };
@@ -207,7 +222,8 @@ impl Resident {
         Survey { own: &self.own, local, listed: &self.listed, round }
     }
 
-    /// Adds to this member's state the writes that the operator gave up by recovering from it.
+    /// If the cluster was recovered from this member, fills in [`Running::waived`]: the writes of
+    /// other members that the operator gave up by choosing this member.
     pub(crate) fn with_offer(&self, mut state: Running) -> Running {
         if let Some(offer) = &self.accepted_offer
             && state.origin == Some(offer.cluster)
@@ -227,8 +243,8 @@ impl Resident {
         self.orders.set_aside.contains(&id)
     }
 
-    /// Ends with `recovery` if `--recover-from` names this member. Otherwise waits, for a `reason`
-    /// that lists the choices.
+    /// Returns [`Action::End`] with `recovery` if `--recover-from` names this member. Otherwise the
+    /// member waits and reports `reason`, which lists the choices for that flag.
     pub(crate) fn recover_or_wait(
         &self,
         recovery: Ending,

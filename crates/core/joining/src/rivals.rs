@@ -18,14 +18,17 @@ use crate::conflict::Conflict;
 use crate::protocol::{Fence, Identity, Listed, Running};
 use crate::survey::Survey;
 
-/// How a member's cluster compares with the strongest other one.
+/// Whether a member's cluster may serve, if members of other clusters respond too. For example, `b`
+/// and `c` were restored from a backup while `a` kept its old data. At most one of the two clusters
+/// may serve, or clients would get different results from different endpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// It may serve, also if there is no other cluster.
+    /// The member's cluster may serve: it takes precedence, or there is no other cluster.
     Prevails,
-    /// Neither may serve, for as long as they see each other.
+    /// Neither cluster takes precedence, so neither may serve for as long as they reach each other.
     Tied,
-    /// It stays out until the operator decides, even if the other cluster stops responding.
+    /// Another cluster takes precedence. The member stays out until the operator decides, even if
+    /// the other cluster stops responding.
     Yields,
 }
 
@@ -39,15 +42,17 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Whether a cluster with a leader has taken the place of this member's, and needs none of its
-    /// writes.
+    /// Whether this member can give up its data and join another cluster. That cluster must have a
+    /// leader, must have been restored or recovered from this member's cluster, and must need none
+    /// of this member's writes. This member's own cluster must be unable to serve.
     pub(crate) fn is_superseded(&self) -> bool {
-        // An operator may rehearse a move with copies, and later replace a copy with the final
-        // volume. This member is then a moved volume at the address of one of the new cluster's
-        // voters. It must keep its data, which the operator means to use.
+        // Suppose that an operator rehearses a move to new machines with copies of the data, and
+        // later replaces one of the copies with the final data. This member then has moved data,
+        // and runs at the address of a voter of the rehearsal's cluster. It must not give up its
+        // data for that cluster, because the operator means to use the final data.
         let is_replacement = |other: &Running| self.is_moved() && other.has_voter_at(self.own);
-        // If there is a third history, the operator may yet discard the history that has this
-        // member's writes.
+        // If a third cluster competes too, the operator may yet keep the third cluster and discard
+        // `other`, and with it the copy of this member's writes. So this member keeps its data.
         let is_undisputed =
             |other: &Running| self.foreign().all(|state| state.shares_history(other));
 
@@ -60,13 +65,15 @@ impl<'a> Survey<'a> {
         !self.is_serving(self.local) && self.foreign().any(supersedes)
     }
 
-    /// Returns the conflict that holds after this round. A recorded rival stays a rival while it is
-    /// silent, so that restarting either side decides nothing.
+    /// Updates the `recorded` conflict with the replies of this round. A *rival*, a member whose
+    /// data conflicts with this member's data, stays in the record while it does not respond.
+    /// Otherwise restarting the members of either cluster would end the conflict.
     pub(crate) fn next_conflict(&self, recorded: &Conflict) -> Conflict {
         let mut rivals = recorded.rivals.clone();
         rivals.retain(|name, _| self.is_still_rival(name));
 
-        // No quorum can confirm the membership of a member that has not started raft.
+        // This member has not started raft, so it cannot do the linearizable read that would show
+        // that its membership is up to date.
         let is_current = false;
         let has_forked = recorded.has_diverged || self.has_forked(is_current);
         if has_forked || self.standing() == Standing::Yields {
@@ -75,7 +82,8 @@ impl<'a> Survey<'a> {
         Conflict::new(rivals, recorded.has_diverged)
     }
 
-    /// Whether the side of `member` has a leader, or has the running members to elect one.
+    /// Whether the cluster of `member` has a leader, or has enough running voters to elect a
+    /// leader. Only members that began from the same data as `member` count; see [`Survey::side`].
     pub(crate) fn is_serving(&self, member: &Running) -> bool {
         // Take the voters from the most advanced member. A member that is being repaired may
         // have an empty list of voters, which says nothing about the quorum.
@@ -91,16 +99,19 @@ impl<'a> Survey<'a> {
             || 2 * running_voters.len() > newest.voters.len()
     }
 
-    /// Whether this member's side has continued from an old state of its cluster.
+    /// Whether this member and the members that it works with (its *side*) have *forked*: they have
+    /// continued from an old state of their cluster. For example, a cluster grows from one voter to
+    /// three, and then the first voter gets its old data back and elects itself.
     ///
     /// The sign of a fork is a responder that knows a later membership. But this member may merely
-    /// lag, so more evidence is needed. `is_current` is such evidence: it tells that a linearizable
-    /// read after the round has brought this member up to date with its own side.
+    /// lag, so more evidence is needed. `is_current` provides it: a linearizable read has succeeded
+    /// after the replies arrived, so this member has all that its own side has committed.
     pub(crate) fn has_forked(&self, is_current: bool) -> bool {
         let local = self.local;
 
-        // If a member of the same side already waits because of a conflict, it has found the fork,
-        // and this member needs no evidence of its own.
+        // Another member may have the same outdated membership as this member, and may already be
+        // waiting because of a conflict. That member has found the fork, so this member needs no
+        // evidence of its own.
         let has_found_fork = |other: &Running| {
             other.fence == Some(Fence::Conflict)
                 && other.has_voter(self.own.id)
@@ -110,9 +121,10 @@ impl<'a> Survey<'a> {
         };
         let is_certain = is_current || self.others().any(|(_, state)| has_found_fork(state));
 
-        // The logs can prove a fork in two ways. This member has committed in a later term than
-        // `other`, and still lacks a membership change that `other` has. Or the term jumps of
-        // `other` show that its log cannot contain this member's last committed entry.
+        // The logs can prove a fork in two ways. First, this member has committed an entry in a
+        // later term than `other`, and still lacks a membership change that `other` has. Second,
+        // the positions at which the log of `other` skips terms (its `TermJumps`) show that this
+        // log cannot contain this member's last committed entry.
         let contradicts = |other: &Running| {
             // A committed term of 0 means unknown, and proves nothing.
             let is_local_later = (1..local.committed_term.0).contains(&other.committed_term.0);
@@ -121,8 +133,9 @@ impl<'a> Survey<'a> {
                 || jumps.excludes(local.committed, local.committed_term)
         };
 
-        // If each side has membership changes that the other side lacks, each would find that it
-        // has forked. The side with a majority of the listed members continues.
+        // If this member and `other` each have membership changes that the other one lacks, both
+        // would find that they have forked, and both would stop. So this member continues if a
+        // majority of the members in `--initial-cluster` is on its side.
         let is_majority = self.is_majority(|state| !self.is_rival(state));
         let continues_despite = |other: &Running| is_majority && local.is_ahead_of(other);
 
@@ -130,7 +143,9 @@ impl<'a> Survey<'a> {
             .any(|(_, other)| (is_certain || contradicts(other)) && !continues_despite(other))
     }
 
-    /// Returns the members of other clusters, and after a fork the rivals in this one.
+    /// Returns the responders whose data conflicts with this member's data. Members of other
+    /// clusters always count. Members of this member's own cluster count only if this member has
+    /// continued from an old state of that cluster (`has_forked`); see [`Self::is_rival`].
     pub(crate) fn rivals(&self, has_forked: bool) -> Listed {
         self.others()
             .filter(|(_, state)| self.is_rival(state) && (has_forked || !self.is_own(state)))
@@ -138,21 +153,24 @@ impl<'a> Survey<'a> {
             .collect()
     }
 
-    /// Explains a conflict with these members, and both ways out.
+    /// Returns the message that tells the operator of a conflict with `rivals`. It says how to keep
+    /// the rivals' data, and how to keep this member's data instead.
     pub(crate) fn choice(&self, rivals: &Listed) -> String {
         let side = |is_rival| {
             let responders = self.others().map(|(reply, _)| &reply.from);
             responders.filter(move |member| rivals.contains_key(&member.name) == is_rival)
         };
 
-        // After a fork, only the voters of this member's own membership are on its side.
+        // If a rival belongs to this member's own cluster, that cluster has split. Then only the
+        // voters in this member's own membership are named as having this member's data.
         let has_forked = self
             .others()
             .any(|(reply, state)| self.is_own(state) && rivals.contains_key(&reply.from.name));
         let allies = side(false).filter(|member| !has_forked || self.local.has_voter(member.id));
         let (names, ids) = names_and_ids(std::iter::once(self.own).chain(allies));
 
-        // A silent rival has a name, but no known ID.
+        // The ID of a rival is known only from its reply, so `--set-aside` cannot name a rival that
+        // does not respond.
         let their_names = Vec::from_iter(rivals.keys().cloned()).join(", ");
         let (_, their_ids) = names_and_ids(side(true));
         let discard_theirs = if !their_ids.is_empty() {
@@ -181,9 +199,10 @@ impl<'a> Survey<'a> {
 
     /// Returns the members of other clusters that compete with this member's.
     ///
-    /// A fenced member does not compete: it has yielded, or its volume was put here by mistake. The
-    /// exception is a moved volume of the cluster from which this member's cluster was made,
-    /// because that volume may have later writes.
+    /// A member that is kept out of its cluster by a [`Fence`] does not compete: it has already
+    /// lost a conflict, or its data was put at its address by mistake. The exception is a member
+    /// with moved data of the cluster from which this member's cluster was restored or recovered,
+    /// because that data may have later writes.
     fn foreign(&self) -> impl Iterator<Item = &'a Running> {
         let is_moved_origin =
             |state: &Running| state.fence == Some(Fence::Moved) && self.local.is_made_from(state);
@@ -191,10 +210,13 @@ impl<'a> Survey<'a> {
         others.filter(move |state| state.fence.is_none() || is_moved_origin(state))
     }
 
-    /// Compares this member's side with that of `other`. The greater one prevails.
+    /// Decides whether this member's cluster or the cluster of `other` takes precedence. `Greater`
+    /// means this member's cluster. Each cluster, with the members that respond for it, is a
+    /// *side*.
     fn compare(&self, other: &Running) -> Ordering {
         let local = self.local;
-        // A moved or swapped volume always loses; see the guide named in the header.
+        // A member whose data comes from other addresses, or belongs to another member, always
+        // loses; see "Two histories" in docs/guides/volumes.md.
         if self.is_moved() {
             return Ordering::Less;
         }
@@ -203,9 +225,10 @@ impl<'a> Survey<'a> {
             (true, false) => Ordering::Greater,
             (false, true) => Ordering::Less,
             (true, true) => {
-                // Both sides serve. A side that has replaced the other prevails, or else the side
-                // with most listed members. The sides may have different lists, so that each has
-                // a majority of its own list.
+                // Both sides have a leader, or can elect one. A side wins if it was made from the
+                // other side and has served at its addresses. Otherwise the side with a majority of
+                // the members in `--initial-cluster` wins. The two sides may have different lists
+                // in that flag, so each side may have a majority of its own list.
                 let strength = |side: &Running, rival: &Running| {
                     let has_most = self.is_majority(|state| state.shares_history(side));
                     (has_replaced(side, rival), has_most)
@@ -213,13 +236,16 @@ impl<'a> Survey<'a> {
                 strength(local, other).cmp(&strength(other, local))
             }
             (false, false) => {
-                // Neither side serves. A side that has all writes of the other side prevails.
+                // Neither side can elect a leader. A side wins if it was made from the other side,
+                // and needs none of that side's writes.
                 //
-                // Otherwise a side with a majority of the listed members prevails, but only if it
-                // was restored later, because a majority may also consist of outdated volumes. It
-                // does not prevail over a moved volume of the cluster from which it was made (the
-                // only fenced rival that gets here). That volume may hold the final data after a
-                // rehearsed move.
+                // Otherwise a side with a majority of the members in `--initial-cluster` wins, but
+                // only if it was restored later, because a majority may also consist of members
+                // with outdated data.
+                //
+                // A majority does not win against moved data of the cluster from which it was made
+                // (the only rival with a `fence` that gets here). The majority may be left from the
+                // rehearsal of a move, and the moved data may be the final data.
                 let strength = |side: &Running, rival: &Running| {
                     let covers_all = self.side(rival).all(|member| self.covers(side, member));
                     let has_most = self.is_majority(|state| state.shares_history(side));
@@ -232,8 +258,9 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Whether the cluster of `successor` was made from the cluster of `member`, and needs none of
-    /// that member's writes.
+    /// Whether the cluster of `successor` was restored or recovered from the cluster of `member`,
+    /// and needs none of that member's writes: it either has them, or the operator has knowingly
+    /// given them up.
     fn covers(&self, successor: &Running, (id, member): (NodeId, &Running)) -> bool {
         let last_write = member.last_write();
         self.side(successor).any(|(_, state)| {
@@ -243,8 +270,9 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Whether `other` has another history, knows a later membership, or is on the leader's side
-    /// after this member's log has diverged from the leader's.
+    /// Whether the data of `other` conflicts with this member's data. It does if `other` began from
+    /// different data, or knows a later membership. It also does if this member's log has diverged
+    /// from its leader's log, and the log of `other` has not.
     pub(crate) fn is_rival(&self, other: &Running) -> bool {
         let has_diverged = |state: &Running| state.fence == Some(Fence::Diverged);
         !self.is_own(other)
@@ -252,23 +280,27 @@ impl<'a> Survey<'a> {
             || (has_diverged(self.local) && !has_diverged(other))
     }
 
-    /// Whether the recorded conflict with the member `name` continues. It ends when that member has
-    /// other data, or is no longer listed. It also ends when this member's cluster prevails, and
-    /// another member of that cluster responds and is not fenced.
+    /// Whether the recorded conflict with the member `name` continues. It ends when that member's
+    /// data no longer conflicts, or when `--initial-cluster` no longer names that member. It also
+    /// ends when this member's cluster takes precedence, provided that another member of this
+    /// cluster responds and is not kept out by a [`Fence`].
     fn is_still_rival(&self, name: &str) -> bool {
-        // Silence does not end a conflict; only dropping the rival from the list does.
+        // If the rival does not respond, the conflict continues, unless the operator has dropped
+        // the rival from `--initial-cluster`.
         let Some(Ok(reply)) = self.round.get(name) else { return self.listed.contains_key(name) };
         // The rival no longer has usable data.
         let Some(state) = reply.running() else { return false };
-        // The rival responds, but is no longer listed and no longer concerns this member.
+        // The rival responds, but `--initial-cluster` no longer names it, and `Survey::others`
+        // ignores it as unrelated to this member.
         if !self.listed.contains_key(name)
             && self.others().all(|(other, _)| other.from != reply.from)
         {
             return false;
         }
 
-        // Prevailing settles only a conflict with another history. A rival with this member's own
-        // history, as after a fork, stays a rival.
+        // If this member's cluster takes precedence, that ends only conflicts with other clusters.
+        // A rival in this member's own cluster stays a rival, for example if this member has
+        // continued from an old state of the cluster.
         let has_prevailed = self.standing() == Standing::Prevails
             && self.active().any(|(_, ally)| self.is_own(ally));
         self.is_rival(state) && (self.is_own(state) || !has_prevailed)

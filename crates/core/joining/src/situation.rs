@@ -19,34 +19,44 @@ use crate::resident::{Action, Ending, Resident};
 use crate::rivals::Standing;
 use crate::survey::Survey;
 
-/// How long a start waits for listed members that the data does not know, and for rivals to stop.
+/// How long a starting voter waits for members that may have other data: members from
+/// `--initial-cluster` that its own data does not know and that have not responded, and members of
+/// a competing cluster that have yet to stop.
 const GRACE: Duration = Duration::from_secs(5);
-/// How long a start that looks fine waits for a late reply, or a sole voter for unlisted members.
+/// How long a starting member listens for signs that its data is outdated, if it has seen none so
+/// far. It waits this long for late replies. A sole voter waits this long for a hello from members
+/// that it does not know.
 pub(crate) const LISTEN_TIME: Duration = Duration::from_millis(750);
-/// The reason of a wait that is part of an ordinary start.
+/// The reason that a member reports while it waits during an ordinary start, when nothing is wrong.
 pub(crate) const STARTING: &str = "the member is starting";
 
 /// What a member with data finds at its start. The first variant that applies is its situation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Situation {
-    /// `--set-aside` names it, but a restore has just given it that ID again.
+    /// `--set-aside` names this member, but the flag seems to be left over: `snapshot restore` has
+    /// just given the new data the same ID as the data that was to be discarded.
     Restored,
-    /// `--set-aside` has its ID or, if its volume is swapped, the ID that belongs to its settings.
+    /// `--set-aside` names this member. If the process runs on another member's data, the flag may
+    /// also name the member whose name and peer URL the process uses.
     Discarded,
     /// Its cluster has removed it.
     Removed,
-    /// A cluster with a leader was made from this member's cluster, and needs none of its writes.
+    /// Another cluster has a leader, was restored or recovered from this member's cluster, and
+    /// needs none of this member's writes.
     Superseded,
     /// Another process has its ID, at this URL.
     Copy(String),
-    /// These members have another history, and its own side does not prevail.
+    /// The data of these members conflicts with this member's data, and this member's cluster does
+    /// not take precedence.
     Conflict(Listed),
-    /// Its settings are those of another member. Holds the label of the volume's owner.
+    /// The process has the name and peer URL of one member, but the data of another member. Holds
+    /// the name and ID of the member to which the data belongs.
     Swapped(String),
     /// It was started at an address that its data does not know, and its cluster has not confirmed
     /// that address.
     Moved,
-    /// Its data is older than all voters that respond.
+    /// A quorum of the cluster's current voters responds, and this member's data is so old that it
+    /// knows none of them as a voter.
     Outgrown,
     /// It is too early to tell. Holds the member that may have other data, if that is known.
     Listening(Option<String>),
@@ -60,14 +70,15 @@ pub(crate) struct Findings<'a> {
     pub(crate) survey: &'a Survey<'a>,
     /// The membership at the end of the log.
     pub(crate) membership: &'a Membership,
-    /// The members that raft would contact, and this one.
+    /// The members that raft would contact, and this member.
     pub(crate) members: &'a [Identity],
-    /// Whether `auto` has created the data, as opposed to `snapshot restore`, for example.
+    /// Whether `--initial-cluster-state=auto` has created the data, as opposed to
+    /// `snapshot restore`, for example.
     pub(crate) is_planned: bool,
     pub(crate) address: &'a Address,
     pub(crate) occupant: &'a Occupant,
     pub(crate) conflict: &'a Conflict,
-    /// The time from the beginning of the first round to that of this one.
+    /// The time from the start of the first round of hellos to the start of the current round.
     pub(crate) waited: Duration,
 }
 
@@ -88,15 +99,18 @@ impl Situation {
             return Self::Superseded;
         }
 
-        // A copy stops here only if its settings match its data. A copy at a new address may be a
-        // rehearsal of a recovery beside the original, so it counts as moved below, and can then
+        // If another process has this member's ID, the data is a copy. That ends the start only if
+        // the addresses in the flags match the data. A copy at a new address may be part of a
+        // recovery drill, while the original keeps running. So that copy is classified as `Moved`
+        // below. The operator can then make a new cluster from it, because a moved member can
         // follow `--recover-from`.
         if let (Occupant::Original(url), Address::Known) = (occupant, address) {
             return Self::Copy(url.clone());
         }
 
-        // A recorded conflict lasts even while the rivals are silent. A tie that is first seen
-        // during a start is not recorded, and lasts only while both sides see each other.
+        // A conflict that is recorded on disk lasts even while the other members do not respond. If
+        // a starting member finds a new conflict in which neither cluster takes precedence, it does
+        // not record the conflict. The member then waits only while the other cluster responds.
         if !conflict.rivals.is_empty() {
             return Self::Conflict(conflict.rivals.clone());
         }
@@ -146,7 +160,8 @@ impl Situation {
 
 /// Whether `--set-aside` seems to be left over from before a restore. `snapshot restore` derives
 /// the IDs from the flags, so the restored data can have the ID that an old `--set-aside` names.
-/// The flag is taken seriously only if a responder is a rival, or has run since the restore.
+/// The flag is still obeyed if a responder has conflicting data, or has committed entries under an
+/// elected leader.
 fn is_just_restored(Findings { survey, is_planned, .. }: &Findings<'_>) -> bool {
     !is_planned
         && survey.local.is_newly_restored()
@@ -164,18 +179,21 @@ fn is_outgrown(survey: &Survey<'_>) -> bool {
         && survey.ahead().any(|(_, state)| state.has_quorum_in(ahead()))
 }
 
-/// Returns the situation of a voter that has not yet given the other members enough time.
+/// Returns [`Situation::Listening`] if a starting voter must wait a little longer, because other
+/// members may yet show that its data is outdated. Returns `None` if the voter may start.
 fn listening(Findings { survey, members, waited, .. }: &Findings<'_>) -> Option<Situation> {
     let Survey { own, local, listed, round } = **survey;
 
-    // This member's side prevails, or it would be in conflict, so any rival that is still running
-    // is about to stop. Wait for that if the rival could do harm meanwhile: if it has a leader, or
-    // if raft would take it for a peer because it has the same cluster ID.
+    // If another cluster competes with this member's cluster, this member's cluster takes
+    // precedence; otherwise the situation would be `Conflict`. So members of the other cluster that
+    // still run are about to stop. Wait for them if they could do harm meanwhile: if they have a
+    // leader, or if raft would take them for peers because they have the same cluster ID.
     let has_to_stop = |state: &Running| {
         let passes_for_peer = state.cluster == local.cluster && !survey.is_own(state);
         state.leader.is_some() || (state.has_started && passes_for_peer)
     };
-    // A silent member may have newer data if it is listed, but the stored membership lacks it.
+    // Also wait for a member that does not respond, if `--initial-cluster` names it but the stored
+    // membership lacks it. That member may have joined later, and so have newer data.
     let is_awaited = |(name, urls): &(&String, &Vec<String>)| match round.get(*name) {
         Some(Ok(reply)) => reply.active().is_some_and(has_to_stop),
         _ => members.iter().all(|member| member.name != **name && !member.has_url_in(urls)),
@@ -202,15 +220,17 @@ fn swapped(findings: &Findings<'_>, owner: &str) -> Action {
         "this volume belongs to member {owner}. Give each member its own volume, or restart"
     );
 
-    // Setting this volume aside is safe only if the other members form a quorum by themselves.
-    // Otherwise it may hold acknowledged writes that they lack, so offer a recovery instead.
+    // The process runs on the data of the member `owner`. Giving that data up is safe only if the
+    // other members form a quorum by themselves. Otherwise the data may hold acknowledged writes
+    // that they lack, so offer `--recover-from` instead.
     let active = || survey.active().map(|(reply, _)| reply);
     if !survey.active().any(|(_, state)| state.has_quorum_in(active())) {
         return offer_recovery(findings, &format!("{reason} one member"));
     }
 
-    // Name the member whose settings the process has, not the ID on the volume. If the volume is a
-    // clone, that ID would also discard the healthy member from which it was cloned.
+    // For `--set-aside`, name the member whose name and peer URL the process uses, and not the ID
+    // in the data. If the data was cloned from a healthy member, the ID in the data would make that
+    // member discard its data too.
     let place = |process: &Identity| place_of(process, findings.membership).unwrap_or(process.id);
     let others: String =
         displaced(survey).map(|reply| format!(",{}", place(&reply.from))).collect();
@@ -232,14 +252,17 @@ fn moved_reason(Findings { survey, members, .. }: &Findings<'_>) -> String {
     )
 }
 
-/// Appends to `reason` the members from which a new cluster can be made here.
+/// Makes the member wait with `reason`, followed by the choices for `--recover-from`: this member,
+/// and the other members of its cluster whose data was moved or swapped. If that flag already names
+/// this member, the recovery begins instead.
 fn offer_recovery(Findings { resident, survey, .. }: &Findings<'_>, reason: &str) -> Action {
     let own = Reply::of(survey.own, survey.local);
     let survivors = Survivors::among(displaced(survey).chain([&own]));
     resident.recover_or_wait(Ending::Recover, &format!("{reason}: {survivors}"), survivors.offer())
 }
 
-/// Returns the other members of this cluster whose volumes are moved or swapped.
+/// Returns the other members of this cluster that wait because their data comes from other
+/// addresses, or belongs to another member.
 fn displaced<'a>(survey: &Survey<'a>) -> impl Iterator<Item = &'a Reply> {
     survey
         .others()

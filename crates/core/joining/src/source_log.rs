@@ -9,7 +9,9 @@
 use serde::{Deserialize, Serialize};
 use types::{LogIndex, Term, TermJumps};
 
-/// Where the source's log ended. The default stands for an unknown log, which has no entry.
+/// Where the log ended in the *source*, the snapshot or data directory from which a cluster was
+/// restored or recovered. It tells whether the new cluster has the writes of a member of the old
+/// cluster. The default value stands for an unknown log, which counts as having no entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct SourceLog {
     /// The last entry that was known to be committed. The term is 0 after a restore by etch 0.5.
@@ -18,9 +20,11 @@ pub struct SourceLog {
     pub last: (Term, LogIndex),
     /// The encoded [`TermJumps`] of the log.
     pub term_jumps: Vec<u8>,
-    /// Tells restored snapshots with different contents apart. 0 if unknown.
+    /// A hash of the restored snapshot's contents, which tells different snapshots apart. 0 if
+    /// unknown.
     pub fingerprint: u64,
-    /// The `fingerprint` that the source's own cluster had; 0 if that was never restored.
+    /// If the old cluster had itself been restored from a snapshot: the `fingerprint` of that
+    /// earlier snapshot. Otherwise 0.
     #[serde(default)]
     pub source_fingerprint: u64,
 }
@@ -36,10 +40,12 @@ impl SourceLog {
         // log or can never be committed. Without a recorded term, only the indexes can be compared.
         let is_decided = (term, index) <= self.committed
             || (committed_term == Term(0) && index <= committed_index);
-        // By log matching, two logs with entries of one leader agree up to the shorter log's end.
+        // By raft's log matching, two logs that end with entries of the same term agree up to the
+        // end of the shorter log.
         let is_from_last_leader = index <= last_index && term == last_term;
-        // Both arguments assume a single history. The term jumps show if the source or the member
-        // has continued from old data instead.
+        // Both tests above assume that the two logs belong to one run of raft. That is false if the
+        // source or the member has continued from an old copy of the data. Members that may have
+        // old data skip terms, so the skipped terms in the source's log can reveal this case.
         let is_from_other_history = TermJumps::decode(&self.term_jumps).excludes(index, term);
 
         (is_decided || is_from_last_leader) && !is_from_other_history

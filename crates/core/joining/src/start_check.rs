@@ -16,8 +16,9 @@ use crate::resident::{Action, Resident};
 use crate::situation::{self, Findings, LISTEN_TIME, Situation};
 use crate::source_log::SourceLog;
 
-/// A member at a new address asks the stored members once in this many rounds, or about every 5 s.
-/// They may belong to a cluster in production, which logs each connection that it rejects.
+/// A member whose data comes from other addresses queries those addresses only once in this many
+/// rounds, or about every 5 s. The addresses may belong to a cluster in production, which logs each
+/// connection that it rejects.
 const LOOKUP_ROUNDS: u64 = 16;
 
 /// What a member's files say about its cluster.
@@ -40,19 +41,22 @@ pub struct Stored {
 /// What a starting member has found out about its own address after a round.
 #[derive(Clone, Debug)]
 pub struct Lookup {
-    /// Its URLs in the member list at [`StartCheck::peer_urls`].
+    /// The peer URLs that the cluster has for this member, according to the member list that was
+    /// read from [`StartCheck::peer_urls`].
     pub registered: Vec<String>,
     /// Who responds at those URLs, and at [`StartCheck::own_urls`].
     pub occupant: Occupant,
 }
 
-/// The state of a member that has opened its data.
+/// The check that a member with data runs before it starts raft. The member sends hellos to the
+/// other members in rounds, to find out whether its data was copied, moved or rolled back.
 pub struct StartCheck {
-    /// The caller keeps this durable.
+    /// The members whose data conflicts with this member's data. The caller must store each change
+    /// on disk, so that a restart does not end the conflict.
     pub conflict: Conflict,
     resident: Resident,
     stored: Stored,
-    /// The members that raft would contact, and this one.
+    /// The members that raft would contact, and this member.
     members: Vec<Identity>,
     plan: Option<Plan>,
     address: Address,
@@ -63,10 +67,12 @@ pub struct StartCheck {
 }
 
 impl StartCheck {
-    /// The reason of a wait that is part of an ordinary start.
+    /// The reason that a member reports while it waits during an ordinary start, when nothing is
+    /// wrong.
     pub const STARTING: &str = situation::STARTING;
 
-    /// Creates the state. `peers` are the members that a joining member knows before its log does.
+    /// Creates the state. The log of a member that has just joined does not name the other members
+    /// yet, so `peers` supplies them.
     #[must_use]
     pub fn new(
         resident: Resident,
@@ -85,7 +91,8 @@ impl StartCheck {
     /// Responds to another member.
     pub fn reply(&mut self, hello: &Hello) -> Reply {
         let mut state = self.describe(&self.stored.committed);
-        // A member that stays out passes its reason on, so that the sender can show the remedy.
+        // A member that is kept out of its cluster passes its reason on, so that the sender can
+        // show the remedy to the operator too.
         state.verdict = if state.fence.is_some() {
             let name = &self.resident.own.name;
             self.reason.as_ref().map(|reason| Verdict::Pending(format!("{name} reports: {reason}")))
@@ -98,9 +105,11 @@ impl StartCheck {
 
     /// Returns the next hello, and its receivers.
     pub fn begin_round(&mut self) -> (Hello, Listed) {
-        // A member at a new address whose `--initial-cluster` names only itself may have been moved
-        // without its cluster, so it asks the peers in its data. It could also be a copy, so it
-        // skips them in the first round, which finds out whether its original is running.
+        // If the data comes from another address and `--initial-cluster` names only this member,
+        // the member may have been moved while the rest of its cluster stayed. So it sends hellos
+        // to the peers in its data. But the data could also be a copy of a member that is still
+        // running, and a copy must not send hellos to the peers of its original. So those peers are
+        // skipped in the first round, which looks for another process with this member's ID.
         let may_have_moved_alone = self.address == Address::New && self.resident.listed.is_empty();
         if may_have_moved_alone && self.rounds > 0 {
             for member in &self.members {
@@ -108,13 +117,15 @@ impl StartCheck {
             }
         }
 
-        // Recorded rivals are asked too, because their replies can end the conflict.
+        // Also ask the members in the recorded conflict, because their replies can end the
+        // conflict.
         let (hello, listed) = self.resident.begin_round();
         (hello, self.conflict.rivals.clone().into_iter().chain(listed).collect())
     }
 
-    /// Returns how much longer the first round waits for other replies, once this reply has
-    /// confirmed the stored membership. `None` leaves the usual timeout.
+    /// Shortens an ordinary start, so that a member that is down does not delay it. If `reply`
+    /// confirms the stored voters, this returns how much longer the round waits for the remaining
+    /// replies. `None` means that the usual timeout applies.
     #[must_use]
     pub fn wait_limit(&self, reply: &Reply) -> Option<Duration> {
         let local = self.describe(&self.stored.logged);
@@ -130,16 +141,17 @@ impl StartCheck {
         Some(if other.leader.is_some() { Duration::ZERO } else { LISTEN_TIME })
     }
 
-    /// Returns the URLs at which to read the member list. It tells where the cluster expects this
-    /// member now, for example after `member update`.
+    /// Returns the URLs of peers from which the caller must read the member list. The list tells at
+    /// which address the cluster expects this member, for example after `member update`.
     #[must_use]
     pub fn peer_urls(&self, round: &Round) -> Vec<String> {
         if !self.is_lookup_due() {
             return Vec::new();
         }
 
-        // A reply from a cluster with a leader confirms a voter's address. It does not list the
-        // learners, so a learner at a new address must still read the member list.
+        // A reply from a cluster with a leader names the voters, which is enough to confirm a
+        // voter. But a reply does not name the learners, so a learner at a new address must still
+        // read the member list.
         let mut active =
             round.values().flatten().filter_map(|reply| Some((reply, reply.active()?)));
         if let Some((reply, state)) = active.find(|(_, state)| state.leader.is_some()) {
@@ -161,13 +173,16 @@ impl StartCheck {
             .collect()
     }
 
-    /// Returns this member's URLs in its data and in the replies. Its original may respond there.
+    /// Returns the URLs at which the caller must look for another process with this member's ID,
+    /// which would show that the data is a copy. These are this member's URLs according to its data
+    /// and to the replies.
     #[must_use]
     pub fn own_urls(&self, round: &Round) -> BTreeSet<String> {
         let id = self.resident.own.id;
         let confirmed = self.confirmations(round);
 
-        // The only member of a cluster may start anywhere, even beside its original.
+        // The only member of a cluster may start anywhere, even on a copy of its data while the
+        // original process still runs.
         let is_alone =
             self.resident.listed.is_empty() && self.members.iter().all(|member| member.id == id);
         if is_alone || (confirmed.is_empty() && !self.is_lookup_due()) {
@@ -178,8 +193,8 @@ impl StartCheck {
         own.flat_map(|member| member.peer_urls.clone()).collect()
     }
 
-    /// Ends a round. `waited` is the time from the start of the first round to the start of this
-    /// round.
+    /// Decides what to do after the replies to one hello. `waited` is the time from the start of
+    /// the first round to the start of this round.
     pub fn decide(&mut self, round: &Round, lookup: &Lookup, waited: Duration) -> Action {
         // Update the address first, because it decides how this member describes itself below.
         let is_confirmed = self.resident.own.has_url_in(&lookup.registered)

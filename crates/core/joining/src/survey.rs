@@ -21,8 +21,8 @@ impl<'a> Survey<'a> {
             let reply = reply.as_ref().ok()?;
             let state = reply.running()?;
 
-            // A responder's cluster claims this member if it has the same history, or has a voter
-            // at this member's address.
+            // A responder's cluster *claims* this member, or counts it as its own, if it began from
+            // the same data, or has a voter at this member's address.
             let claims_this = self.is_own(state) || state.has_voter_at(self.own);
             let counts = if self.listed.contains_key(name) {
                 // Being in this member's `--initial-cluster` is not enough. The responder must
@@ -30,8 +30,8 @@ impl<'a> Survey<'a> {
                 // at the address of a voter in this member's data.
                 claims_this || !state.is_sender_unlisted || self.local.has_voter_at(&reply.from)
             } else {
-                // An unlisted responder must claim this member. A moved volume ignores unlisted
-                // responders altogether.
+                // A responder that this member's `--initial-cluster` lacks counts only if it claims
+                // this member. If this member's data was moved or swapped, it never counts.
                 claims_this && !self.is_moved()
             };
             counts.then_some((reply, state))
@@ -48,27 +48,29 @@ impl<'a> Survey<'a> {
         self.active().filter(|(_, state)| state.is_ahead_of(self.local))
     }
 
-    /// Returns the IDs and states of all members with the same history as `member`, among the
-    /// responders and this member.
+    /// Returns the *side* of `member`: the IDs and states of all members that have its cluster ID
+    /// and began from the same data. The result is taken from the responders and this member.
     pub(crate) fn side(&self, member: &Running) -> impl Iterator<Item = (NodeId, &'a Running)> {
         let others = self.others().map(|(reply, state)| (reply.from.id, state));
         let all = others.chain([(self.own.id, self.local)]);
         all.filter(|(_, state)| state.shares_history(member))
     }
 
-    /// Whether `state` has the same history as this member.
+    /// Whether `state` has this member's cluster ID and began from the same data; see
+    /// [`Running::shares_history`].
     pub(crate) fn is_own(&self, state: &Running) -> bool {
         state.shares_history(self.local)
     }
 
-    /// Whether this member's volume is moved or swapped.
+    /// Whether this member's data comes from other addresses (*moved*), or belongs to another
+    /// member of its cluster (*swapped*).
     pub(crate) fn is_moved(&self) -> bool {
         self.local.fence == Some(Fence::Moved)
     }
 
-    /// Whether this member's cluster has removed it. Normally a member of that cluster says so. If
-    /// a working cluster with another history responds instead, it cannot tell, and the
-    /// list of removed members in this member's own data decides.
+    /// Whether this member's cluster has removed it. Normally a member of that cluster says so in
+    /// its reply. A member of another cluster, such as a restored one, cannot know of the removal.
+    /// If that member has a leader, the list of removed members in this member's own data decides.
     pub(crate) fn is_removed(&self) -> bool {
         self.active().any(|(_, state)| {
             if self.is_own(state) {
