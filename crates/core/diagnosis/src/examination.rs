@@ -14,10 +14,11 @@ use crate::roster::Roster;
 
 /// How long a state that is normal for a moment, such as lag, must last to be reported.
 const GRACE: Duration = Duration::from_secs(2);
-/// The interval after the first round; later ones grow.
+/// The shortest interval between two rounds of collecting reports. Later intervals are longer.
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
-/// One examination of a cluster, in rounds.
+/// Tells lasting problems of a cluster from states that pass by themselves. The caller collects the
+/// members' reports several times, and passes each *round* of reports to [`Self::assess`].
 #[derive(Debug, Default)]
 pub struct Examination {
     first_round_at: Option<Duration>,
@@ -41,10 +42,12 @@ pub(crate) struct Baseline {
 }
 
 impl Examination {
-    /// Sets the leader, the quorum, the findings, and each member's lag and participation.
+    /// Evaluates one round of reports. Fills in `cluster` with the leader, the quorum, the
+    /// findings, and each member's lag and participation.
     ///
-    /// `observed` has the members whose address has responded, and `now` is a monotonic time.
-    /// Returns `None` if the result is final, or else how long to wait before the next round.
+    /// `observed` has an entry, by member ID, for each member at whose address a server has
+    /// responded. `now` is a monotonic time. Returns `None` if the result is final, or else how
+    /// long to wait before the next round.
     pub fn assess(
         &mut self,
         cluster: &mut MembersResponse,

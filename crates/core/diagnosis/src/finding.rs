@@ -35,8 +35,9 @@ impl Severity {
     }
 }
 
-/// Sorts the findings, the most urgent first. If a finding is critical, it also sets `may_fail` to
-/// 0, so that a cluster that is already in trouble is not said to tolerate a failure.
+/// Sorts the findings, the most urgent first. If any finding is critical, this function also sets
+/// `may_fail`, the number of members that may fail, to 0. A cluster that is already in trouble must
+/// not be said to tolerate a failure.
 pub(crate) fn conclude(cluster: &mut MembersResponse) {
     cluster.findings.sort_by_key(Severity::of);
     if let Some(quorum) = &mut cluster.quorum
@@ -55,15 +56,15 @@ pub(crate) enum Problem<'a> {
     LoginBlocked,
     Stalled,
     Down(Member<'a>),
-    /// A member to which a waiting member has no connection.
+    /// A member is waiting to serve clients, and has no connection to the member given here.
     Missing(Member<'a>),
     Waiting {
         endpoint: &'a str,
         waiting: &'a Waiting,
         is_cluster_serving: bool,
     },
-    /// A waiting member has found another cluster ID at this member's address. It cannot know which
-    /// of the two is in the wrong cluster.
+    /// A member that is waiting to serve clients has found another cluster ID at the address of the
+    /// member given here. It is unknown which of the two members is in the wrong cluster.
     ClusterMismatch(Member<'a>),
     OpenV2(Vec<Member<'a>>),
     NotStarted(Member<'a>),
@@ -276,8 +277,9 @@ fn waits(endpoint: &str, waiting: &Waiting, is_cluster_serving: bool) -> Finding
         }
     };
 
-    // If no endpoint works, clients get no service, which is critical. `waiting_cluster` then
-    // reports the connection errors of one endpoint, so those of the others are omitted here.
+    // If no endpoint works, clients get no service, which is critical. The connection errors are
+    // then omitted here, because `waiting_cluster` reports each missing member, with its error, in
+    // a separate finding.
     let (severity, detail) =
         if is_cluster_serving { (Warning, waiting.failures()) } else { (Critical, String::new()) };
     draft("waiting", severity, &[])
@@ -290,7 +292,8 @@ fn waits(endpoint: &str, waiting: &Waiting, is_cluster_serving: bool) -> Finding
         .remedy(remedy)
 }
 
-/// Unlike [`Problem::Down`], this does not advise `member replace`, which needs a quorum.
+/// Describes a member to which a waiting member (one that serves no clients yet) has no connection.
+/// Unlike [`Problem::Down`], the finding does not advise `member replace`, which needs a quorum.
 fn missing(member: Member<'_>) -> Finding {
     if member.failure == Peer::UNCONNECTED {
         return draft("partition", Warning, &[member])
@@ -341,8 +344,9 @@ fn expiry(certificate: &Certificate, users: &[Member<'_>], has_expired: bool) ->
 fn archive(writer: Member<'_>, progress: &ArchiveProgress) -> Finding {
     let ArchiveProgress { url, error, safe_unix_ms, .. } = progress;
 
-    // `ArchiveProgress` has no field that says that the archive holds competing histories. So this
-    // case is recognised by the start of the writer's error message.
+    // The archive may hold the data of several clusters, so that a restore would not pick this
+    // cluster's data. `ArchiveProgress` has no field for this case, so it is recognised by the
+    // start of the error message from the member that writes the archive.
     if error.starts_with("several histories") {
         return draft("archive-ambiguous", Warning, &[writer])
             .cause("a restore from the archive would not take this cluster's history")

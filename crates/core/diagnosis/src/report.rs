@@ -10,7 +10,8 @@ use types::{LogIndex, Term};
 pub const ELECTION_WINDOW: Duration = Duration::from_secs(15 * 60);
 /// A log sync that takes as long as the default heartbeat interval is slow.
 const SLOW_SYNC_MS: u64 = 100;
-/// Fewer syncs than this say nothing about a disk.
+/// The fewest log syncs from which a mean duration is computed. Fewer syncs say nothing about a
+/// disk.
 const SYNCS_MIN: u64 = 5;
 
 /// What was learned from the server that responds at a member's address.
@@ -18,7 +19,8 @@ const SYNCS_MIN: u64 = 5;
 pub struct Observation {
     /// The cluster to which it belongs, if it says so.
     pub cluster_id: Option<u64>,
-    /// Bounds for how far its clock is ahead of the observer's.
+    /// Bounds for how far its clock is ahead of the clock of the observer, the member or `etcdctl`
+    /// process that collects the reports.
     pub clock_offset_ms: Option<RangeInclusive<i64>>,
     /// `None` if it does not report its state to this observer.
     pub report: Option<Report>,
@@ -26,7 +28,7 @@ pub struct Observation {
     pub gap: String,
 }
 
-/// A member's own view. It is part of `/etch/status` on the peer port.
+/// What a member reports about its own state. It is part of `/etch/status` on the peer port.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Report {
@@ -44,8 +46,8 @@ pub struct Report {
     pub applied: LogIndex,
     /// The members to which it has a working raft connection; `None` if unknown.
     pub connected: Option<Vec<u64>>,
-    /// The members that have recently sent it raft messages with `POST /raft`. They do so while it
-    /// cannot open a stream to them.
+    /// The members that have recently sent this member raft messages with `POST /raft`. Peers use
+    /// that path while this member cannot open a stream to them.
     pub inbound: Vec<u64>,
     /// A leader's view of replication, with an entry for the leader itself.
     pub followers: Vec<Follower>,
@@ -57,7 +59,8 @@ pub struct Report {
     pub is_damaged: bool,
     /// The number of panics that its process has survived.
     pub panics: u64,
-    /// The fingerprint of the snapshot from which its data was restored; 0 if none or unknown.
+    /// A hash of the contents of the snapshot from which its data was restored; 0 if it was not
+    /// restored, or the hash is unknown.
     pub snapshot_fingerprint: u64,
     /// Whether members of another cluster try to connect to it.
     pub has_foreign_peers: bool,
@@ -74,8 +77,9 @@ impl Report {
         self.sync_ms.filter(|ms| *ms >= SLOW_SYNC_MS)
     }
 
-    /// Whether this member counts towards `may_fail`. A slow disk rules that out: a member must
-    /// sync its vote before sending it, so its vote may come too late in every election.
+    /// Whether the cluster can rely on this member when others fail, so that the member counts
+    /// towards `may_fail`. A member with a slow disk does not count: it must sync its vote before
+    /// sending it, so the vote may come too late in every election.
     pub(crate) fn is_dependable(&self) -> bool {
         self.slow_sync_ms().is_none() && !self.is_damaged && self.unready.is_none()
     }

@@ -7,13 +7,16 @@ use proto::etch::{ArchiveProgress, MemberState, MembersResponse};
 use crate::finding::Problem;
 use crate::roster::{Roster, Seat};
 
-/// A rolling restart of three members causes fewer elections than this.
+/// This many recent leader changes are reported as a problem. A rolling restart of three members
+/// causes fewer.
 const FREQUENT_ELECTIONS: u64 = 4;
-/// The difference at which Go's etcd logs a warning.
+/// The largest difference between two members' clocks that is not reported. Go's etcd logs a
+/// warning at the same limit.
 const CLOCK_SKEW_MAX_MS: i64 = 1_000;
-/// Members also log a warning once this much of their quota is used.
+/// A member that uses this much of its quota is reported. Members log a warning at the same level.
 const QUOTA_WARNING_PERCENT: u64 = 80;
-/// Members also log a warning once a certificate has less than these 30 days left.
+/// A certificate with less than this time left (30 days) is reported. Members log a warning at the
+/// same limit.
 const CERTIFICATE_WARNING_MS: i64 = 30 * 86_400_000;
 /// How far the archive may lag, if the member that writes it reports no limit of its own.
 const ARCHIVE_LAG_MAX_MS: i64 = 60_000;

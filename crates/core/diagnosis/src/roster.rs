@@ -13,9 +13,10 @@ use crate::report::{Observation, Report};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Participation {
     Active,
-    /// Follows the leader, but has not both stored and applied the baseline's commit index.
+    /// Follows the leader, but has not both stored and applied the entries that were committed when
+    /// the examination began; see [`Baseline`].
     Lagging,
-    /// Does not follow the leader, or the leader does not hear it.
+    /// Does not follow the leader, or the leader receives no responses from it.
     Isolated,
     /// Runs in a cluster without a leader.
     Leaderless,
@@ -95,7 +96,7 @@ impl<'a> Seat<'a> {
     }
 }
 
-/// All members, in the order of the response.
+/// All members, in the order of the [`MembersResponse`], and how each takes part in the cluster.
 pub(crate) struct Roster<'a> {
     pub(crate) seats: Vec<Seat<'a>>,
     pub(crate) leader: Option<u64>,
@@ -103,7 +104,8 @@ pub(crate) struct Roster<'a> {
 }
 
 impl<'a> Roster<'a> {
-    /// Classifies the members, and records in `baseline` what later rounds are measured against.
+    /// Classifies the members by one round of reports. Also records the current log positions in
+    /// `baseline` if it lacks them, so that later rounds can measure progress.
     pub(crate) fn new(
         cluster: &'a MembersResponse,
         observed: &'a BTreeMap<u64, Observation>,
@@ -211,8 +213,9 @@ impl<'a> Roster<'a> {
         } else if seat.report().is_some_and(|report| report.connected.is_some()) {
             Active
         } else {
-            // `may_fail` depends on the connections between voters, so a member whose connections
-            // are unknown must not count as active.
+            // The number of voters that may fail (`may_fail`) is computed from the connections
+            // between the active voters. So a member whose connections are unknown must not count
+            // as active.
             Unchecked
         }
     }
@@ -255,8 +258,8 @@ impl<'a> Roster<'a> {
         let mut problems = Vec::from_iter(self.quorum_problem());
         problems.extend(self.seats.iter().filter_map(Self::member_problem));
 
-        // Report broken links only to members that run. Otherwise a member that is down would
-        // cause a `partition` finding for each of the other members.
+        // Report a broken link only if the member at its other end runs. Otherwise a member that is
+        // down would cause a `partition` finding for each of the other members.
         for seat in &self.seats {
             let cut = self.seats.iter().filter(|other| self.runs(other) && seat.is_cut_from(other));
             let others: Vec<_> = cut.map(|other| other.member).collect();

@@ -13,13 +13,13 @@ pub const WAITING_PATH: &str = "/etch/waiting";
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Waiting {
-    /// The reason, in the words of its log.
+    /// Why the member waits, as its own log message puts it.
     pub reason: String,
     /// All members, including the waiting member. The list is empty if that member knows a leader.
     pub members: Vec<Peer>,
 }
 
-/// A member, as a waiting member sees it.
+/// One member of the cluster, as seen by a member that is still waiting to serve clients.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Peer {
@@ -53,7 +53,8 @@ impl Peer {
 
     fn state(&self) -> MemberState {
         let participation = match self.failure.as_str() {
-            // An unconnected member has answered a status request, so it is not down.
+            // `UNCONNECTED` means that the member has responded to a status request, and only lacks
+            // a raft connection. So it is not down.
             "" | Self::UNCONNECTED => Participation::Leaderless,
             Self::FOREIGN => Participation::Foreign,
             _ => Participation::Down,
@@ -111,8 +112,9 @@ pub fn waiting_cluster(endpoints: &[(String, Waiting)]) -> MembersResponse {
         cluster.findings.push(problem.describe());
     }
 
-    // After a wipe or a wrong `--initial-cluster`, the endpoints list different members. Use the
-    // longest list, and among equals that of the first endpoint.
+    // If a member's data was deleted, or its `--initial-cluster` is wrong, the endpoints report
+    // different member lists. Use the longest list. Among lists of equal length, use the list of
+    // the first endpoint.
     let reports = endpoints.iter().rev().map(|(_, waiting)| waiting);
     let Some(waiting) = reports.max_by_key(|waiting| waiting.members.len()) else { return cluster };
     cluster.members = waiting.members.iter().map(Peer::state).collect();
@@ -136,12 +138,14 @@ pub fn waiting_cluster(endpoints: &[(String, Waiting)]) -> MembersResponse {
     cluster
 }
 
-/// Adds the reason why an endpoint serves no clients, while other members do. It replaces the
-/// findings that only say that the endpoint or its member gives no useful response.
+/// Adds a finding that says why `endpoint` serves no clients, in a cluster whose other members do.
+/// The new finding replaces the findings that only say that the endpoint or its member gives no
+/// useful response.
 pub fn add_waiting(cluster: &mut MembersResponse, endpoint: &str, waiting: &Waiting) {
     let owner = crate::endpoints::owner_of(cluster, endpoint);
-    // The failure `other` names no cause, so a `down` finding with it is replaced. A finding with a
-    // specific failure, such as a failed TLS handshake, stays: it may explain why the member waits.
+    // If the endpoint's member is `down` with the failure `other`, that finding names no cause, so
+    // it is replaced. A finding with a specific failure, such as a failed TLS handshake, stays: it
+    // may explain why the member waits.
     let rejecting = owner.filter(|member| member.failure == "other").map(|member| member.id);
     let owner = owner.map(|member| member.id);
 
