@@ -23,12 +23,14 @@ pub enum Retention {
     Revisions(i64),
 }
 
-/// The schedule of automatic compactions. Every member keeps one, so that a new leader continues
-/// without delay. Times are counted from the start of the member.
+/// The schedule of automatic compactions. Only the leader proposes them, but every member keeps a
+/// schedule, so that a new leader continues without delay. Times are counted from the start of the
+/// member.
 #[derive(Clone, Debug)]
 pub struct AutoCompaction {
     retention: Retention,
-    /// Times and the revisions at these times, back to the start of the period.
+    /// For [`Retention::Period`]: which revision was current at which time, oldest first. The
+    /// samples reach back one retention period.
     samples: VecDeque<(Duration, Revision)>,
     compacted_at: Duration,
 }
@@ -73,9 +75,10 @@ impl AutoCompaction {
             return (due_at > now).then_some(due_at);
         };
 
-        // Take the earliest of these times: the next sample is due, a sample becomes a period old
-        // and so becomes the target, or the interval since the last compaction ends. The oldest
-        // sample may be the target already, so the second one counts too.
+        // Take the earliest of three times: when the next sample is due; when a sample becomes
+        // older than the retention period, so that its revision may be compacted; and when the
+        // interval since the last compaction ends. The oldest sample may have reached that age
+        // already, so the second oldest is considered too.
         let interval = period.min(PERIOD_INTERVAL_MAX);
         let sample =
             self.samples.back().map_or(now, |(at, _)| *at) + interval / SAMPLES_PER_INTERVAL;

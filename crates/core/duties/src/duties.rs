@@ -18,9 +18,9 @@ use crate::style::{Proposal, Versions, end_downgrade, set_cluster_version};
 const VERSION_INTERVAL_MS: u64 = 4_000;
 /// How often the leader proposes a SYNC entry, which removes expired v2 nodes, in milliseconds.
 const SYNC_INTERVAL_MS: u64 = 500;
-/// How many milliseconds too early a tick may come and still start a SYNC. The ticks have the same
-/// interval as the SYNC entries, so without this a slightly early tick would delay the SYNC to the
-/// next tick.
+/// How many milliseconds too early a tick may come and still cause a SYNC entry. Ticks have the
+/// same interval as SYNC entries. Without this tolerance, a slightly early tick would delay the
+/// SYNC entry by a whole interval.
 const SYNC_SLACK_MS: u64 = 50;
 /// The cluster version that a new cluster gets while the v2 API is enabled. Go etcd 3.4 and later
 /// can open its data.
@@ -54,7 +54,8 @@ pub enum Input {
     },
     /// This member is no longer the leader.
     LostLeadership,
-    /// The current versions. The caller passes them at the start and whenever they change.
+    /// The cluster version and the versions of the Go members. The caller passes them at the start
+    /// and whenever they change.
     Versions(Versions),
     /// The target of the downgrade in progress, if any. The caller passes it before each tick.
     Downgrade(Option<ClusterVersion>),
@@ -75,8 +76,8 @@ pub enum Input {
     },
     /// A SYNC entry, which removes expired v2 nodes, was applied or has failed.
     V2Synced {
-        /// Whether the SYNC entry removed as many v2 nodes as it may. More nodes may then be due,
-        /// so the next SYNC entry follows without delay and may remove more.
+        /// Whether the SYNC entry removed as many v2 nodes as one entry may. More nodes may then
+        /// have expired, so the next SYNC entry follows without delay, with a higher limit.
         was_full: bool,
     },
 }
@@ -158,8 +159,9 @@ impl Duties {
         }
     }
 
-    /// Returns how many v2 nodes the next SYNC entry may remove. The limit starts small and doubles
-    /// while more nodes are due, so that the leader keeps up even if the log is slow.
+    /// Returns how many v2 nodes the next SYNC entry may remove. The limit starts small, and
+    /// doubles each time that an entry reaches it. So the leader keeps up with the expiring nodes
+    /// even if entries are slow to commit.
     #[must_use]
     pub fn v2_batch_size(&self) -> usize {
         self.leading.map_or(limits::V2_EXPIRE_MIN, |leading| leading.v2_batch_size)
@@ -265,9 +267,9 @@ fn is_due(due_ms: Option<u64>, now_ms: u64) -> bool {
     due_ms.is_none_or(|due| due <= now_ms)
 }
 
-/// Returns whether this leader may set the cluster version. It must keep an existing version,
-/// because a higher one would prevent older releases from joining. The version that a Go leader
-/// sets before it knows all members does not count as an existing one.
+/// Returns whether this leader may set the cluster version. The leader must keep an existing
+/// version, because a higher version would prevent older releases from joining. The exception is
+/// [`GO_PLACEHOLDER`], which a Go leader sets only until it knows every member's version.
 fn may_change(current: Option<ClusterVersion>) -> bool {
     current.is_none_or(|version| version <= GO_PLACEHOLDER)
 }
@@ -287,16 +289,16 @@ fn next_version(
     let all_known = !versions.is_empty() && versions.iter().all(Option::is_some);
     let lowest = versions.into_iter().flatten().min();
 
-    // The cluster version exceeds the baseline only if every member is known to support it, and
-    // the v2 API is not needed.
+    // The cluster version exceeds 3.4 (`BASELINE`) only if every member is known to support the
+    // higher version, and the v2 API is not needed.
     let next = match lowest {
         Some(lowest) if all_known && !settings.v2_enabled => lowest,
         Some(lowest) => lowest.min(BASELINE),
         None => BASELINE,
     };
 
-    // The first version is set at once. Go's placeholder is raised only when the versions of
-    // all members are known.
+    // A cluster without a version gets one at once. The provisional 3.0 that a Go leader has set
+    // (`GO_PLACEHOLDER`) is raised only when the versions of all members are known.
     let must_change = current.is_none_or(|version| all_known && version < next);
     must_change.then_some(next)
 }

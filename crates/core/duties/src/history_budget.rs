@@ -7,17 +7,20 @@
 //!             is due or other writes are in flight.
 //! Source:     docs/decisions/0077-compact-before-quota.md.
 
-/// If live data takes this percentage of the quota or more, no compaction is attempted: each one
-/// would read the whole database, only to make room for a few writes.
+/// If live data, which no compaction can free, takes this percentage of the quota or more, no
+/// compaction is attempted. Each compaction would read the whole database, only to make room for a
+/// few writes.
 const FULL_PERCENT: u64 = 95;
 
-/// Without a Go member, the leader compacts at three quarters of the ceiling, or later if the
-/// live data is large.
+/// If no member runs Go's etcd, the leader compacts once the database reaches this many quarters of
+/// [`Space::ceiling_bytes`]. It compacts later if much of the data cannot be compacted.
 const START_QUARTERS: u64 = 3;
-/// With a Go member, the leader compacts once history fills a third of the room. The
-/// margin is an estimate, because no member sees the size of a Go member's file.
+/// If a member runs Go's etcd, the leader compacts once old revisions fill a third of the space
+/// that live data leaves free. The safety margin is an estimate, because no member sees the size of
+/// a Go member's database file.
 const GO_START_DIVISOR: u64 = 3;
-/// With a Go member, writes wait once history fills a further sixteenth of the room.
+/// If a member runs Go's etcd, writes wait once the database has grown past the size at which the
+/// leader compacts, by a sixteenth of the space that live data leaves free.
 const GO_HOLD_DIVISOR: u64 = 16;
 /// A compaction frees a fifth of the history that the database holds at `start_bytes`.
 const FREED_DIVISOR: u64 = 5;
@@ -27,14 +30,16 @@ const FREED_DIVISOR: u64 = 5;
 pub struct Space {
     /// The quota.
     pub quota_bytes: u64,
-    /// The size under which writes are accepted: the quota, or less while an alarm is raised.
+    /// The size under which the database must stay. It is the quota, or, while the `NOSPACE` alarm
+    /// is raised, the lower size at which the alarm is disarmed.
     pub ceiling_bytes: u64,
-    /// Whether a member runs Go's etcd. Its quota also counts free pages, and nothing tells us how
-    /// far its compaction lags.
+    /// Whether any member runs Go's etcd. Such a member needs a larger safety margin: its quota
+    /// also counts free pages, and it does not report how far its compaction lags.
     pub has_go_member: bool,
 }
 
-/// The database sizes at which a member acts.
+/// The database sizes at which a member compacts the history of keys, or delays writes, to stay
+/// under its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HistoryBudget {
     /// The size that a compaction aims for.
@@ -60,10 +65,12 @@ impl HistoryBudget {
             let start = live_bytes + room / GO_START_DIVISOR;
             (start, start + room / GO_HOLD_DIVISOR)
         } else {
-            // However large the live data is, history gets at least half of the room.
+            // However large the live data is, old revisions may fill at least half of the remaining
+            // space before a compaction starts.
             let half_of_room = room / 2;
             let start = (ceiling / 4 * START_QUARTERS).max(live_bytes + half_of_room);
-            // Writes continue for a third of the remaining space while the compaction runs.
+            // While the compaction runs, writes may still use a third of the space between `start`
+            // and the ceiling. After that they wait.
             let headroom_bytes = (ceiling - start) / 3;
             (start, start + headroom_bytes)
         };
@@ -72,15 +79,19 @@ impl HistoryBudget {
         Some(Self { target_bytes, start_bytes, hold_bytes })
     }
 
-    /// Returns the size at which a follower compacts, because the leader has not.
+    /// Returns the size at which a follower proposes a compaction itself. It is above
+    /// `start_bytes`, so that the leader has the chance to compact first.
     #[must_use]
     pub fn follower_start_bytes(&self) -> u64 {
         self.start_bytes.midpoint(self.hold_bytes)
     }
 
-    /// Returns how many bytes of history to free after a survey, or `None` if no compaction is
-    /// needed. A database slightly under `start_bytes` is compacted too, because the next few
-    /// writes would otherwise cause another survey.
+    /// Returns how many bytes of history to free from a database of `size` bytes, or `None` if no
+    /// compaction is needed.
+    ///
+    /// The caller has just scanned the database to estimate the live data. A database slightly
+    /// under `start_bytes` is compacted too, because the next few writes would otherwise cause
+    /// another scan.
     #[must_use]
     pub fn excess_bytes(&self, size: u64) -> Option<u64> {
         let threshold_bytes = self.target_bytes.midpoint(self.start_bytes);

@@ -16,7 +16,7 @@ use proto::membershippb::{
 };
 use proto::v2_request::V2Request;
 
-/// The versions that decide which entries may be written.
+/// The versions in the cluster that decide which kinds of log entries all members can apply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Versions {
     /// The cluster version; `None` until the first leader has set it.
@@ -28,8 +28,8 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// Whether all current members, and all releases that the cluster version admits, can apply
-    /// changes to v2 keys.
+    /// Whether changes to v2 keys may be written to the log. All current members must be able to
+    /// apply them, and so must every release that may join at this cluster version.
     #[must_use]
     pub fn has_v2(self) -> bool {
         self.cluster.max(self.newest_go).is_none_or(ClusterVersion::has_v2)
