@@ -17,10 +17,12 @@ pub enum Change {
     Remove(NodeId),
     /// A member gets new peer URLs.
     UpdatePeerUrls(NodeId, Vec<String>),
-    /// A member gets new peer URLs and a new learner flag. Go etcd before 3.6 takes both from the
-    /// log entry, but the members that propose such entries omit the flag: a learner whose URLs
-    /// change then counts as a voter, although raft gives it no vote. Every member must agree on
-    /// this, because later promotions depend on it.
+    /// A member gets new peer URLs and a new learner flag.
+    ///
+    /// For `member update`, Go etcd before 3.6 takes both values from the log entry. But a Go
+    /// member that proposes the entry omits the flag. So a learner whose URLs change is then listed
+    /// as a voter, although raft gives it no vote. etch must record the same flag as the Go
+    /// members, because the flag decides whether a later promotion is accepted.
     OverwriteRaftAttributes {
         /// ID of the member.
         id: NodeId,

@@ -3,9 +3,9 @@
 use sha1::{Digest, Sha1};
 use types::{ClusterId, NodeId};
 
-/// Returns the ID of a member: the SHA-1 hash of its sorted peer URLs, the cluster token and, for a
-/// member added to a running cluster, the time of its addition in Unix seconds. For a member with
-/// such a time, the token is empty.
+/// Returns the ID of a member: the SHA-1 hash of its sorted peer URLs, the cluster token and
+/// `unix_seconds`. For an initial member, `unix_seconds` is `None`. For a member that is added to a
+/// running cluster, it is the time of the addition, and the token is empty.
 #[must_use]
 pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -> NodeId {
     let mut sorted: Vec<&str> = peer_urls.iter().map(String::as_str).collect();

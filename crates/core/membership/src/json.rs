@@ -59,7 +59,8 @@ pub fn parse_context(text: &[u8]) -> Result<(Member, bool), JsonError> {
     Ok(parse_object::<MemberJson>("conf change context", text)?.into_member())
 }
 
-/// Returns the target version in the row `downgrade`, or `None` if no downgrade is in progress.
+/// Decodes the value that the database stores under the key `downgrade`. Returns the target
+/// version, or `None` if no downgrade is in progress.
 #[must_use]
 pub fn downgrade_target(row: &[u8]) -> Option<crate::ClusterVersion> {
     let info: serde_json::Value = serde_json::from_slice(row).ok()?;

@@ -10,11 +10,12 @@ use proto::entry::delimited_fields;
 
 use crate::{ClusterVersion, Release};
 
-/// The fields of an `InternalRaftRequest` that are not v3 requests: its ID, a v2 request, its
-/// header and its stamp (the time and author).
+/// The protobuf field numbers of an `InternalRaftRequest` that hold no v3 request: its ID, a v2
+/// request, its header, and the field in which etch records the request's time and author.
 const OTHER_FIELDS: [u32; 4] = [1, 2, 100, proto::stamp::FIELD];
 
-/// Some fields of an `InternalRaftRequest`, with the first releases that know them.
+/// A group of v3 request types, given by their protobuf field numbers in `InternalRaftRequest`, and
+/// the first releases that can apply them.
 pub struct Kind {
     fields: RangeInclusive<u32>,
     /// The first minor version of etcd 3 that supports these fields; `None` if only etch does.
@@ -25,8 +26,9 @@ pub struct Kind {
     is_proposed: bool,
 }
 
-/// Each row has protobuf field numbers, and the first minor version of etcd 3 that knows them. The
-/// first row that contains a field decides, so [`UNKNOWN`] must come last.
+/// The table of all request types. Each row has protobuf field numbers, and the first minor version
+/// of etcd 3 that knows them. The first row that contains a field decides, so [`UNKNOWN`] must come
+/// last.
 static KINDS: [Kind; 9] = [
     Kind::of_go(3..=11, 4),
     Kind::of_go(1000..=1000, 4),
@@ -39,13 +41,13 @@ static KINDS: [Kind; 9] = [
     UNKNOWN,
 ];
 
-/// Matches every field, and no release supports it.
+/// The row for all request types that no other row lists. No release counts as supporting them.
 const UNKNOWN: Kind =
     Kind { fields: 0..=u32::MAX, go: None, etch: [u16::MAX; 3], is_proposed: false };
 
 impl Kind {
-    /// Describes a kind from Go etcd. Every etch release that reports its version supports these
-    /// kinds.
+    /// Describes request types that Go etcd supports since version 3.`minor`. Every etch release
+    /// that reports its version supports them too.
     const fn of_go(fields: RangeInclusive<u32>, minor: u16) -> Self {
         Self { fields, go: Some(minor), etch: [0; 3], is_proposed: true }
     }
