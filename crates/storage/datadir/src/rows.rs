@@ -24,12 +24,13 @@ pub(crate) const CONSISTENT_INDEX: &[u8] = b"consistent_index";
 pub(crate) const TERM: &[u8] = b"term";
 pub(crate) const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
-/// Key of the `etchV2Meta` row that holds the highest revision in the file's source archive.
+/// Key of a row in the bucket `etchV2Meta`. When `archive restore` builds a database, it stores the
+/// archive's highest revision there, because clients may have seen that revision.
 pub(crate) const REVISION_SEEN: &[u8] = b"revisionSeen";
 /// The highest revision that a server accepts in a database.
 pub(crate) const REVISION_MAX: i64 = i64::MAX >> 1;
 
-/// The state of a database after one of its commits.
+/// A read-only view of a database, as it was after one of its commits.
 pub(crate) struct Rows(pub(crate) View);
 
 impl Rows {
@@ -51,13 +52,15 @@ impl Rows {
         Ok(row.and_then(|row| row.as_ref().try_into().ok()).map_or(0, u64::from_be_bytes))
     }
 
-    /// Returns the position of the v2 rows, if etch was the last to write the database.
+    /// Returns up to which log entry the v2 tree in the database is current, and to which cluster
+    /// the tree belongs. `None` unless etch was the last to write the database.
     pub(crate) fn v2_position(&self) -> Result<Option<V2Position>, BackupError> {
         let position = self.position()?;
         let row = self.0.get(Bucket::V2Meta.name(), b"position")?;
 
-        // Go's etcd keeps this row but never updates it. So the row is stale unless it names the
-        // database's own position.
+        // If Go's etcd runs on this database, it applies further entries without updating the v2
+        // rows or their position. So the v2 rows are current only if their position is that of the
+        // last applied entry.
         let stored = row.and_then(|row| V2Position::parse(&row));
         Ok(stored.filter(|v2| (v2.index, v2.term) == position))
     }
@@ -96,17 +99,20 @@ impl Rows {
         Ok(row.and_then(|row| RevKey::parse(&row)).map(|(revision, _)| revision.main))
     }
 
-    /// Raises the revision by `by`. Returns the new revision and the rows that set it. These rows
-    /// also mark all earlier revisions as compacted, so that watchers and caches notice the change
-    /// and read all keys again. The new revision gets the time `unix_ms`, so that a lookup by time
-    /// can find the state before the new cluster's first write.
+    /// Prepares raising the database's revision by `by`, so that a restored cluster does not reuse
+    /// revisions that clients have already seen. Returns the new revision and the rows to write.
+    ///
+    /// The rows also mark all earlier revisions as compacted, so that watchers and caches notice
+    /// the restore and read all keys again. `unix_ms` is recorded as the time of the new revision,
+    /// so that a lookup by time can find the state before the new cluster's first write.
     pub(crate) fn raise(
         &self,
         mut by: i64,
         unix_ms: u64,
     ) -> Result<(Revision, Vec<Op>), BackupError> {
-        // If the file came from an archive, clients may have seen much later revisions. The default
-        // raise must pass those too; any other amount is taken as given.
+        // `archive restore` can build a database for a past moment, and clients may have seen much
+        // later revisions. The default amount is therefore increased to get past the archive's
+        // highest revision. Any other amount is used unchanged.
         let revision = self.revision()?;
         if by == RAISE_DEFAULT {
             by = crate::restore::raise_past(revision, self.number(Bucket::V2Meta, REVISION_SEEN)?);
@@ -114,14 +120,16 @@ impl Rows {
         let raised = revision.0.checked_add(by).filter(|raised| *raised <= REVISION_MAX);
         let raised = raised.ok_or(BackupError::RevisionTooHigh { revision, by })?;
 
-        // A server takes its revision from the newest row, so an empty row sets the revision.
+        // At its start, a server takes the current revision from the newest row of the bucket
+        // `key`. So a row with an empty value is enough to set the revision.
         let key = RevKey::new(Revision(raised), 0).to_live().to_vec();
         let mut rows = vec![
             Op::put(Bucket::Key, key.clone(), Bytes::new()),
             Op::put(Bucket::Meta, SCHEDULED_COMPACT, key),
         ];
 
-        // A stamp records the time and the author of a revision. The raise has no author.
+        // The database records the time and the author of each revision in a *stamp*. The raised
+        // revision gets a stamp with an empty author, because no client wrote it.
         let stamps = authors::Log::restore(
             &StampRows(self),
             revision.0.cast_unsigned(),
@@ -135,10 +143,12 @@ impl Rows {
         Ok((Revision(raised), rows))
     }
 
-    /// Returns a hash of the `raised` revision, the lease IDs, the alarms, the auth settings and
-    /// the v2 `tree`. The hash is never 0, which stands for "no fingerprint". Members compare it to
-    /// notice that they were restored from different snapshots. Snapshots that several members take
-    /// of an idle cluster have the same hash.
+    /// Returns the *fingerprint* of a snapshot that is being restored: a hash of the `raised`
+    /// revision, the lease IDs, the alarms, the auth settings and the v2 `tree`.
+    ///
+    /// Members compare their fingerprints to notice that they were restored from different
+    /// snapshots. Snapshots that several members take of an idle cluster have the same fingerprint.
+    /// The result is never 0, which stands for "no fingerprint".
     pub(crate) fn fingerprint(
         &self,
         raised: Revision,
@@ -146,8 +156,8 @@ impl Rows {
     ) -> Result<u64, BackupError> {
         let mut hash = crc32c::crc32c(&raised.0.to_be_bytes());
 
-        // Only the keys of these rows count. A lease's value has its remaining time, which changes
-        // even while the cluster is idle.
+        // Only the keys of the lease and alarm rows are hashed. A lease's value contains its
+        // remaining time, which changes even while the cluster is idle.
         for bucket in [Bucket::Lease, Bucket::Alarm] {
             self.0.scan(bucket.name(), b"", &mut |key, _| {
                 hash = crc32c::crc32c_append(hash, key);
@@ -159,9 +169,10 @@ impl Rows {
             ControlFlow::Continue(())
         })?;
 
-        // The v2 namespace `/0` describes the members, so it is left out. Each start of a member
-        // also raises the v2 index. So the index counts only if there are v2 keys (under `/1`),
-        // whose clients can see it.
+        // The v2 namespace `/0` describes the members, not the users' data, so it is left out. The
+        // v2 index, which counts the changes of the tree, rises whenever a member starts, even in
+        // an idle cluster. So the index is hashed only if users have v2 keys (under `/1`), because
+        // their clients can then see the index.
         for (path, row) in tree.rows().iter().filter(|(path, _)| !path.starts_with("/0")) {
             hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, path.as_bytes()), row);
         }
@@ -173,8 +184,8 @@ impl Rows {
         Ok(u64::from(hash) + 1)
     }
 
-    /// Returns the fingerprint of the snapshot from which `cluster`, the owner of this database,
-    /// was restored; 0 if it was not.
+    /// If `cluster`, to which this database belongs, was created by restoring a snapshot, returns
+    /// the [fingerprint](Self::fingerprint) that the restore recorded. Otherwise returns 0.
     pub(crate) fn restored_fingerprint(&self, cluster: ClusterId) -> Result<u64, BackupError> {
         let (bucket, key) = Origin::ROW;
         let origin = self.0.get(bucket.name(), key)?.and_then(|row| Origin::parse(&row, cluster));

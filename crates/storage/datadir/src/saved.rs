@@ -34,7 +34,7 @@ impl Saved {
         Ok(Self { store: rows.store()?, rows })
     }
 
-    /// Returns its newest revision.
+    /// Returns the newest revision in the file.
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.store.current_revision()
@@ -49,8 +49,9 @@ impl Saved {
         reply.map_err(BackupError::Revision)
     }
 
-    /// Returns the v2 node at a user's path and then all nodes under it, hidden ones too, with the
-    /// paths that clients see. `None` if the file has no v2 tree.
+    /// Returns the v2 node at `user_path`, followed by all nodes under it, including hidden nodes.
+    /// `user_path` and the returned paths are as clients see them, without the internal prefix
+    /// `/1`. `None` if the file has no v2 tree.
     ///
     /// # Errors
     /// The file cannot be read.
@@ -64,7 +65,8 @@ impl Saved {
         Ok(Some(nodes))
     }
 
-    /// Lists changes, as the method `Changes` of a member does.
+    /// Lists the changes of keys that `request` selects, as the RPC `Changes` does on a running
+    /// member.
     ///
     /// # Errors
     /// The file cannot be read.
@@ -74,7 +76,8 @@ impl Saved {
         Ok(selection.finish(&self.rows, &StampRows(&self.rows)).map_err(FatalError::from)?)
     }
 
-    /// Finds the revision at a time, as the method `Moment` of a member does.
+    /// Finds the revision that was current at the time `unix_ms`, as the RPC `Moment` does on a
+    /// running member.
     ///
     /// # Errors
     /// The file cannot be read.

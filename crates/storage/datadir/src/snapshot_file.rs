@@ -18,7 +18,8 @@ use crate::restore::HASH_BYTES;
 /// Size in bytes of one read.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// Turns a file whose first `length` bytes are a database into a durable snapshot file.
+/// Completes a snapshot file: cuts the file after the database in its first `length` bytes, appends
+/// the SHA-256 of those bytes, and syncs the file.
 pub(crate) fn append_hash(disk: &dyn Disk, path: &Path, length: u64) -> Result<(), BackupError> {
     assert!(
         crate::restore::has_hash(length + HASH_BYTES),

@@ -1,7 +1,8 @@
 //! Creates the data directory of a member so that it appears only when it is complete.
 //!
-//! Files are *staged*: written into a temporary directory, and then renamed. Each such directory is
-//! a *part*. There are several parts if the log is outside `member`, or if `member` exists already.
+//! Files are *staged*: written into a temporary directory, and then renamed. A *part* is a
+//! directory of the result together with its temporary directory. Usually `member` is the only
+//! part. There are several parts if the log is outside `member`, or if `member` exists already.
 //!
 //! Owns:       the directories whose names end with `unfinished`.
 //! Never:      changes data that existed before, except that it deletes `auto/state`; renames or
@@ -23,7 +24,8 @@ const UNFINISHED: &str = "unfinished";
 /// The directory that a new file system has at its root.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// The directory of `--initial-cluster-state=auto`, which stays behind when `member` is deleted.
+/// The subdirectory of the data directory in which a member with `--initial-cluster-state=auto`
+/// keeps its bootstrap state. It stays behind when the directory `member` is deleted.
 const AUTO: &str = "auto";
 
 /// A data directory that is being written.
@@ -34,16 +36,20 @@ pub(crate) struct StagedDirectory {
     pub(crate) unfinished: Paths,
     /// The directories in which the files end up.
     pub(crate) finished: Paths,
-    /// In the order in which they are finished.
+    /// The directories that are staged separately, in the order in which they get their final
+    /// names.
     parts: Vec<Part>,
     /// Parent directories that have to be created, innermost first.
     missing: Vec<PathBuf>,
 }
 
-/// A directory that is written under another name.
+/// A directory of the result (`finished`), and the temporary directory in which its files are
+/// written first (`unfinished`).
 struct Part {
     finished: PathBuf,
-    /// Inside `finished` if that exists, and so on the same file system. Otherwise beside it.
+    /// The temporary directory. If `finished` exists, it may be a mount point, and a rename cannot
+    /// cross file systems; so the temporary directory is inside `finished`. Otherwise it is beside
+    /// `finished`.
     unfinished: PathBuf,
     exists: bool,
 }
@@ -66,7 +72,9 @@ impl StagedDirectory {
         let member = Part::new(disk.as_ref(), &data_dir.join("member"));
 
         // If `member` does not exist yet, everything inside it is staged together and appears with
-        // one rename. Any other directory is a part of its own, and the log's part comes last.
+        // one rename. Otherwise the snapshot directory and the log directory are staged separately,
+        // as is a log directory outside `member`. The log comes last in `parts`, because it must
+        // not appear before the database.
         let mut parts = Vec::new();
         let mut unfinished_of = |dir: &Path| match dir.strip_prefix(&member.finished) {
             Ok(inside) if !member.exists => member.unfinished.join(inside),
@@ -83,8 +91,8 @@ impl StagedDirectory {
             parts.insert(0, member);
         }
 
-        // Remember which parent directories are new: `finish` must sync their names, and `discard`
-        // may remove no others.
+        // Remember which parent directories will be new: `finish` must make their directory entries
+        // durable, and `discard` must not remove a directory that existed before.
         let is_missing =
             |dir: &&Path| !dir.as_os_str().is_empty() && !disk.exists(dir).unwrap_or(true);
         let above = parts.iter().flat_map(|part| part.finished.ancestors().skip(1));
@@ -100,7 +108,7 @@ impl StagedDirectory {
         }
     }
 
-    /// Starts writing a data directory. It and the log's directory must be missing or empty.
+    /// Starts writing a data directory. `data_dir` and the log directory must be missing or empty.
     pub(crate) fn begin(
         disk: &Arc<dyn Disk>,
         data_dir: &Path,
@@ -126,9 +134,10 @@ impl StagedDirectory {
         self.disk.create_dir_all(&self.unfinished.snap).inspect_err(|_| self.discard())
     }
 
-    /// Whether this entry of the data directory is the directory `auto` of a former member, which
-    /// may stay. An `auto` that contains `staged/member` may not stay, because the next start would
-    /// replace the new data with that directory.
+    /// Whether the entry `name` of the data directory is a harmless directory `auto`, left by a
+    /// former member with `--initial-cluster-state=auto`. The data directory still counts as empty
+    /// with it. An `auto` that contains `staged/member` is not harmless, because the next start
+    /// would replace the new data with `staged/member`.
     fn is_left_by_auto(&self, name: &str) -> bool {
         let auto = self.data_dir.join(AUTO);
         name == AUTO
@@ -173,7 +182,8 @@ impl StagedDirectory {
         Ok(names)
     }
 
-    /// Gives everything its final name.
+    /// Renames the staged files and directories to their final names, and removes the temporary
+    /// directories.
     pub(crate) fn finish(&self) -> Result<(), BackupError> {
         let mut named = Vec::new();
         let finished = self.remove_auto_state().and_then(|()| {
@@ -192,7 +202,8 @@ impl StagedDirectory {
         finished
     }
 
-    /// Gives a part its final name. Adds each renamed path to `named`, so that it can be removed.
+    /// Moves the staged files of one directory to their final place. Adds the target of each rename
+    /// to `named`, so that the caller can remove the targets if a later step fails.
     fn finish_part(&self, part: &Part, named: &mut Vec<PathBuf>) -> Result<(), BackupError> {
         let disk = self.disk.as_ref();
         let Part { finished, unfinished, exists } = part;
@@ -212,8 +223,9 @@ impl StagedDirectory {
         }
 
         // An existing directory may be a mount point, which cannot be replaced, so the files move
-        // into it one by one. In descending order of names the database comes first, and the
-        // segment without which a log cannot be opened comes last.
+        // into it one by one. They move in descending order of names, so that `db` appears before
+        // the `.snap` file, and a log's first segment appears last. A log that is only partly moved
+        // then cannot be opened.
         let names = disk.list(unfinished).map_err(BackupError::io("open", unfinished))?;
         names.iter().rev().try_for_each(|name| rename(&unfinished.join(name), &finished.join(name)))
     }

@@ -1,6 +1,6 @@
 //! `migrate`: changes the row that names the storage format of a database, which etcd 3.6 and later
-//! check. If the log has entries that the target release cannot apply, writes a snapshot after
-//! them.
+//! check. If the log has entries that the target release cannot apply, `migrate` also writes a raft
+//! snapshot that covers those entries, so that the release does not replay them.
 //!
 //! Owns:       the row `meta/storageVersion`.
 //! Invariants: a database is not converted for a release that cannot read the log, unless the user
@@ -58,7 +58,9 @@ pub enum MigrationError {
         "this release cannot keep the v2 keys, users or roles; copy the keys with v2-to-v3, then delete all of them"
     )]
     V2Data,
-    /// A snapshot cannot replace entries that the database does not contain yet.
+    /// The log has an entry that the requested release cannot apply. A raft snapshot would keep the
+    /// release from replaying the entry, but may not cover it, because the entry is not applied to
+    /// the database yet.
     #[error(
         "the target release cannot apply entry {0}, which the member has not applied yet; start the member, then stop it with SIGTERM"
     )]
@@ -92,8 +94,8 @@ pub fn migrate(
     let (applied, _) = rows.position()?;
     drop(rows);
 
-    // The target release replays the log when it starts, so the log must suit it too. Forcing
-    // overrides only the objections to the migration, not errors in reading or writing files.
+    // The target release replays the log when it starts, so it must be able to apply the entries
+    // too. `is_forced` overrides only a `MigrationError`, not an error in reading or writing files.
     let prepared = source.read(Some(applied)).and_then(|past| {
         check(&past, current, target)?;
         hide_harmful_entries(&source, past, applied, target)
@@ -107,7 +109,8 @@ pub fn migrate(
         return Ok(current);
     }
 
-    // Releases before 3.6 have no such row, so its absence stands for their format.
+    // Releases before 3.6 do not write the row `storageVersion`, so their format is marked by
+    // deleting the row.
     let row = match target < FIRST_WITH_ROW {
         true => Op::delete(Bucket::Meta, STORAGE_VERSION),
         false => Op::put(Bucket::Meta, STORAGE_VERSION, target.to_string()),
@@ -116,7 +119,7 @@ pub fn migrate(
     Ok(current)
 }
 
-/// Returns the version in the row with the storage format.
+/// Returns the version in the row `meta/storageVersion`; `None` if the row is missing or malformed.
 pub(crate) fn row(rows: &Rows) -> Result<Option<ClusterVersion>, BackupError> {
     let row = rows.0.get(Bucket::Meta.name(), STORAGE_VERSION)?;
     Ok(row.and_then(|row| ClusterVersion::parse(std::str::from_utf8(&row).ok()?)))
@@ -128,7 +131,8 @@ fn detect(rows: &Rows) -> Result<ClusterVersion, BackupError> {
         return Ok(version);
     }
 
-    // Without the row, the format is older than 3.6. Only the term tells 3.5 from 3.4.
+    // A database without the row `storageVersion` is from a release before 3.6. etcd 3.5 stores the
+    // term of the last applied entry, and etcd 3.4 does not.
     match rows.position()? {
         (_, Term(0)) => Err(MigrationError::Undetected.into()),
         _ => Ok(OLDEST),
@@ -168,8 +172,9 @@ fn hide_harmful_entries(
         return Err(MigrationError::V2Data.into());
     }
 
-    // A member replays only the entries after its newest snapshot, so a snapshot hides the earlier
-    // ones. But it may cover only entries that the database already contains.
+    // A member replays only the entries after its newest snapshot, so a snapshot keeps `target`
+    // from seeing earlier entries. But the snapshot may cover only entries that are already applied
+    // to the database, or their changes would be lost.
     match past.entries.iter().rfind(|entry| !release.can_apply(entry)) {
         None => return Ok(()),
         Some(last) if last.index > applied.0 => {
@@ -196,7 +201,8 @@ fn hide_harmful_entries(
     let snapshot = Snapshot { data: state.v2.to_json().into(), metadata };
     SnapStore::new(Arc::clone(&source.disk), &source.snap).save(&snapshot)?;
 
-    // A snapshot record is valid only at or below the log's commit index.
+    // A start ignores a snapshot record above the log's commit index, and the stored commit index
+    // may lag behind `applied`. So the commit index is raised first.
     log.append(
         &[],
         Some(&HardState { commit: replay.hard_state.commit.max(applied.0), ..replay.hard_state }),

@@ -80,8 +80,8 @@ pub enum Owner<'a> {
     OneOf(usize),
 }
 
-/// Reads the v2 tree from a database. `None` if the database has no v2 tree, or only an outdated
-/// one that another version of etcd left behind.
+/// Reads the v2 tree from a database. `None` if the database has no v2 tree, or if the tree is
+/// outdated because Go's etcd has written to the database without updating it.
 pub(crate) fn of_rows(rows: &Rows) -> Result<Option<v2store::Store>, BackupError> {
     let Some(V2Position { cluster_id, index, term, .. }) = rows.v2_position()? else {
         return Ok(None);
@@ -93,10 +93,12 @@ pub(crate) fn of_rows(rows: &Rows) -> Result<Option<v2store::Store>, BackupError
     Ok(machine.freeze().map(|state| state.v2))
 }
 
-/// Applies the whole log.
+/// Replays the log on top of its snapshot, and returns the v2 tree and the members after the last
+/// entry. The result has no v3 data.
 pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
-    // The machine is told that the database is at the end of the log. It then skips the v3
-    // requests, and applies only what changes the v2 tree and the members.
+    // `Position` pretends to be a database to which the whole log is already applied. The state
+    // machine therefore skips the v3 requests, as after a restart, and applies only the changes to
+    // the v2 tree and the members.
     let index = past.last_index();
     let term = past.last_term();
     let wal::Metadata { node_id: local, cluster_id } = past.metadata;
@@ -109,14 +111,17 @@ pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
     machine.freeze().ok_or_else(|| past.apart_from(index))
 }
 
-/// Returns the changes that bring the v2 events and authors in a database to the end of the log.
+/// Besides the v2 tree, the database stores a history of v2 changes: their events, and who made
+/// each change (its author). Returns the row changes that add the log's remaining v2 requests to
+/// that history.
 pub(crate) fn history_rows(rows: &Rows, past: &Past) -> Result<Vec<Op>, BackupError> {
     let wal::Metadata { node_id, cluster_id } = past.metadata;
     let (mut machine, restored) =
         Machine::restore(rows, settings(node_id, cluster_id), base(past)?)?;
 
-    // The v3 requests stay in the new log and are applied from there. Here each is replaced by an
-    // empty entry, because the machine requires consecutive indexes.
+    // The caller copies the unapplied v3 requests into the new cluster's log, and the server
+    // applies them when it starts. They must not be applied here too. Each is replaced by an empty
+    // entry, because the state machine requires consecutive indexes.
     let mut ops = restored.ops;
     for entry in &past.entries {
         let data = if is_v3(entry) { Bytes::new() } else { entry.data.clone() };
@@ -128,8 +133,9 @@ pub(crate) fn history_rows(rows: &Rows, past: &Past) -> Result<Vec<Op>, BackupEr
     Ok(ops)
 }
 
-/// Returns the changes that store a v2 tree in the database as that of a new cluster. The server
-/// then need not rebuild the tree, which would drop the v2 events and authors in the database.
+/// Returns the row changes that store `tree` in the database, marked as the v2 tree of the new
+/// cluster `cluster_id` at the given log position. A server that finds another cluster or position
+/// there rebuilds the tree, and drops the stored history of v2 changes (events and authors).
 pub(crate) fn adopt(
     rows: &Rows,
     tree: &v2store::Store,

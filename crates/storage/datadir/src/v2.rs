@@ -10,8 +10,8 @@
 //! S is the index at which the backup begins: that of the last entry in the copied database or,
 //! without a database, that of the last entry in the log. The v2 tree always contains the whole
 //! log, so it can be ahead of S. Replaying v2 requests in the backup instead would give other
-//! results: the log of the backup lacks the entries about the old members. These entries increase
-//! the v2 index, and the names of in-order keys come from that index.
+//! results: the log of the backup lacks the entries about the old members. Those entries increase
+//! the v2 index (the counter of changes to the tree), and in-order keys are named after that index.
 //!
 //! Owns:       the backup directory.
 //! Uses:       `past`, `tree`, `database`, `staging`.
@@ -50,7 +50,7 @@ pub(crate) const PLACEHOLDER_NAME: &str = "etcdctl-v2-backup";
 /// Peer URL of the only member in a backup. It reminds users who have forgotten
 /// `--force-new-cluster` and look for the reason in the log.
 const PLACEHOLDER_URL: &str = "http://use-flag--force-new-cluster:2080";
-/// The log is written whenever this many bytes of entries are queued.
+/// While the backup's log is written, it is flushed whenever this many bytes of entries are queued.
 const WRITE_BYTES: usize = 4 << 20;
 /// Size of a log segment, the same as in etcd.
 const SEGMENT_BYTES: u64 = 64_000_000;
@@ -133,9 +133,10 @@ pub fn run_on(
 
     let mut make = || {
         if options.data_dir == options.backup_dir {
-            // If the source and the backup are one directory, etcd's tool has by now created the
-            // snapshot directory itself. So for a missing source, its error names the log
-            // directory. Check the log directory first, to report the same error.
+            // The error for a missing source must match that of Go's `etcdctl backup`. If the
+            // source and the backup are one directory, Go's tool has created the snapshot directory
+            // before it reads the source, so its error names the log directory. The log directory
+            // is therefore checked first.
             drop(disk.list(&source.wal).map_err(BackupError::io("open", &source.wal))?);
         }
         let index = backup.make(&source, options.with_v3, note)?;
@@ -144,7 +145,9 @@ pub fn run_on(
     make().inspect_err(|_| staged.discard())
 }
 
-/// Creates the destination of a backup. Unlike that of a restore, it may contain other files.
+/// Creates the directories into which a backup is written. A restore needs an empty data directory,
+/// but the backup directory may contain other files, as long as it has no log and its snapshot
+/// directory is empty.
 fn prepare(disk: &Arc<dyn Disk>, options: &Options) -> Result<StagedDirectory, BackupError> {
     let staged =
         StagedDirectory::plan(disk, &options.backup_dir, options.backup_wal_dir.as_deref());
@@ -161,7 +164,8 @@ fn prepare(disk: &Arc<dyn Disk>, options: &Options) -> Result<StagedDirectory, B
         return Err(BackupError::LogExists);
     }
 
-    // Look for the missing directory first, because `create` changes what exists.
+    // The error message for a failed `mkdir` names the topmost missing directory. It is looked up
+    // beforehand, because `create` may create some directories before it fails.
     let missing = first_missing(disk.as_ref(), &options.backup_dir);
     let created = staged.create();
     created
@@ -174,9 +178,12 @@ pub(crate) struct Backup<'a> {
     pub(crate) disk: &'a Arc<dyn Disk>,
     pub(crate) paths: &'a Paths,
     pub(crate) cluster: NewCluster,
-    /// True for `recover`, false for a backup. A backup drops the last entries if a clean stop
-    /// proves that they were never acknowledged. `recover` keeps them, writes an origin row, and
-    /// keeps the v2 events if it can.
+    /// True for the command `recover`, false for a backup.
+    ///
+    /// A backup drops the last entries if the member recorded at shutdown that it never
+    /// acknowledged them (see [`CleanStop`]). `recover` keeps those entries, because a lost member
+    /// may have acknowledged them. `recover` also records where the data came from (see
+    /// [`archive::Origin`]), and keeps the history of v2 changes if it can.
     pub(crate) keeps_whole_log: bool,
 }
 
@@ -206,12 +213,14 @@ impl Backup<'_> {
             database_index = Some(index);
         }
 
-        // A snapshot that is newer than the copied database would hide entries that the copy lacks.
+        // The log is read from a raft snapshot on, and that snapshot must not be newer than the
+        // copied database. Otherwise the entries between the two would be missing from the backup.
         let mut past = source.read(database_index)?;
 
-        // The backup marks its whole log as committed. So leave out the last entries if a clean
-        // stop proves that they were never acknowledged. Entries in the database are committed,
-        // even if the log's commit index lags behind.
+        // The backup marks its whole log as committed, so its cluster would apply even writes that
+        // never succeeded. The last entries are therefore left out if the member recorded at
+        // shutdown that it never acknowledged them. Entries that are applied to the database always
+        // stay: they are committed, even if the log's commit index lags behind.
         if !self.keeps_whole_log {
             let commit = past.commit.max(database_index.unwrap_or_default());
             CleanStop::split_off_unacknowledged(
@@ -267,13 +276,16 @@ impl Backup<'_> {
                 rows.push(origin(cluster, past, old, start_index)?.to_op());
             }
 
-            // A recovery keeps the v2 events and the authors, which the server would drop if it had
-            // to rebuild the tree. That is possible only if etch wrote the database last.
+            // The database holds a history of v2 changes (events and authors), which the server
+            // drops if it has to rebuild the v2 tree. To keep the history, a recovery stores the
+            // finished tree itself. That works only if etch wrote the database last, because Go's
+            // etcd does not update the history.
             if is_recovery && old.v2_position()?.is_some() {
                 rows.extend(tree::history_rows(old, past)?);
                 rows.extend(tree::adopt(old, &state.v2, cluster, start)?);
             } else {
-                // The server rebuilds these from the snapshot and the log.
+                // Delete the v2 tree and its events from the database. The server rebuilds them
+                // from the snapshot and the log.
                 rows.extend(old.deletions(&[Bucket::V2, Bucket::V2Events])?);
                 rows.push(database::distrust_v2_rows());
             }
@@ -288,7 +300,8 @@ impl Backup<'_> {
         let identity = self.cluster.identity;
         let mut log = Wal::create(Arc::clone(self.disk), &self.paths.wal, identity, options)?;
 
-        // A snapshot record is valid only at or below the log's commit index.
+        // A start ignores a snapshot record above the log's commit index, so the commit index is
+        // written first.
         let committed = |commit| HardState { term: past.term.0, vote: 0, commit };
         log.append(&[], Some(&committed(start.index)))?;
         log.save_snapshot(&WalSnapshot {
@@ -307,8 +320,8 @@ impl Backup<'_> {
             }
         }
 
-        // Any of these entries may have been acknowledged, even beyond the commit index that the
-        // source had stored. So all of them are marked as committed.
+        // The source stores its commit index late, so it may have acknowledged entries beyond that
+        // index to clients. All copied entries are therefore marked as committed.
         log.append(&[], Some(&committed(past.last_index().0)))?;
         Ok(log.flush(true)?)
     }
@@ -368,7 +381,9 @@ pub(crate) fn is_v3(entry: &Entry) -> bool {
             Ok(EntryPayload::V3(request)) if !is_about_cluster(&request))
 }
 
-/// Describes the source of a recovered cluster. `rows` are the source's, up to the entry `applied`.
+/// Builds the row that tells the recovered `cluster` where its data came from: the old cluster's ID
+/// and positions in its log. `rows` is the old member's database. The terms of the entries after
+/// `applied` are taken from the log in `past`.
 fn origin(
     cluster: ClusterId,
     past: &Past,
@@ -377,7 +392,9 @@ fn origin(
 ) -> Result<archive::Origin, BackupError> {
     let term_at = |index| past.term_at(index).unwrap_or_default();
 
-    // The database knows the term jumps only up to its last entry. The log has the rest.
+    // A *term jump* is a position at which the log skips a term. The jumps identify the old
+    // cluster's log even after it is compacted. The database lists the jumps among its applied
+    // entries, so the later jumps are added from the log.
     let mut term_jumps = apply::read_term_jumps(rows)?;
     for index in applied.0 + 1..=past.last_index().0 {
         term_jumps.record(LogIndex(index), term_at(LogIndex(index - 1)), term_at(LogIndex(index)));
@@ -400,8 +417,8 @@ fn origin(
     })
 }
 
-/// Returns v3 requests as they are. Other entries are replaced by empty ones, because the tree
-/// already contains their effects.
+/// Converts an entry for the backup's log. A v3 request stays as it is. Any other entry becomes an
+/// empty entry, because the v2 tree in the backup's snapshot already contains its effects.
 fn only_v3(entry: &Entry) -> Entry {
     if is_v3(entry) {
         entry.clone()
@@ -432,8 +449,9 @@ impl NewCluster {
             vec![PLACEHOLDER_URL.to_owned()],
         );
 
-        // The log gets another ID than the placeholder, so the directory belongs to no member. That
-        // is how `V2State::owner` recognizes a backup.
+        // The member ID in the log's metadata is made to differ from the placeholder's ID, so that
+        // the directory belongs to no member of its cluster. `V2State::owner` recognizes a backup
+        // by this mismatch.
         cluster.identity.node_id = draw_id();
         cluster
     }
@@ -469,8 +487,9 @@ impl NewCluster {
             (v2_tree::attributes_path(*id), published),
         ];
 
-        // Replacing the members must not change the v2 index: in-order keys get their names from
-        // this index, and compare-and-swap compares it.
+        // Replacing the members must not change the v2 index (the counter of changes to the tree),
+        // because clients depend on it: in-order keys are named after it, and compare-and-swap
+        // requests refer to its values.
         tree.replace(v2_tree::MEMBERS_PATH, &files);
         tree.replace(v2_tree::REMOVED_PATH, &[]);
 

@@ -177,7 +177,8 @@ impl BlockFile for OsFile {
 
     fn allocate(&self, len: u64) -> io::Result<()> {
         match platform::allocate(&self.file, len) {
-            // As in etcd, the file then gets its new length without reserved space.
+            // The file system cannot preallocate. As in etcd, the file is then only extended,
+            // without reserving space.
             Err(error) if error.kind() == io::ErrorKind::Unsupported => {
                 if self.len()? < len {
                     self.file.set_len(len)
@@ -196,7 +197,8 @@ impl BlockFile for OsFile {
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         match kind {
             LockKind::Ofd => match platform::try_ofd_lock(&self.file) {
-                // etcd has the same fallback, so the two servers still exclude each other.
+                // The system does not support open file description (OFD) locks. Go's etcd also
+                // falls back to `flock` then, so it and etch still lock each other out.
                 Err(error) if error.kind() == io::ErrorKind::Unsupported => self.try_flock(),
                 result => result,
             },

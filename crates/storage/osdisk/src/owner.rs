@@ -19,13 +19,15 @@ use crate::{DIR_MODE, OsDisk, OsFile};
 /// another keeps that file's owner and mode.
 #[derive(Clone, Copy, Debug)]
 pub struct OwnerDisk {
-    /// User and group for what is created, if these are not the caller's.
+    /// User and group ID to give to new files and directories. `None` if they stay with the user
+    /// who runs this process.
     owner: Option<(u32, u32)>,
 }
 
 impl OwnerDisk {
-    /// Takes the owner of the first of these paths that exists and does not belong to root. Only
-    /// root can give files away; other users always own the files that they create.
+    /// Returns a disk whose new files get the same owner as the first of `paths` that exists and
+    /// does not belong to root. The owner is left unchanged if there is no such path, or if this
+    /// process does not run as root, because only root may change a file's owner.
     #[must_use]
     pub fn like(paths: &[&Path]) -> Self {
         let mut existing = paths.iter().filter_map(|path| fs::metadata(path).ok());
@@ -37,7 +39,7 @@ impl OwnerDisk {
     fn give_away(self, created: &File) -> io::Result<()> {
         let Some((user, group)) = self.owner else { return Ok(()) };
         match fchown(created, Some(user), Some(group)) {
-            // Some containers and network file systems do not let even root do that.
+            // Some containers and network file systems do not let even root change a file's owner.
             Err(error) if is_forbidden(&error) => Ok(()),
             given => given,
         }
@@ -57,7 +59,8 @@ fn open_unless_link(path: &Path) -> io::Result<File> {
 fn inherit_owner_and_mode(path: &Path, old: &fs::Metadata) -> io::Result<()> {
     let file = open_unless_link(path)?;
 
-    // The server could not open a file that belongs to another user, so this failure is an error.
+    // The server could not open the new file if it belonged to another user. So a failure to
+    // restore the owner is an error, unlike a refusal to restore the group or the mode.
     if file.metadata()?.uid() != old.uid() {
         fchown(&file, Some(old.uid()), None).map_err(|error| {
             let user = old.uid();
@@ -68,7 +71,8 @@ fn inherit_owner_and_mode(path: &Path, old: &fs::Metadata) -> io::Result<()> {
         })?;
     }
 
-    // An owner need not be a member of the file's group, and some file systems have no modes.
+    // Setting the group is refused if this user is not a member of it, and some file systems have
+    // no modes. Both refusals are ignored.
     for kept in [fchown(&file, None, Some(old.gid())), file.set_permissions(old.permissions())] {
         kept.or_else(|error| if is_forbidden(&error) { Ok(()) } else { Err(error) })?;
     }

@@ -19,19 +19,26 @@ use types::{LogIndex, Term};
 
 use crate::Replay;
 
-/// Go's etcd warns about unknown files in this directory, unless their names end in `.tmp`.
+/// Name of the file in the log directory that holds the clean-stop record. It ends in `.tmp`
+/// because Go's etcd warns about any other unknown file there.
 const NAME: &str = "clean-stop.tmp";
-/// Three numbers of 8 bytes and a checksum of 4.
+/// Size of the clean-stop record: the highest index that may have been acknowledged, and the term
+/// and index of the log's last entry (8 bytes each), followed by a checksum (4 bytes).
 const RECORD_BYTES: usize = 28;
 
-/// Tracks the end of a running member's log, to write the record when the member stops.
+/// Tracks the end of a running member's log. When the member shuts down cleanly, this type writes a
+/// small file, the *clean-stop record*, that says which entries at the end of the log were never
+/// acknowledged to clients. `--force-new-cluster` and backups may leave those entries out.
 pub struct CleanStop {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     last: Position,
-    /// The highest index that an earlier process may have acknowledged. After a crash, that is the
-    /// last index in the log. If this process then finds no quorum, its own commit index stays
-    /// lower, so the commit index alone would not be a safe value to record.
+    /// The highest index that an earlier run of this member may have acknowledged to clients.
+    ///
+    /// Suppose that the member acknowledges entry 10, and crashes while its stored commit index is
+    /// still 8. If it finds no quorum after the restart, its commit index stays at 8. Recording 8
+    /// at the next clean stop would let a backup drop acknowledged writes. So after a crash, this
+    /// field starts at the last index in the log.
     inherited: LogIndex,
 }
 
@@ -48,7 +55,8 @@ impl Position {
 }
 
 impl CleanStop {
-    /// Starts tracking the log in `dir`, and removes an outdated record.
+    /// Starts tracking the log in `dir`. Removes the record of an earlier clean stop if the log no
+    /// longer ends with the entry that the record names.
     #[must_use]
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, log: &Replay) -> Self {
         let last = Position::of_last(&log.entries).unwrap_or_default();
@@ -56,7 +64,8 @@ impl CleanStop {
 
         let path = dir.join(NAME);
         if recorded.is_none() && disk.exists(&path).unwrap_or(false) {
-            // If this fails, the record is still ignored.
+            // A failure to remove the file is ignored, because `read` rejects the outdated record
+            // anyway.
             let _ = disk.remove_file(&path);
         }
 
@@ -88,8 +97,8 @@ impl CleanStop {
         }
     }
 
-    /// Writes the record if the log has unacknowledged entries. `commit` is the final commit index
-    /// of this process.
+    /// Writes the clean-stop record, if the log ends with entries that were never acknowledged to
+    /// clients. `commit` is the commit index at which this process stops.
     ///
     /// # Errors
     /// File system errors. The stop then counts as a crash.
@@ -113,7 +122,9 @@ fn encode(acknowledged: LogIndex, last: Position) -> Vec<u8> {
     record
 }
 
-/// Returns the highest index that may have been acknowledged, if there is a valid record.
+/// Reads the clean-stop record in `dir`, and returns the highest index that may have been
+/// acknowledged. `None` if the record is missing or corrupt, or was written for a log whose last
+/// entry was not `last`.
 fn read(disk: &dyn Disk, dir: &Path, last: Position) -> Option<LogIndex> {
     let mut record = [0; RECORD_BYTES];
     disk.open(&dir.join(NAME), OpenMode::Read).ok()?.read_exact_at(0, &mut record).ok()?;

@@ -114,7 +114,8 @@ pub enum WalError {
 }
 
 impl WalError {
-    /// Whether the files were read, but a part of what was written is changed or missing.
+    /// Whether the error means that the log's data is corrupt or partly missing, as opposed to, for
+    /// example, an I/O error or a lock held by another process.
     #[must_use]
     pub fn is_damage(&self) -> bool {
         matches!(

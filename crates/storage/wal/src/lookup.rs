@@ -1,10 +1,11 @@
 //! Finds committed entries in a log that is being written.
 //!
-//! An index can occur in several records, and the last one wins. So the log is first scanned far
-//! enough that no later record can overwrite a wanted entry.
+//! When Raft overwrites an entry, the log appends a new record with the same index, and the last
+//! record for an index is the valid one. So a lookup first *scans* the log far enough that no later
+//! record can overwrite a wanted entry, and only then reads the entries.
 //!
-//! A mark is the index of an entry with the position of its record. The scan leaves marks behind,
-//! and a read starts at the last mark at or before its first entry.
+//! The scan builds a sparse index of *marks*. A mark is the index of an entry with the file
+//! position of its record. A read starts at the last mark at or before its first entry.
 //!
 //! Owns:       the positions of some entries, and where the scan continues.
 //! Never:      locks or writes; interprets bytes after the entry at which the scan ends, because
@@ -25,16 +26,20 @@ use crate::record::Kind;
 use crate::replay::{decoded, kind_of, list_segments, open_listed};
 use crate::{WalError, WalSnapshot};
 
-/// Distance in bytes after which the scan leaves another mark.
+/// The scan remembers the file position of an entry (a *mark*) about once per this many bytes, so
+/// that a read can start near the entry that it wants.
 const MARK_SPACING_BYTES: u64 = 256 << 10;
-/// Maximum number of marks, enough for 4 GiB of log. Older entries are found by a new scan.
+/// Maximum number of remembered file positions, enough for 4 GiB of log. Beyond it the oldest
+/// position is dropped, and reading the entries there needs a new scan.
 const MARKS_MAX: usize = 16_384;
 /// The argument `end` of [`RecordReader::resume`] for a reader that may read its whole segment.
 const TO_END_OF_FILE: u64 = u64::MAX;
-/// Size in bytes after which a call stops scanning.
+/// One call of [`Lookup::read`] scans about this many bytes at most, and the next call continues
+/// the scan.
 const SCAN_STEP_BYTES: u64 = 4 << 20;
 
-/// Where to continue reading.
+/// A place in the log at which reading can resume: a segment's sequence number, an offset in the
+/// segment, and the running checksum up to that offset.
 #[derive(Clone, Copy, Debug, Default)]
 struct Position {
     sequence: u64,
@@ -42,15 +47,20 @@ struct Position {
     crc: u32,
 }
 
-/// Reads ranges of entries. It is fastest if each range follows the previous range.
+/// Reads ranges of committed entries from the files of a log that is being written. It scans the
+/// files once and remembers where entries are, so it is fastest if each range follows the previous
+/// range.
 #[derive(Debug, Default)]
 pub struct Lookup {
-    /// Entry indexes in ascending order, each with the position from which its record can be read.
+    /// A sparse index of the scanned log, in ascending order. Each *mark* is an entry's index with
+    /// the position from which its record can be read. The entries up to the next mark follow that
+    /// record consecutively in the same segment.
     marks: VecDeque<(LogIndex, Position)>,
     scanned: Position,
     /// Index and term of the last scanned entry.
     last: (LogIndex, Term),
-    /// The first index of each term among the marked entries, with that term.
+    /// For each term among the scanned entries that are still valid, the first scanned index and
+    /// the term.
     terms: Vec<(LogIndex, Term)>,
     /// The lowest index that the scan covers; `None` before it has begun.
     covers_from: Option<LogIndex>,
@@ -65,12 +75,18 @@ struct Files<'a> {
 
 impl Lookup {
     /// Returns the entries with these indexes. The last entries may be left out once the data has
-    /// reached `bytes_max`. Returns `None` if the scan needs another call to finish.
+    /// reached `bytes_max`. One call scans only a limited part of the log; `None` means that the
+    /// caller must call again to continue.
     ///
-    /// `settled` is the term of a committed and durable entry at or after the last wanted index,
-    /// and must not decrease between calls. It must also be later than a term in which
-    /// `--force-new-cluster` replaced entries. A leader passes the term of its last applied entry:
-    /// a forced member gets a follower only by applying a membership change after an election.
+    /// A wanted entry may have been overwritten by a later record, so the log is scanned until it
+    /// reaches an entry of the term `settled`. The caller must pass the term of a committed and
+    /// durable entry at or after the last wanted index, and must never pass a lower term than
+    /// before.
+    ///
+    /// `--force-new-cluster` overwrites entries without changing the term, so `settled` must also
+    /// be later than any term in which that happened. A leader that reads for a follower can pass
+    /// the term of its last applied entry: after `--force-new-cluster` it is the only member, and
+    /// it has a follower only after it has won a later term and applied a membership change.
     ///
     /// # Errors
     /// The entries are not in the log, a segment is corrupt, or the file system fails. The next
@@ -98,8 +114,9 @@ impl Lookup {
         let segment = files.listed.iter().rfind(|(_, _, index)| *index <= first);
         let &(_, sequence, index) = segment.ok_or_else(|| files.lacks(first))?;
 
-        // The scan only moves forward. It starts again at the segment of `first` if it does not
-        // reach back to `first`, or if it would have to read earlier segments to get there.
+        // The scan only moves forward. It restarts at the segment that contains `first` in two
+        // cases: the remembered positions do not reach back to `first`, or the scan is still in an
+        // earlier segment, which need not be read.
         let is_uncovered = self.covers_from.is_none_or(|from| first < from);
         if is_uncovered || self.scanned.sequence < sequence {
             let scanned = Position { sequence, ..Position::default() };
@@ -108,7 +125,9 @@ impl Lookup {
 
         // Finding the wanted indexes is not enough, because a later record may replace them. After
         // `--force-new-cluster`, the replacement can even have the same term. So the scan continues
-        // until it is at or after `last` and has reached `settled`, the term of a committed entry.
+        // to an entry that is at or after `last` and has the term `settled`. The leader of that
+        // term had the committed entries up to `last`, so by Raft's log matching property the
+        // scanned log has them too.
         let is_settled = |(index, term): (LogIndex, Term)| index >= last && term == settled;
         if !is_settled(self.last) {
             self.scan(files, is_settled)?;
@@ -150,9 +169,11 @@ impl Lookup {
             let term = Term(entry.term);
             let at = self.scanned;
 
-            // Reading from a mark expects consecutive entries in one segment. So an entry gets a
-            // mark if it does not follow its predecessor, and the marks of the entries that it
-            // replaces are dropped. Further marks limit how much a read has to skip.
+            // A read starts at a mark (a remembered file position) and expects consecutive entries
+            // in one segment from there. So a new mark is needed at the start of a segment, and
+            // wherever the indexes jump, as when an entry overwrites earlier entries. The marks of
+            // overwritten entries are dropped. A mark is also added every `MARK_SPACING_BYTES`, to
+            // limit how much a read has to skip.
             let is_near = |(_, mark): &(LogIndex, Position)| {
                 mark.sequence == at.sequence && at.offset - mark.offset < MARK_SPACING_BYTES
             };
@@ -180,9 +201,10 @@ impl Lookup {
         Ok(())
     }
 
-    /// Forgets the scanned entries if a snapshot from the leader has replaced them. Such entries
-    /// may differ from the committed entries. The log continues after the snapshot, so no later
-    /// record corrects them.
+    /// Forgets the positions of all scanned entries if `snapshot` came from the leader and replaced
+    /// this member's log. The replaced entries may never have been committed. No later record
+    /// overwrites them, because the log continues after the snapshot, so a read would otherwise
+    /// return them as if they were committed.
     fn forget_if_replaced(&mut self, snapshot: &WalSnapshot) {
         let index = LogIndex(snapshot.index);
         let Some((_, term)) = self.terms.iter().rfind(|(first, _)| *first <= index) else { return };
@@ -196,7 +218,9 @@ impl Lookup {
         }
     }
 
-    /// Adds the wanted entries up to the next mark, at least one.
+    /// Reads entries from the start of `wanted` and appends them to `entries`, at least one.
+    /// Reading begins at the nearest earlier position in `self.marks`, and stops at the end of
+    /// `wanted` or before the index of the next position there.
     fn read_run(
         &self,
         files: &Files<'_>,
@@ -208,7 +232,8 @@ impl Lookup {
         let mark = after.checked_sub(1).map(|position| self.marks[position]);
         let (marked, at) = mark.ok_or_else(|| files.lacks(first))?;
 
-        // From the next mark's index on, the entries that follow this mark may have been replaced.
+        // Stop before the next mark's index. This part of the file may continue with entries from
+        // that index on, but later records may have overwritten them.
         let last = match self.marks.get(after) {
             Some((next, _)) => last.min(LogIndex(next.0 - 1)),
             None => last,
@@ -240,8 +265,8 @@ impl Files<'_> {
     }
 }
 
-/// Returns the next entry; `None` at the proper end of the segment. `on_snapshot` gets the records
-/// of snapshots before it.
+/// Returns the next entry; `None` if the segment ends cleanly first. Calls `on_snapshot` for each
+/// snapshot record that is passed on the way.
 fn next_entry(
     reader: &mut RecordReader<'_>,
     mut on_snapshot: impl FnMut(&WalSnapshot),
@@ -256,7 +281,8 @@ fn next_entry(
             }
             Next::Record(..) => {}
             Next::End => return Ok(None),
-            // Callers read only up to a durable entry, so a write in progress cannot explain this.
+            // Callers read only up to an entry that is already durable. So an incomplete record
+            // here is corruption, not a write that is still in progress.
             Next::Torn | Next::EndWithRest => {
                 return Err(WalError::corrupt(reader.path(), reader.offset(), "a record", "a gap"));
             }

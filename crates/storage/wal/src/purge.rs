@@ -57,8 +57,9 @@ pub fn purge(
 }
 
 /// Evicts from the page cache the segments that a new snapshot has made obsolete, so that they do
-/// not push out the database. `snapshots` runs from the index of the previous snapshot to that of
-/// the new one. This is only a hint to the kernel, so failures are ignored.
+/// not displace the cached pages of the database. `snapshots` runs from the index of the previous
+/// snapshot to the index of the new snapshot. Eviction is only a hint to the kernel, so failures
+/// are ignored.
 pub fn drop_cached(disk: &dyn Disk, dir: &Path, snapshots: Range<LogIndex>) {
     let listed = list_segments(disk, dir).unwrap_or_default();
     for name in replaced(&listed, snapshots) {
@@ -68,7 +69,8 @@ pub fn drop_cached(disk: &dyn Disk, dir: &Path, snapshots: Range<LogIndex>) {
     }
 }
 
-/// Returns the names of the segments whose successors begin within `indexes`.
+/// Returns the names of the segments that end within `indexes`. A segment's name gives only its
+/// first index, so the first index of the next segment is taken as its end.
 fn replaced(
     listed: &[(String, u64, LogIndex)],
     indexes: Range<LogIndex>,

@@ -45,9 +45,10 @@ pub(crate) enum Next {
     Torn,
     /// The last segment ends properly, with zeros or at the end of the file.
     End,
-    /// The last segment ends with a length field of zero, but other bytes follow soon after this
-    /// field. They can come from a partly written group commit, which etcd silently overwrites, or
-    /// from corruption.
+    /// A length field of zero ends the last segment, but nonzero bytes follow within
+    /// [`CHUNK_BYTES`]. Either a crash interrupted a write of several records, and only its later
+    /// sectors reached the disk, or the segment is corrupt. Go's etcd silently overwrites such
+    /// bytes.
     EndWithRest,
 }
 
@@ -74,8 +75,8 @@ impl<'a> RecordReader<'a> {
         Ok(Self { segments, current: 0, chunk, offset: 0, head_read: false, crc: 0 })
     }
 
-    /// Continues to read one segment at `offset`, where the running checksum is `crc`. Nothing from
-    /// `end` on is read.
+    /// Creates a reader for a single segment that starts at `offset`, where the running checksum is
+    /// `crc`. The reader treats the offset `end` as the end of the file.
     pub(crate) fn resume(
         segment: &'a Segment,
         offset: u64,
@@ -122,8 +123,9 @@ impl<'a> RecordReader<'a> {
                 return self.end(segment);
             }
 
-            // The running checksum carries over. If the zero was corruption and hid records, the
-            // checksum record at the start of the next segment does not match.
+            // The running checksum continues into the next segment. If corruption zeroed the length
+            // field and so hid further records, the checksum record at the start of the next
+            // segment will not match.
             self.current += 1;
             self.chunk = Chunk::open(&self.segments[self.current])?;
             self.offset = 0;
@@ -135,8 +137,9 @@ impl<'a> RecordReader<'a> {
         let len = (self.chunk.len - self.offset).min(CHUNK_BYTES);
         let rest = self.chunk.read(segment, self.offset, len)?;
         if !self.head_read {
-            // Appending after an incomplete segment header would create a segment that cannot be
-            // read on its own.
+            // The segment ends before its header (the checksum and metadata records) is complete.
+            // If the writer appended to it, the result could not be read without the earlier
+            // segments.
             return Err(
                 self.corrupt("checksum and metadata records", "zeros or the end of the file")
             );
@@ -159,8 +162,9 @@ impl<'a> RecordReader<'a> {
     }
 
     fn read_record(&mut self, segment: &Segment, field: u64) -> Result<Next, WalError> {
-        // A length field is aligned to 8 bytes and so lies within one sector. It is written whole
-        // or not at all, so a field that contradicts itself is corrupt.
+        // A length field is aligned to 8 bytes and so lies within one sector, which a crash cannot
+        // leave half written. So if the padding in the field does not fit the length in the field,
+        // the cause is corruption.
         let (len, padding) = record::split_length_field(field);
         if !record::is_exact_length_field(field) {
             return Err(
@@ -192,7 +196,8 @@ impl<'a> RecordReader<'a> {
             }
         };
         if let Some((expected, found)) = self.check_crc(&record) {
-            // A checksum record belongs to the header of a segment, which is never torn.
+            // A checksum record is part of a segment's header, which is synced before the segment
+            // gets its name. So a crash cannot have left it partly written.
             let is_crc_record = Kind::from_number(record.kind) == Some(Kind::Crc);
             let torn = !is_crc_record && self.has_unwritten_sector(segment, body_at, len)?;
             return self.classify(field, &body, torn, expected, found);
@@ -225,8 +230,9 @@ impl<'a> RecordReader<'a> {
     /// Whether a sector of the record body (`len` bytes at `body_at`) looks as if it was never
     /// written. Segments are preallocated, so such a sector reads as zeros.
     ///
-    /// A record may also legitimately end in zeros. So, unlike etcd, this checks the whole last
-    /// sector: a later record there proves that the sector was written.
+    /// A record may also legitimately end in zeros, which fill its share of its last sector. So,
+    /// unlike etcd, this function examines the last sector up to the sector's end: a later record
+    /// there proves that the sector was written.
     fn has_unwritten_sector(
         &mut self,
         segment: &Segment,
@@ -237,12 +243,13 @@ impl<'a> RecordReader<'a> {
         Ok(has_zero_sector(self.chunk.read(segment, body_at, end - body_at)?, body_at))
     }
 
-    /// Decides whether an invalid record is torn or corrupt. `torn` says whether a part of the
-    /// record seems to be missing.
+    /// Decides whether an invalid record is torn (partly written because of a crash) or corrupt.
+    /// `torn` says whether a part of the record seems to be missing.
     ///
-    /// A corrupt length field can give the same impression, by reaching into the zeros after the
-    /// log. The repair would then cut off valid records. So the record counts as torn only if the
-    /// written part of its body does not contradict the length field.
+    /// A record also seems incomplete if corruption has increased its length field, so that it
+    /// extends into the zeros after the log. Cutting the log off at that record would discard the
+    /// valid records after it. So the record counts as torn only if the written part of its body
+    /// does not contradict the length field.
     fn classify(
         &self,
         field: u64,
@@ -309,8 +316,9 @@ fn arrived(body: &[u8], frame_at: u64) -> &[u8] {
     &body[..end]
 }
 
-/// Returns the length of a record according to its data field; `None` if `start` ends before that
-/// field.
+/// Computes the length of a whole record from `start`, the first bytes of its protobuf encoding,
+/// using the length prefix of the data field. `None` if `start` is malformed or ends before that
+/// prefix.
 fn announced_len(start: &[u8]) -> Option<u64> {
     // The protobuf tags of a record's three fields.
     const KIND_TAG: u64 = 0x08;

@@ -15,8 +15,9 @@ use types::{ClusterId, NodeId};
 /// Size in bytes of the length field before each record.
 pub(crate) const HEADER_LEN: u64 = 8;
 
-/// The unit in bytes in which a write can be torn. It does not depend on the device, because a log
-/// may be read on another disk than it was written on. Larger sectors are multiples of 512 bytes.
+/// The sector size that the log assumes: a crash during a write may lose any aligned block of this
+/// many bytes. It does not depend on the device, because a log may be read on another disk than it
+/// was written on. Larger sectors are multiples of 512 bytes.
 pub(crate) const SECTOR_BYTES: u64 = 512;
 
 /// Offset of the metadata record in every segment. The checksum record comes before it.
@@ -94,8 +95,8 @@ impl Record {
 }
 
 /// Appends a record with its length field and padding to `out`, and returns the new running
-/// checksum. The record's data is given in parts, which are added to the checksum. A checksum
-/// record has no parts, and so stores `crc` unchanged.
+/// checksum. The record's data is the concatenation of `parts`, and `crc` is the running checksum
+/// before it. A record of the kind [`Kind::Crc`] has no parts, and so stores `crc` unchanged.
 pub(crate) fn put_record(out: &mut Vec<u8>, crc: u32, kind: Kind, parts: &[&[u8]]) -> u32 {
     /// Room for the length field and the longest padding.
     const FRAMING_BYTES_MAX: usize = 16;
@@ -116,7 +117,8 @@ pub(crate) fn put_record(out: &mut Vec<u8>, crc: u32, kind: Kind, parts: &[&[u8]
         parts.iter().for_each(|part| out.extend_from_slice(part));
     }
 
-    // The padding keeps the next length field within one sector, so that it cannot be torn.
+    // Padding to a multiple of 8 keeps the next length field within one sector, so that a crash
+    // cannot leave the field half written.
     out.resize(out.len().next_multiple_of(8), 0);
     crc
 }

@@ -18,7 +18,8 @@ use crate::reader::{Next, RecordReader, Segment};
 use crate::record::{Kind, METADATA_AT, Metadata, Record, WalSnapshot};
 use crate::{WalError, names};
 
-/// The highest index that a record may have. Incrementing it later cannot overflow.
+/// The highest log index that is accepted in a record. It is far below `u64::MAX`, so that adding
+/// to an index from the log cannot overflow.
 const INDEX_MAX: LogIndex = LogIndex(u64::MAX / 2);
 
 /// The state of a member, as restored from a snapshot record and the log after it.
@@ -170,7 +171,8 @@ fn replay(
     let Some(metadata) = metadata else {
         return Err(corrupt(&reader, 0, "a metadata record", "none"));
     };
-    // Without the record of the snapshot, nothing shows that this log continues that snapshot.
+    // A member writes a record to its log for each snapshot that it takes or installs. If the log
+    // has no record of `start`, nothing shows that the log and the snapshot belong together.
     let not_found = || WalError::SnapshotNotFound { dir: dir.into(), index: LogIndex(start.index) };
     replay.snapshot = found.ok_or_else(not_found)?;
 
@@ -272,8 +274,9 @@ impl State<'_> {
         let Some(position) =
             entry.index.checked_sub(self.start.index).and_then(|n| n.checked_sub(1))
         else {
-            // The snapshot covers this entry, so it is not kept. But its record still replaces the
-            // entries with higher indexes that were read before it.
+            // The snapshot covers this entry, so it is not kept. But an entry overwrites everything
+            // from its index on, so the entries collected so far, which all have higher indexes,
+            // are no longer valid.
             self.replay.entries.clear();
             return Ok(());
         };
@@ -333,8 +336,9 @@ pub(crate) fn kind_of(
     })
 }
 
-/// Returns the kind of the record at offset `at`. The checksum does not cover the kind, so this
-/// checks that it fits the record's position and content.
+/// Returns the kind of the record at offset `at`; `None` if the kind is unknown or does not fit the
+/// record's position and content. This check is needed because the checksum does not cover the
+/// kind.
 pub(crate) fn checked_kind(record: &Record, at: u64) -> Option<Kind> {
     let kind = Kind::from_number(record.kind)?;
 
@@ -343,12 +347,14 @@ pub(crate) fn checked_kind(record: &Record, at: u64) -> Option<Kind> {
     // an entry's term, or a hard state's vote.
     let has_data = || Entry::decode(record.data.clone()).is_ok_and(|entry| !entry.data.is_empty());
     let is_plausible = match (kind, &record.data[..]) {
-        // An entry of a type other than 0 is a configuration change, which in etcd has data. A hard
-        // state has none.
+        // An entry of a type other than 0 is a configuration change, which in etcd always has data.
+        // Without data, the record is a hard state with a corrupt kind.
         (Kind::Entry, [0x08, 1..=0xff, ..]) => has_data(),
-        // A member cannot have voted in term 0.
+        // A member cannot have voted in term 0, so the record is a normal entry (type 0) with a
+        // corrupt kind.
         (Kind::State, [0x08, 0, 0x10, 1..=0xff, ..]) => false,
-        // Term 1 looks like the type of a configuration change. Only the data tells them apart.
+        // A hard state of term 1 begins with the same bytes as a configuration change (entry type
+        // 1). Only the configuration change has data.
         (Kind::State, [0x08, 1, ..]) => !has_data(),
         _ => true,
     };

@@ -1,7 +1,8 @@
 //! Recovers a member's hard state and last entry position from a corrupt log.
 //!
-//! Records begin at multiples of eight bytes, and each stores the running checksum. So after
-//! corruption, two consecutive records are enough to resume reading.
+//! Records begin at multiples of eight bytes, so the next record after a corrupt part can be found
+//! by trying each such offset. Each record stores the running checksum, so the first record found
+//! provides the checksum with which the record after it is verified.
 
 use std::path::Path;
 
@@ -43,7 +44,9 @@ impl Salvage {
         Ok(salvage)
     }
 
-    /// Whether no corruption follows the last hard state and the last entry.
+    /// Whether `hard_state` and `last_entry` are known to be the newest that the member wrote. They
+    /// are not if either was not found, or if unreadable bytes follow it, which may have held a
+    /// newer value.
     #[must_use]
     pub fn has_end(&self) -> bool {
         self.has_last_state && self.has_last_entry
@@ -79,8 +82,8 @@ impl Salvage {
     fn add(&mut self, record: Record, at: u64) -> Option<()> {
         match checked_kind(&record, at)? {
             Kind::Crc => {}
-            // The first record's checksum cannot be verified, and only a checksum record belongs
-            // there.
+            // The first record of a segment is accepted without verifying its checksum. It must be
+            // a checksum record, so any other kind at offset 0 is corruption.
             _ if at == 0 => return None,
             Kind::Metadata => self.metadata = Some(Metadata::decode(&record.data).ok()?),
             Kind::State => {

@@ -12,7 +12,8 @@ use crate::reader::{Next, RecordReader, Segment};
 use crate::record::METADATA_AT;
 use crate::replay::kind_of;
 
-/// The position of one pass through a log.
+/// Verifies the records of an open log once from start to end, a few at a time, to find corruption
+/// before a restart needs the log. It holds the position that this pass has reached.
 #[derive(Debug)]
 pub struct Scrubber {
     segments: VecDeque<PathBuf>,
@@ -42,8 +43,9 @@ impl Scrubber {
         }
     }
 
-    /// Checks the next records of the segment at `path`, and returns their size. If the budget ends
-    /// before the segment does, puts the segment back into the queue for the next step.
+    /// Checks about `budget_bytes` of records in the segment at `path`, and returns their size. If
+    /// the segment has more records, puts it back at the front of `self.segments` for the next
+    /// call.
     fn check(
         &mut self,
         disk: &dyn Disk,
@@ -64,7 +66,7 @@ impl Scrubber {
         // Only the last segment is still being written, so only it needs an explicit end.
         let end = self.segments.is_empty().then_some(self.end);
 
-        // The reader uses only the file and the path, so the two numbers are placeholders.
+        // The reader uses only the file and the path, so `sequence` and `index` are placeholders.
         let segment = Segment { file, path, sequence: 0, index: LogIndex(0) };
         let mut reader = RecordReader::resume(&segment, from, crc, end.unwrap_or(u64::MAX))?;
 
@@ -85,8 +87,9 @@ impl Scrubber {
                 }
             }
 
-            // A step never ends before the metadata record, because a resumed reader assumes that
-            // the header of the segment was read.
+            // Stop when the budget is used up, but not before the metadata record has been read.
+            // The next call resumes at this offset, and its reader assumes that the segment's
+            // header has been read.
             if reader.offset() - from > budget_bytes.max(METADATA_AT) {
                 self.segments.push_front(segment.path.clone());
                 self.offset = reader.offset();

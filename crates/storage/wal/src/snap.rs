@@ -71,8 +71,9 @@ impl SnapStore {
         Ok(path)
     }
 
-    /// Returns the latest usable snapshot that is in `valid`, the snapshot records of the log.
-    /// Unusable files are renamed to `.broken`.
+    /// Returns the newest intact snapshot that the log has a record of. `valid` lists the log's
+    /// snapshot records, as [`crate::Wal::valid_snapshots`] returns them. Corrupt files that are
+    /// met on the way get the suffix `.broken`.
     ///
     /// # Errors
     /// File system errors. A corrupt file is not an error.
@@ -104,11 +105,13 @@ impl SnapStore {
         for name in self.names()?.into_iter().rev() {
             match self.load(&name) {
                 Ok(snapshot) if is_valid(&snapshot) => return Ok(Some(snapshot)),
-                // A crash can leave a file whose record in the log is missing, or above the commit
-                // index.
+                // The file is intact, but the log does not confirm it. A crash can happen after the
+                // file is written and before the log has both the snapshot's record and a commit
+                // index that covers the snapshot.
                 Ok(_) => {}
                 Err(WalError::Corrupt { .. }) => on_corrupt(&name)?,
-                // An I/O error does not show that the file is bad, so it must not be set aside.
+                // An I/O error does not show that the file is corrupt, so the file must not be
+                // renamed to `.broken`.
                 Err(error) => return Err(error),
             }
         }
@@ -147,7 +150,7 @@ impl SnapStore {
         Ok(self.names()?.iter().rev().find_map(|name| names::parse_snap(name)))
     }
 
-    /// Returns the number of snapshot files from `index` on.
+    /// Returns the number of snapshot files whose log index is at least `index`.
     ///
     /// # Errors
     /// File system errors.
@@ -155,8 +158,8 @@ impl SnapStore {
         Ok(self.names()?.iter().filter(|name| names::parse_snap(name) >= Some(index)).count())
     }
 
-    /// Returns where the database received with the snapshot at `index` is stored until it is
-    /// installed.
+    /// A snapshot from the leader comes with a database. Returns the path at which the database for
+    /// the snapshot at `index` is kept until it is installed.
     #[must_use]
     pub fn db_snapshot_path(&self, index: LogIndex) -> PathBuf {
         self.dir.join(names::snap_db(index))
@@ -180,7 +183,8 @@ impl SnapStore {
         })
     }
 
-    /// Returns whether the directory contains a received database.
+    /// Returns whether the directory contains a database that came with a snapshot from the leader
+    /// (a `.snap.db` file).
     ///
     /// # Errors
     /// File system errors.

@@ -38,8 +38,8 @@ const NEXT_SEGMENT: &str = "0.tmp";
 /// Settings for writing a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Size in bytes at which a new segment is started; a segment may exceed it by one group
-    /// commit.
+    /// Size in bytes at which a new segment is started. The size is checked after each flush, so a
+    /// segment may exceed it by the records of one flush.
     pub segment_bytes: u64,
     /// Whether to never sync the log to disk (`--unsafe-no-fsync`).
     pub no_sync: bool,
@@ -70,11 +70,11 @@ pub struct Wal {
     dirty: bool,
     metadata: Bytes,
     hard_state: HardState,
-    /// Index of the last appended entry or snapshot; it becomes part of the name of the next
-    /// segment.
+    /// Index of the last appended entry, or of a later snapshot. The index after it goes into the
+    /// file name of the next segment.
     last_index: LogIndex,
-    /// The highest index of a snapshot record. The next entry may follow this index even if
-    /// `last_index` is lower.
+    /// The highest index of any snapshot record. An entry directly after this index leaves no gap,
+    /// even if `last_index` is lower.
     snapshot_index: LogIndex,
     failed: bool,
 }
@@ -164,8 +164,9 @@ impl Wal {
     /// Opens a log for appending, and reads its content after the snapshot `start`.
     ///
     /// A crash can leave a partly written record at the very end, or nonzero bytes after a length
-    /// field of zero. Both are cut off, after the segment was copied to `<name>.broken`. Some ends
-    /// that etcd would cut off are reported as corrupt instead; docs/format/wal.md lists the cases.
+    /// field of zero. Both are cut off, after the segment was copied to `<name>.broken`. In some
+    /// cases where Go's etcd would cut off the log, this function reports corruption instead,
+    /// because valid records could be lost; docs/format/wal.md lists the cases.
     ///
     /// When this function returns, at most zeros follow the last record, and everything that was
     /// read is durable.
@@ -178,8 +179,8 @@ impl Wal {
         start: WalSnapshot,
         options: Options,
     ) -> Result<(Self, Replay), WalError> {
-        // The segments are locked before `0.tmp` is removed. If another process uses the log, that
-        // file may be the next segment that it is preparing.
+        // The segments are locked before a leftover `0.tmp` is removed. If another process is using
+        // the log, `0.tmp` may be the next segment that the process is preparing, and must stay.
         let claim = |segments: &[Segment]| {
             segments.iter().try_for_each(|segment| lock(&segment.file, &segment.path))?;
             remove_stale_next_segments(&*disk, dir)
@@ -187,8 +188,9 @@ impl Wal {
         let (segments, mut replay, end) =
             replay::open_and_replay(&*disk, dir, &start, OpenMode::ReadWrite, claim)?;
 
-        // The end may look torn although it is corrupt and has valid records after it. The copy
-        // preserves those records for an operator.
+        // An invalid end of the segment is about to be cut off. It looks like a write that a crash
+        // interrupted, but may be corruption with valid records after it. The copy preserves those
+        // records for an operator.
         let tail = segments.last().expect("at least one segment was opened");
         if end.tail != Tail::Clean {
             keep_broken_copy(&*disk, tail)?;
@@ -273,8 +275,9 @@ impl Wal {
             self.last_index = LogIndex(entry.index);
         }
 
-        // The hard state comes last, because its commit index may refer to these entries. A torn
-        // write then cannot leave a commit index beyond the end of the log.
+        // The hard state comes last, because its commit index may refer to these entries. If a
+        // crash cuts the write short, the log then cannot have a commit index beyond its last
+        // entry.
         if let Some(state) = hard_state.filter(|state| !state.is_empty()) {
             self.fields.clear();
             state.encode_into(&mut self.fields);
@@ -314,8 +317,9 @@ impl Wal {
         }
 
         self.put(Kind::Snapshot, &snapshot.encode());
-        // A snapshot from the leader can be ahead of the last entry, and the log continues after
-        // that snapshot. A local snapshot is usually behind, and must not lower the index.
+        // A snapshot from the leader can be ahead of the last entry, and the log then continues
+        // after the snapshot. A snapshot that this member took itself is usually behind the last
+        // entry, and must not lower `last_index`.
         self.last_index = self.last_index.max(LogIndex(snapshot.index));
         self.snapshot_index = self.snapshot_index.max(LogIndex(snapshot.index));
         self.flush(true)
@@ -330,7 +334,8 @@ impl Wal {
         self.check_usable()?;
 
         // Replay from the snapshot may begin in the last segment that starts below `index`, so that
-        // segment stays locked. If all segments start below `index`, it is the tail.
+        // segment and all later segments stay locked. If all segments start below `index`, only the
+        // segment that is being written stays locked.
         let first_not_below = self.segments.iter().position(|segment| segment.index >= index);
         let last = self.segments.len() - 1;
         let released = first_not_below.map_or(last, |at| at.saturating_sub(1));
@@ -456,8 +461,9 @@ impl Wal {
 
     /// Truncates the current segment to the end of its last record, and starts the next segment.
     fn cut(&mut self) -> Result<(), WalError> {
-        // Readers repair a torn record only in the last segment. So this segment must be complete
-        // and durable before the next one exists. The truncation counts as a write to be synced.
+        // Readers tolerate a partly written record only in the last segment. So this segment must
+        // be complete and durable before the next segment exists. `dirty` is set so that the
+        // truncation is synced too.
         let tail = self.tail();
         tail.file
             .set_len(self.tail_bytes())
@@ -477,8 +483,8 @@ impl Wal {
         self.appender = appender_of(&*self.disk, &segment, &prepared, 0, self.options)?;
         self.segments.push(segment);
 
-        // Replay may begin at this segment, and earlier segments are purged. So the header repeats
-        // the hard state, or the member could forget its term and vote.
+        // A later replay may begin at this segment, and the earlier segments may be purged by then.
+        // So the hard state is repeated here, or the member could forget its term and vote.
         self.put_head();
         if !self.hard_state.is_empty() {
             let state = self.hard_state.encode();
@@ -601,9 +607,10 @@ fn keep_broken_copy(disk: &dyn Disk, segment: &Segment) -> Result<(), WalError> 
 
 /// Durably removes all data after the last record.
 ///
-/// A crash during a group commit may have lost one sector and kept a later sector. Once new records
-/// reach that later sector, its old bytes would look like corruption. So the rest of the segment is
-/// zeroed. After a torn record, the segment is only truncated, as in etcd.
+/// A crash during a write may have lost one sector and kept a later sector. Once new records reach
+/// that later sector, its old bytes would look like corruption. So the rest of the segment is
+/// zeroed. If the log ends with a partly written record, the segment is truncated before that
+/// record and not extended again, as in etcd.
 fn zero_after(tail: &Segment, end: &End, options: Options) -> Result<(), WalError> {
     let failed = |source| WalError::io("zero end of wal segment", &tail.path, source);
 

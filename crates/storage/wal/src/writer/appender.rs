@@ -19,13 +19,15 @@ use crate::record::SECTOR_BYTES;
 
 /// The largest block size for direct writes, and the alignment of their memory.
 const PAGE_BYTES: usize = 4096;
-/// Size in bytes up to which the buffer is kept for reuse after a large group commit.
+/// The buffer is reused between writes. After a large write it shrinks to this many bytes, so that
+/// it does not keep the memory.
 const BUFFER_KEPT_MAX_BYTES: usize = 4 << 20;
-/// Bytes of zeros to write ahead of the records on a journaled file system. The next records
-/// overwrite them, so their syncs need no commit of the journal.
+/// Bytes of zeros to write ahead of the records on a journaled file system. There, the first write
+/// to preallocated space makes the next sync commit the file system's journal too. Later records
+/// overwrite the zeros, so their syncs avoid that cost.
 const JOURNAL_ZEROS_BYTES: usize = 512 << 10;
 
-/// The end of the segment that is being written.
+/// Queues records in memory and writes them to the end of the log's last segment.
 pub(super) struct Appender {
     file: Arc<dyn BlockFile>,
     /// A second handle that bypasses the page cache, and the size of its blocks in bytes.
@@ -33,7 +35,8 @@ pub(super) struct Appender {
     /// The preallocated length of the file.
     file_bytes: u64,
     is_journaled: bool,
-    /// Offset up to which zeros were written.
+    /// File offset up to which the preallocated space has been written, with records or with zeros
+    /// ahead of them (see [`JOURNAL_ZEROS_BYTES`]). It is updated only when zeros are written.
     zeroed: u64,
     buffer: Vec<u8>,
     /// Position in `buffer` at which the content begins. The bytes before it only align the content
@@ -41,7 +44,8 @@ pub(super) struct Appender {
     start: usize,
     /// Offset in the file of the page in which the written records end.
     page_at: u64,
-    /// Bytes of written records in that page.
+    /// Number of bytes that the written records take up in the page at `page_at`. The buffer keeps
+    /// a copy of these bytes.
     in_page: usize,
 }
 
@@ -54,14 +58,15 @@ impl Appender {
         offset: u64,
         options: Options,
     ) -> io::Result<Self> {
-        // A write starts at a block boundary, so it repeats the end of the earlier records.
+        // Each write starts at a sector or block boundary, so it writes the last bytes of the
+        // earlier records again. Load the last, partly filled page to have those bytes.
         let in_page = usize::try_from(offset % PAGE_BYTES as u64).expect("less than a page");
         let page_at = offset - in_page as u64;
         let mut buffer = vec![0; in_page];
         file.read_exact_at(page_at, &mut buffer)?;
 
-        // A direct write waits for the device. If the log is never synced, a buffered write avoids
-        // that wait, so the default profile is used.
+        // A direct write waits for the device. That wait is wasted if the log is never synced, so
+        // `no_sync` selects the default profile, which writes through the page cache.
         let profile = if options.no_sync { WriteProfile::default() } else { file.write_profile() };
         let is_supported = |bytes: &usize| {
             PAGE_BYTES.is_multiple_of(*bytes) && (*bytes as u64).is_multiple_of(SECTOR_BYTES)
@@ -126,8 +131,8 @@ impl Appender {
 
         // On a journaled file system, the first write to preallocated space makes the next sync
         // commit the journal too. So zeros are written ahead of the records, and the syncs of later
-        // records in that space need no journal commit. A large write gets no zeros, because at
-        // most one more write of its size would fit into them.
+        // records in that space need no journal commit. A large write gets no zeros: the zeroed
+        // space would hold at most one more write of that size, and so would save little.
         let end = self.page_at + filled as u64;
         let mut len = filled;
         let fits_twice = records <= JOURNAL_ZEROS_BYTES / 2;
@@ -148,13 +153,15 @@ impl Appender {
         Ok(records)
     }
 
-    /// Writes those blocks of the buffer's first `len` bytes that contain new data. Returns `false`
-    /// if the page cache must be used.
+    /// Writes the buffer's first `len` bytes with direct I/O, leaving out the leading blocks that
+    /// are already in the file. Returns `false` if direct I/O is not possible, and the caller must
+    /// write through the page cache instead.
     fn write_directly(&mut self, len: usize) -> io::Result<bool> {
         let Some((_, block_bytes)) = self.direct else { return Ok(false) };
 
-        // A direct write covers whole blocks, from aligned memory. At the end of the preallocated
-        // space, its padding would make the file longer than its records.
+        // A direct write needs aligned memory, and is padded with zeros to whole blocks. It is not
+        // used if the padding would extend the file beyond its preallocated length, or if the
+        // buffer cannot be aligned.
         let to = len.next_multiple_of(block_bytes);
         if self.page_at + to as u64 > self.file_bytes || !self.align(to) {
             return Ok(false);
@@ -162,7 +169,8 @@ impl Appender {
 
         let Some((file, _)) = &self.direct else { return Ok(false) };
         match self.write_from(&**file, self.offset() - self.offset() % block_bytes as u64) {
-            // The file system needs a larger alignment than its device.
+            // The file system rejected the write, because it needs a larger alignment than the
+            // device's sector size. This segment is written through the page cache from here on.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
                 self.direct = None;
                 Ok(false)
