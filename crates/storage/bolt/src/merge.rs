@@ -41,14 +41,16 @@ pub(crate) struct PageWrites {
     /// The numbers of new pages, with their contents. They are encoded only when they are written,
     /// so that a commit needs no second copy of its rows.
     pub(crate) pages: Vec<(PageId, Node)>,
-    /// The checksums of the freed pages, combined by XOR.
+    /// The checksums of the freed pages, combined by XOR. The commit removes them from the combined
+    /// checksum of all pages in use, which the meta page stores as `tree_sum`.
     pub(crate) freed_sum: u32,
 }
 
 /// Pages that a transaction writes at another position although their rows do not change.
 #[derive(Clone, Copy)]
 pub(crate) struct Moves<'a> {
-    /// The pages and their ancestors.
+    /// The pages to move, and all their ancestors. A page is found only if the whole path from the
+    /// root to that page is in this set.
     pub(crate) pages: &'a PageSet,
     /// Whether the elements of neighbouring pages are packed into as few pages as possible.
     pub(crate) packs: bool,
@@ -57,11 +59,13 @@ pub(crate) struct Moves<'a> {
 /// A transaction whose changed pages are being built in memory.
 pub(crate) struct Tx<'a> {
     pub(crate) store: &'a Store,
-    /// All pages of the state being changed have numbers below this one.
+    /// All existing pages have numbers below this limit. A reference to any other page is reported
+    /// as corruption.
     pub(crate) limit: PageId,
     pub(crate) space: &'a mut Space,
     pub(crate) txid: u64,
-    /// Whether any view of the database exists.
+    /// Whether any view of the database exists. If so, `space` records which transaction wrote each
+    /// new page, so that it can later tell which views may read the page.
     pub(crate) pinned: bool,
     pub(crate) moves: Option<Moves<'a>>,
     /// The pages that the transaction will write.
@@ -110,9 +114,10 @@ enum Root {
 }
 
 impl Tx<'_> {
-    /// Merges changes into the rows of a bucket. Returns the new value that describes the bucket in
-    /// the tree of buckets, or `None` if nothing changed. Corruption in `old` is reported at the
-    /// page `home`.
+    /// Merges changes into the rows of a bucket. The tree of buckets maps each bucket's name to a
+    /// value that says where its rows are. `old` is the current value, or `None` if the bucket is
+    /// missing. Returns the new value, or `None` if nothing changed. If `old` is corrupt, the error
+    /// names the page `home`.
     pub(crate) fn update_bucket(
         &mut self,
         old: Option<&Bytes>,
@@ -150,7 +155,8 @@ impl Tx<'_> {
         let Some(nodes) = self.merge_tree(root, ops, ITEM_BUCKET)? else { return Ok(root) };
         Ok(match self.finish(nodes)? {
             Root::Page(page) => page,
-            // The meta page names the root by its page number, so this leaf cannot be inline.
+            // The meta page names the root by its page number. So unlike a small bucket, the root
+            // leaf always needs a page of its own.
             Root::Leaf(items) => self.write(Node::leaf(items)),
         })
     }
@@ -217,8 +223,9 @@ impl Tx<'_> {
         }
 
         let nodes = match merged {
-            // The leaf is only moved. If its rows were packed into a leaf of several pages,
-            // `cut_leaf` would split that leaf and so undo the packing.
+            // The leaf moves, but its rows do not change. Large rows may have been put into one
+            // leaf of several pages to save space. `cut_leaf` would split that leaf again, whereas
+            // `moved_leaf` keeps the saving.
             Ok(merged) if unchanged => moved_leaf(merged.items, self.store.page_size),
             merged => self.cut_leaf(merged, position.page, position.rightmost)?,
         };
@@ -235,8 +242,9 @@ impl Tx<'_> {
     ) -> Result<Vec<Node>, BoltError> {
         let merged = merged.map_err(|error| self.store.corrupt_page(page, error))?;
 
-        // Rows that are appended at the right edge, like new revisions, are probably followed by
-        // more of their kind. Room in the earlier leaves would never be used.
+        // If the new rows come after all other keys of the tree, as new revisions do, later rows
+        // will probably be appended too. Free room in the earlier leaves would never be used, so
+        // those leaves are filled almost completely.
         let fill = if rightmost && merged.appended { Fill::Append } else { Fill::Even };
         let mut parts = cut(merged.items, self.store.page_size, fill);
 
@@ -291,8 +299,8 @@ impl Tx<'_> {
             return Ok(None);
         }
 
-        // Packing and joining change the sizes of the new children. So the children get their page
-        // numbers only afterwards.
+        // `pack` and `join_sparse` change the sizes of the new children, and a child's size decides
+        // how many pages it needs. So `settle` allocates the pages last.
         if self.moves.is_some_and(|moves| moves.packs) {
             slots = pack(slots, self.store.page_size);
             lost_child |= slots.len() < count;
@@ -301,8 +309,9 @@ impl Tx<'_> {
         let children: Vec<Child> = slots.into_iter().map(|slot| self.settle(slot)).collect();
         self.free(page);
 
-        // The branch itself may need a split. If only its last child changed at the right edge of
-        // the tree, further children will probably be added there too.
+        // The branch itself may need a split. If it is the rightmost branch of its level and only
+        // its last child changed, keys are probably being appended. The earlier parts of the split
+        // will then get no more children, so they are filled almost completely.
         let at_edge = position.rightmost && first_change == Some(count - 1);
         let fill = if at_edge { Fill::Append } else { Fill::Even };
         let parts = cut(children, self.store.page_size, fill);
@@ -354,7 +363,8 @@ impl Tx<'_> {
         let kind = kind_of(node);
         let must_join = node.is_lone();
 
-        // A pair is named by its left slot. The pair with the previous node is tried first.
+        // `left` is the index of the first of the two nodes to merge. The previous neighbour is
+        // tried first, then the next neighbour.
         let left_first = [index.checked_sub(1), Some(index)];
         for left in left_first.into_iter().flatten() {
             let other = if left == index { index + 1 } else { left };
@@ -399,7 +409,8 @@ impl Tx<'_> {
         Ok(true)
     }
 
-    /// Gives a new node its page, and returns the parent's reference to the slot.
+    /// Returns the element with which the parent branch refers to this child. If the child is a new
+    /// node, its pages are allocated first and its write is queued.
     fn settle(&mut self, slot: Slot) -> Child {
         match slot {
             Slot::Kept(child) => child,
@@ -416,7 +427,8 @@ impl Tx<'_> {
             nodes = parts.into_iter().map(Node::branch).collect();
         }
 
-        // A single leaf gets no page yet, because the caller may store it inline.
+        // A single leaf gets no page yet, because the caller may store a small bucket's leaf inside
+        // the bucket's value instead.
         Ok(match nodes.pop().map(|node| node.body) {
             None => Root::Leaf(Vec::new()),
             Some(Body::Leaf(items)) => Root::Leaf(items),
@@ -428,13 +440,14 @@ impl Tx<'_> {
         })
     }
 
-    /// Frees branches with a single child, and returns the first page below them that is not such a
-    /// branch. bbolt never writes a branch with a single child, and panics when it must merge pages
-    /// below one.
+    /// Descends from page `id` and frees each branch that has only one child. Returns the first
+    /// page that is a leaf or has several children, which becomes the new root. bbolt never writes
+    /// a branch with a single child, and panics when it must merge pages below such a branch.
     fn skip_lone_branches(&mut self, mut id: PageId) -> Result<PageId, BoltError> {
         loop {
-            // A page of this transaction may exist only in memory. If it is skipped, its write is
-            // cancelled, so there is no checksum to remove from the tree's sum.
+            // The page may be new in this transaction, and so exist only in the queue of writes.
+            // Freeing it then means cancelling its write. Its checksum was never added to the
+            // combined checksum of all pages, so `freed_sum` must not change.
             if let Some(at) = self.writes.pages.iter().position(|(page, _)| *page == id) {
                 let (_, node) = &self.writes.pages[at];
                 let Body::Branch(children) = &node.body else { return Ok(id) };
@@ -523,8 +536,9 @@ fn join(nodes: Vec<Node>, kind: Kind, page_size: usize) -> Vec<Node> {
         }
     };
 
-    // A single node may still be too small, so it is marked as shrunk. Nodes that were split again
-    // do not get that mark, or `join_sparse` could merge and split them forever.
+    // If the result is a single node, it may still be too small. `shrunk` makes `join_sparse` check
+    // it again. If the result had to be split, the parts do not get `shrunk`, or `join_sparse`
+    // could merge and split them forever.
     let shrunk = joined.len() == 1;
     joined.into_iter().map(|node| Node { shrunk, ..node }).collect()
 }

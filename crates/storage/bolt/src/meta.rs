@@ -18,8 +18,8 @@ const META_BYTES: usize = 64;
 const SUMMED_BYTES: usize = 56;
 /// Value of the field `freelist` if the file contains no list of free pages.
 pub(crate) const NO_FREELIST: PageId = u64::MAX;
-/// Position of [`Meta::tree_sum`], after everything that bbolt reads. A CRC of the metadata and the
-/// sum follows it.
+/// Position of [`Meta::tree_sum`] in the page, after everything that bbolt reads. The next 4 bytes
+/// are a CRC over the metadata and `tree_sum`.
 const TREE_SUM_AT: usize = HEADER_BYTES + META_BYTES;
 /// Length in bytes of the used part of a meta page.
 pub(crate) const META_PAGE_BYTES: usize = TREE_SUM_AT + 8;
@@ -36,8 +36,9 @@ pub(crate) struct Meta {
     /// The number of pages in the database, including free ones. All page numbers are lower.
     pub(crate) high_water: PageId,
     pub(crate) txid: u64,
-    /// The checksums of all pages in use, combined by XOR. It reveals a lost write, which leaves an
-    /// old page with a correct checksum. `None` if the writer of the meta page has not stored it.
+    /// The checksums of all pages in use, combined by XOR. If the disk loses a write, the old page
+    /// stays in the file and still matches its own checksum. Only this combined checksum reveals
+    /// the loss. `None` if the writer of the meta page, such as bbolt, has not stored it.
     pub(crate) tree_sum: Option<u32>,
 }
 
@@ -53,8 +54,9 @@ impl Meta {
             return None;
         }
 
-        // bbolt does not write the tree's checksum, so these bytes may be unset. The CRC that
-        // follows them covers the metadata too, and so matches only if this commit stored both.
+        // bbolt does not write `tree_sum`, so its bytes may be unset. The CRC after `tree_sum`
+        // covers the metadata too. It therefore matches only if the same commit wrote both the
+        // metadata and `tree_sum`.
         let has_tree_sum = u32_at(page, TREE_SUM_AT + 4) == Some(tree_sum_crc(page));
         let tree_sum = if has_tree_sum { u32_at(page, TREE_SUM_AT) } else { None };
 
@@ -98,7 +100,7 @@ impl Meta {
     }
 }
 
-/// Returns the CRC of the metadata and the tree's checksum. bbolt leaves zeros at the position of
+/// Returns the CRC over the metadata and [`Meta::tree_sum`]. bbolt leaves zeros at the position of
 /// this CRC. The result is never 0, so that a meta page from bbolt cannot match by chance.
 fn tree_sum_crc(page: &[u8]) -> u32 {
     crc32c::crc32c(&page[HEADER_BYTES..TREE_SUM_AT + 4]).max(1)

@@ -20,7 +20,8 @@ use crate::page::{
 const APPEND_FILL_PERCENT: usize = 90;
 /// A node that fills less than this percentage of a page is merged with a neighbour.
 const SMALL_PERCENT: usize = 25;
-/// Rows share a node of at most this many pages, because reading one of them reads the whole node.
+/// Limit for the number of pages of a leaf in which several large rows are stored together to save
+/// space. Reading one row reads the whole leaf, so the leaf must not get too long.
 const SHARED_RUN_PAGES_MAX: usize = 16;
 /// Neighbouring leaves are joined if that saves at least a quarter of their pages.
 const JOIN_GAIN_ONE_IN: usize = 4;
@@ -42,7 +43,8 @@ pub(crate) struct Child {
 
 /// An element of a page, with its size.
 pub(crate) trait Weigh {
-    /// The minimum number of elements in a page, even if they do not fit into a single one.
+    /// The minimum number of elements in a node. If that many elements do not fit into one page,
+    /// the node gets overflow pages.
     const MIN_PER_PAGE: usize;
 
     /// The size of the element in a page, in bytes.
@@ -98,8 +100,9 @@ pub(crate) fn cut<T: Weigh>(items: Vec<T>, page_size: usize, fill: Fill) -> Vec<
     let mut part_bytes = 0;
     for item in items {
         let bytes = item.bytes();
-        // As in bbolt, a second element may exceed the fill target. Otherwise half of the page
-        // could stay empty.
+        // When appending, a part normally ends before the element that would take it past `target`.
+        // As in bbolt, the second element of a part is exempt. Otherwise two elements of almost
+        // half a page each would get two half-empty pages.
         let would_pass_target = || part_bytes + bytes > target && part.len() > 1;
         let full = part_bytes + bytes > room
             || part_bytes >= target
@@ -143,8 +146,9 @@ pub(crate) fn join_wasteful(leaves: Vec<Vec<Item>>, page_size: usize) -> Vec<Vec
     let mut joined = Vec::with_capacity(leaves.len());
     let mut leaves = leaves.into_iter();
     while let Some(mut leaf) = leaves.next() {
-        // Look for the longest sequence from this leaf on that saves enough pages. A longer
-        // sequence can pay off although a shorter one does not.
+        // Look for the longest sequence of leaves, starting with this leaf, that saves enough pages
+        // when joined. The search does not stop at a sequence that saves too little, because a
+        // longer sequence may still save enough.
         let position = sizes.len() - leaves.len() - 1;
         let mut rows = 0;
         let mut bytes = 0;
@@ -187,7 +191,8 @@ pub(crate) struct DenseLeaf {
 }
 
 impl DenseLeaf {
-    /// Adds the next row, of the size that [`Weigh`] gives. Returns whether it begins a new leaf.
+    /// Adds the next row, whose size according to [`Weigh::bytes`] is `bytes`. Returns `true` if
+    /// the row begins a new leaf, and `false` if it joins the current leaf.
     pub(crate) fn add(&mut self, bytes: usize, page_size: usize) -> bool {
         let pages = |bytes: usize| (HEADER_BYTES + GAP_BYTES + bytes).div_ceil(page_size);
         let before = pages(self.bytes);
@@ -212,7 +217,7 @@ impl DenseLeaf {
         !joins
     }
 
-    /// Returns the number of pages of the leaf so far.
+    /// Returns the number of pages that the current leaf needs for the rows added to it so far.
     pub(crate) fn pages(&self, page_size: usize) -> u64 {
         if self.rows == 0 {
             return 0;
@@ -384,7 +389,8 @@ fn encode_items(items: &[Item], gap_bytes: usize, out: &mut Vec<u8>) {
         data_bytes += item.key.len() + item.value.len();
     }
 
-    // The gap is for the checksum. bbolt skips it, because it finds keys by their positions.
+    // The bytes between the element array and the first key are reserved for the page's checksum.
+    // bbolt never reads them, because each element stores the position of its key.
     out.resize(out.len() + gap_bytes, 0);
     for item in items {
         out.extend_from_slice(&item.key);

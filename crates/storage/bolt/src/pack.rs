@@ -16,13 +16,14 @@ use crate::store::{ReadAhead, Store};
 /// Leaves are rewritten if that saves at least 1/16 of their pages.
 const GAIN_ONE_IN: u64 = 16;
 
-/// The result of looking at a part of a bucket.
+/// The leaves in one key range of a bucket that are worth *packing*: rewriting their rows into
+/// fewer pages.
 pub(crate) struct Survey {
     /// The leaves to pack, and their ancestors.
     pub(crate) sparse: PageSet,
     /// The number of pages of all leaves that were read.
     pub(crate) pages: u64,
-    /// The key at which to continue, or `None` at the end of the bucket.
+    /// The key at which the next survey must start, or `None` if the end of the bucket was reached.
     pub(crate) next: Option<Bytes>,
 }
 
@@ -34,19 +35,21 @@ struct Surveyor<'a> {
     survey: Survey,
 }
 
-/// Consecutive leaves of one branch.
+/// Consecutive leaves of one branch. Compares the pages that they occupy with the pages that their
+/// rows would need after packing.
 #[derive(Default)]
 struct Leaves {
     ids: Vec<PageId>,
     pages: u64,
-    /// The number of pages that the rows need when packed, without those of `last`.
+    /// The number of pages that the rows would need after packing. It excludes the packed leaf that
+    /// is still being filled, which is `last`.
     packed_pages: u64,
     last: DenseLeaf,
 }
 
 impl Survey {
-    /// Reads the leaves of the tree below `root` from the key `from` on, until `pages_max` pages
-    /// are reached.
+    /// Finds the leaves that are worth packing in the tree below `root`. Reading starts at the key
+    /// `from`, and stops once the leaves read occupy at least `pages_max` pages.
     pub(crate) fn take(
         store: &Store,
         (root, limit): (PageId, PageId),
@@ -66,8 +69,8 @@ impl Survey {
 }
 
 impl Surveyor<'_> {
-    /// Adds the leaves below the branch that are to be packed to the survey, with their ancestors.
-    /// Returns whether there are any.
+    /// Finds the leaves below `branch` that are worth packing, and adds them and their ancestors to
+    /// `survey.sparse`. Returns whether it found any.
     fn branch(&mut self, branch: &Page, depth: usize) -> Result<bool, BoltError> {
         let store = self.store;
         let id = branch.header.id;
@@ -81,8 +84,9 @@ impl Surveyor<'_> {
         let mut marked = false;
         for index in branch.child_index(self.from).map_err(corrupt)?..branch.count() {
             if self.survey.pages >= self.pages_max {
-                // Each ancestor stops here too, at a later key. The deepest branch comes first, so
-                // its key is kept.
+                // The page budget is used up, so record where the next survey must start. As the
+                // recursion returns, each ancestor can also get here, but with a later key that
+                // would skip unread leaves. So only the first key is kept.
                 let key = branch.key_bytes(index).map_err(corrupt)?;
                 self.survey.next.get_or_insert(key);
                 break;
@@ -106,7 +110,8 @@ impl Surveyor<'_> {
             }
         }
 
-        // `merge` descends only into marked pages, so the ancestors of the leaves are marked too.
+        // `merge` reaches a leaf only if the whole path to the leaf is in `sparse`. So this branch
+        // is added if any leaf below it was added.
         Ok(marked && self.survey.sparse.insert(id))
     }
 }

@@ -192,8 +192,8 @@ impl Page {
             Kind::Branch => (0, word(0), word(1), 0),
         };
 
-        // The position counts from the element itself. The sums use 64 bits, so that corrupt
-        // lengths cannot overflow them.
+        // The stored position is the distance from the start of the element, not from the start of
+        // the page. The additions use 64 bits, so that corrupt lengths cannot overflow.
         let start = at as u64 + u64::from(position);
         let middle = start + u64::from(key_bytes);
         let end = middle + u64::from(value_bytes);
@@ -294,7 +294,8 @@ impl BucketRoot {
             return Ok(BucketRoot::Tree { root, sequence });
         }
 
-        // Page 0 is a meta page and never a root, so it marks an inline bucket.
+        // Page 0 is a meta page and never a root. So the root 0 means that the bucket is *inline*:
+        // its only leaf follows the header inside this value.
         let page = Page::parse(value.slice(BUCKET_HEADER_BYTES..))?;
         if page.kind != Kind::Leaf {
             return Err(PageError::new(FLAGS_AT, "an inline leaf page", "a branch"));

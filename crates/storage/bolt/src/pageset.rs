@@ -47,8 +47,8 @@ impl PageSet {
         new
     }
 
-    /// Adds all pages of a set with the same bound. Returns `false` and does nothing if one of them
-    /// is in this set already.
+    /// Adds all pages of `other`, which must have the same bound. Returns `false` and changes
+    /// nothing if the two sets have a page in common.
     pub(crate) fn insert_all(&mut self, other: &PageSet) -> bool {
         let are_new = self.words.iter().zip(&other.words).all(|(ours, theirs)| ours & theirs == 0);
         if are_new {

@@ -1,7 +1,8 @@
-//! Reads a bucket in parts, which threads can share, and checks their pages on the way. The check
-//! of the whole file then need not read these pages again.
+//! Reads a bucket in parts, so that several threads can each read one part. The pages are validated
+//! while they are read, so that `Unchecked::check` need not read them again.
 //!
-//! Invariants: a part is checked by the same rules and within the same bounds as in a whole walk.
+//! Invariants: a part is checked by the same rules, and against the same key ranges, as when `walk`
+//!             checks the whole database.
 //! Source:     docs/format/bolt.md 7.
 
 use std::ops::ControlFlow;
@@ -14,11 +15,13 @@ use crate::pageset::PageSet;
 use crate::view::View;
 use crate::walk::{Bounds, VisitRow, Walk};
 
-/// Parts have about the same size only if each consists of many subtrees. If the root has fewer
-/// children than this number per part, its grandchildren are used instead.
+/// The number of subtrees that each part should have. Subtrees differ in size, so parts are about
+/// equal only if each has many subtrees. If the root has too few children for that, the bucket is
+/// divided at the root's grandchildren.
 const SUBTREES_PER_PART: usize = 32;
 
-/// Subtrees that have passed the check.
+/// The subtrees that one call of [`View::scan_part`] has read and found valid. The check of the
+/// whole database skips them.
 pub(crate) struct CheckedPart {
     pub(crate) roots: Vec<PageId>,
     pub(crate) pages: PageSet,
@@ -70,7 +73,8 @@ impl View {
             walk.subtree(*root, Bounds { from: from.as_deref(), to: to.as_deref() }, 0)?;
         }
 
-        // The part is kept for `Unchecked::check`. A repeated scan replaces its earlier result.
+        // Record the validated pages, so that `Unchecked::check` need not read them again. If the
+        // same part was scanned before, the new record replaces the old record.
         let roots = part.iter().map(|subtree| subtree.root).collect();
         let mut checked = self.checked_parts();
         checked.retain(|earlier| earlier.roots != roots);
@@ -78,8 +82,9 @@ impl View {
         Ok(())
     }
 
-    /// Returns the subtrees below a bucket's root, or those of the next level if there are fewer
-    /// than `wanted`. A bucket without branches has none.
+    /// Returns the children of a bucket's root. If there are fewer than `wanted` and they are
+    /// branches, returns the root's grandchildren instead. The result is empty for a bucket without
+    /// branches.
     fn subtrees(&self, bucket: &[u8], wanted: usize) -> Result<Vec<Subtree>, BoltError> {
         let Some(BucketRoot::Tree { root, .. }) = self.bucket(bucket)? else { return Ok(vec![]) };
         let upper = self.children(&Subtree { root, from: None, to: None })?;

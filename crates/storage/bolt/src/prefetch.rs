@@ -1,4 +1,4 @@
-//! Has the kernel read ahead of a long scan.
+//! Asks the kernel to load the parts of the file that a long scan will probably read next.
 //!
 //! The kernel's own read-ahead is off, because it doubles the disk reads of single lookups.
 
@@ -7,22 +7,25 @@ use std::ops::Range;
 use crate::page::{Kind, Page, PageId};
 use crate::store::Store;
 
-/// The size of one request. Linux cuts a longer request to the device's limit, which can be this
-/// low.
+/// The size of one prefetch request. Linux shortens a request that exceeds the device's limit, and
+/// that limit can be as low as 128 KiB.
 const REQUEST_BYTES: u64 = 128 << 10;
-/// How far ahead of the reader the file is prefetched, at most. WAL syncs queue behind these reads.
+/// How far ahead of the reader the file is prefetched, at most. The limit is small because a sync
+/// of the WAL has to wait for prefetch reads that are queued on the same disk.
 const AHEAD_BYTES: u64 = 2 << 20;
-/// A read continues a sequence if it skips less than this.
+/// A read counts as sequential if it starts less than this many bytes from the end of the previous
+/// read.
 const GAP_BYTES: u64 = 256 << 10;
 
-/// The sequence of nearly adjacent leaves that a scan is reading.
+/// Detects that a scan reads leaves that are nearly adjacent in the file, and prefetches further
+/// ahead the longer this sequence of leaves gets.
 #[derive(Default)]
 pub(crate) struct Prefetcher {
-    /// The end of the last leaf.
+    /// The file offset at which the most recently read leaf ends.
     position: u64,
-    /// The size of the leaves in the sequence.
+    /// The total size of the leaves read in the current sequence. It decides how far to prefetch.
     read_bytes: u64,
-    /// The end of the last request.
+    /// The file offset up to which no further prefetch request is needed.
     requested: u64,
 }
 
@@ -37,7 +40,8 @@ impl Prefetcher {
 
     /// Notes a read of `len` bytes at `offset`. Returns the range of the file to prefetch.
     fn advance(&mut self, offset: u64, len: u64) -> Range<u64> {
-        // A jump starts a new sequence, which has not earned any prefetching yet.
+        // A read far from the previous read starts a new sequence. Nothing shows yet that the
+        // following reads will be sequential, so the prefetch distance starts again at zero.
         if offset.abs_diff(self.position) >= GAP_BYTES {
             *self = Self::default();
         }
@@ -47,7 +51,8 @@ impl Prefetcher {
         let wanted = (self.position + self.read_bytes.min(AHEAD_BYTES)).saturating_sub(start);
         self.read_bytes += len;
 
-        // Only whole requests are made, so most leaves cause no system call.
+        // The range is rounded down to a multiple of `REQUEST_BYTES`. For most leaves it is
+        // therefore empty and causes no system call.
         self.requested = start + wanted / REQUEST_BYTES * REQUEST_BYTES;
         start..self.requested
     }

@@ -1,7 +1,8 @@
 //! Reads a database from the device in small parts, to find corruption in pages that are otherwise
 //! never read.
 //!
-//! Never:      keeps a view between two parts, because its pages could not be reused meanwhile.
+//! Never:      keeps a view between two calls, because the pages of that view could not be reused
+//!             meanwhile.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use crate::error::BoltError;
 use crate::page::ELEMENT_BYTES;
 use crate::view::View;
 
-/// The position of one pass through a database.
+/// Reads all rows of a database from the device, a few per call, to find corrupt pages. It
+/// remembers the bucket and the key at which the next call continues.
 #[derive(Debug, Default)]
 pub struct Scrubber {
     bucket: Bytes,
@@ -26,8 +28,9 @@ impl Scrubber {
     /// # Errors
     /// [`BoltError::Io`] or [`BoltError::Corrupt`].
     pub fn advance(&mut self, view: &View, budget_bytes: u64) -> Result<Option<u64>, BoltError> {
-        // A cached page would hide corruption on the device. The new view pins nothing, but `view`
-        // keeps the same pages from being overwritten.
+        // A cached page would hide corruption on the device, so read through a second view that
+        // bypasses the cache. The writer does not know about the second view. But `view` shows the
+        // same commit, and so keeps the pages from being overwritten.
         let (store, meta) = view.parts();
         let uncached = View::new(Arc::new(store.uncached()), *meta);
 
@@ -42,7 +45,8 @@ impl Scrubber {
 
             uncached.scan(&self.bucket, &self.key.clone(), &mut |key, value| {
                 bytes += (ELEMENT_BYTES + key.len() + value.len()) as u64;
-                // The next part continues at the smallest key after this row.
+                // Appending a zero byte gives the smallest key after this row. The next call
+                // continues there.
                 self.key = [key, &[0]].concat();
                 if bytes < budget_bytes {
                     ControlFlow::Continue(())

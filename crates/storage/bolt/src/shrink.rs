@@ -25,9 +25,11 @@ use crate::pageset::PageSet;
 use crate::space::TailState;
 use crate::store::{FIRST_PAGE, Store};
 
-/// Pages are moved only if there are this many free pages for each of them.
+/// Pages at the end of the file are moved only if, for each page to rewrite, there are this many
+/// free pages earlier in the file.
 const FREE_PAGES_PER_MOVED_PAGE: u64 = 2;
-/// The factor by which the search for the start of a large value widens in each round.
+/// If the last pages of the file all belong to one large value, [`Bolt::move_tail`] has to search
+/// further back for the value's first page. Each attempt searches this many times as many pages.
 const REACH_GROWTH: u64 = 4;
 
 impl Bolt {
@@ -47,7 +49,8 @@ impl Bolt {
         })
     }
 
-    /// Whether a view of an earlier commit exists. The file may shrink further once it is dropped.
+    /// Whether a view of a commit before the newest commit exists. The file may be able to shrink
+    /// further once that view is dropped.
     pub(crate) fn has_old_views(&self) -> bool {
         self.store.pins().keys().any(|txid| *txid < self.meta.txid)
     }
@@ -74,13 +77,16 @@ impl Bolt {
         }
 
         match self.move_tail(pages)? {
-            // The move may fit once the pages that the last commit freed become available.
+            // Nothing could be moved, but some freed pages cannot be reused while the older meta
+            // page refers to them. An empty commit replaces that meta page, so the next call may
+            // find enough room.
             0 if self.space.waits_for_commit(self.older_txid) => self.commit_nothing().map(|()| 1),
             moved => Ok(moved),
         }
     }
 
-    /// Replaces the older meta page, so that the pages which only it refers to become available.
+    /// Makes a commit without changes. The commit overwrites the older of the two meta pages, so
+    /// the pages that only that meta page referred to can be reused.
     pub(crate) fn commit_nothing(&mut self) -> Result<(), BoltError> {
         self.publish(self.meta.root, PageWrites::default())
     }
@@ -139,8 +145,8 @@ impl Bolt {
             let bound = limit.saturating_sub(reach).max(FIRST_PAGE);
             let mut tail = Region::mark(&self.store, root, limit, bound..limit)?;
 
-            // A widened search can find more nodes than one step may move. Only the last nodes in
-            // the file are taken.
+            // After `reach` has grown, the searched range can contain more nodes than one step may
+            // move. Keep only the `pages` nodes that are nearest to the end of the file.
             if tail.starts.len() > pages {
                 tail.starts.sort_unstable_by(|left, right| right.cmp(left));
                 let bound = tail.starts[pages - 1];
@@ -154,17 +160,17 @@ impl Bolt {
                 return Ok(0);
             }
 
-            // No page starts at or above `bound`: the last pages of the file belong to a large
-            // value that starts before `bound`. So the next round searches a longer tail.
+            // No node starts at or above `bound`: the last pages of the file belong to a large
+            // value that starts before `bound`. So the next iteration searches further back.
             reach = reach.saturating_mul(REACH_GROWTH);
         }
     }
 
-    /// Commits the move of the marked pages, and returns their number. Returns 0 and writes nothing
-    /// if they do not fit into the free pages before the region.
+    /// Moves the pages of `tail` to free positions before its range, in one commit. Returns the
+    /// number of pages rewritten, or 0 without writing anything if they do not fit there.
     fn rewrite(&mut self, tail: &Region) -> Result<u64, BoltError> {
-        // Moving a page also rewrites its ancestors. If there are only a few free pages, this would
-        // just swap the positions of pages and free nothing.
+        // Moving a page also rewrites its ancestors. If there are only a few free pages, the move
+        // would only make pages trade places, and would not shorten the file.
         if self.space.free_below(tail.range.start) < FREE_PAGES_PER_MOVED_PAGE * tail.pages {
             return Ok(0);
         }
@@ -280,8 +286,9 @@ impl Marker<'_> {
     }
 
     /// Searches the tree of one bucket below page `id`, and returns whether that page must be
-    /// rewritten. Leaves are selected by their page numbers, without reading them. Reading all
-    /// leaves would take as long as copying the database.
+    /// rewritten. `levels` is the height of the subtree, so 1 means that `id` is a leaf. Whether a
+    /// leaf must move follows from its page number alone. Reading all leaves would take as long as
+    /// copying the database.
     fn subtree(&mut self, id: PageId, levels: usize) -> Result<bool, BoltError> {
         let mut marked = self.region.range.contains(&id);
         if levels <= 1 {
@@ -301,7 +308,8 @@ impl Marker<'_> {
         Ok(self.note(id, page.run_len(), marked))
     }
 
-    /// Adds a page of length `run` to the region if it is `marked`. Returns `marked`.
+    /// If `marked` is true, records that page `id` must be rewritten. `run` is its length in pages,
+    /// including overflow pages. Returns `marked`.
     fn note(&mut self, id: PageId, run: u64, marked: bool) -> bool {
         if marked && self.region.moved.insert(id) {
             self.region.pages += run;

@@ -9,7 +9,7 @@
 //! Never:      accesses files.
 //! Invariants: pages that a durable meta page or a view refers to are never allocated. A page freed
 //!             by transaction T was used until T - 1. It may be reused when the *older* of the two
-//!             meta pages in the file is from T or later, and no view older than T exists.
+//!             meta pages in the file is from T or later, and no view older than T can read it.
 //! Source:     docs/format/bolt.md 6.
 
 use std::collections::BTreeMap;
@@ -36,9 +36,10 @@ pub(crate) struct Space {
     free: FreeSet,
     pending: Vec<Freed>,
     pending_pages: u64,
-    /// For runs of adjacent pages that were written while views existed: the first page, and the
-    /// transaction that wrote the run. If a run was both written and freed after a view was
-    /// created, it can be reused before that view is dropped.
+    /// The transaction that wrote each run of adjacent pages, by the run's first page. Only runs
+    /// that were written while a view existed are recorded. A view cannot read pages that were
+    /// written after the commit that it shows. Once those pages are freed, they can therefore be
+    /// reused without waiting for that view to be dropped.
     written_by: BTreeMap<PageId, u64>,
     pub(crate) high_water: PageId,
     pub(crate) choice: Choice,
@@ -76,7 +77,8 @@ impl Space {
         &self.free
     }
 
-    /// Returns the pages before `end` that the newest state does not use, in ascending order.
+    /// Returns the ranges of pages below `end` that the newest commit does not use, in ascending
+    /// order. They include freed pages that a view or the older meta page still needs.
     pub(crate) fn unused_runs(&self, end: PageId) -> Vec<Range<PageId>> {
         let pending = self.pending.iter().map(|freed| freed.start..freed.start + freed.count);
         let trimmed = Some(self.high_water..end).filter(|run| !run.is_empty());
@@ -85,12 +87,14 @@ impl Space {
         runs
     }
 
-    /// Whether pages that transaction `txid` or an earlier one has freed cannot be written yet.
+    /// Whether any page that was freed by transaction `txid`, or before it, still waits to become
+    /// reusable.
     pub(crate) fn has_pending_up_to(&self, txid: u64) -> bool {
         self.pending.iter().any(|freed| freed.until <= txid)
     }
 
-    /// Keeps transaction `txid` from writing to the free runs that start within `pages`.
+    /// Keeps transaction `txid` from allocating the runs of free pages that start within `pages`.
+    /// They are treated as if `txid` had just freed them, so a later transaction gets them back.
     pub(crate) fn withhold(&mut self, pages: Range<PageId>, txid: u64) {
         for (start, count) in self.free.take_within(pages) {
             self.release_after(start, count, txid);
@@ -102,22 +106,24 @@ impl Space {
         self.pending.iter().filter(|freed| is_pinned(freed, pins)).map(|freed| freed.count).sum()
     }
 
-    /// Whether one more commit would make freed pages available. Call this method after
-    /// [`Space::begin`].
+    /// Whether some freed pages cannot be reused until a commit replaces the older meta page, whose
+    /// transaction number is `older_txid`. Call this method after [`Space::begin`].
     pub(crate) fn waits_for_commit(&self, older_txid: u64) -> bool {
         self.pending.iter().any(|freed| freed.until > older_txid)
     }
 
     /// Adds free pages that may be written at once. Used when a file is opened.
     pub(crate) fn add_free(&mut self, start: PageId, count: u64) -> Result<(), DoubleFreeError> {
-        // Pages from the high-water mark on are free already. Only a corrupt tree refers to one.
+        // Pages from the high-water mark on are outside the database. Only a corrupt tree refers to
+        // them, so freeing them is reported like a double free.
         let is_new = start + count <= self.high_water && self.free.insert(start, count);
         if is_new { Ok(()) } else { Err(DoubleFreeError(start)) }
     }
 
     /// Frees pages that transaction `txid` and later ones no longer use.
     pub(crate) fn release_after(&mut self, start: PageId, count: u64, txid: u64) {
-        // Pages of unknown age count as written by transaction 0, so every older view pins them.
+        // If it is unknown which transaction wrote the pages, assume transaction 0. Every view
+        // older than `txid` then keeps the pages from being reused.
         let from = self.written_by.remove(&start).unwrap_or(0);
         self.pending.push(Freed { start, count, from, until: txid });
         self.pending_pages += count;
@@ -127,14 +133,15 @@ impl Space {
     /// available, and free pages at the end are removed from the database. `older_txid` is the
     /// transaction number of the older meta page in the file.
     pub(crate) fn begin(&mut self, older_txid: u64, pins: &Pins) -> Result<(), DoubleFreeError> {
-        // A later view is at least as new as every page written so far. So without a view, it no
-        // longer matters which transaction wrote a page.
+        // `written_by` serves only to recognize pages that are newer than a view. No view exists,
+        // and any future view will be at least as new as all pages written so far. So the recorded
+        // entries are no longer needed.
         if pins.is_empty() {
             self.written_by.clear();
         }
 
-        // If the newest meta page is lost, the database falls back to the older meta page. So its
-        // pages must stay intact, like those of a view.
+        // If the newest meta page is lost, the database falls back to the older meta page. So a
+        // freed page stays pending while the older meta page or a view may refer to it.
         let mut waiting = Vec::with_capacity(self.pending.len());
         for freed in std::mem::take(&mut self.pending) {
             let reachable = freed.until > older_txid || is_pinned(&freed, pins);
@@ -176,7 +183,8 @@ impl Space {
     /// Returns whether the last pages of the database are in use, or what prevents their removal.
     /// Call this method after [`Space::begin`].
     pub(crate) fn tail(&self, pins: &Pins) -> TailState {
-        // `begin` has removed the free pages at the end, so the last page is pending or in use.
+        // `begin` has removed the free pages at the end. So the last page is either in use, or
+        // freed but not yet reusable (in `pending`).
         let last = self.pending.iter().find(|freed| freed.start + freed.count == self.high_water);
         match last {
             None => TailState::InUse,

@@ -34,11 +34,12 @@ const READ_AHEAD_PAGES_MAX: u64 = 32;
 /// Reading those pages too is faster than a second system call.
 const READ_AHEAD_GAP_PAGES: u64 = 4;
 
-/// A freelist with this count in its header has its real count in the first word, because the
-/// header has only 16 bits for it.
+/// The page header has only 16 bits for the length of a freelist. This value in the header means
+/// that the real length is in the first 8 bytes after the header.
 const FREELIST_COUNT_ESCAPE: u16 = 0xffff;
 
-/// The number of views that read the state after one transaction.
+/// Records that views are reading the state after one transaction. While the record exists, the
+/// pages of that state are not reused, and the file is not truncated below `high_water`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pin {
     pub(crate) views: usize,
@@ -72,7 +73,9 @@ impl Store {
         }
     }
 
-    /// Returns a reader of the same file that bypasses the page cache. Its views pin nothing.
+    /// Returns a reader of the same file that bypasses the page cache. The reader has its own table
+    /// of views, which the writer does not see. So its views do not keep pages from being
+    /// overwritten.
     pub(crate) fn uncached(&self) -> Store {
         Store { bypasses_cache: true, ..Store::new(Arc::clone(&self.file), self.page_size) }
     }
@@ -208,7 +211,8 @@ impl Store {
             return Ok(());
         }
 
-        // The limit doubles with each read, so that a scan which stops early wastes little.
+        // The number of pages that one read may cover starts at 1 and doubles with each read, so
+        // that a scan which stops early wastes little.
         ahead.pages = (ahead.pages * 2).clamp(1, READ_AHEAD_PAGES_MAX);
         let mut end = first + 1;
         for next in (index + 1..branch.count()).map_while(child) {
@@ -282,8 +286,9 @@ impl Store {
     }
 }
 
-/// Leaves that were read together because they are consecutive children of a branch. The buffer
-/// also contains pages between them, which are ignored because they may be outdated.
+/// A buffer with several children of a branch, which were read with one system call because they
+/// are close together in the file. The buffer also contains the unrelated pages between those
+/// children. Those pages may be outdated and are ignored.
 #[derive(Default)]
 pub(crate) struct ReadAhead {
     offset: u64,

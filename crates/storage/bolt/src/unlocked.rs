@@ -3,9 +3,9 @@
 //! Owns:       nothing.
 //! Uses:       `create` for the meta pages, `store`, `view`.
 //! Never:      locks, writes, syncs.
-//! Invariants: data that was read before [`UnlockedReader::is_current`] returned true is the state
-//!             of one commit, because writers of this format do not overwrite the pages of the last
-//!             commit before the next commit is complete.
+//! Invariants: if [`UnlockedReader::is_current`] returns true, everything read before that call
+//!             belongs to one commit. This holds because writers of this format do not overwrite
+//!             the pages of the last commit before the next commit is complete.
 //! Source:     docs/format/bolt.md 6 and 8; bbolt's `ReleasePendingPages` (the pages that a commit
 //!             has replaced become reusable only when a later write transaction begins).
 

@@ -147,9 +147,10 @@ impl View {
         store.offset(meta.high_water)
     }
 
-    /// Reads a part of a complete database file with the content of this view. The file consists of
-    /// two meta pages that both describe this state, and then all other pages. Returns the number
-    /// of bytes read, which is less than the size of `buf` only at the end of the file.
+    /// Reads bytes from `offset` of the view's *image*: a complete database file with the content
+    /// of this view, as it is needed for a copy. The image consists of two meta pages that both
+    /// describe this view's state, and then all other pages. Returns the number of bytes read,
+    /// which is less than the size of `buf` only at the end of the image.
     ///
     /// Unused pages are zero if the view is from [`crate::Bolt::view_for_copy`]. Otherwise they
     /// have the contents that they have at the time of reading.
@@ -161,7 +162,8 @@ impl View {
         let wanted = self.len().saturating_sub(offset).min(buf.len() as u64);
         let wanted = usize::try_from(wanted).unwrap_or(buf.len());
 
-        // Later commits overwrite the meta pages in the file, so the image gets its own.
+        // Later commits overwrite the meta pages in the file. So the first two pages are not read
+        // from the file, but encoded from this view's metadata.
         let head_bytes = store.offset(FIRST_PAGE);
         let mut done = 0;
         if offset < head_bytes {
@@ -179,12 +181,14 @@ impl View {
         Ok(wanted)
     }
 
-    /// Clears the omitted pages in `bytes`, which were read from `offset`.
+    /// Overwrites with zeros the parts of `bytes` that belong to the unused pages listed in
+    /// `omitted`. `bytes` was read from the file position `offset`.
     fn zero_omitted(&self, offset: u64, bytes: &mut [u8]) {
         let (store, _) = self.parts();
         let runs = self.omitted.as_deref().unwrap_or_default();
 
-        // The position of a page in `bytes`: 0 for an earlier page, and `len` for a later page.
+        // Converts a page number to an index into `bytes`. A page that starts before `bytes` gives
+        // 0, and a page that starts after `bytes` gives `len`.
         let len = bytes.len();
         let position = |page| {
             let distance = store.offset(page).saturating_sub(offset);
@@ -210,7 +214,8 @@ impl View {
         (&self.pinned.store, &self.pinned.meta)
     }
 
-    /// What [`View::scan_part`] has checked.
+    /// Returns the subtrees that [`View::scan_part`] has validated, which the check of the whole
+    /// database can skip.
     pub(crate) fn checked_parts(&self) -> MutexGuard<'_, Vec<CheckedPart>> {
         self.pinned.checked.lock()
     }

@@ -29,10 +29,11 @@ pub(crate) struct Walk<'a> {
     pub(crate) limit: PageId,
     /// Pages whose subtrees are skipped.
     pub(crate) skip: Option<&'a PageSet>,
-    /// Roots of subtrees that are already checked. The first reference to such a root is skipped; a
-    /// second reference is reported as corruption, because the page is in `seen`.
+    /// Roots of the subtrees that `View::scan_part` has already checked (see [`Walk::adopt`]). The
+    /// walk skips the first reference to each of these roots. It follows a second reference, finds
+    /// the page in `seen`, and reports corruption.
     adopted: BTreeSet<PageId>,
-    /// Gets the rows, except those of nested buckets.
+    /// A callback that is called for each row, except for the rows of nested buckets.
     pub(crate) visit: Option<&'a mut VisitRow<'a>>,
     pub(crate) seen: PageSet,
     /// Number of rows, not counting buckets.
@@ -70,9 +71,9 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Counts the pages that [`crate::View::scan_part`] has already checked as visited. A part that
-    /// shares pages with an earlier part is ignored. The walk then visits these pages itself, and
-    /// finds out if a page is used twice.
+    /// Treats the pages that [`crate::View::scan_part`] has already checked as visited, so that the
+    /// walk need not read them. If `part` shares pages with a part adopted earlier, it is ignored.
+    /// The walk then reads its pages after all, and reports any page that is used twice.
     pub(crate) fn adopt(&mut self, part: CheckedPart) {
         if self.seen.insert_all(&part.pages) {
             self.adopted.extend(part.roots);
@@ -85,8 +86,8 @@ impl<'a> Walk<'a> {
     pub(crate) fn commit(&mut self, meta: &Meta) -> Result<(), BoltError> {
         self.tree(meta.root)?;
 
-        // A lost write leaves an old page whose own checksum is correct. Only the combined checksum
-        // in the meta page reveals that.
+        // If the disk loses a write, the old page stays in the file and still matches its own
+        // checksum. Only the combined checksum in the meta page reveals the loss.
         if meta.tree_sum.is_some_and(|sum| sum != self.tree_sum) {
             let expected = format!("the pages of transaction {} below this one", meta.txid);
             return Err(self.store.corrupt(self.store.offset(meta.root), expected, "others"));
@@ -123,8 +124,9 @@ impl<'a> Walk<'a> {
         self.page(&page, id, bounds, depth)
     }
 
-    /// Returns whether the subtree at `id` needs no visit. An adopted root is used up by this call,
-    /// so a second reference to it is visited and found to be a duplicate.
+    /// Returns whether the subtree at `id` needs no visit, because it is in `skip` or has already
+    /// been checked. The call removes `id` from `adopted`, so that a second reference to the same
+    /// page is followed and reported as corruption.
     fn passes_over(&mut self, id: PageId) -> bool {
         self.skip.is_some_and(|skip| skip.contains(id)) || self.adopted.remove(&id)
     }
@@ -204,7 +206,8 @@ impl<'a> Walk<'a> {
             let below = store.page_buffered(child, self.limit, &ahead)?;
 
             // Reading ahead pays off only for leaves, and this child shows whether its siblings are
-            // leaves. A walk that skips pages would read many leaves for nothing.
+            // leaves. With `skip`, there is no read-ahead, because it would also read the leaves
+            // that are to be skipped.
             reads_ahead = below.kind == Kind::Leaf && self.skip.is_none();
             self.page(&below, child, Bounds { from: Some(from), to }, depth + 1)?;
         }
@@ -227,9 +230,11 @@ impl<'a> Walk<'a> {
                 ITEM_BUCKET => {
                     let (_, _, value) = page.leaf_bytes(index).map_err(corrupt)?;
 
-                    // In a corrupt file, two inline buckets can point to the same bytes. If such
-                    // pairs are nested, each level doubles the work, and a file of 5 KiB can hang
-                    // the walk. Buckets that do not overlap fit into their page together.
+                    // A small bucket is stored inside its value. In a corrupt file, the values of
+                    // two buckets can be the same bytes. If such pairs are nested, each level
+                    // doubles the work, and a file of 5 KiB can hang the walk. Values that do not
+                    // overlap cannot add up to more than their page, so a larger sum proves
+                    // corruption.
                     bucket_bytes += value.len();
                     if bucket_bytes > page.bytes().len() {
                         let offset = self.store.offset(id);
