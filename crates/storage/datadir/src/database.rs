@@ -1,5 +1,5 @@
-//! The database of a backup: copied from the member's database or created, then given the rows of
-//! the new cluster.
+//! Writes the database of a backup. The file is copied from a member's database, or created empty.
+//! Its rows about the old cluster are then replaced by rows about the new cluster.
 //!
 //! Owns:       the database file that it writes.
 //! Uses:       `bolt`, first to read the member's database without a lock, then to change the copy.
@@ -40,7 +40,8 @@ pub(crate) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), Backup
         let copied = try_copy(disk, &reader, to);
 
         // The pages of a commit stay unchanged only until the next commit is complete. If the
-        // member has committed meanwhile, the copy may be inconsistent and its errors mean nothing.
+        // member has committed meanwhile, it may have overwritten pages during the copy. The
+        // attempt is then discarded, whether it succeeded or failed.
         if reader.is_current()? {
             return copied;
         }
@@ -97,14 +98,16 @@ pub(crate) fn assign_to_new_cluster(
     ]);
     database.commit(&batch(changes))?;
 
-    // The copy has the original's unused pages, which may hold compacted values.
+    // The file was copied page by page, so its unused pages may still hold values that a compaction
+    // has deleted. Overwrite those pages with zeros.
     Ok(database.erase_unused()?)
 }
 
-/// Makes the server rebuild the v2 tree from the snapshot and the log, instead of reading it from
-/// the database. Only the row with the position of the v2 tree is deleted. The other rows of its
-/// bucket stay, because a server that finds the bucket empty concludes that Go's etcd created the
-/// data directory.
+/// Returns the change that makes the server rebuild the v2 tree (the data of the v2 API) from the
+/// snapshot and the log, instead of reading it from the database. The change deletes only the row
+/// that records up to which log entry the stored tree is current. The other rows of that bucket
+/// stay, because a server that finds the bucket empty concludes that Go's etcd created the data
+/// directory.
 pub(crate) fn distrust_v2_rows() -> Op {
     Op::delete(Bucket::V2Meta, &b"position"[..])
 }

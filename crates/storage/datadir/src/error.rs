@@ -48,7 +48,7 @@ pub enum BackupError {
     /// An archive cannot be read.
     #[error(transparent)]
     Archive(#[from] archive::Error),
-    /// An archive's base has rows in a bucket that this version does not know.
+    /// The copy of the database in an archive has rows in a bucket that this version does not know.
     #[error("the archive contains bucket {0}, which requires a newer version of etch")]
     UnknownBucket(String),
     /// The v2 tree in a snapshot file cannot be read.
@@ -117,7 +117,8 @@ pub enum BackupError {
         /// The database of the running member.
         path: PathBuf,
     },
-    /// The log position in the database does not match the snapshot and the log.
+    /// The database and the log do not belong together. For example, the log does not contain the
+    /// last entry that was applied to the database.
     #[error(
         "the member's database (index {database}) and log (index {first} to {last}) do not line \
          up; start it once, then try again"

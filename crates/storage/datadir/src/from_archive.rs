@@ -25,30 +25,32 @@ pub use crate::replay::{Compacted, Outcome};
 use crate::rows::{REVISION_SEEN, Rows};
 use crate::{BackupError, database, defrag, snapshot_file, tree};
 
-/// Limit for the values that a replay keeps in memory. It reads the others from the file.
+/// Limit for the total size of the values that a replay keeps in memory. Values beyond the limit
+/// are read from the database file when they are needed.
 const VALUE_MEMORY_BYTES: usize = 16 << 20;
 
 /// How to write the file.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// What becomes of compacted revisions.
+    /// Whether the revisions that the replayed log compacts stay readable in the file.
     pub compacted: Compacted,
-    /// The highest revision that clients may have seen. `snapshot restore` raises the revision
-    /// above it.
+    /// The highest revision that clients may have seen. It is stored in the file, so that by
+    /// default `snapshot restore` starts the new cluster at a higher revision.
     pub revision_seen: u64,
 }
 
 /// What happens during a restore.
 #[derive(Clone, Copy, Debug)]
 pub enum Event<'a> {
-    /// The number of objects done so far, and the total.
+    /// The number of archive objects processed so far, and the total number needed.
     Progress(u64, u64),
-    /// An object is unusable, and the restore starts over without it.
+    /// An object in the archive is corrupt or cannot be decrypted. The restore starts over, and
+    /// uses other objects that lead to the same state.
     Avoiding(&'a archive::Error),
 }
 
-/// Writes the state that a plan leads to as a snapshot file. It needs disk space for two copies of
-/// the database.
+/// Restores the state that `plan` selects from the archive, and writes it to `path` as a snapshot
+/// file. This needs disk space for two copies of the database.
 ///
 /// # Errors
 /// The file exists or cannot be written, or the archive cannot be read. No partial file is left.
@@ -68,7 +70,8 @@ pub fn run(
     let [lock_path, replayed, packed] = [".part", ".replayed.part", ".packed.part"]
         .map(|suffix| PathBuf::from(OsString::from_iter([path.as_os_str(), suffix.as_ref()])));
 
-    // The lock distinguishes the files of a running restore from those of an interrupted one.
+    // Temporary files for this path may exist already. If another restore holds the lock, it is
+    // still writing them. Otherwise an interrupted restore left them, and they can be deleted.
     let lock = disk
         .open(&lock_path, OpenMode::CreateOrOpen)
         .map_err(BackupError::io("create", &lock_path))?;
@@ -90,8 +93,8 @@ pub fn run(
     };
 
     let result = result.and_then(|(outcome, database)| {
-        // The replay leaves free pages, and the quota counts those too. So the rows are packed into
-        // a second file.
+        // The replay leaves free pages in the database, and free pages count against a member's
+        // storage quota. So the rows are copied into a second file without free pages.
         let length = defrag::write(disk, &database.view(), &packed)?;
         snapshot_file::append_hash(disk, &packed, length)?;
 
@@ -104,7 +107,9 @@ pub fn run(
     result
 }
 
-/// Returns the digest of a file that was restored with [`Compacted::Removed`].
+/// Returns the hash of a restored file's rows, for comparison with the hash that the cluster
+/// recorded in the archive. The file must have been restored with [`Compacted::Removed`], because
+/// the rows of compacted revisions would change the hash.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -135,7 +140,8 @@ fn replay(
         observe(Event::Progress(done, total));
     };
 
-    // Write the rows of the base. This database is temporary, so its commits need no sync.
+    // Write the rows of the base, which is the archived copy of the database. The file is
+    // temporary, so its commits need no sync.
     let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
     let mut file = Bolt::create_or_open(disk, path, options)?;
     plan.parts(|part| {
@@ -164,7 +170,8 @@ fn row_op(Row { bucket, key, value }: Row) -> Result<Op, BackupError> {
     known.map(|bucket| Op::put(bucket, key, value)).ok_or_else(unknown)
 }
 
-/// Returns the settings of the member that wrote the base, and raft's state at the base's index.
+/// Returns what the replay starts with: the settings of the member that archived the database (the
+/// *base*), and raft's state at the last entry in that database.
 fn start(plan: &Plan<'_>, head: Head) -> (Settings, SnapshotBase) {
     let (history, base) = plan.start();
     let settings = Settings {

@@ -68,8 +68,9 @@ pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Inspection, Ba
     Ok(Inspection { membership, storage_version, downgrade_target, alarms, has_v2_data, entries })
 }
 
-/// Returns the members, whether there is v2 data, and the log entries. The members come from the
-/// v2 tree after a replay of the log, because the database of etcd 3.5 may list wrong members.
+/// Returns the members, whether there is v2 data, and the log entries. `stored` lists the members
+/// according to the database, but a database of etcd 3.5 may list wrong members. So the log is
+/// replayed, and the members are taken from the resulting v2 tree.
 fn replay(
     mut past: Past,
     stored: &Membership,

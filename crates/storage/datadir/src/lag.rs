@@ -23,26 +23,29 @@ pub enum Lag {
     Behind {
         /// The directory that contains `snap` and `wal`.
         member_dir: PathBuf,
-        /// The number of such requests.
+        /// The number of requests that are in the WAL but not in the file.
         requests: usize,
         /// A summary of the missing requests that the member does not know to be committed.
         unconfirmed: Option<String>,
     },
-    /// There is a WAL, but the comparison failed.
+    /// There is a WAL, but the WAL or the file cannot be read, so the two cannot be compared.
     Unreadable(BackupError),
-    /// The file was copied, or its member has a separate WAL directory.
+    /// There is no WAL next to the file to compare it with. The file was copied out of its data
+    /// directory, or its member has a separate WAL directory.
     NoWal,
 }
 
 impl Lag {
-    /// Returns `None` if the file is up to date, is missing, or is a snapshot with a checksum.
+    /// Checks whether a database file lacks writes that are in its member's WAL. Returns `None` if
+    /// the file is up to date, is missing, or is a snapshot with a checksum.
     #[must_use]
     pub fn of(file: &Path) -> Option<Self> {
         let metadata = std::fs::metadata(file).ok()?;
         if !metadata.is_file() || has_hash(metadata.len()) {
             return None;
         }
-        // Either the file or `snap` may be a symbolic link.
+        // The file or its directory `snap` may be a symbolic link. So look for the WAL both from
+        // the path as given and from the resolved path.
         let paths = [std::path::absolute(file), file.canonicalize()];
         let Some(member_dir) = paths.iter().flatten().find_map(|path| member_dir(path)) else {
             return Some(Self::NoWal);
@@ -54,7 +57,8 @@ impl Lag {
 
 fn member_dir(file: &Path) -> Option<&Path> {
     let dir = file.parent().filter(|snap| snap.ends_with("snap"))?.parent()?;
-    // A WAL that cannot be listed is reported when it is read.
+    // If the WAL directory cannot be listed, assume that there is a WAL. `compare` then fails to
+    // read it, and the error reaches the user.
     Wal::exists(&OsDisk, &dir.join("wal")).unwrap_or(true).then_some(dir)
 }
 

@@ -17,9 +17,9 @@ pub fn disk_for_member(data_dir: &Path) -> Arc<dyn Disk> {
     Arc::new(OwnerDisk::like(&[&paths.db(), &paths.snap]))
 }
 
-/// Returns the file system for writing a new data directory. Its files get the owner of the first
-/// of these that exists and does not belong to root: `data_dir`, the member at `source`, the
-/// nearest parent directory.
+/// Returns the file system for writing a new data directory. If root runs the command, new files
+/// get the owner of the first of these paths that exists and does not belong to root: `data_dir`,
+/// the directory `member/snap` in `source`, the nearest existing parent of `data_dir`.
 #[must_use]
 pub fn disk_for_copy(data_dir: &Path, source: &Path) -> Arc<dyn Disk> {
     let data_dir = std::path::absolute(data_dir).unwrap_or_default();

@@ -53,7 +53,8 @@ impl Source {
         Self { disk, snap, wal }
     }
 
-    /// Like [`Source::new`], for the directory `member` itself, which may have been renamed.
+    /// Like [`Source::new`], but `dir` is not the data directory. It is the data directory's
+    /// subdirectory `member`, which may have been renamed.
     pub(crate) fn in_member_dir(disk: Arc<dyn Disk>, dir: &Path, wal_dir: Option<&Path>) -> Self {
         let wal = wal_dir.map_or_else(|| dir.join("wal"), Path::to_path_buf);
         Self { disk, snap: dir.join("snap"), wal }
@@ -65,8 +66,8 @@ impl Source {
             drop(self.disk.list(dir).map_err(BackupError::io("open", dir))?);
         }
 
-        // A running member may delete a file or be in the middle of a record, so a WAL error does
-        // not prove corruption until it has repeated.
+        // A running member may delete a file or be in the middle of writing a record. So a WAL
+        // error is returned only if the last attempt fails too.
         let mut attempt = 1;
         loop {
             match self.try_read(at_most) {
@@ -77,7 +78,8 @@ impl Source {
         }
     }
 
-    /// Reads the entries after the last snapshot record of the log, whether or not it has a file.
+    /// Reads the entries after the last committed snapshot record in the WAL, whether or not that
+    /// snapshot has a `.snap` file.
     pub(crate) fn entries_after_last_record(&self) -> Result<Vec<Entry>, BackupError> {
         let record = Wal::valid_snapshots(self.disk.as_ref(), &self.wal)?.pop().unwrap_or_default();
         Ok(Wal::read(self.disk.as_ref(), &self.wal, record)?.entries)
@@ -86,7 +88,8 @@ impl Source {
     fn try_read(&self, at_most: Option<LogIndex>) -> Result<Past, BackupError> {
         let disk = self.disk.as_ref();
 
-        // A `.snap` file counts only if the log has a committed record of it.
+        // A `.snap` file is usable only if the WAL has a record of that snapshot, at or below the
+        // commit index.
         let mut valid = Wal::valid_snapshots(disk, &self.wal)?;
         valid.retain(|snapshot| at_most.is_none_or(|index| snapshot.index <= index.0));
         let snapshot = SnapStore::new(Arc::clone(&self.disk), &self.snap).find_newest(&valid)?;
@@ -131,7 +134,8 @@ impl Past {
             .unwrap_or_default()
     }
 
-    /// Whether the v2 tree at the start of the entries is known.
+    /// Whether the v2 tree before the first of the entries is known. Without a snapshot, the tree
+    /// starts empty. A snapshot has the tree as its data, unless that data is empty.
     pub(crate) fn has_v2_tree(&self) -> bool {
         self.snapshot.as_ref().is_none_or(|snapshot| !snapshot.data.is_empty())
     }

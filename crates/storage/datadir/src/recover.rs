@@ -27,7 +27,8 @@ use crate::staging::StagedDirectory;
 use crate::v2::{Backup, NewCluster, draw_identity, is_v3};
 use crate::{BackupError, V2State, database, tree};
 
-/// What a data directory or a saved database contains.
+/// A summary of one data directory or saved database from which a cluster could be recovered.
+/// [`longest`] compares these summaries to choose the best source.
 pub struct Found {
     /// The data directory, or the file with the saved database.
     pub path: PathBuf,
@@ -82,9 +83,10 @@ impl Found {
         })
     }
 
-    /// Reads a data directory. If that fails, or if the log ends before the database's last entry,
-    /// reads only the database. That fallback takes no lock, so it does not detect a running
-    /// member.
+    /// Like [`Found::read`], for a data directory whose log may be corrupt. If the directory cannot
+    /// be read as a whole, or if its log ends before the database's last entry, only the database
+    /// file is read, like a saved database. Reading only the database takes no lock, so it does not
+    /// detect a running member.
     ///
     /// # Errors
     /// The database is missing or corrupt.
@@ -110,7 +112,8 @@ impl Found {
         let (index, _, revision, keys) =
             if is_there { read_database(disk.as_ref(), &db)? } else { Default::default() };
 
-        // A snapshot that is newer than the database would hide entries that the database lacks.
+        // The log is read only from the chosen snapshot on. A snapshot that is newer than the
+        // database would skip entries that the database lacks, so such snapshots are ignored.
         let past = source.read(Some(index))?;
         let is_log_empty = past.last_index() == LogIndex(0);
         if is_log_empty {
@@ -136,7 +139,8 @@ impl Found {
     }
 }
 
-/// Accepts a data directory, or its directory `member` under any name.
+/// Returns where the snapshots and the WAL of `dir` are. `dir` is either a data directory, or its
+/// subdirectory `member`, which may have been renamed.
 fn source_at(disk: &Arc<dyn Disk>, dir: &Path, wal_dir: Option<&Path>) -> Source {
     let has = |name| disk.exists(&dir.join(name)).unwrap_or(false);
     if has("snap") && !has("member") {
@@ -164,10 +168,11 @@ fn read_database(
     Ok((index, term, store.current_revision(), store.key_count()))
 }
 
-/// Returns the position of the source with the most up-to-date log. As in raft, the higher last
-/// term wins, then the higher last index. A source without a known term counts as having the
-/// highest term of all. If two sources are equal, a data directory wins over a saved database: it
-/// also has the v2 keys that other releases of etcd keep outside the database.
+/// Returns the index in `found` of the source with the most up-to-date log. As in raft, the higher
+/// last term wins, then the higher last index. A source without a known term counts as having the
+/// highest term in `found`. If two sources are equal, a data directory wins over a saved database,
+/// because the directory also has the v2 keys that other releases of etcd keep outside the
+/// database.
 #[must_use]
 pub fn longest(found: &[Found]) -> Option<usize> {
     let highest = found.iter().map(|source| source.term).max()?;
@@ -186,7 +191,8 @@ pub struct Recovery {
     disk: Arc<dyn Disk>,
     staged: StagedDirectory,
     is_finished: bool,
-    /// The IDs of the new member and cluster. They begin as random ones.
+    /// The IDs of the new member and cluster. [`Recovery::begin`] picks them at random, and the
+    /// caller may replace them before [`Recovery::write`].
     pub identity: Metadata,
 }
 
@@ -243,8 +249,11 @@ impl Recovery {
             .map(drop)
     }
 
-    /// Raises the revision, and records `unix_ms` as its time. Log entries that are missing in the
-    /// database are applied first, because their requests may compare revisions.
+    /// Raises the revision of the new database, so that the new cluster does not reuse revisions
+    /// that clients have already seen. `unix_ms` is recorded as the time of the new revision.
+    ///
+    /// Log entries that the database lacks are applied first. Their transactions may compare
+    /// revisions, and could have other results after the revision has been raised.
     ///
     /// # Errors
     /// Fails if the revision would exceed the maximum, or if the database cannot be changed.

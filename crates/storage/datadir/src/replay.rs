@@ -31,27 +31,28 @@ const BATCH_BYTES: usize = 16 << 20;
 const SWEEP_REVISIONS: i64 = 50_000;
 const SWEEP_BYTES: u64 = 1 << 30;
 
-/// What becomes of the revisions that the cluster has compacted since the base.
+/// What a replay does with the revisions that the replayed log entries compact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compacted {
-    /// They are gone, as in the cluster.
+    /// The rows of the compacted revisions are deleted, as in the cluster.
     Removed,
-    /// They can be read in the file, which grows with each of them.
+    /// The compacted revisions stay readable, so the file grows with every replayed revision.
     Kept,
-    /// They cannot be read, but their rows stay until a server starts from the file.
+    /// The compacted revisions cannot be read, but their rows stay in the file. A server that
+    /// starts from the file deletes them.
     Pending,
 }
 
 /// The state in a restored file.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The index of its last entry.
+    /// The index of the last log entry that was applied to the file.
     pub index: LogIndex,
-    /// Its revision.
+    /// The revision after the last applied entry.
     pub revision: Revision,
-    /// The members of the cluster at that moment.
+    /// The members of the cluster after the last applied entry.
     pub members: Vec<Member>,
-    /// The alarms that were active then. A restored cluster inherits them.
+    /// The alarms that were active after the last applied entry. A restored cluster inherits them.
     pub alarms: Vec<AlarmMember>,
 }
 
@@ -60,13 +61,16 @@ pub(crate) struct Replay {
     file: Bolt,
     machine: Machine,
     changes: Changes,
-    /// No entry is applied that would exceed this revision.
+    /// The revision to restore, if any. The replay ends before the first entry that would create a
+    /// higher revision.
     last_revision: Option<Revision>,
-    /// The state before the entry that exceeded `last_revision`, and the rows that complete that
-    /// state.
+    /// Set once an entry has exceeded `last_revision`. `machine` cannot undo that entry, so this
+    /// field keeps what `finish` needs from just before it: the bookkeeping rows of
+    /// `Machine::meta_ops`, such as the consistent index, and the outcome to report.
     end: Option<(Vec<Op>, Outcome)>,
     compacted: Compacted,
-    /// If compacted revisions are kept, the row of the base that names its last compaction.
+    /// With [`Compacted::Kept`], the change that resets the database's compaction revision to its
+    /// value before the replay. `finish` writes it, so that the later revisions stay readable.
     first_compaction: Option<Op>,
     /// The revision at the last deletion of compacted rows.
     swept_revision: Revision,
@@ -74,7 +78,8 @@ pub(crate) struct Replay {
     unswept_bytes: u64,
 }
 
-/// The database with the changes that are not committed yet.
+/// The database as the next entry must see it: the committed rows, overlaid with the changes that
+/// are not committed yet.
 struct Changes {
     overlay: Overlay,
     committed: Rows,
@@ -92,8 +97,9 @@ impl Replay {
         let (machine, restored) = Machine::restore(&changes.committed, settings, base)?;
         changes.overlay.extend(restored.ops);
 
-        // Replayed compactions overwrite this row. To keep their revisions readable, `finish`
-        // writes the row back as it is in the base.
+        // Each replayed compaction overwrites the row with the compaction revision, which makes
+        // earlier revisions unreadable. Save the row as it is before the replay, so that `finish`
+        // can write it back for `Compacted::Kept`.
         let value = changes.committed.0.get(Bucket::Meta.name(), SCHEDULED_COMPACT)?;
         let compaction =
             Op { bucket: Bucket::Meta, key: Bytes::from_static(SCHEDULED_COMPACT), value };
@@ -111,7 +117,8 @@ impl Replay {
         })
     }
 
-    /// Applies consecutive entries. Breaks at the first one that would exceed the last revision.
+    /// Applies consecutive entries. Returns `Break` at the first entry that would create a revision
+    /// above `last_revision`; that entry's changes are not written.
     pub(crate) fn apply_all(
         &mut self,
         entries: impl IntoIterator<Item = Entry>,
@@ -127,9 +134,10 @@ impl Replay {
     fn apply(&mut self, entry: &Entry) -> Result<ControlFlow<()>, BackupError> {
         assert!(self.end.is_none(), "entry {} follows the end of the replay", entry.index);
 
-        // Several entries can share the last revision, and only applying an entry shows whether
-        // it raises the revision. The machine cannot undo an entry, so record the state before it,
-        // and drop the entry's changes if it goes too far.
+        // Entries that change no key create no revision, so the replay goes on after it has reached
+        // `last_revision`. Only applying an entry shows whether it creates a revision, and the
+        // machine cannot undo an entry. So record the state before the entry, and discard the
+        // entry's changes if it exceeds `last_revision`.
         let is_at_last_revision =
             Some(self.machine.store().current_revision()) == self.last_revision;
         let before = is_at_last_revision.then(|| (self.machine.meta_ops(), self.outcome()));
@@ -151,10 +159,12 @@ impl Replay {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Commits the rest. Returns the state, and the database.
+    /// Ends the replay and commits the remaining changes. Returns a description of the final state,
+    /// and the database.
     pub(crate) fn finish(mut self) -> Result<(Outcome, Bolt), BackupError> {
-        // If the replay ended early, the machine is one entry ahead of the rows, so the state that
-        // was recorded before that entry takes precedence.
+        // If the replay stopped at `last_revision`, the machine has applied one more entry, whose
+        // changes were discarded. The machine's state then does not match the rows, so use the
+        // state that `apply` recorded before that entry.
         let (ops, outcome) =
             self.end.take().unwrap_or_else(|| (self.machine.meta_ops(), self.outcome()));
         self.changes.overlay.extend(ops.into_iter().chain(self.first_compaction.clone()));
@@ -188,8 +198,9 @@ impl Replay {
         unswept_revisions >= SWEEP_REVISIONS.max(keys) || self.unswept_bytes >= SWEEP_BYTES
     }
 
-    /// Deletes the rows and stamps that the last compaction has made obsolete. All changes must be
-    /// committed.
+    /// Deletes the rows that the last compaction has made obsolete, and the *stamps* (time and
+    /// author) of their revisions. Does so only for [`Compacted::Removed`]. All pending changes
+    /// must have been committed before the call.
     fn sweep(&mut self) -> Result<(), BackupError> {
         assert_eq!(self.changes.overlay.active().ops(), 0, "a sweep would miss uncommitted rows");
 
@@ -218,8 +229,9 @@ impl Replay {
                 });
             scanned.map_err(FatalError::from)?;
 
-            // A revision keeps its stamp if the compaction keeps one of its rows. The pruner must
-            // know all such revisions before it prunes past them.
+            // If the compaction keeps a row of a revision, the revision's time and author must stay
+            // too. `prune_before` deletes them for revisions that were not passed to `keep`, so
+            // `keep` is called first.
             for (revision, _, key) in &rows {
                 if self.machine.store().compaction_keeps(key, *revision, at) {
                     pruner.keep(revision.main.0.cast_unsigned());
@@ -240,7 +252,8 @@ impl Replay {
     }
 }
 
-/// Applies an entry of any type, and writes nothing.
+/// Applies an entry of any type to the state machine. The resulting changes of rows are returned,
+/// not written to the database.
 pub(crate) fn apply_entry(
     machine: &mut Machine,
     entry: &Entry,

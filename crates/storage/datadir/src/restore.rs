@@ -61,7 +61,8 @@ pub struct Options {
     pub skip_hash_check: bool,
     /// `--bump-revision`: by how much the revision is raised; 0 keeps it.
     pub raise_by: i64,
-    /// The time of the raised revision, in milliseconds since the Unix epoch.
+    /// The time to record for the revision that `raise_by` creates, in milliseconds since the Unix
+    /// epoch.
     pub unix_ms: u64,
 }
 
@@ -138,22 +139,26 @@ pub(crate) fn restore(
     let tree = with_members(tree::of_rows(&rows)?.unwrap_or_default(), &initial_members.members);
     let revision = rows.revision()?;
 
-    // Clients may have seen later revisions of the old cluster. A raise keeps the new cluster from
-    // giving them out again with other contents (decision 0043).
+    // Clients may have seen revisions of the old cluster that are later than the snapshot. Raising
+    // the revision keeps the new cluster from using those revision numbers again for other contents
+    // (decision 0043).
     let (raised, mut changes) = match options.raise_by {
         0 => (revision, Vec::new()),
         by => rows.raise(by, options.unix_ms)?,
     };
 
-    // The members, the log position and the origin in the copy are those of the old cluster.
+    // The copy still has the old cluster's members and log position, so replace them. If the old
+    // cluster was itself restored, its `Origin` row says where its data came from. That row does
+    // not apply to the new cluster, so delete it.
     changes.extend(rows.deletions(&[Bucket::Members, Bucket::MembersRemoved])?);
     changes.extend(initial_members.members.iter().map(member_rows::member_row));
     changes.extend(position(&metadata));
     let (origin_bucket, origin_key) = Origin::ROW;
     changes.push(Op::delete(origin_bucket, origin_key));
 
-    // If etch wrote the snapshot, store its v2 tree as that of the new cluster. Without that, the
-    // server would rebuild the tree, and drop the v2 events and the authors.
+    // If etch wrote the snapshot, the database contains the v2 tree. Store that tree with the new
+    // cluster's ID and log position. Otherwise the server would consider the stored tree outdated
+    // and rebuild it, which drops the history of v2 events and the record of who made each change.
     let cluster = initial_members.cluster_id;
     let is_from_etch = rows.v2_position()?.is_some();
     if is_from_etch {
@@ -161,7 +166,8 @@ pub(crate) fn restore(
         changes.extend(tree::adopt(&rows, &tree, cluster, start)?);
     }
 
-    // Without a raise, a snapshot of Go's etcd gets no rows that Go's tool would not write.
+    // Record where the new cluster's data came from. The exception is a snapshot of Go's etcd whose
+    // revision is not raised: it gets no rows that Go's restore tool would not write.
     if is_from_etch || options.raise_by != 0 {
         let fingerprint = rows.fingerprint(raised, &tree)?;
         changes.push(Origin { cluster: cluster.0, fingerprint, ..origin(&rows)? }.to_op());
@@ -189,7 +195,8 @@ pub(crate) fn restore(
     Ok(Restored { revision, raised })
 }
 
-/// Checks a snapshot file. Returns its revision, and the origin of a cluster restored from it.
+/// Verifies the checksum of a snapshot file, if it has a checksum. Returns the file's revision, and
+/// an [`Origin`] that describes the cluster and the log position at which the snapshot was taken.
 ///
 /// # Errors
 /// The file cannot be read, or is corrupt.
@@ -215,10 +222,13 @@ pub fn checksum(disk: &dyn Disk, path: &Path) -> Result<[u8; 32], BackupError> {
     Ok(sum)
 }
 
-/// Returns the default raise for `revision`, if clients may have seen revisions up to `seen`.
+/// Returns by how much a restore raises `revision` by default, if clients may have seen revisions
+/// up to `seen`.
 ///
-/// All members of the new cluster need the same result. So the gap up to `seen` is rounded to the
-/// nearest multiple of [`RAISE_DEFAULT`], and a slightly different `seen` rarely changes it.
+/// The result is [`RAISE_DEFAULT`] plus the gap from `revision` to `seen`. Each member of the new
+/// cluster computes the result by itself, possibly from a slightly different `seen`, but all need
+/// the same result. So the gap is rounded to the nearest multiple of [`RAISE_DEFAULT`], which makes
+/// different results rare.
 #[must_use]
 pub fn raise_past(revision: Revision, seen: u64) -> i64 {
     let seen = seen.cast_signed().clamp(revision.0, REVISION_MAX.max(revision.0));
@@ -244,8 +254,8 @@ fn origin(rows: &Rows) -> Result<Origin, BackupError> {
     })
 }
 
-/// Returns the changes that give the database the log position and the voters of the new cluster,
-/// and that mark its v2 rows as stale.
+/// Returns the changes that give the database the log position and the voters of the new cluster.
+/// They also mark the v2 tree in the database as outdated, so that the server rebuilds it.
 fn position(metadata: &SnapshotMetadata) -> Vec<Op> {
     vec![
         Op::put(Bucket::Meta, CONSISTENT_INDEX, metadata.index.to_be_bytes().to_vec()),
