@@ -40,7 +40,9 @@ use log::{Goal, Log, Timestamp};
 use role::Role;
 use writer::{Then, Writer};
 
-/// Writes segments and marks while this member is the writer.
+/// Uploads applied entries to the archive, and records up to which time the archive is complete.
+/// Normally only one member of a cluster, the *writer*, does this; on the others the step only
+/// checks whether it must take over.
 pub struct Archive {
     shared: ArchiveHandles,
     pace: ArchivePace,
@@ -48,20 +50,22 @@ pub struct Archive {
     role: Role,
     writer: Writer,
     round: Round,
-    /// When the current run of failures began, and when to retry.
+    /// While requests to the store keep failing: the time of the first failure, and when to retry.
     failure: Option<(Instant, Instant)>,
 }
 
 enum Round {
     /// The next round begins at once.
     Due,
-    /// Waiting for a quorum. The timestamp is when the quorum was asked.
+    /// Waiting for the round's linearizable read, which needs a quorum. The timestamp is when the
+    /// read was requested.
     Confirming(Asked<Result<(), EtcdError>>, Timestamp),
     Writing {
         goal: Goal,
         began: Instant,
     },
-    /// The round has ended. `has_checked` tells whether a check of the store has run since then.
+    /// The round has saved its entries, and the next round has not begun. `has_checked` tells
+    /// whether the writer has meanwhile checked for missing objects in the store.
     Over {
         began: Instant,
         had_quorum: bool,
@@ -86,12 +90,15 @@ impl Archive {
         }
     }
 
-    /// Runs one step of the current round, or of a check.
+    /// Does one piece of work. During a [`Round`], it works on saving the applied entries. Between
+    /// rounds, it checks that the store still has the objects that a restore needs.
     fn advance(&mut self, now: Instant, host: &dyn Host) -> Result<Next, StoreError> {
         match self.round {
             Round::Due => self.begin_round(now, host),
             Round::Confirming(ref mut asked, time) => {
-                // Without a quorum, what is applied is still worth saving. So the wait is limited.
+                // If the cluster has lost its quorum, the linearizable read cannot complete. The
+                // entries applied so far are still worth saving, so after a timeout the round
+                // continues without the read.
                 let quorum_timeout = self.pace.backoff / 2;
                 let deadline = time.instant + quorum_timeout;
                 let has_quorum = match asked.poll() {
@@ -115,9 +122,9 @@ impl Archive {
                 let round_due = began + self.interval(had_quorum);
                 let check_due = self.writer.check_due(now);
 
-                // Under load the next round is always due, which would starve the checks of the
-                // store. So one step of a check may run after each round, even if it delays the
-                // next.
+                // Under load, the next round is due as soon as the last round ends, so the writer
+                // would never get to check the store for missing objects. To prevent this, one step
+                // of the check may run after each round, even if the next round is already due.
                 let may_check = now < round_due || !has_checked;
                 if may_check && check_due.is_some_and(|due| due <= now) {
                     self.round = Round::Over { began, had_quorum, has_checked: true };
@@ -186,7 +193,8 @@ impl Archive {
 
         match self.failure {
             Some((_, retry_at)) if now < retry_at => return Next::At(retry_at),
-            // After a long failure, another member may have written to the store meanwhile.
+            // While this member's requests were failing, another member may have taken over and
+            // written to the store. So after a long outage, list the store again.
             Some((since, _)) if since + self.pace.poll_interval <= now => self.start_over(),
             _ => {}
         }
@@ -215,12 +223,14 @@ impl Step for Archive {
         let was_writer = self.role.is_writer;
         let decide_at = self.role.decide(&self.shared, &self.asker, &self.pace);
 
-        // If this member takes over later, it must know which history has its log.
+        // Record which history (archived stretch of the log) the current writer appends to. If this
+        // member takes over later, it then knows that this history belongs to its own log.
         if let Some(history) = self.role.seen_history.take() {
             self.writer.chooser.remember(history);
         }
 
-        // What this member knew about the store is outdated once another member has been writing.
+        // This member has just become the writer, or stopped being the writer. Other members write
+        // to the store while this member does not, so discard what it knew about the store.
         if self.role.is_writer != was_writer {
             self.writer.reporter.set_writer(self.role.is_writer);
             self.writer.log = Log::new(&self.shared, self.pace);
@@ -234,7 +244,8 @@ impl Step for Archive {
         Ok(if let Next::At(at) = next { Next::At(at.min(decide_at)) } else { next })
     }
 
-    /// Saves the last entries, unless the store has just failed.
+    /// At shutdown, uploads the applied entries that are not archived yet, unless the last request
+    /// to the store has failed.
     fn finish(&mut self, _: &dyn Host) -> Result<(), FatalError> {
         if self.writer.is_appending() && self.failure.is_none() {
             let goal = self.writer.log.goal(None);

@@ -19,13 +19,13 @@ pub(super) struct Asker {
     waker: Waker,
 }
 
-/// A response that has not been collected yet.
+/// A query in flight, from which the step collects the response with [`Asked::poll`].
 pub(super) struct Asked<T> {
     response: oneshot::Receiver<T>,
     waker: Waker,
 }
 
-/// One query sent to several members.
+/// One query that was sent to several members, with the responses that have arrived so far.
 #[derive(Default)]
 pub(super) struct Round<T> {
     open: Vec<(NodeId, Asked<T>)>,
@@ -66,7 +66,8 @@ impl Asker {
         asked
     }
 
-    /// Asks all other members at once. Each has `timeout` for each of its URLs.
+    /// Sends a query to all other members at once. `timeout` applies separately to each peer URL of
+    /// a member.
     pub(super) fn ask_peers<T>(
         &self,
         shared: &DutiesHandles,
@@ -77,7 +78,7 @@ impl Asker {
         self.ask_each(members.into_values().filter(|it| it.id != shared.local), timeout, query)
     }
 
-    /// Asks who listens at the URLs of these members.
+    /// Asks the servers at these members' peer URLs to identify themselves and report their state.
     pub(super) fn ask_presence(
         &self,
         shared: &DutiesHandles,
@@ -100,7 +101,8 @@ impl Asker {
         };
         let open: Vec<_> = members.map(ask).collect();
 
-        // With nobody to ask, no response would wake the step to collect the empty round.
+        // Normally a response wakes the step. With nobody to ask, none will arrive, so wake the
+        // step here to let it collect the empty result.
         if open.is_empty() {
             self.waker.wake_by_ref();
         }

@@ -30,25 +30,27 @@ use expiry::Expiry;
 use rivals::RivalCheck;
 use upload::{Content, Upload};
 
-/// A base is due once the entries since the last base reach this multiple of the database size at
-/// that time.
+/// A new base (a copy of the database) is due once the entries archived since the last base total
+/// this many times the size that the database had at the last base.
 const ENTRIES_PER_BASE: u64 = 4;
-/// Digests read at most this many bytes of the database per second on average: 1 GiB an hour.
+/// Computing a digest (a hash of the rows) reads the whole database. Digests are spaced so that
+/// they read at most this many bytes per second on average: 1 GiB an hour.
 const DIGEST_BYTES_PER_SECOND: u64 = 300_000;
 
-/// Takes care of the bases of the history that this member writes.
+/// While this member writes the archive, uploads copies of the database (*bases*) and hashes of its
+/// rows (*digests*), and deletes objects that are older than `--archive-retention`.
 pub struct Bases {
     shared: BasesHandles,
     options: ArchiveOptions,
     asker: Asker,
     expiry: Expiry,
     stage: Stage,
-    /// The clients that wait for the base in `stage`.
+    /// The clients that have requested a base, and wait for the upload in `stage` to finish.
     requests: Vec<BaseRequest>,
     schedule: Option<Schedule>,
     retry_at: Instant,
     chain: ChainReport,
-    /// The last index that the segments cover.
+    /// The index of the last entry that the `Archive` step has uploaded.
     appended: LogIndex,
     /// The size of all entries archived since the start, before compression.
     entry_bytes: u64,
@@ -61,14 +63,17 @@ enum Stage {
     Uploading(Box<Upload>),
 }
 
-/// When the work on one history is due.
+/// Tracks when the next base, the next digest and the next check for competing histories are due,
+/// for the history that this member writes.
 struct Schedule {
     history: HistoryId,
-    /// The last base that this member has written, which the writer may not have checked yet.
+    /// The last base that this member has uploaded. It can be newer than [`ChainReport::base`],
+    /// which the `Archive` step updates only after finding the base in the store.
     own_base: Option<BaseId>,
-    /// The count of archived bytes at which the next base is due.
+    /// The value of `Bases::entry_bytes` at which the next base is due.
     base_at_bytes: u64,
-    /// The next digest is due at this time, if there are entries after this index.
+    /// The next digest is due at `digest_at`, but only if entries have been archived after
+    /// `digest_index`, the index of the last upload.
     digest_at: Instant,
     digest_index: LogIndex,
     rivals: RivalCheck,
@@ -124,8 +129,9 @@ impl Bases {
                 self.requests.extend(self.shared.archiving.take_base_requests());
                 schedule.rivals.run(&self.shared.archiving, &self.options, self.shared.clock.now());
 
-                // Under constant load a base may always be due, so retention runs first. But a
-                // store may forbid deletes, so an error from retention must not prevent the base.
+                // Under constant load, a new base may always be due. So expired objects are deleted
+                // first, or they might never be. A store may forbid deletes, though, so a failure
+                // to delete must not prevent the base.
                 let next = self.expire(schedule);
                 let Some(content) = self.due(schedule) else {
                     return next.inspect(|_| self.shared.archiving.report(Work::Bases, None));
@@ -163,14 +169,15 @@ impl Bases {
     }
 
     fn due(&self, schedule: &Schedule) -> Option<Content> {
-        // The writer lacks a base for its chain, or a client has asked for a base.
+        // The `Archive` step has found that the newest entries cannot be restored without a new
+        // base, or a client has asked for a base.
         if self.bases_written < self.chain.bases_needed || !self.requests.is_empty() {
             return Some(Content::Base);
         }
 
         // A restore replays all entries after its base, so a new base is due when the last base is
-        // old or many entries follow it. If the chain has no base, nothing is due here until the
-        // writer has found a base or requested one.
+        // old or many entries follow it. If the `Archive` step has not reported a usable base yet,
+        // nothing is due here: that step will either find a base in the store or request one.
         let base = schedule.own_base.into_iter().fold(self.chain.base?, BaseId::max);
         let period =
             self.options.retention.into_iter().fold(self.options.pace.base_period, Duration::min);
@@ -198,8 +205,9 @@ impl Bases {
             schedule.own_base = Some(id);
             schedule.base_at_bytes = self.next_base_bytes();
 
-            // Once the writer hears of the base, the status may report the archive as restorable.
-            // A rival history would make that untrue, so the check for rivals comes first.
+            // After the `Archive` step learns of the base, the status may report the archive as
+            // restorable. That report would be wrong if another history (a *rival*) kept a restore
+            // from choosing this history. So check for rivals before sending the message.
             let now = self.shared.clock.now();
             schedule.rivals = RivalCheck::new(history, now);
             schedule.rivals.run(&self.shared.archiving, &self.options, now);
@@ -210,7 +218,8 @@ impl Bases {
         }
 
         let base = self.chain.base.max(schedule.own_base);
-        // A store may forbid deletes. Retention then reports that, and old digests do no harm.
+        // A store may forbid deletes. The error is ignored here: old digests do no harm, and the
+        // deletion of expired objects (`--archive-retention`) reports the same problem.
         drop(archive::delete_old_digests(
             self.options.store.as_ref(),
             &history,
@@ -268,7 +277,9 @@ impl Step for Bases {
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let history = self.chain.history;
 
-        // Work in progress belongs to one history, and is dropped when the writer leaves it.
+        // An upload belongs to one history. If this member has switched to another history or
+        // stopped writing the archive, the upload is dropped and the waiting clients' requests
+        // fail.
         if self.schedule.as_ref().map(|schedule| schedule.history) != history {
             self.stage = Stage::Idle;
             self.requests.clear();
@@ -280,7 +291,8 @@ impl Step for Bases {
         }
 
         let Some(mut schedule) = self.schedule.take() else {
-            // A full store may keep a new history from beginning until retention has made room.
+            // This member is not appending to any history. The reason may be that the store is too
+            // full to begin a history, so expired objects must still be deleted to make room.
             return Ok(match self.expiry.run(&self.chain, &self.options) {
                 Ok(due) => due.map_or(Next::Idle, Next::At),
                 Err(error) => self.failed(error),

@@ -31,8 +31,9 @@ const READERS_POLL: Duration = Duration::from_millis(10);
 const WATCH_QUEUES_TIMEOUT: Duration = Duration::from_secs(1);
 /// A batch ends with the row that takes it over this size, however few rows it has.
 const BATCH_BYTES_MAX: usize = 8 << 20;
-/// After batches of this total size have deleted rows, a compaction waits for a commit. A deletion
-/// is small in the overlay, but committing it reads the row and rewrites the rest of its page.
+/// Once the batches that delete rows total this many bytes, a compaction waits for a commit. A
+/// deletion takes little memory until it is committed, so many could pile up. But committing a
+/// deletion is expensive: it reads the row and rewrites the rest of its page.
 const UNCOMMITTED_BYTES_MAX: usize = 32 << 20;
 
 /// Reads the rows of compactions in batches, and passes them to apply, which deletes them.
@@ -44,14 +45,17 @@ pub struct Compact {
     /// Whether a request to another step is outstanding. [`ToCompact::Continue`] is the response.
     is_waiting: bool,
     began: Instant,
-    /// Since when the compaction has waited for nothing but the queues of watch streams.
+    /// When the compaction began to wait for queued watch events, which may still need rows for
+    /// their `prev_kv`. The wait ends after [`WATCH_QUEUES_TIMEOUT`].
     queues_awaited_since: Option<Instant>,
     finished: watch::Sender<Revision>,
-    /// The hash of the compaction in progress, as long as it has seen every row.
+    /// The hash for corruption checks, computed from the rows that the compaction in progress
+    /// reads. `None` if rows may be gone before they were hashed.
     hash: Option<CompactionHash>,
     /// The size of the batches that have deleted rows since this step last waited for a commit.
     uncommitted_bytes: usize,
-    /// Up to this revision, rows may have been deleted before they could be hashed.
+    /// The revision of the last compaction that was found unfinished at startup or in a snapshot.
+    /// It may have deleted rows earlier, so compactions up to this revision record no hash.
     resumed: Revision,
     generation: Generation,
     pruner: Pruner,
@@ -93,7 +97,8 @@ impl Compact {
         self.finished.subscribe()
     }
 
-    /// Asks another step for something that must be done before the stage `then`.
+    /// Sends `request` to another step, and suspends this step until the response arrives. Returns
+    /// `then`, the stage with which to continue.
     fn ask(&mut self, host: &dyn Host, request: impl Into<Message>, then: Stage) -> Stage {
         host.send(request.into());
         self.is_waiting = true;
@@ -134,7 +139,9 @@ impl Compact {
             self.hash = is_unfinished.then(|| CompactionHash::new(at, previous));
         }
 
-        // A snapshot may have replaced the database in the meantime.
+        // A snapshot from the leader may have replaced the database since the last batch. If the
+        // new database was last compacted at a different revision, the hash so far does not apply
+        // to it.
         if self.hash.as_ref().is_some_and(|hash| hash.reply().compact_revision != previous) {
             self.hash = None;
         }
@@ -166,15 +173,17 @@ impl Compact {
             self.uncommitted_bytes += batch.bytes;
         }
 
-        // A revision that loses its last row also loses its stamp.
+        // Each revision has a *stamp*, a separate record of its time and author. When all rows of a
+        // revision are deleted, its stamp is deleted too.
         let passed = batch.next.map_or(at, |next| next.main).0.cast_unsigned();
         let source = ViewSource { view: view.as_ref(), threads: 1 };
         let stamps = self.pruner.prune_before(passed, &StampRows(&source))?;
 
         let then = batch.next.map_or(Stage::RecordEnd, |next| Stage::Pause { next });
         Ok(if batch.rows == 0 {
-            // An empty batch needs no job. Dropping `stamps` at worst leaves obsolete stamps until
-            // the next compaction, which prunes from the first revision again.
+            // The batch has no rows, so nothing is sent to `Apply`, not even the deletions in
+            // `stamps`. At worst, obsolete stamps remain until the next compaction, which prunes
+            // from the first revision again.
             then
         } else {
             self.ask(host, ApplyJob::CompactRows(obsolete, stamps, at, self.generation), then)
@@ -226,8 +235,8 @@ impl Step for Compact {
             Stage::Read { from, .. } => {
                 self.next_batch(host, from, at).map_err(FatalError::during("compact database"))?
             }
-            // Deletions look small in the overlay, but are expensive to commit. Without this wait,
-            // they would pile up into one very long commit.
+            // Uncommitted deletions take little memory, but are expensive to commit. Without
+            // waiting for a commit now and then, they would pile up into one very long commit.
             Stage::Pause { .. } if self.uncommitted_bytes >= UNCOMMITTED_BYTES_MAX => {
                 self.uncommitted_bytes = 0;
                 self.ask(host, CaptureFor::Compaction, self.stage)
@@ -246,8 +255,8 @@ impl Step for Compact {
 
                 self.ask(host, ApplyJob::CompactFinish(at, self.generation), Stage::CommitEnd)
             }
-            // The end is committed before it is reported. Otherwise a restart could resume a
-            // compaction that the client was told is done.
+            // Commit the row that marks the compaction as finished before reporting success.
+            // Otherwise a restart could resume a compaction that the client was told is done.
             Stage::CommitEnd => self.ask(host, CaptureFor::Compaction, Stage::Report),
             Stage::Report => {
                 self.shared.stats.compactions.observe(now - self.began);
@@ -281,7 +290,8 @@ struct Row<'a> {
     stored: &'a [u8],
 }
 
-/// The extent of some consecutive rows up to a compacted revision.
+/// The result of scanning one batch of rows for a compaction: how much was read, and where the next
+/// batch begins.
 #[derive(Default)]
 struct Batch {
     rows: usize,

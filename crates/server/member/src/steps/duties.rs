@@ -48,8 +48,9 @@ use quota_alarm::QuotaAlarm;
 use quota_compaction::QuotaCompaction;
 use restored::Admission;
 
-/// While the state keeps changing, or a proposal is under way, the duties run this often and are
-/// not woken for each change. No duty may ignore a change for longer.
+/// Waking the duties for each state change would be wasteful under load. So while the state keeps
+/// changing, or a proposal is in flight, they run at this interval instead. It is also the longest
+/// time for which a duty may leave a change unnoticed.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A member's background work. Most of it runs only on the leader.
@@ -74,7 +75,8 @@ pub struct Duties {
 }
 
 impl Duties {
-    /// Makes `driver` passive if the member starts from a restored snapshot.
+    /// Creates the duties. If the member starts from a restored snapshot, this also keeps `driver`
+    /// from taking part in raft until a peer has confirmed that joining is safe.
     pub(super) fn new(
         shared: &Arc<DutiesHandles>,
         host: Arc<dyn Host>,
@@ -142,8 +144,10 @@ impl Step for Duties {
             self.review_at = now + REVIEW_INTERVAL;
         }
 
-        // While a member replays its log, it passes through downgrades and alarms that ended long
-        // ago, and must not act on them. Once its own attributes are applied, it has caught up.
+        // While a member replays its log after a start, its state passes through downgrades and
+        // alarms that ended long ago, and it must not act on them. After each start, it proposes an
+        // entry with its name and client URLs. Once that entry is applied (`is_done`), the replay
+        // is over.
         if self.publish.is_done() {
             self.downgrade.run(shared, proposer);
         }
@@ -174,9 +178,9 @@ impl Step for Duties {
             (now < self.review_at).then_some(self.review_at),
         ];
 
-        // Under load, waking for each state change would be wasteful. While a run is planned for
-        // `review_at`, that run will see the changes. Otherwise the next change must wake this
-        // step.
+        // Under load, waking for each state change would be wasteful. If `review_at` is in the
+        // future, this step runs then anyway, and sees all changes up to that time. Otherwise it
+        // asks to be woken by the next change.
         if now >= self.review_at {
             shared.changes.wait(asker.waker());
         }

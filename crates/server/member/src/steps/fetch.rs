@@ -16,7 +16,8 @@ use crate::steps::handles::FetchHandles;
 /// Maximum number of followers whose file positions are cached. Beyond it, the cache is cleared.
 const LOOKUPS_MAX: usize = 16;
 
-/// Serves raft's requests in turn. There is at most one for each follower.
+/// Reads entries from the WAL for followers that need entries which are no longer in memory. It
+/// serves raft's requests round-robin, and queues at most one request for each follower.
 pub struct Fetch {
     shared: FetchHandles,
     requests: VecDeque<consensus::Fetch>,
@@ -37,7 +38,8 @@ impl Step for Fetch {
             self.lookups.clear();
         }
 
-        // An earlier request for this follower is from an earlier term.
+        // If a request for the same follower is still queued, raft made it in an earlier term, so
+        // the new request replaces it.
         self.requests.retain(|earlier| earlier.to != request.to);
         self.requests.push_back(request);
     }
@@ -54,7 +56,8 @@ impl Step for Fetch {
             (first..=last, usize::MAX),
             settled,
         ) {
-            // The lookup needs more reads. The other followers get their turn first.
+            // The scan of the WAL has not reached the end of the requested entries yet. Requeue the
+            // request, so that a long scan does not delay the other followers.
             Ok(None) => self.requests.push_back(request),
             Ok(Some(entries)) => host.send(Input::Fetched(request, entries).into()),
             Err(error) => {

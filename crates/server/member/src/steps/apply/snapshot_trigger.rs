@@ -2,13 +2,16 @@
 
 use types::{LogIndex, limits};
 
-/// If the v2 tree is small, a snapshot is due once the log has grown by `log_bytes_max` divided by
-/// this number.
+/// The log must grow by at least `log_bytes_max` divided by this number before its size alone makes
+/// a raft snapshot due.
 const LOG_PARTS: u64 = 8;
-/// With a larger tree, a snapshot is due once the log has grown by this many times the tree's size.
+/// A raft snapshot writes the whole v2 tree. So the log may grow by this many times the size of the
+/// last `.snap` file before its size makes the next snapshot due. [`LOG_PARTS`] and `log_bytes_max`
+/// set the lower and upper limits for that growth.
 const LOG_PER_TREE: u64 = 4;
 
-/// What is known about the last snapshot.
+/// Decides when to take the next raft snapshot, based on how much the log has grown since the last
+/// snapshot.
 #[derive(Default)]
 pub(super) struct SnapshotTrigger {
     /// Number of applied entries between two snapshots.
@@ -30,9 +33,9 @@ impl SnapshotTrigger {
         Self { every, log_bytes_max, last, ..Self::default() }
     }
 
-    /// Returns whether a snapshot must begin, and if so records it as running. A snapshot is due
-    /// when enough entries or bytes were added to the log, because startup reads all of them into
-    /// memory.
+    /// Returns whether a snapshot must begin, and if so records it as running. At startup, a member
+    /// reads all entries since the last snapshot into memory. To limit that cost, a snapshot is due
+    /// when enough entries or bytes have been added to the log.
     pub(super) fn begin(&mut self, applied: LogIndex, log_bytes: u64) -> bool {
         let since = applied.0.saturating_sub(self.last.0);
         let is_due = since > self.every
@@ -72,7 +75,8 @@ impl SnapshotTrigger {
         self.advance(index);
     }
 
-    /// Counts the entries from `index` on, as after an installed snapshot.
+    /// Records that a snapshot covers the log up to `index`, for example a snapshot received from
+    /// the leader. Only later entries count towards the next snapshot.
     pub(super) fn advance(&mut self, index: LogIndex) {
         self.last = self.last.max(index);
     }

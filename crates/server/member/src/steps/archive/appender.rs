@@ -19,12 +19,13 @@ use super::log::{Goal, Log};
 use crate::options::archive::ArchiveOptions;
 use crate::shared::archiving::{Archiving, Work};
 
-/// Limit for the empty entries that wait for an entry with data. Each election adds an empty entry.
+/// Empty entries, such as the entry that each election adds, are normally uploaded only together
+/// with a later entry that has data. If more than this many accumulate, they are uploaded anyway.
 const EMPTY_ENTRIES_MAX: usize = 10_000;
 
-/// The result of one step towards a goal.
+/// The result of one [`Appender::step`] towards archiving all entries up to a [`Goal`].
 pub(super) enum Appended {
-    /// Entries were only taken from the log.
+    /// Entries were read from the log into memory, but nothing was uploaded.
     Nothing,
     /// A segment was stored, whose entries have this size before compression.
     Segment { entry_bytes: u64 },
@@ -38,18 +39,21 @@ pub(super) struct Appender {
     archiving: Arc<Archiving>,
     options: ArchiveOptions,
     pub(super) history: HistoryId,
-    /// The end of the stored history, with its last entry's link. The link is 0 if no segment
-    /// contains that entry.
+    /// The index, time and revision up to which the store has this history. `link` is the hash of
+    /// the entry at that index, or 0 if no stored segment contains the entry.
     pub(super) end: Mark,
     link: u64,
-    /// The group of the last segment, and the number of segments in it.
+    /// Segments are stored in numbered directories, called *groups*. These fields are the number of
+    /// the last segment's directory, and how many segments that directory has.
     pub(super) group: u64,
     pub(super) group_len: usize,
-    /// The entries after `end` that wait for their segment.
+    /// The entries after `end` that have been read from the log, but not uploaded yet.
     entries: Vec<ArchivedEntry>,
-    /// The segment that the store may or may not have. A retry sends identical bytes.
+    /// The segment whose upload has begun but not succeeded. A failed upload may still have reached
+    /// the store, so a retry must send identical bytes.
     in_doubt: Option<(Object, SegmentId)>,
-    /// The stored marks that the next mark will replace.
+    /// The [`Mark`] objects that the store has for this history. They are deleted once a newer mark
+    /// is stored.
     marks: Vec<Mark>,
 }
 
@@ -90,7 +94,8 @@ impl Appender {
         }
     }
 
-    /// Goes back to the entry with this index and link, to rewrite everything after it.
+    /// Moves the end of the history back to the entry at `index`, whose hash is `link`, so that all
+    /// later entries are uploaded again. This repairs a gap in the store.
     pub(super) fn rewind(&mut self, index: LogIndex, link: u64) {
         assert!(index < self.end.index && self.in_doubt.is_none(), "rewinds between rounds");
 
@@ -123,11 +128,14 @@ impl Appender {
         }
     }
 
-    /// Returns how many of the waiting entries make the next segment, if any do.
+    /// Returns how many of `entries` go into the next segment, or `None` if no segment can be made
+    /// yet.
     fn segment_len(&self) -> Option<usize> {
-        // A later writer recognizes its own log by the last entry of a segment. An empty entry can
-        // be equal in two different logs, but an entry with data has a unique request ID. So
-        // trailing empty entries wait for the next segment, unless there are too many.
+        // A member that later takes over the archive compares the last archived entry with its own
+        // log, to find out whether it may append. An empty entry can be equal in two unrelated
+        // logs, but an entry with data has a unique request ID. So a segment ends at an entry with
+        // data, and trailing empty entries are left for the next segment, unless there are too
+        // many.
         if let Some(last) = self.entries.iter().rposition(|entry| !entry.data.is_empty()) {
             return Some(last + 1);
         }
@@ -146,8 +154,9 @@ impl Appender {
         let index = LogIndex(self.end.index.0 + count as u64);
         let (seen, revision) = log.times(first..=index);
 
-        // The time in a segment's name promises that all writes acknowledged before it are
-        // archived. That holds for the goal's time only once the segment reaches the goal.
+        // A segment's name contains a time, and promises that all writes acknowledged before that
+        // time are archived. The goal's time may be used only when all entries up to the goal have
+        // been read from the log. Until then, the segment repeats the previous time.
         let end = if self.taken() == goal.index {
             let until_ms = goal.confirmed.map_or(self.end.until_ms, |time| time.unix_ms);
             Mark { index, until_ms, revision: goal.revision }
@@ -155,7 +164,7 @@ impl Appender {
             Mark { index, revision: revision.unwrap_or(self.end.revision), ..self.end }
         };
 
-        // A full group is closed, and this segment begins the next group.
+        // If the current directory of segments (*group*) is full, start the next directory.
         let group = self.group + u64::from(self.group_len >= self.options.pace.group_segments);
         let id = SegmentId { first, end, link: self.entries[count - 1].link(index), group };
         let segment =
@@ -168,7 +177,8 @@ impl Appender {
         assert_eq!(id.first, self.end.index.next(), "segments are consecutive");
         self.put(&object.name, object.content, id.end)?;
 
-        // Nothing changes until the store has the segment, so a failed put can be retried.
+        // The entries are removed from memory only after the upload has succeeded, so that a failed
+        // upload can be retried.
         let count = self.segment_len().expect("its entries wait until it is stored");
         let bytes: usize = self.entries.drain(..count).map(|entry| entry.data.len()).sum();
         self.group_len = if id.group == self.group { self.group_len + 1 } else { 1 };
@@ -178,8 +188,9 @@ impl Appender {
         Ok(Appended::Segment { entry_bytes: bytes as u64 })
     }
 
-    /// Stores a mark with the goal's time, unless that time is already recorded, and deletes the
-    /// earlier marks.
+    /// Stores a [`Mark`], an empty object whose name says that the history is complete up to the
+    /// goal's time, and deletes the earlier marks. Does nothing if the last segment or mark already
+    /// has that time in its name.
     fn store_mark(&mut self, goal: &Goal) -> Result<(), StoreError> {
         // Without a quorum, this member cannot promise that the archive is complete up to any time.
         let Some(time) = goal.confirmed else { return Ok(()) };
@@ -192,7 +203,8 @@ impl Appender {
 
         let old =
             std::mem::replace(&mut self.marks, vec![mark]).into_iter().filter(|it| *it != mark);
-        // A store may forbid deletes. Retention then reports that, and old marks do no harm.
+        // A store may forbid deletes. The error is ignored here: old marks do no harm, and the
+        // deletion of expired objects (`--archive-retention`) reports the same problem.
         drop(self.options.store.delete(&old.map(|it| self.history.mark(&it)).collect::<Vec<_>>()));
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! Remembers across restarts which history has this member's log.
+//! Remembers across restarts to which history this member's log was last archived. A history is an
+//! unbroken stretch of one log in the archive.
 //!
 //! Owns:       the file `archive-history.tmp` in the WAL's directory. Restores do not copy it.
 //! Invariants: losing the file is harmless, with one exception: if the log has also lost entries
@@ -11,7 +12,8 @@ use disk::OpenMode;
 
 use crate::options::Options;
 
-/// Go's etcd warns about unknown files in that directory, unless their names end in `.tmp`.
+/// The file's name. Go's etcd warns about unknown files in the WAL directory, unless their names
+/// end in `.tmp`.
 const NAME: &str = "archive-history.tmp";
 /// The name of the history is padded with spaces to this length.
 const FILE_BYTES: usize = 64;

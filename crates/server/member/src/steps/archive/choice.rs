@@ -18,21 +18,22 @@ use crate::clock::millis;
 use crate::options::archive::{ArchiveOptions, ArchivePace};
 use crate::steps::handles::ArchiveHandles;
 
-/// How many of the cluster's newest histories are looked at.
+/// At most this many histories are listed in detail and compared with this member's log.
 const CANDIDATES_MAX: usize = 32;
-/// How many overlapping segments of a history are compared with the log.
+/// If two members have archived the same indexes in one history, their segments overlap. At most
+/// this many of those segments are compared with this member's log.
 const OVERLAPS_MAX: usize = 8;
 const NEEDS_RECIPIENT: &str = "the archive is encrypted, but this member has no --archive-recipient; \
     set it, or use another --archive-url for an archive without encryption";
 
-/// A history as found in the store.
+/// A history in the store that this member might continue, or that its log might descend from.
 pub(super) struct Candidate {
     id: HistoryId,
     tail: Tail,
     labels: Labels,
 }
 
-/// The history to write.
+/// The history to which this member has decided to append. It may exist already, or be new.
 pub(super) struct Choice {
     pub(super) id: HistoryId,
     /// The stored part of the history, which ends at `end`.
@@ -43,20 +44,27 @@ pub(super) struct Choice {
     pub(super) new_labels: Vec<Label>,
 }
 
-/// What this process knows about the histories of its log.
+/// Decides to which history in the archive this member appends its entries. It also remembers which
+/// histories are known to contain this member's log.
 pub(super) struct Chooser {
     shared: ArchiveHandles,
     options: ArchiveOptions,
     cluster: ClusterId,
     /// The history that this process last wrote, with its labels. `bookmark` is the last history
-    /// that this member wrote or saw a peer write, and survives a restart. Both tell that a history
-    /// has this log even after the log has purged the entries that could prove it.
+    /// that this member wrote or saw a peer write, and survives a restart.
+    ///
+    /// Normally, a member recognises a history by finding the history's last entry in its own log.
+    /// Once the log has purged that entry, only these two fields show that the history and the log
+    /// belong together.
     pub(super) own: Option<(HistoryId, Labels)>,
     bookmark: Option<HistoryId>,
-    /// The index of an entry that the log has lost. No history that lacks it can be continued.
+    /// The index of an entry that could no longer be read from the log when it was to be archived;
+    /// 0 if that has not happened. A history that ends before this index cannot be continued,
+    /// because it would have a gap.
     pub(super) lost_index: LogIndex,
-    /// After `--force-new-cluster`: an index at or after the first entry that this process
-    /// appended.
+    /// Set only with `--force-new-cluster`: the applied index when this process first chose a
+    /// history. It is at or after the first entry that this process appended. New histories record
+    /// it in a `Recovered` label, which tells them apart from the old cluster's histories.
     forced_at: Option<LogIndex>,
     random: u32,
 }
@@ -65,7 +73,8 @@ impl Chooser {
     pub(super) fn new(shared: &ArchiveHandles, options: &ArchiveOptions) -> Self {
         let cluster = shared.state.read().machine.settings().cluster_id;
 
-        // After `--force-new-cluster`, the bookmarked history belongs to the old cluster.
+        // After `--force-new-cluster`, the history named in the bookmark file belongs to the
+        // old cluster, so the file is ignored.
         let stored = bookmark::read(&shared.options);
         let bookmark = if shared.options.force_new_cluster { None } else { stored };
         Self {
@@ -80,7 +89,8 @@ impl Chooser {
         }
     }
 
-    /// Notes that a history has this member's log.
+    /// Records, in memory and on disk, that `history` was archived from the same log as this member
+    /// has.
     pub(super) fn remember(&mut self, history: HistoryId) {
         if self.bookmark.replace(history) != Some(history)
             && let Err(error) = bookmark::write(&self.shared.options, history)
@@ -102,8 +112,12 @@ impl Chooser {
         ids.into_iter().rev().take(CANDIDATES_MAX).map(list).collect()
     }
 
-    /// Chooses a history. The candidates must have been listed before the goal was confirmed.
-    /// Otherwise a history of this log could end after the goal, and would be taken for foreign.
+    /// Decides whether to continue one of the candidates or to begin a new history.
+    ///
+    /// The caller must list the candidates first, and then make the linearizable read that confirms
+    /// `goal`. In the opposite order, another member could archive newer entries in between. This
+    /// cluster's own history would then end after `goal`, and would be mistaken for the history of
+    /// another log.
     pub(super) fn choose(
         &mut self,
         candidates: &[Candidate],
@@ -122,8 +136,9 @@ impl Chooser {
             .filter(|(_, owner)| *owner == Owner::Ours)
             .map(|(candidate, _)| *candidate);
 
-        // A cluster at other addresses may be a copy, such as a restore drill. It must not continue
-        // the history of the original.
+        // Suppose that an operator starts a copy of the cluster on other machines, as a drill. The
+        // copy has the same log, but must not append to the original's history. So a history is
+        // continued only if it was written at the addresses of the current members.
         let addresses = self.addresses();
         let elsewhere = candidates.iter().filter(|it| !self.is_here(it, &addresses, candidates));
         let elsewhere: Vec<HistoryId> = elsewhere.map(|candidate| candidate.id).collect();
@@ -155,10 +170,11 @@ impl Chooser {
         }
         for (id, end) in self.relatives(&owners) {
             if elsewhere.contains(&id) {
-                // This cluster may be a copy, and the original may still be running. A `Follows`
-                // label would hide the original's history from restores, and would let this
-                // member's retention delete it. So a new history only records where its data came
-                // from.
+                // The history has the same log, but was written at other addresses. So this cluster
+                // may be a copy, and the original may still be running. A `Follows` label would
+                // declare this cluster the successor: restores would skip the original's history,
+                // and this member would delete it after `--archive-retention`. Instead, a new
+                // history gets a `Recovered` label, which only records where its data came from.
                 let is_new_history = choice.tail.last.is_none();
                 if is_new_history {
                     choice.add(Label::Recovered(self.cluster, end));
@@ -169,9 +185,10 @@ impl Chooser {
             {
                 choice.add(Label::Follows(id, goal.index));
 
-                // `etcdutl archive choose` records the operator's choice as a label. Retention will
-                // eventually delete the followed history, so its successor gets a copy of the
-                // label.
+                // If several histories compete, the operator picks one with
+                // `etcdutl archive choose`, which records the decision in labels. The older history
+                // will be deleted with its labels after `--archive-retention`. To preserve the
+                // decision, the history that follows it gets a copy of the label.
                 let followed = candidates.iter().find(|it| it.id == id);
                 if let Some((_, label)) = followed.and_then(|it| it.labels.last_choice())
                     && furthest.is_none_or(|it| it.id == id)
@@ -182,7 +199,9 @@ impl Chooser {
             }
         }
 
-        // Readers of the archive assume the default interval, so only a longer one needs a label.
+        // An idle cluster uploads a periodic sign of life (a *mark*). To tell whether a cluster is
+        // still running, a restore must know how long to wait for the next mark. It assumes the
+        // default interval, so only a longer interval needs a label.
         let interval = self.options.pace.idle_interval();
         if interval > ArchivePace::default().idle_interval() {
             choice.add(Label::Interval(millis(interval)));
@@ -229,10 +248,11 @@ impl Chooser {
                 || self.own.as_ref().is_some_and(|(own, _)| *own == candidate.id);
         }
 
-        // A history from etch 0.4 has no address labels. It counts as written here, unless the
-        // cluster is known to have moved. On the first start at a new address, a single member
-        // knows that from its changed peer URLs. On later starts, only the `Recovered` label of the
-        // history that began at the new address shows the move.
+        // etch 0.4 recorded no addresses. Its histories count as written at the current addresses,
+        // unless the cluster is known to have moved. A cluster of one member can know this in two
+        // ways. On its first start at a new address, its peer URLs differ from those of the
+        // previous start. It then begins a new history with a `Recovered` label, and on later
+        // starts, that label shows the move.
         let moved = Label::Recovered(self.cluster, candidate.tail.index());
         let is_alone = self.shared.state.read().machine.membership().members.len() == 1;
         let has_moved = (self.options.has_moved && is_alone)
@@ -241,8 +261,10 @@ impl Chooser {
     }
 
     fn owner_of(&self, candidate: &Candidate, log: &mut Log, goal: &Goal) -> Owner {
-        // After `--force-new-cluster`, the old cluster may still be writing its history under the
-        // same cluster ID. The histories that this process begins have the label `Recovered`.
+        // After `--force-new-cluster`, the old cluster may still be running, and writing its
+        // history under the same cluster ID. The new cluster's histories have a `Recovered` label
+        // with the index `forced_at`, so a history without that label is taken for the old
+        // cluster's.
         let is_of_old_cluster = self.forced_at.is_some_and(|index| {
             !candidate.labels.0.contains(&Label::Recovered(self.cluster, index))
         });
@@ -253,8 +275,9 @@ impl Chooser {
         }
 
         // A copy of a data directory starts with the same log, so the copy and the original may
-        // both have appended to this history. Their segments then overlap. If any of these segments
-        // differs from this log, the history is not ours alone, and must not be continued.
+        // both have appended to this history. The history then has several segments for the same
+        // indexes. If any of them differs from this member's log, the history mixes two logs, and
+        // must not be continued.
         let mut overlapping = candidate.tail.overlapping.iter().rev().take(OVERLAPS_MAX);
         if overlapping.any(|segment| log.owner_of(segment, goal) == Owner::Foreign) {
             return Owner::Foreign;
@@ -263,9 +286,13 @@ impl Chooser {
         candidate.tail.last.map_or(Owner::Unknown, |last| log.owner_of(&last, goal))
     }
 
-    /// Whether the same snapshot was restored before with the same flags, so that another log has
-    /// this cluster's ID and origin. A volume that was rolled back also finds such a foreign
-    /// history, but unlike a fresh restore, it has a bookmark.
+    /// Whether this cluster was restored from a snapshot that had already been restored earlier,
+    /// with the same flags. The archive then has a history with this cluster's ID and origin, but
+    /// from a different log.
+    ///
+    /// A member whose volume was rolled back to an older state finds the same in the archive. But
+    /// that member still remembers a history (`bookmark`), whereas a freshly restored member
+    /// remembers none.
     fn is_restored_again(&self, owners: &[(&Candidate, Owner)]) -> bool {
         let Some(origin) = self.origin().as_ref().map(Origin::label) else { return false };
         let is_earlier_restore = |(candidate, owner): &(&Candidate, Owner)| {
@@ -276,8 +303,9 @@ impl Chooser {
         self.known().next().is_none() && owners.iter().any(is_earlier_restore)
     }
 
-    /// Returns the histories of this log, each with the index at which it ends. That index is 0 for
-    /// a history that is missing from the store.
+    /// Returns the histories that were archived from the same log as this member has, each with the
+    /// index at which it ends. The index is 0 for a history that this member remembers, but that is
+    /// missing from the store.
     fn relatives(&self, owners: &[(&Candidate, Owner)]) -> Vec<(HistoryId, LogIndex)> {
         let listed = owners.iter().filter(|(it, owner)| match owner {
             Owner::Ours => true,
@@ -285,7 +313,8 @@ impl Chooser {
             Owner::Foreign => false,
         });
 
-        // A missing history may reappear when its file system is mounted again.
+        // The store may be a directory whose file system is unmounted at the moment. A missing
+        // history can then reappear later, so it is included.
         let vanished = self.known().filter(|id| owners.iter().all(|(it, _)| it.id != *id));
 
         listed
@@ -321,8 +350,9 @@ impl Chooser {
         };
 
         match &self.own {
-            // Restore missing labels: they may have been written to a directory that a mount now
-            // hides.
+            // This process has written the history before, so store any of its labels that are
+            // missing. If the archive's file system was unmounted for a while, they may have gone
+            // into the directory under the mount point, where the mount hides them again.
             Some((own, labels)) if own == id => {
                 labels.0.iter().for_each(|label| choice.add(*label))
             }
@@ -330,8 +360,9 @@ impl Chooser {
         }
 
         if choice.labels.keys().is_none() {
-            // etch 0.3 did not record its encryption keys, so only a new base is known to be
-            // decryptable.
+            // etch 0.3 did not record to which keys it encrypted, so the existing copies of the
+            // database (*bases*) may need other keys than the current ones. With encryption, the
+            // label therefore vouches for the current keys only from the current index on.
             let from = if self.options.sealer.encrypts() { goal.index } else { LogIndex(0) };
             choice.add(Label::Keys(self.options.sealer.fingerprint(), from));
         }
@@ -348,8 +379,10 @@ impl Chooser {
         };
         tracing::info!(history = %id, index = goal.index.0, "beginning a new history in the archive");
 
-        // Another member can continue a history only by comparing its last segment with the log. So
-        // the history starts just before the newest request, and gets a segment right away.
+        // To continue this history later, a member must find the last entry of the history's last
+        // segment in its own log. If the history began at the current index, it would have no
+        // segment until the next write. So it begins just before the newest request that is already
+        // in the log, and that request becomes its first segment right away.
         let index = log.newest_request(goal).map_or(goal.index, |first| LogIndex(first.0 - 1));
 
         let forced = self.forced_at.map(|index| Label::Recovered(self.cluster, index));
@@ -380,7 +413,9 @@ impl Candidate {
 }
 
 impl Choice {
-    /// Returns the newest history in the store that has this log: the chosen one, unless it is new.
+    /// Returns the newest history that already has entries of this member's log in the store. This
+    /// is the chosen history itself or, if the chosen history is new, the newest history that it
+    /// follows.
     pub(super) fn continued(&self) -> Option<HistoryId> {
         match self.tail.last {
             Some(_) => Some(self.id),
@@ -395,8 +430,9 @@ impl Choice {
         }
     }
 
-    /// Whether a history that ends at this index belongs to the cluster before
-    /// `--force-new-cluster`.
+    /// Whether another history, which ends at index `end`, was written by the old cluster from
+    /// which `--force-new-cluster` created this cluster. It was if it ends before the index in the
+    /// chosen history's `Recovered` label.
     fn was_forced_from(&self, end: LogIndex) -> bool {
         let is_later = |label: &Label| match *label {
             Label::Recovered(cluster, index) => {

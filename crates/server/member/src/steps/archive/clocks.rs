@@ -20,9 +20,10 @@ const TOLERANCE_MS: u64 = 1_000;
 pub(super) struct Clocks {
     polled_at: Option<Instant>,
     poll: Option<Round<PeerArchive>>,
-    /// The median of the members' wall clocks in Unix milliseconds, and when it was measured.
+    /// The median of the members' wall clocks in Unix milliseconds, which is taken as the true
+    /// time, and when it was measured.
     median: Option<(u64, Instant)>,
-    /// By how much this member's clock was behind the median at that instant.
+    /// By how much this member's clock was behind `median` when `median` was measured.
     behind_ms: i64,
     /// By how much each member of the last poll was behind the median.
     peers: BTreeMap<NodeId, i64>,
@@ -31,7 +32,8 @@ pub(super) struct Clocks {
 }
 
 impl Clocks {
-    /// Collects the responses, and asks again if that is due.
+    /// Asks the other members for their wall-clock times at intervals. Each call evaluates the
+    /// responses if all have arrived, and sends new queries if they are due.
     pub(super) fn poll(&mut self, shared: &ArchiveHandles, asker: &Asker, pace: &ArchivePace) {
         let now = shared.clock.now();
         if let Some(responses) = self.poll.as_mut().and_then(Round::take_responses) {
@@ -49,9 +51,9 @@ impl Clocks {
         }
 
         let is_due = self.polled_at.is_none_or(|at| at + pace.poll_interval <= now);
-        // Only peers whose release is known to archive are asked, and right after a start their
-        // releases may be unknown. So while fewer than two peers are asked, each call looks for
-        // more.
+        // A peer is asked only if it is known to have an archive configured, and right after a
+        // start this member may not know that yet. So while fewer than two peers are being asked,
+        // each call checks for further peers instead of waiting for the next interval.
         let has_few_peers = self.peers.len() < 2;
         if self.poll.is_none() && (is_due || has_few_peers) {
             let mut peers = shared.state.read().machine.membership().members.clone();
@@ -74,21 +76,24 @@ impl Clocks {
     }
 
     fn compare(&mut self, times: &[(NodeId, u64)], unix_ms: u64, now: Instant) {
-        // A peer read its clock at some moment between the request and now. So a time within that
-        // span counts as equal to this member's clock, and only the distance to the span as skew.
+        // A peer read its clock at some unknown moment between the query and now. If its time lies
+        // between this member's times at those two moments, the clocks count as equal. Otherwise
+        // the skew is the distance to the nearer of the two times.
         let asked_ms = unix_ms.saturating_sub(millis(now - self.polled_at.unwrap_or(now)));
         let ahead = |time: u64| time.wrapping_sub(time.clamp(asked_ms, unix_ms)).cast_signed();
 
         // Each vote says how far a member's clock is ahead of the local clock. This member votes 0.
         let mut votes = Vec::from_iter(times.iter().map(|(_, time)| ahead(*time)).chain([0]));
         if votes.len() % 2 == 0 && self.doubt_ms == 0 {
-            // An even number of clocks may split into two halves. If the previous poll had a clear
-            // result, its median, advanced by the elapsed time, casts the deciding vote.
+            // With an even number of clocks, half may show one time and half another, for example
+            // when one of three members is down. If the previous poll had a clear result, it breaks
+            // the tie: its median, plus the time elapsed since, counts as one more clock.
             votes.extend(self.behind_median(unix_ms, now));
         }
 
-        // An even number of votes has two medians. The median nearer to this member's clock is
-        // used, and the distance to the other is recorded as doubt.
+        // An even number of votes has two middle values, and either could be the true time. The
+        // value nearer to this member's clock is used as the median. `doubt_ms` records how far the
+        // other value is from it.
         votes.sort_unstable();
         let mut middle = [votes[(votes.len() - 1) / 2], votes[votes.len() / 2]];
         middle.sort_by_key(|it| it.unsigned_abs());
@@ -107,22 +112,27 @@ impl Clocks {
         Some(median_ms.saturating_add(millis(now - at)).wrapping_sub(unix_ms).cast_signed())
     }
 
-    /// Returns the record for an entry that is seen now, when the wall clock shows `unix_ms`.
+    /// Returns a record that the entries up to `index` were applied by the wall-clock time
+    /// `unix_ms`. The record includes the known errors of the members' clocks, so that a restore
+    /// can correct for them.
     pub(super) fn seen(&self, local: NodeId, index: LogIndex, unix_ms: u64, now: Instant) -> Seen {
-        // The median is advanced with the monotonic clock, which stops while the machine is
-        // suspended. After a suspension, a correct wall clock would seem to have jumped ahead. So
-        // this clock never counts as further ahead than the last poll has measured.
+        // Between polls, the true time is estimated as the last median plus the time elapsed on the
+        // monotonic clock. But the monotonic clock stops while the machine is suspended, so after a
+        // suspension, a correct wall clock would seem to be ahead. Therefore this member's wall
+        // clock never counts as further ahead than the last poll has measured.
         let behind_ms =
             self.behind_median(unix_ms, now).map(|it| significant(it.max(self.behind_ms.min(0))));
 
-        // A stamp names its member only by the low 16 bits of the ID.
+        // A log entry identifies the member that proposed it only by the low 16 bits of the
+        // member's ID, so the skews are recorded under those bits.
         let all =
             self.peers.iter().map(|(id, ms)| (*id, *ms)).chain(behind_ms.map(|ms| (local, ms)));
         let all = all.map(|(id, behind_ms)| Skew { member: id.0 & 0xffff, behind_ms });
         let is_unique =
             |skew: &Skew| all.clone().filter(|it| it.member == skew.member).count() == 1;
-        // If two members share those bits, their stamps cannot be told apart. Their skew is then
-        // recorded as 0, so that a restore warns about these stamps but does not correct them.
+        // If two members share their low 16 bits, a restore cannot tell whose clock produced the
+        // time in an entry. Their skew is then recorded as 0, so that a restore warns about the
+        // times of their entries but does not correct them.
         let skews = all.clone().filter(|it| it.behind_ms != 0);
         let skews = skews.map(|it| if is_unique(&it) { it } else { Skew { behind_ms: 0, ..it } });
 

@@ -1,4 +1,5 @@
-//! This member's log as the writer sees it: the applied entries, and when it first saw them.
+//! Gives the archive's writer access to this member's applied entries, and records by when they
+//! were applied.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -13,34 +14,39 @@ use super::clocks::Clocks;
 use crate::options::archive::ArchivePace;
 use crate::steps::handles::ArchiveHandles;
 
-/// How far a new history looks back for a request to begin with, in entries.
+/// A new history begins with the newest request in the log. This is how many entries are searched
+/// for that request, going back from the last applied entry.
 const LOOKBACK_ENTRIES: usize = 8;
 /// Maximum number of timestamps kept for entries not yet archived: one per second for a day. Later
 /// entries get the time at which they are archived.
 const SEEN_MAX: usize = 86_400;
 
-/// What a round must bring into the archive: everything that was applied at one moment.
+/// The point up to which the writer is to archive the log next: the last entry that was applied at
+/// a given moment.
 pub(super) struct Goal {
     pub(super) index: LogIndex,
     term: Term,
     pub(super) revision: u64,
-    /// Everything that was acknowledged before this time is included; `None` without a quorum.
+    /// Set if a linearizable read (or being the only member) has confirmed that the entries up to
+    /// `index` include every write acknowledged before this time. `None` if there was no such
+    /// confirmation, for example without a quorum.
     pub(super) confirmed: Option<Timestamp>,
 }
 
-/// One moment on both clocks.
+/// One moment, as shown by the wall clock and by the monotonic clock.
 #[derive(Clone, Copy)]
 pub(super) struct Timestamp {
     pub(super) unix_ms: u64,
     pub(super) instant: Instant,
 }
 
-/// Whose log a segment belongs to.
+/// Whether an archived segment of entries comes from the same log as this member has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Owner {
     Ours,
     Foreign,
-    /// This member no longer has the segment's last entry.
+    /// The comparison proves nothing: this member no longer has the segment's last entry, or that
+    /// entry is empty and so could be equal in unrelated logs.
     Unknown,
 }
 
@@ -67,7 +73,9 @@ impl Log {
         }
     }
 
-    /// Notes the time of the newest entries, about once a second while the store is unavailable.
+    /// Records that the newest entries have been applied by now, unless such a record was made
+    /// within the last second or so. This keeps the entries' times accurate while the store is
+    /// unavailable and they cannot be archived.
     pub(super) fn note_applied(&mut self) {
         if self.seen_at + self.pace.backoff <= self.shared.clock.now() {
             // Making a goal records the time in `seen`. The goal itself is not needed.
@@ -90,23 +98,25 @@ impl Log {
         Goal { index, term: machine.applied_term(), revision, confirmed }
     }
 
-    /// Returns when these entries were seen, and the last revision that is known among them.
-    /// Forgets the times of earlier entries.
+    /// Returns the records of when the entries in `indexes` were applied, and the revision of the
+    /// last record within that range. Discards the records of earlier entries.
     pub(super) fn times(&mut self, indexes: RangeInclusive<LogIndex>) -> (Vec<Seen>, Option<u64>) {
         let (first, last) = indexes.into_inner();
         self.seen.drain(..self.seen.partition_point(|(seen, _)| seen.index < first.0));
         let within = self.seen.partition_point(|(seen, _)| seen.index <= last.0);
 
-        // A sample says that all entries up to its index were applied by its time. So the last
-        // entries of the range are covered by the first sample after it, which is included.
+        // Each record says that all entries up to its index were applied by its time. The last
+        // entries of the range may be covered only by the first record after the range, so that
+        // record is included too.
         let mut times: Vec<Seen> =
             self.seen.iter().take(within + 1).map(|(seen, _)| seen.clone()).collect();
         if times.last().is_none_or(|seen| seen.index < last.0) {
             times.push(self.seen_now(last));
         }
 
-        // A new writer takes its first samples before it has compared its clock with the peers'
-        // clocks. Such samples keep their time, and get the skews that are known now.
+        // A member that has just become the writer makes its first records before it has compared
+        // its clock with the peers' clocks. Those records keep their time, and get the clock errors
+        // that have been measured since.
         for seen in times.iter_mut().filter(|seen| seen.behind_ms.is_none()) {
             *seen = Seen { unix_ms: seen.unix_ms, ..self.seen_now(LogIndex(seen.index)) };
         }
@@ -114,7 +124,8 @@ impl Log {
         (times, self.seen.range(..within).next_back().map(|(_, revision)| *revision))
     }
 
-    /// Takes entries from `first` on, up to the goal or until they fill an object.
+    /// Returns the entries from `first` up to the goal, or fewer if they reach the size limit for
+    /// one object in the store.
     pub(super) fn take(&mut self, first: LogIndex, goal: &Goal) -> Result<Vec<Entry>, WalError> {
         assert!(first <= goal.index, "entry {first} is after the goal {}", goal.index);
 
@@ -124,13 +135,16 @@ impl Log {
         queued.or_else(|last| self.read(first..=last, goal))
     }
 
-    /// Compares a segment with this log. The segment must have been listed before the goal was
-    /// confirmed, so that a segment of this cluster cannot be ahead of the goal.
+    /// Finds out whether a segment comes from this member's log, by comparing the segment's last
+    /// entry with the log. The caller must have listed the segment before the linearizable read
+    /// that confirmed `goal`. Only then is a segment that ends after `goal` sure to come from
+    /// another log.
     pub(super) fn owner_of(&mut self, segment: &SegmentId, goal: &Goal) -> Owner {
         assert!(goal.confirmed.is_some(), "without a quorum, this log may be behind");
 
         let index = segment.end.index;
-        // A confirmed goal covers everything that this cluster had committed at the listing.
+        // This member has applied everything that its cluster had committed when the segment was
+        // listed. So a segment with later entries comes from another log.
         if index > goal.index {
             return Owner::Foreign;
         }
@@ -143,8 +157,9 @@ impl Log {
         }
     }
 
-    /// Returns the index of the newest request. The entries that bootstrap a cluster do not count,
-    /// because they are the same each time.
+    /// Returns the index of the newest request among the last few entries up to `goal`. Membership
+    /// changes do not count, because those that bootstrap a cluster are the same each time and so
+    /// cannot identify a log.
     pub(super) fn newest_request(&mut self, goal: &Goal) -> Option<LogIndex> {
         let indexes = (1..=goal.index.0).map(LogIndex).rev().take(LOOKBACK_ENTRIES);
         let mut entries = indexes.map_while(|index| self.entry(index, goal));
@@ -153,7 +168,8 @@ impl Log {
             .map(|it| LogIndex(it.index))
     }
 
-    /// Returns the link of an applied entry, if the log still has it.
+    /// Returns the hash ([`ArchivedEntry::link`]) of an applied entry, if the log still has the
+    /// entry.
     pub(super) fn link(&mut self, index: LogIndex) -> Option<u64> {
         let goal = self.goal(None);
         self.entry(index, &goal).map(|entry| ArchivedEntry::of(entry).link(index))

@@ -13,7 +13,8 @@ pub(super) struct Reporter {
     archiving: Arc<Archiving>,
     host: Arc<dyn Host>,
     chain: ChainReport,
-    /// How many bases the `Bases` step has reported since the start.
+    /// How many bases (copies of the database) the `Bases` step has uploaded since this process
+    /// started.
     pub(super) bases_written: u64,
 }
 
@@ -34,13 +35,15 @@ impl Reporter {
     pub(super) fn opened(&mut self, history: HistoryId, end: LogIndex) {
         self.appended(end, 0);
 
-        // A base belongs to one history, so it is kept only if the same history is opened again.
+        // A base (a copy of the database) belongs to one history. So the base found earlier stays
+        // in the report only if the writer continues the same history.
         let base = if self.chain.history == Some(history) { self.chain.base } else { None };
         self.publish(ChainReport { history: Some(history), base, ..ChainReport::default() });
     }
 
-    /// Reports that the store rejects the labels of the chosen history. Retention then works on
-    /// `continued`, the newest history of this log in the store.
+    /// Reports that the writer cannot start on its chosen history, because storing the history's
+    /// labels has failed. The store may be full. To make room, the `Bases` step then deletes
+    /// expired objects from `continued`, the newest history of this member's log in the store.
     pub(super) fn cannot_open(&mut self, continued: Option<HistoryId>) {
         self.publish(ChainReport { waits_for_room: continued, ..self.chain });
     }
@@ -69,8 +72,10 @@ impl Reporter {
 
     fn publish(&mut self, chain: ChainReport) {
         self.chain = chain;
-        // `Bases` reacts to this message by looking for rival histories. The status ignores that
-        // result unless it already names the same history, so the status is updated first.
+        // On receiving the message, `Bases` checks whether other histories would keep a restore
+        // from choosing this member's history, and writes the result to the status. The status
+        // ignores a result for any history but its current one, so the status must be updated
+        // first.
         self.archiving.note_chain(&chain, self.bases_written);
         self.host.send(Message::Bases(ToBases::Chain(chain)));
     }

@@ -18,7 +18,8 @@ use crate::steps::handles::ArchiveHandles;
 #[derive(Default)]
 pub(super) struct Role {
     pub(super) is_writer: bool,
-    /// The history that another member was writing at the last poll, until it is taken.
+    /// The history (archived stretch of the log) that another member reported writing at the last
+    /// poll. The `Archive` step takes the value and remembers it, in case this member takes over.
     pub(super) seen_history: Option<HistoryId>,
     leader: Option<NodeId>,
     /// Whether a follower must write in place of the leader, because the leader has no archive or
@@ -29,7 +30,9 @@ pub(super) struct Role {
 }
 
 impl Role {
-    /// Returns when to decide again, unless the leader changes or a response arrives.
+    /// Updates `is_writer`, and polls the members that take precedence as writers: the leader and
+    /// the members with lower IDs. Returns when to call again. The caller must also call when the
+    /// leader changes or a response arrives.
     pub(super) fn decide(
         &mut self,
         shared: &ArchiveHandles,
@@ -37,17 +40,19 @@ impl Role {
         pace: &ArchivePace,
     ) -> Instant {
         let now = shared.clock.now();
-        // Without a leader, the last writer still saves what it has applied.
+        // While there is no leader, nothing changes: the member that was writing continues to
+        // archive the entries that it has applied.
         let Some(leader) = shared.raft.view().leader else { return now + pace.poll_interval };
         let archives = |id| shared.releases.of(id).is_some_and(|release| release.archives());
 
-        // The leader ranks first, so it has nobody to ask.
+        // The leader takes precedence over all other members, so it writes without asking them.
         if leader == shared.local {
             *self = Self { is_writer: true, leader: Some(leader), ..Self::default() };
             return now + pace.poll_interval;
         }
 
-        // The last poll says nothing about a new leader. If that leader has an archive, it writes.
+        // The last poll says nothing about a new leader. If the new leader has an archive
+        // configured, assume that it writes, until the next poll shows otherwise.
         if self.leader.replace(leader) != Some(leader) {
             self.needs_deputy = !archives(leader);
             self.is_writer &= self.needs_deputy;
@@ -60,8 +65,9 @@ impl Role {
             self.evaluate(leader, &responses);
         }
 
-        // If the leader is the writer and dies, an election tells this member. If a follower writes
-        // in its place and dies, only a poll shows that, so polls are more frequent then.
+        // If the leader writes the archive and crashes, this member notices through the election.
+        // If a follower writes in the leader's place and crashes, only a poll reveals the crash. So
+        // polls are more frequent while a follower has to write.
         let interval = if self.needs_deputy { pace.backoff } else { pace.poll_interval };
         if let Some(polled_at) = self.polled_at
             && now < polled_at + interval
@@ -88,8 +94,9 @@ impl Role {
     }
 
     fn evaluate(&mut self, leader: NodeId, responses: &[(NodeId, Option<PeerArchive>)]) {
-        // A silent follower counts as unable to write. A silent leader still counts as able,
-        // because raft will replace it if it is really gone.
+        // A follower that has not responded counts as unable to write the archive. A leader that
+        // has not responded still counts as able, because raft will replace it if it is really
+        // gone.
         let able = responses.iter().filter(|(id, response)| match response {
             Some(status) => !status.is_failing,
             None => *id == leader,

@@ -42,11 +42,14 @@ pub(super) struct Writer {
 }
 
 enum State {
-    /// Must list the histories.
+    /// The writer must first list the histories in the store.
     Surveying,
-    /// Has listed them, and needs a confirmed goal to compare them with the log.
+    /// The histories are listed. To compare them with its log, the writer needs a [`Goal`] that a
+    /// quorum has confirmed after the listing.
     Choosing(Vec<Candidate>),
-    /// Stores the labels, so that no data is ever in a history without them.
+    /// The writer has chosen a history, and stores its labels: empty objects whose names state
+    /// facts such as the encryption keys. They come first, so that a history never has data without
+    /// them.
     Labelling(Box<Choice>),
     Appending(Box<Open>),
 }
@@ -55,14 +58,17 @@ enum State {
 struct Open {
     appender: Appender,
     chain: ChainState,
-    /// The lowest index of a usable base. Earlier bases may be encrypted to other keys.
+    /// Bases (copies of the database) before this index are not used, because they may be encrypted
+    /// to other keys than the current ones.
     base_index_min: LogIndex,
-    /// How many bases this member had written when the last scan began.
+    /// How many bases this member had written when it last began to scan the store for a usable
+    /// base and the entries after it. If it has written more since, it scans again.
     bases_written: u64,
-    /// For a new history: when to check whether another member has begun one at the same time.
+    /// Set only if this member began the history. Another member may have begun a second history at
+    /// the same time, so the writer lists the histories again at this time.
     survey_at: Option<Instant>,
-    /// Whether missing entries were already rewritten. If entries vanish twice in a row, a new base
-    /// is written instead.
+    /// Whether entries that had vanished from the store were already uploaded a second time. If the
+    /// next scan still finds entries missing, a new base is written instead.
     has_refilled: bool,
 }
 
@@ -72,13 +78,14 @@ enum ChainState {
         chain: Chain,
         check_at: Instant,
     },
-    /// The next round writes missing entries again, from the log.
+    /// Entries have vanished from the store. The next round uploads them again from the log.
     Refilling,
-    /// Waits for the `Bases` step.
+    /// The newest entry cannot be restored until the `Bases` step has uploaded a new base.
     NeedsBase,
 }
 
-/// What the round does after a step.
+/// Tells the caller how to go on with its *round*, the pass that archives the entries applied so
+/// far.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Then {
     Continue,
@@ -108,7 +115,8 @@ impl Writer {
         matches!(self.state, State::Appending(_))
     }
 
-    /// Forgets what the store has. The current round must end.
+    /// Discards what the writer knows about the store, so that it lists the histories again. The
+    /// caller must end the current round.
     pub(super) fn start_over(&mut self) -> Then {
         self.state = State::Surveying;
         Then::NewRound
@@ -118,13 +126,15 @@ impl Writer {
     pub(super) fn write(&mut self, goal: &Goal) -> Result<Then, StoreError> {
         let store = self.options.store.as_ref();
         match &mut self.state {
-            // Without a quorum this log may be behind, and its own history would look foreign.
+            // Without a quorum, this member's log may lag behind the archive. The cluster's own
+            // history would then seem to come from another log, so the choice must wait.
             State::Surveying | State::Choosing(_) if goal.confirmed.is_none() => {
                 self.state = State::Surveying;
                 return Ok(Then::Rest);
             }
-            // The histories must be listed before the goal is confirmed, so that no segment of this
-            // cluster is ahead of the goal. The choice therefore needs a new round.
+            // The choice assumes that this member has applied every entry that its cluster had
+            // archived at the time of the listing. Only a linearizable read after the listing
+            // guarantees this. Each round begins with such a read, so start a new round.
             State::Surveying => {
                 self.state = State::Choosing(self.chooser.survey(store)?);
                 return Ok(Then::NewRound);
@@ -158,7 +168,8 @@ impl Writer {
                     open.claim_safe(&self.shared, goal);
                     return Ok(Then::Rest);
                 }
-                // The history would have a gap, so the next survey must not continue it.
+                // The log no longer has the next entry, so continuing this history would leave a
+                // gap. `lost_index` keeps the writer from choosing the history again.
                 Appended::Lost(index) => {
                     self.chooser.lost_index = index;
                     return Ok(self.start_over());
@@ -179,7 +190,9 @@ impl Writer {
         }
     }
 
-    /// Runs one step of checking the chain. Call it only between rounds, when no write is in doubt.
+    /// Runs one step of checking that the store has the *chain*: a copy of the database (a *base*)
+    /// and all entries after it. Call it only between rounds, when no failed upload awaits its
+    /// retry.
     pub(super) fn check(&mut self) -> Result<Then, StoreError> {
         let State::Appending(open) = &mut self.state else { unreachable!("no check is due") };
         let store = self.options.store.as_ref();
@@ -198,8 +211,9 @@ impl Writer {
         match &mut open.chain {
             ChainState::Scanning(scan) => match scan.step(store)? {
                 Scanned::Pending => {}
-                // The status reports a restorable index only after a round with an intact chain,
-                // so the next round starts at once.
+                // The status reports an index as restorable only at the end of a round, and only if
+                // the chain is known to be intact by then. Start the next round at once, so that
+                // the report is not delayed.
                 Scanned::Intact(chain) => {
                     self.reporter.intact(chain.base);
                     open.chain = ChainState::Intact { chain, check_at: next_check };
@@ -217,16 +231,19 @@ impl Writer {
                 Ok(group_len) => {
                     *check_at = next_check;
 
-                    // The group has more segments than this member has written.
+                    // If the current directory of segments has more segments than this member knows
+                    // of, another member is writing to the same history.
                     let has_other_writer = group_len > open.appender.group_len;
-                    // Without a segment, a survey would not recognise this history.
+                    // When the writer lists the histories again, it recognises its own history by
+                    // the last segment. So the listing must wait until there is a segment.
                     let is_survey_due = group_len > 0 && open.survey_at.is_some_and(|at| at <= now);
                     if has_other_writer || is_survey_due {
                         return Ok(self.start_over());
                     }
                 }
-                // Part of the chain has vanished. The whole store may have been replaced, so the
-                // writer begins again with a survey. The scan after it repairs the break.
+                // The base or some entries have vanished from the store. The whole store may have
+                // been replaced, so the writer lists the histories and chooses again. It then scans
+                // the chosen history, and repairs what is missing.
                 Err(why) => {
                     self.reporter.broken(why);
                     return Ok(self.start_over());
@@ -267,8 +284,9 @@ impl Open {
         shared.archiving.note_safe(self.appender.end, time.instant);
     }
 
-    /// Starts to write missing entries again from the log. Unlike a new base, this leaves no gap in
-    /// the history. Returns whether that is possible.
+    /// If entries have vanished from the store, tries to upload them again from the log. A new base
+    /// would also make the newest state restorable, but not the states within the gap. Returns
+    /// whether the upload is possible and has been scheduled.
     fn refill(&mut self, log: &mut Log, why: &Break) -> bool {
         let Break::Missing(index) = why else { return false };
         // If rewritten entries vanish again, a new base is written instead.
@@ -276,7 +294,8 @@ impl Open {
             return false;
         }
 
-        // The next segment must link to the entry before the gap, so the log must have that entry.
+        // Each segment contains the hash of the entry that precedes it. So the log must still have
+        // the entry before the gap.
         let before = LogIndex(index.0 - 1);
         let Some(link) = log.link(before) else { return false };
 
@@ -289,8 +308,9 @@ impl Open {
     fn ask_for_base(&mut self, reporter: &mut Reporter, why: Break) {
         self.chain = ChainState::NeedsBase;
 
-        // A missing base is not a break if the history is new, or if its encryption keys were only
-        // just recorded.
+        // Two kinds of history are expected to have no usable base at first: a new history, and an
+        // encrypted history from etch 0.3, whose old bases have unknown keys. For them, the lack of
+        // a base is not reported as a failure.
         let is_first = self.survey_at.is_some() || self.base_index_min > LogIndex(0);
         let is_expected = why == Break::NoBase && is_first && !reporter.has_base();
         if !is_expected {

@@ -1,4 +1,4 @@
-//! Applies the retention at intervals.
+//! Periodically deletes the archive's objects that are older than `--archive-retention`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,8 @@ use crate::shared::archiving::ChainReport;
 pub(super) struct Expiry {
     clock: Arc<dyn Clock>,
     stopwatch: Stopwatch,
-    /// The retention of the current history, and when it is due.
+    /// The state of the deletion of expired objects for the current history, and when to run it
+    /// next.
     current: Option<(Retention, Instant)>,
 }
 
@@ -22,8 +23,8 @@ impl Expiry {
         Self { clock: Arc::clone(clock), stopwatch, current: None }
     }
 
-    /// Deletes what is due. Returns when to call again; `None` if there is no history or no
-    /// retention.
+    /// Deletes expired objects, if it is time to look for them. Returns when to call again; `None`
+    /// if this member has no history to work on, or if the archive keeps everything.
     pub(super) fn run(
         &mut self,
         chain: &ChainReport,

@@ -8,9 +8,12 @@ use archive::{HistoryId, StoreError};
 use crate::options::archive::ArchiveOptions;
 use crate::shared::archiving::{Archiving, Work};
 
-/// The schedule of the check for rival histories. Each check lists the histories. Comparing them
-/// takes several requests per history, so it runs at every check only for a while after a change,
-/// and otherwise once per `lag_max`.
+/// Periodically checks for *rivals*: other histories in the store that would keep a restore from
+/// choosing this member's history.
+///
+/// Listing the histories is cheap, and every check does it. Comparing them takes several requests
+/// per history. So every check compares them only for one `lag_max` (by default a minute) after
+/// `changed_at`. After that, they are compared once per `lag_max`.
 pub(super) struct RivalCheck {
     own: HistoryId,
     pub(super) due: Instant,
@@ -26,7 +29,7 @@ impl RivalCheck {
         Self { own, due: now, listed: Vec::new(), changed_at: now, compared_at: now }
     }
 
-    /// Updates the status, if that is due.
+    /// If a check is due, looks for rival histories and records the result in the archive's status.
     pub(super) fn run(&mut self, archiving: &Archiving, options: &ArchiveOptions, now: Instant) {
         if self.due <= now {
             let error = self.compare(archiving, options, now).err();

@@ -13,14 +13,16 @@ use crate::message::Captured;
 use crate::options::archive::ArchiveOptions;
 use crate::steps::handles::BasesHandles;
 
-/// A base is abandoned after this many failures in a row, so that its view is released.
+/// An upload holds a read view, which keeps the database from reusing pages. So the upload is
+/// abandoned after this many failures in a row.
 const FAILURES_MAX: u32 = 3;
 /// The database cannot reuse the pages of the view, so its file grows during an upload. A base is
 /// abandoned once the file has grown by its size divided by this number.
 const GROWTH_DIVISOR: u64 = 2;
 /// A small file may grow by this many bytes in any case.
 const GROWTH_MIN_BYTES: u64 = 256 << 20;
-/// Per-row overhead, excluding the key and value.
+/// Bytes counted for each row in addition to its key and value, when filling an object up to its
+/// size limit.
 const ROW_BYTES: usize = 128;
 
 /// What an upload writes.
@@ -34,14 +36,16 @@ pub(super) struct Upload {
     content: Content,
     history: HistoryId,
     id: BaseId,
-    /// `digest` and `head` are `None` once their objects are built, or if this upload omits them.
+    /// `digest` is the hash of the rows read so far. `head` is the content of the object that marks
+    /// the base as complete. Each is `None` once its object is built, or if this upload omits it.
     digest: Option<Digest>,
     head: Option<Head>,
     view: Arc<dyn View>,
-    /// The position in `Bucket::ALL` and the key of the next row.
+    /// Where to continue reading: the index of the bucket in `Bucket::ALL`, and the key of the next
+    /// row.
     position: (usize, Vec<u8>),
     parts: u64,
-    /// The object that the store may or may not have.
+    /// The object whose upload has begun but not succeeded. A retry sends the same object again.
     in_doubt: Option<Object>,
     failures: u32,
     file_bytes_max: u64,
@@ -66,8 +70,9 @@ impl Upload {
             content,
             history,
             id: BaseId { index, revision, unix_ms: shared.clock.unix_ms(), writer: shared.local.0 },
-            // An unfinished compaction has deleted only some of its rows, so the same index could
-            // have different digests. No digest is written then.
+            // An unfinished compaction has deleted only some of its rows. Which rows remain depends
+            // on timing, so their hash (the digest) could not be reproduced for this index. No
+            // digest is written in that case.
             digest: (scheduled == finished).then(Digest::default),
             head: (content == Content::Base).then(|| Head {
                 term: frozen.term.0,
@@ -101,21 +106,24 @@ impl Upload {
         let Self { history, id, head, view, .. } = self;
         drop(view);
 
-        // `head` is `None` once an attempt was made to store it. The base may then be complete, and
-        // the writer may rely on it, so its parts must stay.
+        // The head is the object that makes a base complete, and `head` is `None` once an attempt
+        // was made to store it. Even a failed attempt may have reached the store. The `Archive`
+        // step may then rely on the base, so its parts must stay.
         if head.is_some() {
             // If this fails too, retention deletes the parts later.
             drop(archive::delete_unfinished_base(options.store.as_ref(), &history, id));
         }
     }
 
-    /// Writes the next object. Returns what was written once that is complete.
+    /// Uploads the next object. After the last object, returns the upload's ID and what it has
+    /// written; until then, `None`.
     pub(super) fn advance(
         &mut self,
         shared: &BasesHandles,
         options: &ArchiveOptions,
     ) -> Result<Option<(BaseId, Content)>, StoreError> {
-        // The attempt counts as failed until it has succeeded, which covers every early return.
+        // Count this attempt as a failure in advance, so that every early return with an error is
+        // counted. Success resets the count below.
         self.failures += 1;
 
         if shared.state.sizes().total_bytes > self.file_bytes_max {
@@ -127,7 +135,8 @@ impl Upload {
 
         // After a failed put, the same object is sent again.
         if self.in_doubt.is_none() {
-            // A failure here is final, because a second attempt would skip the rows already read.
+            // If reading or encoding the rows fails, the upload must not be retried: `position` may
+            // have advanced already, so a retry would leave out rows.
             self.in_doubt =
                 self.next_object(options).inspect_err(|_| self.failures = FAILURES_MAX)?;
         }
@@ -162,12 +171,15 @@ impl Upload {
             return options.sealer.head(name, self.parts, &head).map(Some);
         }
 
-        // The digest comes last, because `verify` takes it as proof that a base was once complete.
+        // The hash of the rows (the digest) comes last. If a history has a digest but no complete
+        // base, `etcdutl archive verify` concludes that a base was lost, so an unfinished upload
+        // must not leave a digest.
         let digest = self.digest.take();
         digest.map(|digest| options.sealer.digest(&self.history, self.id.index, digest)).transpose()
     }
 
-    /// Hashes the rows of one part, and returns them if they are to be stored.
+    /// Reads the next rows, up to the size limit for one object, and adds them to the digest.
+    /// Returns the rows, or an empty part if this upload stores only the digest.
     fn read_part(&mut self, options: &ArchiveOptions) -> Result<Part, StoreError> {
         let mut part = Part::default();
         let mut bytes = 0;

@@ -21,14 +21,15 @@ pub(super) struct AutoCompaction {
     origin: Instant,
     /// The earliest time for the next check.
     check_at: Instant,
-    /// When time alone can make a compaction due, relative to the origin.
+    /// When the schedule must be checked again even if the revision does not change, as the time
+    /// since `origin`. `None` if only a new revision can make a compaction due.
     wanted_at: Option<Duration>,
     proposed: Option<Proposed>,
 }
 
 struct Proposed {
     revision: Revision,
-    /// The time of the proposal, relative to the origin.
+    /// When the compaction was proposed, as the time since `AutoCompaction::origin`.
     at: Duration,
     pending: Pending,
 }
@@ -66,7 +67,8 @@ impl AutoCompaction {
                     );
                     self.schedule.compacted(*at);
                 }
-                // The next leader has the same schedule.
+                // This member has lost its leadership. Every member keeps the schedule, so the next
+                // leader will propose the compaction.
                 Err(EtcdError::NoLeader) => {}
                 Err(error) => {
                     tracing::warn!(revision = revision.0, %error, "failed to compact the history automatically");
@@ -104,7 +106,8 @@ impl AutoCompaction {
             (store.current_revision(), store.compacted_revision())
         };
 
-        // Followers keep the schedule too, so that a new leader can continue it.
+        // The schedule is updated before the check for leadership. Followers thus track the
+        // revisions too, and can continue the schedule if they are elected.
         let revision = self.schedule.due(at, current)?;
         if revision <= compacted || !shared.raft.view().is_leader {
             return None;

@@ -22,7 +22,8 @@ pub(super) struct AutoPromotion {
     /// The learners that had reached `committed` when the timer fired, and are not yet examined.
     caught_up: Vec<NodeId>,
     stage: Stage,
-    /// The learners whose missing connection has been logged.
+    /// The learners for which this leader has already logged that they lack a connection to a
+    /// voter.
     reported: Vec<NodeId>,
 }
 
@@ -31,11 +32,11 @@ enum Stage {
     Rest,
     /// The learners get an election timeout to reach `committed`.
     Pause,
-    /// The next learner in `caught_up` gets its turn.
+    /// Takes the next learner from `caught_up`, and sends the queries that decide on its promotion.
     Next,
-    /// Waits to hear whether this member is connected to the learner.
+    /// Waits for the local transport to report whether this member is connected to the learner.
     Asked(NodeId, Asked<bool>, Round<Presence>),
-    /// Waits for the learner and this member to report whom they reach.
+    /// Waits for the learner and this member to report to which members they are connected.
     Connected(NodeId, Round<Presence>),
     Proposed(NodeId, Pending),
 }
@@ -58,8 +59,9 @@ impl AutoPromotion {
         loop {
             self.stage = match &mut self.stage {
                 Stage::Rest if !leads_learners(shared) => return None,
-                // A learner has caught up if it reaches this commit index within an election
-                // timeout. Under load, it would never match the latest index.
+                // Under load, a learner would never match the leader's latest index. So note the
+                // current commit index: a learner counts as caught up if it reaches that index
+                // within an election timeout.
                 Stage::Rest => {
                     self.timer.restart(now);
                     self.committed = shared.raft.committed();
@@ -120,8 +122,9 @@ impl AutoPromotion {
             return false;
         }
 
-        // The learner's vote may raise the quorum. If the learner cannot reach the other voters,
-        // that vote would be missing once this leader fails.
+        // Promoting the learner may raise the number of votes needed for a quorum. If the learner
+        // is not connected to the other voters and this leader fails, they may be unable to elect a
+        // new leader without the learner's vote.
         let membership = shared.summary.membership();
         let unreached =
             membership.voters().find(|voter| own.reaches(voter.id) && !learner.reaches(voter.id));

@@ -17,8 +17,9 @@ const TICK: Duration = Duration::from_millis(500);
 /// Minimum interval between ticks when v2 nodes expire. Nodes that expire within one interval share
 /// a SYNC entry.
 const TICK_MIN: Duration = Duration::from_millis(50);
-/// Minimum interval between removing two batches of expired v2 nodes, which gives event streams
-/// time to read the events. After a large batch it is [`EXPIRE_PAUSE_PER_NODE`] for each node.
+/// Minimum interval between removing two batches of expired v2 nodes, which gives watchers time to
+/// read the events. After a large batch, the interval is longer: [`EXPIRE_PAUSE_PER_NODE`] times
+/// the number of nodes in the batch.
 const EXPIRE_PAUSE: Duration = Duration::from_millis(5);
 const EXPIRE_PAUSE_PER_NODE: Duration = Duration::from_micros(100);
 /// Timeout for another member to report its version.
@@ -31,12 +32,14 @@ pub(super) struct ClusterDuties {
     tick_at: Instant,
     led_term: Option<Term>,
     versions: Option<Round<String>>,
-    /// The entry that sets the cluster version or ends a downgrade.
+    /// The proposal in flight, if any, that sets the cluster version or ends a downgrade.
     version_entry: Option<Pending>,
-    /// The SYNC entry, which removes expired v2 nodes. There is one at a time, so that other writes
-    /// wait only briefly even if many nodes expire together.
+    /// The SYNC proposal in flight, if any. A SYNC entry removes a batch of expired v2 nodes. Only
+    /// one is proposed at a time, so that other writes wait only briefly even if many nodes expire
+    /// together.
     sync_entry: Option<Pending>,
-    /// Whether the last SYNC entry had a full batch, and so left expired nodes for the next entry.
+    /// Whether more nodes had expired than fit into the batch of the last SYNC entry, so that
+    /// another entry must follow.
     sync_is_full: bool,
     /// The Unix time in nanoseconds at which a tick has last looked for expired v2 nodes.
     swept_ns: i64,
@@ -131,8 +134,9 @@ impl ClusterDuties {
             .then_some(self.tick_at)
     }
 
-    /// Executes the actions that follow from an input. While `slot` holds a proposal, new ones are
-    /// skipped and become due again later.
+    /// Passes `input` to the schedule, and executes the resulting actions. `slot` selects the field
+    /// that tracks the proposal in flight. If the field is occupied, a new proposal is skipped; the
+    /// schedule asks for it again later.
     fn step(
         &mut self,
         input: Input,
@@ -164,8 +168,12 @@ impl ClusterDuties {
         Some(others.chain([Some(own)]).collect())
     }
 
-    /// Returns when the next v2 node expires. Returns `None` if that node had already expired at an
-    /// earlier tick, so that SYNC retries and further batches keep their normal pace.
+    /// Returns when the next v2 node expires, but at most one [`TICK`] from now, so that the caller
+    /// can tick early for it.
+    ///
+    /// Returns `None` if an earlier tick has already seen the node as expired. The node then awaits
+    /// the retry of a failed SYNC entry, or a later batch. Both have their own delays, which an
+    /// early tick would cut short.
     fn next_expiry(&self, shared: &DutiesHandles, now: Instant) -> Option<Instant> {
         let deadline_ns = shared.state.read().machine.v2().next_deadline()?;
         let left_ns = u64::try_from(deadline_ns.saturating_sub(shared.clock.unix_ns()));
@@ -173,7 +181,8 @@ impl ClusterDuties {
         (deadline_ns > self.swept_ns).then(|| now + left)
     }
 
-    /// Finds the time up to which the next SYNC entry removes nodes.
+    /// Builds the input from which the schedule decides whether to propose a SYNC entry. The input
+    /// includes the entry's time: the entry removes the v2 nodes that have expired by then.
     fn v2_clock(&mut self, shared: &DutiesHandles, now_ms: u64) -> Input {
         let now_ns = shared.clock.unix_ns();
         let batch_size = self.schedule.v2_batch_size();
@@ -181,7 +190,8 @@ impl ClusterDuties {
         let time = published.machine.v2().sync_time(now_ns, batch_size);
         let has_expired = published.machine.v2().next_deadline().is_some_and(|at| at <= now_ns);
 
-        // If more nodes have expired than fit into a batch, the entry gets an earlier time.
+        // A SYNC entry removes all nodes that have expired by its time. If more nodes have expired
+        // than fit into a batch, `sync_time` limits the entry by returning a time before now.
         self.sync_is_full = time.is_some_and(|time| time != now_ns);
         self.swept_ns = now_ns;
 
@@ -193,7 +203,7 @@ impl ClusterDuties {
 
 fn warn_of_failure(result: &Result<(), EtcdError>) {
     match result {
-        // The next leader has the same duties.
+        // After a loss of leadership or a shutdown, the next leader does the work instead.
         Ok(()) | Err(EtcdError::NotLeader | EtcdError::Stopped) => {}
         Err(error) => tracing::warn!(%error, "failed to propose a periodic task of the leader"),
     }

@@ -22,10 +22,12 @@ use crate::steps::FatalError;
 use crate::steps::asker::{Asked, Asker, Round};
 use crate::steps::handles::DutiesHandles;
 
-/// Stands for the whole cluster in an alarm, if no majority agrees.
+/// The member ID in a CORRUPT alarm if the hashes differ but no majority agrees, so that no single
+/// member can be blamed.
 const UNKNOWN: NodeId = NodeId(0);
 
-/// The three kinds of checks. They do not wait for each other.
+/// Runs the corruption checks, which compare the members' hashes: once at startup, periodically for
+/// all data, and periodically for recent compactions. The three kinds run independently.
 pub(super) struct HashChecks {
     /// The startup check, and the caller waiting for it to pass.
     initial: Option<(Comparison, oneshot::Sender<()>)>,
@@ -93,19 +95,22 @@ fn check_initial(shared: &DutiesHandles, result: Compared) -> Result<(), FatalEr
     )))
 }
 
-/// A check that the leader runs periodically. It raises an alarm for each suspect.
+/// A corruption check that the leader runs periodically. It raises a CORRUPT alarm for each member
+/// whose hash differs from the majority's.
 struct Repeated {
     subject: Subject,
     timer: Timer,
     check: Option<Comparison>,
-    /// The hashes that are compared next if a member lacks this one, the newest last.
+    /// This member's hashes of compactions that have not been compared yet, the newest last. If a
+    /// peer has no hash for one compaction, the check continues with the next older compaction.
     older: Vec<HashReply>,
     alarms: Vec<Pending>,
 }
 
 enum Subject {
     Everything,
-    /// The newest compaction that all members have hashed.
+    /// Compares the hashes that members computed during compactions, going back from the newest
+    /// compaction until all members have a hash.
     Compactions,
 }
 
@@ -133,8 +138,9 @@ impl Repeated {
             }
         }
 
-        // Only the leader begins a check, and only when the last check and its alarms have ended.
-        // `fires` restarts the timer on a follower too, so the returned time stays in the future.
+        // Only the leader begins a check, and only when the last check and its alarm proposals have
+        // ended. `fires` is called before those last conditions, because it restarts the timer.
+        // Otherwise a follower would return a time in the past, and be run again at once.
         if self.check.is_none()
             && self.timer.fires(shared.clock.now())
             && self.alarms.is_empty()
@@ -183,12 +189,14 @@ impl Repeated {
             self.alarms.push(proposer.propose(InternalRaftRequest { alarm, ..Default::default() }));
         }
 
-        // If a member had no comparable hash, the hash of an older compaction may still cover it.
+        // If a member had no comparable hash for this revision, it is still unchecked. It may have
+        // a hash for an older compaction, so the check continues unless it has found a mismatch.
         let is_complete = !suspects.is_empty() || hashes.known.len() == hashes.members;
         self.go_on(shared, is_complete);
     }
 
-    /// Compares the next hash, unless the result is final or no hash is left.
+    /// Starts to compare the hash of the next older compaction. If `is_complete` is set or no hash
+    /// is left, ends the check instead.
     fn go_on(&mut self, shared: &DutiesHandles, is_complete: bool) {
         match (self.older.pop(), &self.subject) {
             (Some(own), _) if !is_complete => self.check = Some(Comparison::of(own, shared)),
@@ -211,7 +219,7 @@ fn warn_of_failed_alarm(result: Result<(), EtcdError>) {
 /// The comparison of one hash of this member with those of the others.
 enum Comparison {
     Hashing(Asked<Result<HashReply, EtcdError>>),
-    /// The peers get time to apply the revision.
+    /// Waits briefly before asking the peers, so that they can apply the hashed revision first.
     Pause(HashReply, Instant),
     Asking(HashReply, Round<HashReply>),
 }
@@ -228,7 +236,8 @@ impl Comparison {
         if let Self::Pause(_, until) = self { Some(*until) } else { None }
     }
 
-    /// Returns the result if there is one. The comparison must be dropped then.
+    /// Advances the comparison, and returns its result once it has ended. Do not call this again
+    /// after it has returned a result.
     fn advance(&mut self, shared: &DutiesHandles, asker: &Asker) -> Option<Compared> {
         match self {
             Self::Hashing(asked) => match asked.poll() {
@@ -273,7 +282,9 @@ impl Hashes {
                 return None;
             }
 
-            // A healthy Go member may compute another hash from the same history (decision 0007).
+            // If no key exists at the hashed revision, a healthy member that runs Go's etcd may
+            // compute a different hash from the same history (decision 0007). A mismatch would then
+            // prove nothing.
             if theirs.may_be_ambiguous && own.may_be_ambiguous {
                 return None;
             }

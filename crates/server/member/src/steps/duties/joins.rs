@@ -15,8 +15,9 @@ use crate::steps::handles::DutiesHandles;
 
 pub(super) enum Joins {
     Idle,
-    /// Waits for a round of queries to the members and the applicant. Holds the membership from
-    /// before the round, because the round says nothing about members added later.
+    /// Waits for the servers at the URLs of all members and of the applicant (the member that asks
+    /// to join) to identify themselves. Holds the membership at the time of the queries, because a
+    /// member added later was not asked, and would wrongly look unreachable.
     Asking(Applicant, Membership, Round<Presence>),
     Proposed(NodeId, Pending),
 }
@@ -92,7 +93,9 @@ fn attempt(
             let context = json::conf_change_context(&learner, is_promote);
             Some(proposer.propose_change(term, ConfChangeType::AddLearnerNode, learner.id, context))
         }
-        // The decision rests on the number of voters, which may have changed during the round.
+        // Whether it is safe to add a voter depends on the number of voters. If the membership has
+        // changed since the queries were sent, the decision may be outdated, so nothing is
+        // proposed.
         Ok(Change::Add(_)) if *shared.summary.membership() != *membership => None,
         Ok(Change::Add(voter)) => {
             tracing::info!(name, member = %voter.id, "adding an empty member as a voter, because --max-learners is reached");
@@ -100,8 +103,10 @@ fn attempt(
             Some(proposer.propose_change(term, ConfChangeType::AddNode, voter.id, context))
         }
         Err(obstacle) => {
-            // Some obstacles end after a waiting time, such as a silent member that may only be
-            // restarting. The start of the wait is kept for the next attempt.
+            // Some obstacles block the applicant only for a limited time. For example, an
+            // unreachable member with the applicant's name may just be restarting, and is replaced
+            // only after a timeout. Keep the start of the wait, so that the next attempt knows how
+            // long it has lasted.
             let since = obstacle.is_timed().then_some(since);
             shared.applicants.report(identity.id, Some(obstacle.to_string()), since);
             None

@@ -15,8 +15,10 @@ use crate::host::Host;
 use crate::steps::asker::{Asker, Round};
 use crate::steps::handles::DutiesHandles;
 
-/// The required number of good checks doubles with each request, so that a member that cannot keep
-/// the leadership rarely disturbs the cluster. It is reset after leading for `CHECKS_MAX` checks.
+/// A follower asks for the leadership after it has been fit to lead in this many checks in a row.
+/// The number doubles with each request, up to `CHECKS_MAX`, so that a member that cannot keep the
+/// leadership rarely disturbs the cluster. It is reset once the member has led for `CHECKS_MAX`
+/// election timeouts.
 const CHECKS_MIN: u32 = 10;
 const CHECKS_MAX: u32 = 640;
 
@@ -24,9 +26,11 @@ pub(super) struct LeaderPriority {
     timer: Timer,
     round: Option<Round<Presence>>,
     leadership: (Term, Option<NodeId>),
-    /// The highest commit index at the previous check.
+    /// The higher of the leader's and this member's commit index at the previous check. To be fit
+    /// to lead, this member must have applied that index by the next check.
     committed: LogIndex,
-    /// Good checks in a row, without losing the leader.
+    /// On a follower: in how many checks in a row it was fit to lead. On the leader: for how many
+    /// election timeouts it has led. Reset when the term or the leader changes.
     checks: u32,
     required: u32,
 }
@@ -51,7 +55,8 @@ impl LeaderPriority {
         asker: &Asker,
         host: &dyn Host,
     ) -> Option<Instant> {
-        // Checks against one leader say nothing about the next leader.
+        // The checks so far compared this member with the previous leader, so they do not count for
+        // a new leader or term.
         let view = shared.raft.view();
         let leadership = (view.term, view.leader);
         if std::mem::replace(&mut self.leadership, leadership) != leadership {
@@ -99,8 +104,8 @@ impl LeaderPriority {
         };
 
         // This member keeps up if it has applied what was committed at the previous check. A leader
-        // that runs Go's etcd reports no commit index, so this member's own commit index counts
-        // too.
+        // that runs Go's etcd does not report its commit index, so the higher of the leader's and
+        // this member's own commit index is used.
         let committed = leader.committed.max(own.committed);
         let keeps_up = shared.state.applied() >= std::mem::replace(&mut self.committed, committed);
 
@@ -114,7 +119,8 @@ impl LeaderPriority {
             && !shared.state.read().machine.alarms().iter().any(|it| it.alarm() == AlarmType::Corrupt);
         self.checks = if is_good { self.checks + 1 } else { 0 };
 
-        // Members with an even higher priority get their chance first.
+        // If another voter has an even higher priority, wait twice as long, so that it can ask
+        // first.
         let is_outranked = voters
             .iter()
             .flat_map(|(_, presence)| presence)
@@ -135,7 +141,8 @@ impl LeaderPriority {
     }
 }
 
-/// Whether this member reaches a majority, and would cut off no member that the leader serves.
+/// Whether this member is connected to a majority of the voters, and to every member that the
+/// leader is connected to. Otherwise, making it the leader would cut off a member.
 fn is_well_connected(shared: &DutiesHandles, own: &Presence, leader: &Presence) -> bool {
     let membership = shared.summary.membership();
     let reached = membership.voters().filter(|voter| own.reaches(voter.id)).count();

@@ -29,17 +29,20 @@ pub(super) struct Proposer {
     shared: Arc<DutiesHandles>,
     host: Arc<dyn Host>,
     asker: Asker,
-    /// Each [`Pending`] holds a clone, so that they can be counted.
+    /// Each [`Pending`] holds a clone of this `Arc`, so its reference count shows whether any
+    /// proposals are pending.
     token: Arc<()>,
 }
 
-/// A proposal without an outcome. Dropping it ends the wait.
+/// A proposal whose outcome a duty is waiting for. Dropping the value stops the waiting, but does
+/// not withdraw the proposal.
 pub(super) struct Pending {
     shared: Arc<DutiesHandles>,
     id: RequestId,
     outcome: Asked<Outcome>,
     deadline: Instant,
-    /// Whether a timeout counts as a failed proposal, as it does for a client's proposal.
+    /// Whether a timeout is counted in the metric of failed proposals, as it is for a client's
+    /// proposal.
     is_counted: bool,
     _token: Arc<()>,
 }
@@ -132,14 +135,15 @@ impl Pending {
     }
 }
 
-/// Empties `slot` and returns the result if the proposal there has one.
+/// If the proposal in `slot` has a result, returns the result and empties `slot`.
 pub(super) fn take_result(slot: &mut Option<Pending>) -> Option<Result<(), EtcdError>> {
     let result = slot.as_mut()?.result()?;
     *slot = None;
     Some(result)
 }
 
-/// Encodes an entry about a member or about the cluster version. It needs no permission.
+/// Encodes an entry about a member or about the cluster version, with the given request ID. The
+/// entry names no user, because applying it requires no permission.
 pub(super) fn encode(RequestId(id): RequestId, proposal: duties::Proposal) -> Bytes {
     match proposal {
         duties::Proposal::V2(request) => V2Request { id, ..request }.encode(),

@@ -77,9 +77,11 @@ impl PublishMember {
                 },
                 Stage::Proposed(pending) => match pending.result()? {
                     Ok(()) => self.succeed(shared),
-                    // Raft also limits the backlog in bytes, which a few large entries can exceed.
-                    // If committed entries wait to be applied, retry as soon as they are. If none
-                    // wait, that retry would spin, so the next arm backs off instead.
+                    // Raft rejects proposals while its backlog has too many bytes, which a few
+                    // large entries can cause. If committed entries are waiting to be applied,
+                    // retry as soon as they are applied. If none are waiting, the retry would be
+                    // immediate and would loop, so that case is left to the next arm, which backs
+                    // off.
                     Err(EtcdError::RequestTooManyRequests) if lag(shared) > 0 => {
                         replay(shared, asker)
                     }

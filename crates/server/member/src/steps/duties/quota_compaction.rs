@@ -29,13 +29,15 @@ use survey::{Loss, Survey};
 /// How long a compaction waits for this member's watchers to read what it would delete.
 const WATCHERS_TIMEOUT: Duration = Duration::from_secs(1);
 const WATCHERS_POLL: Duration = Duration::from_millis(10);
-/// After a survey that led nowhere, the next waits this long, plus [`BACKOFF_FACTOR`] times the
-/// survey's duration.
+/// If a survey (a scan that estimates what a compaction would free) finds that no compaction can
+/// help, or if the compaction fails, the next survey waits this long, plus [`BACKOFF_FACTOR`] times
+/// the survey's duration.
 const BACKOFF: Duration = Duration::from_millis(500);
 const BACKOFF_FACTOR: u32 = 10;
 
 pub(super) struct QuotaCompaction {
-    /// The part of [`Reading::size`] that the last survey found no compaction could free.
+    /// The part of [`Reading::size`] that no compaction can free, as estimated by the last
+    /// [`Survey`].
     live_bytes: u64,
     /// The revision and size at which a survey found that live data fills the quota. Until either
     /// changes, another survey would find the same.
@@ -45,7 +47,8 @@ pub(super) struct QuotaCompaction {
     packing: Packing,
 }
 
-/// A survey, and the compaction that follows from it.
+/// One attempt to free space: a [`Survey`] that picks the revision to compact at, and then the
+/// proposal of that compaction.
 struct Round {
     survey: Survey,
     began: Instant,
@@ -56,11 +59,13 @@ struct Round {
     proposed: Option<(Pending, Revision, Loss)>,
 }
 
-/// The state of the member at one moment.
+/// The database's size, limits and revisions at one moment, from which the duty decides whether to
+/// compact.
 #[derive(Clone, Copy)]
 struct Reading {
     space: Space,
-    /// The used bytes, plus those of the write that waits or has raised the alarm.
+    /// The bytes in use, plus the size of a write that needs room: either the first write that is
+    /// waiting for space, or the write that raised the NOSPACE alarm.
     size: u64,
     current: Revision,
     compacted: Revision,
@@ -96,8 +101,9 @@ impl QuotaCompaction {
         }
 
         if self.packing.poll_end() {
-            // Earlier surveys have counted the gaps within pages as live data. Packing has freed
-            // these gaps, so the results of those surveys are discarded.
+            // Packing, which rewrites half-empty pages, has just ended. Earlier surveys counted the
+            // unused space in those pages as data that cannot be freed, so their results are
+            // discarded.
             self.live_bytes = 0;
             self.full_at = None;
             self.not_before = shared.clock.now();
@@ -111,14 +117,17 @@ impl QuotaCompaction {
         let next = match self.round.take() {
             None => self.begin_if_due(shared, reading),
             Some(round) if round.proposed.is_some() => self.await_outcome(shared, round),
-            // Another compaction has outdated the survey.
+            // The store was compacted while the survey ran, so its estimates are outdated. Drop the
+            // survey, and decide again at once.
             Some(round) if round.basis.compacted != reading.compacted => Some(shared.clock.now()),
             Some(round) => self.advance(shared, proposer, round, reading, host)?,
         };
 
         let hold_bytes = self.budget(reading).map(|budget| budget.hold_bytes);
-        // Without a budget, live data seems to fill the quota, and writes no longer wait. But a
-        // running packing may still free space, so until it ends, writes wait at the quota.
+        // Above a certain database size, writes wait for a compaction. If `budget` is `None`, live
+        // data seems to fill the quota, so no compaction can help and writes do not wait. But while
+        // half-empty pages are being rewritten (*packing*), space may still become free. Until
+        // packing ends, writes that would exceed the quota therefore wait.
         let while_packing = self.packing.is_running().then_some(reading.space.quota_bytes);
         shared.quota.gate.hold_at(hold_bytes.or(while_packing));
         Ok(next)
@@ -130,7 +139,8 @@ impl QuotaCompaction {
 
     fn begin_if_due(&mut self, shared: &DutiesHandles, reading: Reading) -> Option<Instant> {
         let is_due = match self.budget(reading) {
-            // A follower starts later, so that it compacts only if the leader has not.
+            // A follower has a higher threshold than the leader, so that it proposes a compaction
+            // only if the leader has failed to.
             Some(budget) if shared.raft.view().is_leader => reading.size > budget.start_bytes,
             Some(budget) => reading.size > budget.follower_start_bytes(),
             // Live data fills the quota. Another survey helps only after something has changed.
@@ -174,8 +184,9 @@ impl QuotaCompaction {
             return Ok(Some(now));
         };
 
-        // Without a budget, live data fills the quota, and no compaction can help. Packing may
-        // still free the gaps that the survey has counted as live data.
+        // If `budget` is `None`, live data fills the quota, and no compaction can help. But the
+        // estimate of live data includes the unused space in half-empty pages. If those pages are
+        // being rewritten (*packing*), wait for the result before warning.
         let Some(budget) = self.budget(reading) else {
             if self.packing.is_running() {
                 return Ok(None);
@@ -220,7 +231,7 @@ impl QuotaCompaction {
                 return None;
             }
             Some(Ok(())) => report(shared, round.basis.compacted, *revision, loss),
-            // Another member or a client was faster.
+            // Another member or a client has already compacted at least this far.
             Some(Err(EtcdError::Compacted)) => {}
             Some(Err(EtcdError::NoLeader)) => self.back_off(now, Duration::ZERO),
             Some(Err(error)) => {
@@ -243,8 +254,9 @@ impl Reading {
         let machine = &published.machine;
         let store = machine.store();
 
-        // With an alarm, it is not enough to get under the quota: the refused write must fit below
-        // the level at which the alarm is disarmed.
+        // While the NOSPACE alarm is raised, getting just under the quota is not enough. The alarm
+        // is normally disarmed only when the database, plus the write that was refused, is below
+        // `DISARM_PERCENT` of the quota. So the compaction must aim for that lower limit.
         let quota_bytes = shared.options.quota_bytes.unsigned_abs();
         let (ceiling_bytes, refused_bytes) = if quota.has_alarm(machine) {
             (quota_bytes / 100 * DISARM_PERCENT.unsigned_abs(), quota.refused_bytes())
@@ -258,8 +270,9 @@ impl Reading {
             size: quota.used_bytes() + quota.gate.wanted_bytes().max(refused_bytes.unsigned_abs()),
             current: store.current_revision(),
             compacted: store.compacted_revision(),
-            // While the row that ends a compaction is still in the overlay, no commit has measured
-            // the space that its last deletions free.
+            // The size of the database is measured at each commit. As long as the row that marks a
+            // compaction as finished is uncommitted (in the overlay), the size does not reflect the
+            // compaction's last deletions.
             is_compacting: store.pending_compaction().is_some()
                 || published.overlay.get(Bucket::Meta, b"finishedCompactRev").is_some(),
         }

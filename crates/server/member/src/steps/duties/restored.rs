@@ -25,7 +25,8 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Backoff before asking all peers again, if no peer has listed this member.
 const LIST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Admits a newly restored member to its cluster.
+/// Keeps a newly restored member out of raft until a peer's member list shows that the member has
+/// never run in the peer's cluster.
 pub(super) enum Admission {
     Due(Instant),
     Asking(Round<Vec<Member>>),
@@ -33,7 +34,9 @@ pub(super) enum Admission {
 }
 
 impl Admission {
-    /// Makes `driver` passive if the member has peers, and has not run since it was restored.
+    /// If the member has peers and has not run since it was restored from a snapshot, makes
+    /// `driver` passive, so that it takes no part in raft, and returns the check that will end this
+    /// state. Otherwise returns `None`.
     pub(super) fn begin(shared: &DutiesHandles, driver: &mut Driver) -> Option<Self> {
         if !driver.has_peers() || !is_newly_restored(&driver.status()) {
             return None;
@@ -48,7 +51,8 @@ impl Admission {
         Some(Self::Due(shared.clock.now()))
     }
 
-    /// Returns the time of the next round; `None` during a round and after the admission.
+    /// Returns when to ask the peers for their member lists again; `None` while waiting for their
+    /// responses, and once the member is admitted.
     ///
     /// # Errors
     /// The member has run in the cluster of a peer. Its restored data is then not part of the
@@ -74,7 +78,9 @@ impl Admission {
                     return Err(has_run_before(shared));
                 }
 
-                // If there are peers to ask and none has listed this member, nothing is proved yet.
+                // If no peer has responded with a list that contains this member, it is still
+                // unknown whether the member has run before, so ask again. A member without peers
+                // is admitted.
                 *self = if listed.is_empty() && !lists.is_empty() {
                     Self::Due(now + LIST_INTERVAL)
                 } else {
@@ -89,8 +95,9 @@ impl Admission {
     }
 }
 
-/// Only a log created by a restore begins with a snapshot of the first term, because no leader is
-/// ever elected in that term.
+/// Whether the member was restored from a snapshot and has not taken part in raft since. Its log
+/// then has a snapshot and no entries, and its term is still 1. No leader is ever elected in term
+/// 1, so only a restore can have created that snapshot.
 fn is_newly_restored(status: &consensus::Status) -> bool {
     let has_seen_no_election = status.term.0 <= 1;
     let begins_with_snapshot = status.first_index.0 > 1;

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// A flag may ask for a shorter interval, but that would keep the thread busy.
+/// The shortest interval of a timer. A command-line flag may ask for less, but the duty would then
+/// run almost continuously and keep its thread busy.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
 /// Fires a fixed time after it was last started.

@@ -10,12 +10,14 @@ use types::Revision;
 use crate::host::Host;
 use crate::message::{Defragmented, Message, ToFlush};
 
-/// The database is packed if gaps take at least one in this many bytes of its used pages.
+/// The database is packed if the space between rows takes at least this fraction (one in so many
+/// bytes) of the pages in use.
 const GAPS_ONE_IN: u64 = 8;
 
 #[derive(Default)]
 pub(super) struct Packing {
-    /// The compacted revision when the last packing began. Only a compaction makes new gaps.
+    /// The compacted revision when the last packing began. Only a compaction leaves new gaps in
+    /// pages, so packing again is pointless until the compacted revision changes.
     began_at: Option<Revision>,
     running: Option<oneshot::Receiver<Defragmented>>,
 }

@@ -13,18 +13,22 @@ use types::{Bucket, RevKey, Revision};
 use crate::shared::history::{ViewSource, read_error};
 use crate::shared::state::State;
 
-/// The number of samples in a full database. It keeps the error under about 1 % of its size.
+/// How many samples are taken from a database that has reached its quota. With this many, the
+/// estimates are off by less than about 1 % of the database's size.
 const SAMPLES: u64 = 16_384;
-/// One batch reads this many bytes. Lease expiry runs in the same step, and must not wait long.
+/// A survey reads this many bytes at a time. It shares the `Duties` step with lease expiry, which a
+/// longer read would delay.
 const BATCH_BYTES: u64 = 4 << 20;
 /// The size of a row's header in its page.
 const ROW_HEADER_BYTES: usize = 16;
 
-/// One pass through the committed rows. It holds no view between batches.
+/// One scan of the committed rows, which estimates how much space a compaction at each revision
+/// would free. It runs in batches, and holds no read view of the database between them.
 pub(super) struct Survey {
     next: RevKey,
-    /// The rows are treated as one stream of bytes, cut into strides of this length. One byte of
-    /// each stride is picked, and the row that contains it stands for the whole stride.
+    /// The sampling interval. The rows are treated as one stream of bytes, cut into pieces
+    /// (*strides*) of this length. One byte of each stride is picked, and the row that contains it
+    /// is sampled and counted with the size of the whole stride.
     stride_bytes: u64,
     read_bytes: u64,
     strides: u64,
@@ -40,13 +44,14 @@ struct Sample {
     bytes: u64,
 }
 
-/// What a compaction gives up.
+/// Describes the history that a compaction deletes, for the log message and the metrics.
 pub(super) struct Loss {
     pub(super) bytes: u64,
-    /// The times of the oldest readable revision before and after, in Unix milliseconds.
+    /// When the oldest readable revision was written, in Unix milliseconds: `from_ms` for the
+    /// oldest revision before the compaction, and `to_ms` for the oldest after it.
     pub(super) from_ms: Option<u64>,
     pub(super) to_ms: Option<u64>,
-    /// The author of the most bytes, and their share in percent.
+    /// The client that wrote the most of the deleted bytes, and its share of them in percent.
     pub(super) top_writer: (String, u64),
 }
 
@@ -92,7 +97,8 @@ impl Survey {
         Ok(has_ended)
     }
 
-    /// Counts a row, and returns the bytes that it stands for; 0 if it is not sampled.
+    /// Adds the next row's size to the bytes read. Returns how many bytes of the database the row
+    /// represents as a sample, or 0 if the row is not sampled.
     fn weigh(&mut self, row_bytes: usize) -> u64 {
         self.read_bytes += row_bytes as u64;
         let first = self.strides;
@@ -116,7 +122,9 @@ impl Survey {
         self.samples.iter().map(|sample| sample.bytes).sum()
     }
 
-    /// Returns the oldest revision whose compaction frees `bytes`, or else all that it can.
+    /// Returns the lowest revision at which a compaction would free at least `bytes`. If no
+    /// compaction frees that much, returns the revision that frees the most. Returns `None` if
+    /// nothing can be freed.
     pub(super) fn revision_freeing(&self, bytes: u64) -> Option<Revision> {
         let mut freed = 0;
         let enough = self.samples.iter().find(|sample| {
@@ -137,7 +145,8 @@ impl Survey {
         let mut stamps = Reader::new(&rows, Series::V3);
         let mut author_of = |at: Revision| stamps.stamp(at.0.cast_unsigned()).map(Authorship::from);
 
-        // The tombstones of revision `to` stay until a later compaction.
+        // A compaction at `to` keeps the tombstones written at `to` itself, so rows of that
+        // revision are not counted as deleted.
         let mut writers = BTreeMap::<String, u64>::new();
         let freed = |sample: &&Sample| sample.freed_at <= to && sample.written_at < to;
         for sample in self.samples.iter().filter(freed) {
