@@ -1,4 +1,5 @@
-//! What the steps publish for requests. Each part guards its own fields.
+//! The state that a member's steps share with the code that serves requests. There is no overall
+//! lock: each part synchronizes access to its own fields.
 
 pub(crate) mod applicants;
 pub mod archiving;
@@ -44,7 +45,8 @@ use crate::shared::summary::Summary;
 use crate::waiters::Waiters;
 use crate::watch::{WatchHub, WatchStats};
 
-/// The parts of a member that requests use from any thread. A step gets only some of them.
+/// The parts of a member that requests use from any thread. Each step (such as `Raft` or `Apply`)
+/// gets only the parts that it needs.
 pub struct Shared {
     pub(crate) applicants: Arc<applicants::Applicants>,
     /// ID of this member.
@@ -63,24 +65,25 @@ pub struct Shared {
     pub raft: Arc<RaftState>,
     /// The requests that wait for an outcome.
     pub waiters: Waiters,
-    /// The reads that a compaction waits for.
+    /// The reads in progress, which keep compactions from deleting the rows that they need.
     pub readers: Arc<Readers>,
     /// The hashes of the last compactions.
     pub compaction_hashes: Arc<CompactionHashes>,
     /// The deadlines of leases.
     pub leasing: Arc<Leasing>,
-    /// The simple tokens.
+    /// The simple tokens of logged-in users, and copies of the users and roles for permission
+    /// checks.
     pub logins: Arc<Logins>,
     /// The space that the database uses.
     pub quota: Arc<Quota>,
     /// The releases that the other members run.
     pub releases: Arc<Releases>,
-    /// The archive's progress.
+    /// The status and the queues of the continuous backup (*archive*) that `--archive-url` enables.
     pub archiving: Arc<Archiving>,
     /// The values for metrics.
     pub stats: Arc<Stats>,
-    /// Whether a change of the cluster version still waits for its snapshot; see
-    /// [`apply::Local::LogOutdated`].
+    /// Whether the cluster version has changed, and the raft snapshot that must follow such a
+    /// change is not saved yet. [`apply::Local::LogOutdated`] explains why that snapshot is needed.
     pub owes_snapshot: Arc<AtomicBool>,
     pub(crate) watch: Arc<WatchHub>,
     pub(crate) changes: Arc<Changes>,
@@ -162,8 +165,8 @@ impl Shared {
         request.len() - before
     }
 
-    /// Whether the state is known to have everything that was ever acknowledged, so that a
-    /// linearizable read need not ask raft.
+    /// Whether this member is alone in its cluster and has applied every write that was ever
+    /// acknowledged. A linearizable read then needs no read index from raft.
     #[inline]
     pub fn is_up_to_date(&self) -> bool {
         self.raft.sole_member.is_up_to_date(self.state.applied())

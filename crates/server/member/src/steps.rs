@@ -55,8 +55,9 @@ use crate::shared::Shared;
 use crate::shared::state::{Published, State};
 use crate::waiters::Waiters;
 
-/// One activity of a member. The driver runs it once at the start, after it has received messages,
-/// and as [`Next`] asks. Running it more often does no harm.
+/// One activity of a member, such as writing the log or applying entries. The caller runs a step
+/// once at the start, whenever the step has received messages, and at the time that the last run
+/// returned in [`Next`]. Running a step more often does no harm.
 pub trait Step {
     /// What the step receives.
     type Message;
@@ -129,7 +130,7 @@ pub struct Setup {
     pub options: Options,
     /// The limits for batches and queues, most of which have no flag.
     pub tuning: Tuning,
-    /// What the member does for the v2 API while it leads.
+    /// The settings for the background work that the member does for the v2 API while it leads.
     pub duties: ::duties::Settings,
     /// What the member publishes about itself.
     pub attributes: Attributes,
@@ -147,7 +148,8 @@ impl Steps {
         Setup { options, tuning, duties, attributes, clock }: Setup,
         connect: impl FnOnce(&Arc<Shared>) -> (Arc<dyn Host>, T),
     ) -> (Self, T) {
-        // Opening the log has synced it.
+        // Opening the log has synced it to disk, so all its entries are durable. The receipt is the
+        // proof of that, without which `Flush` does not commit an entry to the database.
         let receipt = Receipt::new(&booted.wal, booted.driver.status().last_index);
         let Booted { metadata, wal, snaps, engine, machine, restored, mut driver, .. } = booted;
         for note in &restored.notes {

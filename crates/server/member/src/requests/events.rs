@@ -26,28 +26,31 @@ pub enum Touched<'a> {
     Tree(&'a [u8]),
 }
 
-/// Tells whether a client gets a change.
+/// Decides whether a change is included in the response to a client.
 pub type Filter<'a> = &'a dyn Fn(Touched<'_>) -> bool;
 
-/// The range of changes that a store can report. In v2, revisions are indexes.
+/// The range of revisions whose changes a store can still report. For the v2 store, these numbers
+/// are v2 indexes instead of revisions.
 struct Kept {
     /// The changes up to this revision may be gone.
     forgotten: i64,
-    /// The rows of all changes up to this revision are written. A large delete writes its rows
-    /// later.
+    /// All changes up to this revision can be read. It is below `current` while a large delete is
+    /// unfinished: such a delete takes its revision at once, but writes its tombstones later.
     complete: i64,
     current: i64,
 }
 
-/// Responds to a request if that needs no rows, as for a client that is up to date.
+/// Returns the response to a request if no database read is needed, for example because the client
+/// already has all changes. If the result is `None`, the caller must use [`list`].
 #[must_use]
 pub fn respond_from_memory(machine: &Machine, request: &EventsRequest) -> Option<EventsResponse> {
     let kept = if request.v2 { v2::kept(machine) } else { v3::kept(machine) };
     kept.respond(request.after)
 }
 
-/// Returns the oldest changes that follow the request's revision and that `is_wanted` accepts. The
-/// filter also applies the request's prefix. Blocks while it reads the database.
+/// Returns the oldest changes that follow the request's revision and that `is_wanted` accepts. This
+/// function ignores the request's prefix, so `is_wanted` must check the prefix. Blocks while it
+/// reads the database.
 ///
 /// # Errors
 /// The database cannot be read, or has a malformed row.
@@ -78,17 +81,18 @@ pub fn list(
 }
 
 impl Kept {
-    /// Returns the response, unless there are rows to read.
+    /// Returns the response for a client that has all changes up to the revision `after`. Returns
+    /// `None` if there are later changes, which must be read from the database.
     fn respond(&self, after: i64) -> Option<EventsResponse> {
         let at = |revision| EventsResponse { revision, ..EventsResponse::default() };
         if after < 0 {
-            // The client only asks where to start.
+            // A negative revision asks for no changes, only for the current revision.
             Some(at(self.current))
         } else if after < self.forgotten || after > self.current {
             // The changes that the client needs are gone, or its revision is ahead of this store.
             Some(self.gap())
         } else if after >= self.complete {
-            // The client has every change whose rows are written.
+            // The client already has every change that can be read so far.
             Some(at(after))
         } else {
             None

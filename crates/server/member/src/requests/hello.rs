@@ -1,5 +1,5 @@
 //! What a running member tells its peers about itself and its cluster. A *hello* is the request
-//! with which a peer introduces itself and asks for that.
+//! with which a peer introduces itself and asks for this information.
 
 use joining::{Conflict, Ending, Hello, Identity, Presence, Reservation, Running, Verdict};
 use types::{ClusterId, NodeId};
@@ -7,8 +7,9 @@ use types::{ClusterId, NodeId};
 use crate::message::{Message, ToDuties};
 use crate::{Host, Shared, boot};
 
-/// Responds to a hello. If the sender has no data, a leader also starts admitting it to the
-/// cluster.
+/// Responds to a *hello*, the request with which a peer introduces itself and asks about this
+/// member's cluster. If the sender has no data and this member is the leader, this member also
+/// starts adding the sender to the cluster.
 pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
     let Hello { from, is_empty, .. } = hello;
     let applied = shared.raft.status().map(|status| status.applied);
@@ -69,7 +70,8 @@ pub fn divergence(shared: &Shared) -> Option<Ending> {
     has_diverged.then_some(Ending::Conflict(Conflict::new(rivals, has_diverged)))
 }
 
-/// Describes a member whose transport is connected to these members.
+/// Returns this member's response to a peer that asks who listens at its URL. `connected` lists the
+/// members to which this member's transport is connected.
 #[must_use]
 pub fn presence(shared: &Shared, connected: Vec<NodeId>) -> Presence {
     let policies = &shared.options.policies;

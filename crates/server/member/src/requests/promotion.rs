@@ -49,18 +49,19 @@ pub fn prepare(
         summary.membership().check_promote()?;
     }
 
-    // A voter that is far behind would count towards the quorum without being able to help it.
+    // If a learner that is far behind became a voter, it could raise the quorum, but could not
+    // acknowledge new entries until it had caught up.
     strict::check_learner_ready(matched(id).unwrap_or(0), own)?;
 
     let is_promote = true;
     Ok(json::conf_change_context(&Member { id, ..Member::default() }, is_promote))
 }
 
-/// Counts a finished attempt, successful or not.
+/// Updates the metrics after an attempt to promote a learner. `error` is `None` on success.
 pub fn count(stats: &Stats, error: Option<EtcdError>) {
     match error {
         None => stats.promotions.add(1),
-        // The attempt is left to the next leader.
+        // The failure metric counts only attempts that this member made as the leader.
         Some(EtcdError::NotLeader | EtcdError::NoLeader) => {}
         Some(error) => stats.promotions_failed.add(error),
     }

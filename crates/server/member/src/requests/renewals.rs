@@ -24,9 +24,10 @@ pub async fn renew(shared: &Shared, host: &dyn Host, ids: &[LeaseId]) -> Option<
         host.send(Message::Raft(ToRaft::ClearCheckpoints));
     }
 
-    // If raft was delayed, for example because the process was suspended, the other members
-    // may have elected a new leader. "Not found" needs a quorum even without a delay: it makes the
-    // client give up its lease, which a new leader may have granted.
+    // A quorum must confirm that this member still leads in two cases. First, raft has missed its
+    // ticks, for example because the process was suspended, so the other members may have elected a
+    // new leader. Second, a result is "not found": that response makes the client give up its
+    // lease, but a new leader may have granted the lease without this member knowing.
     let detector = &shared.raft.stall_detector;
     let stalls = detector.unconfirmed_stalls(shared.clock.now(), shared.options.timing.tick);
     let needs_quorum = stalls.is_some() || attempt.results.contains(&Renewal::NotFound);
@@ -41,8 +42,9 @@ pub async fn renew(shared: &Shared, host: &dyn Host, ids: &[LeaseId]) -> Option<
 }
 
 fn try_renew(shared: &Shared, ids: &[LeaseId]) -> Option<Attempt> {
-    // The pending entries are looked up before the renewal. In the other order, an entry could be
-    // applied in between: the renewal would miss its effect, and it would no longer be pending.
+    // Look up which of these leases have a grant or a revocation that is in the log but not applied
+    // yet (*pending*). The lookup must precede the renewal. In the other order, an entry could be
+    // applied in between: the renewal would miss its effect, and the lookup would miss the entry.
     let applied = shared.state.applied();
     let is_pending = |change| shared.raft.leases.is_pending(change, applied);
     let pending_changes =

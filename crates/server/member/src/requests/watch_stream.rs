@@ -23,8 +23,8 @@ impl WatchStream {
     /// Opens a stream without watchers.
     pub fn open(shared: &Arc<Shared>, host: Arc<dyn Host>) -> Self {
         let (id, queue) = shared.watch.open();
-        // While there was no stream, `Publish` was not run, so the table of watchers may be at an
-        // old revision. This run moves it to the current one.
+        // The `Publish` step is not run while no watch stream exists, so the table of watchers may
+        // be at an old revision. Running the step advances the table to the current revision.
         host.send(Message::Publish);
         Self { shared: Arc::clone(shared), host, id, queue }
     }
@@ -36,8 +36,8 @@ impl WatchStream {
         let (current, compacted) = self.shared.summary.revisions();
         let start = Start { revision, current, compacted };
 
-        // The response is queued under the table's lock, so that no event of the new watcher can
-        // get ahead of it.
+        // The response is queued while the table of watchers is locked, so that the client gets it
+        // before any event of the new watcher.
         let hub = self.hub();
         let mut table = hub.lock_table();
         let created = table.watchers.create(self.id, wanted, spec, start);
@@ -75,10 +75,12 @@ impl WatchStream {
         }
     }
 
-    /// Cancels the watcher of a response that the user may not read. `later` are the responses
-    /// after it that the caller has already taken.
+    /// Cancels the watcher `id`, because the user lacks the permission to read one of its
+    /// responses. `later` are the responses after that one which the caller has already taken from
+    /// the queue.
     pub fn revoke(&self, id: i64, later: &[WatchItem]) {
-        // If the client has cancelled that watcher already, its ID may belong to a new watcher.
+        // If the client has already cancelled the watcher, it may have reused the ID for a new
+        // watcher, which must not be cancelled.
         let cancels_it = |item: &WatchItem| match *item {
             WatchItem::Canceled { id: canceled, .. } => canceled == id,
             _ => false,
@@ -91,8 +93,9 @@ impl WatchStream {
     /// Queues a progress response for the whole stream, if all its watchers have received all past
     /// events. The client then has everything that was applied before this call.
     pub async fn request_progress(&self) {
-        // Publishing lags behind apply. Without this wait, the response could name a revision below
-        // that of a write which the client has already seen acknowledged.
+        // The `Publish` step passes events to watchers some time after they are applied. Without
+        // waiting for that step, the response could name a revision below that of a write which the
+        // client has already seen acknowledged.
         let target = self.current_revision();
         let mut published = self.hub().published.subscribe();
         let mut closing = self.shared.closing();
@@ -124,16 +127,19 @@ impl WatchStream {
         self.next_within_budget(true).await.map(|(items, _)| items).unwrap_or_default()
     }
 
-    /// Returns the next responses, up to the size of one chunk. The second value is their size in
-    /// bytes, into which their encoding usually fits. The future can be dropped without losing any.
+    /// Waits for the next responses, and returns either several small responses or one large
+    /// response. The second value is their size in bytes, into which their encoding usually fits.
+    /// Dropping the future loses no response. `is_reserved` says whether the caller has reserved
+    /// memory for a large response.
     ///
-    /// A response may refer to previous pairs on disk. Once it has left the queue, a compaction no
-    /// longer waits for it, so the caller must take a view of the database at once.
+    /// An event may refer to a previous value (`prev_kv`) that must still be read from the
+    /// database. Compactions wait for such an event only while it is in the queue. So the caller
+    /// must take a view of the database at once, before a compaction deletes the value.
     ///
     /// # Errors
-    /// If the next response is not small and `is_reserved` is false. The caller reserves the memory
-    /// and calls again, so it holds no events while it waits. If the memory can never be reserved,
-    /// the caller calls [`Self::give_up`].
+    /// The next response is large and `is_reserved` is false. The caller reserves the memory and
+    /// calls again, so it holds no events while it waits. If the memory can never be reserved, the
+    /// caller calls [`Self::give_up`].
     pub async fn next_within_budget(
         &self,
         is_reserved: bool,
@@ -142,7 +148,8 @@ impl WatchStream {
             match self.queue.next(is_reserved).await {
                 Taken::Items(items, bytes) => return Ok((items, bytes)),
                 Taken::Large(large) => return Err(large),
-                // The queue has refused events earlier. Their watchers can read them from history.
+                // The queue was too full to accept some events, and has room again. The `CatchUp`
+                // step reads the missed events from history for the affected watchers.
                 Taken::Room => {
                     let hub = self.hub();
                     hub.lock_table().watchers.unblock(self.id);
@@ -152,8 +159,8 @@ impl WatchStream {
         }
     }
 
-    /// Ends the watcher of a response that can never be sent, and queues [`WatchItem::TooLarge`]
-    /// for it. The other watchers continue.
+    /// Cancels the watcher of a response for which there can never be enough memory, and queues
+    /// [`WatchItem::TooLarge`] to tell the client. The other watchers continue.
     pub fn give_up(&self, response: LargeEvents) {
         let mut table = self.hub().lock_table();
         let key = WatcherKey { stream: self.id, id: response.id };

@@ -1,4 +1,4 @@
-//! The empty members that have asked this leader to admit them.
+//! The *applicants*: members without data that have asked this leader to add them to the cluster.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -12,17 +12,18 @@ const APPLICANTS_MAX: usize = 32;
 /// An applicant that has not asked for this long is forgotten.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The applicants. Each request triggers one admission attempt, whose result is returned to the
-/// applicant's next request.
+/// The queue of members without data that have asked this leader to add them to the cluster. Each
+/// of their requests triggers one attempt to add them. The applicant learns the result of the
+/// attempt from the response to its next request.
 #[derive(Default)]
 pub(crate) struct Applicants(Mutex<VecDeque<Applicant>>);
 
 #[derive(Clone)]
 pub(crate) struct Applicant {
     pub(crate) identity: Identity,
-    /// Some obstacles end after `joining::admission::SILENCE`, such as an unreachable member that
-    /// has the applicant's name. This is the time since which every attempt has met such an
-    /// obstacle.
+    /// When the applicant began to wait for a timeout; `None` if it waits for none. For example, an
+    /// unreachable member with the applicant's name may only be restarting. That member is replaced
+    /// only after it has blocked every attempt for `joining::admission::SILENCE`.
     pub(crate) silent_since: Option<Instant>,
     obstacle: Option<String>,
     asked: Instant,
@@ -30,7 +31,7 @@ pub(crate) struct Applicant {
 }
 
 impl Applicants {
-    /// Records a request, and returns why it is not granted yet.
+    /// Records that a member asks to join, and returns a message that tells it why it must wait.
     pub(crate) fn request(&self, identity: &Identity, now: Instant) -> String {
         let mut all = self.0.lock();
         all.retain(|applicant| now - applicant.asked < IDLE_TIMEOUT);
@@ -56,7 +57,8 @@ impl Applicants {
         obstacle.unwrap_or_else(|| "the leader is adding this member".to_owned())
     }
 
-    /// Returns the applicant whose turn it is. It gets no further turn until it asks again.
+    /// Returns the next applicant that the leader should try to add. The same applicant is not
+    /// returned again until it has sent another request.
     pub(crate) fn next(&self) -> Option<Applicant> {
         let mut all = self.0.lock();
         let position = all.iter().position(|applicant| applicant.is_due)?;
@@ -67,7 +69,8 @@ impl Applicants {
         Some(applicant)
     }
 
-    /// Records the result of an attempt.
+    /// Records the result of an attempt to add the applicant `id`. `obstacle` says why the attempt
+    /// failed, and is returned to the applicant's next request.
     pub(crate) fn report(
         &self,
         id: NodeId,

@@ -1,9 +1,10 @@
 //! The archive's status, and the bounded queues through which its steps get entries and requests.
 //!
-//! The *writer* is the member that writes the archive. A *base* is a copy of the database's rows,
-//! and the *chain* is a base with the entries after it. A *history* is the archived part of one
-//! log; its *rivals* are other histories that keep a restore from choosing it. A [`Mark`] says up
-//! to which time the archive has all acknowledged writes.
+//! The *archive* is a continuous backup in an object store, and the *writer* is the member that
+//! writes it. A *base* is a copy of the database's rows, and the *chain* is a base with the log
+//! entries after it. A *history* is the archived part of one log; its *rivals* are other histories
+//! that keep a restore from choosing it. A [`Mark`] says up to which time the archive has all
+//! acknowledged writes.
 //!
 //! Never:      carries data between `Archive` and `Bases`; they exchange messages.
 
@@ -20,7 +21,7 @@ use crate::clock::{Clock, millis};
 use crate::options::archive::ArchivePace;
 use queue::Queue;
 
-/// Limit for the clients that wait for the next base.
+/// Maximum number of clients that wait for the next base snapshot (a full copy of the database).
 const BASE_REQUESTS_MAX: usize = 64;
 /// The wall clock counts as having jumped when it shifts by this many milliseconds relative to the
 /// monotonic clock.
@@ -41,21 +42,26 @@ pub struct Archiving {
     base_requests: Mutex<Vec<BaseRequest>>,
 }
 
-/// What the steps have reported. The store is never called while this is locked.
+/// What the `Archive` and `Bases` steps have reported. No request to the object store is made while
+/// this is locked.
 #[derive(Default)]
 struct Status {
     /// When this member became the writer, or last stored an object; `None` if it is not the
     /// writer.
     worked_at: Option<Instant>,
     history: Option<HistoryId>,
-    /// The base with which the checked chain begins.
+    /// The copy of the database from which a restore of the newest state would start. The writer
+    /// has checked that the archive has all entries after this copy.
     base: Option<BaseId>,
     needs_base: bool,
-    /// The newest restorable state, and when a quorum was asked to confirm it.
+    /// The newest state that can be restored from the archive, and the mark's time on the monotonic
+    /// clock.
     safe: Option<(Mark, Instant)>,
-    /// The break in the archive's chain, from its discovery until a state is restorable again.
+    /// Why the newest state cannot be restored, such as a missing entry. It is set from the
+    /// discovery of the problem until a state is restorable again.
     broken: Option<Break>,
-    /// The other histories that keep a restore from choosing this member's history.
+    /// The other archived logs (*histories*) in the same store that keep a restore from choosing
+    /// this member's history.
     rivals: Vec<HistoryId>,
     stored_bytes: u64,
     /// The current error of each kind of [`Work`].
@@ -73,18 +79,18 @@ pub struct ArchiveStatus {
     pub is_writer: bool,
     /// Whether this member's archive writes are failing, so that another member should take over.
     pub is_failing: bool,
-    /// Whether a restore would not get the newest state, because objects are missing or another
-    /// history is in the way.
+    /// Whether a restore would not get the newest state, because objects are missing, or because
+    /// the restore would not choose this cluster's history among several in the archive.
     pub is_broken: bool,
-    /// The history that it writes.
+    /// The archived log (*history*) to which this member appends.
     pub history: Option<HistoryId>,
-    /// The base from which the newest state can be restored.
+    /// The copy of the database from which a restore of the newest state would start.
     pub base: Option<BaseId>,
     /// The newest state that this member has known to be restorable; zeros for none. If the wall
     /// clock has jumped, the mark's time is shifted too, so that `unix_ms` minus that time is still
     /// the mark's age.
     pub safe: Mark,
-    /// The age of that state, by the monotonic clock.
+    /// The age of the state in `safe`, by the monotonic clock.
     pub lag: Option<Duration>,
     /// The lag at which the archive counts as behind.
     pub lag_max: Duration,
@@ -98,16 +104,17 @@ pub struct ArchiveStatus {
     pub stored_bytes: u64,
 }
 
-/// What the archive's writer knows about the chain from a base to its newest entry.
+/// The `Archive` step's report on the *chain*: the objects that a restore of the newest state
+/// needs, which are a copy of the database (a *base*) and all log entries after it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChainReport {
-    /// The history that this member writes.
+    /// The archived log (*history*) to which this member appends.
     pub(crate) history: Option<HistoryId>,
-    /// The base with which the checked chain begins.
+    /// The base with which the chain begins, once the chain has been checked for missing entries.
     pub(crate) base: Option<BaseId>,
-    /// Set while the writer cannot open its history because the store rejects writes. The store may
-    /// be full, so this names the newest history of this log, in which retention can delete old
-    /// objects meanwhile.
+    /// Set while the writer cannot start appending to a history, because the store rejects writes.
+    /// The store may be full, and deleting expired objects may make room. So this field names the
+    /// newest history of this member's log, from which `Bases` keeps deleting expired objects.
     pub(crate) waits_for_room: Option<HistoryId>,
     /// The chain needs a new base while `Bases` has written fewer bases than this, counted by its
     /// `ToArchive::BaseWritten` messages. A plain flag would not do: a report that still has the
@@ -140,19 +147,21 @@ impl Archiving {
         let now = self.clock.now();
         let unix_ms = self.clock.unix_ms();
 
-        // The mark has a wall-clock time. After that clock has jumped, the mark's age would be
-        // wrong, so its time is derived from the monotonic clock instead.
+        // Callers get the age of the newest restorable state by subtracting the mark's wall-clock
+        // time from `unix_ms`. If the wall clock has jumped since the mark was made, that age would
+        // be wrong, so the mark's time is recomputed from the monotonic clock.
         let safe = status.safe.map(|(mark, at)| {
             let until_ms = unix_ms.saturating_sub(millis(now - at));
             let has_jumped = until_ms.abs_diff(mark.until_ms) > CLOCK_JUMP_MS;
             if has_jumped { Mark { until_ms, ..mark } } else { mark }
         });
 
-        // A request to the store that never returns reports no error. So a writer that has been
-        // silent for half of the permitted lag counts as failing too.
+        // A request to the store that never returns reports no error. So a writer also counts as
+        // failing if it has stored no entries for half of the permitted lag.
         let hangs = status.worked_at.is_some_and(|at| now - at > self.pace.lag_max() / 2);
 
-        // A failure to write a base counts only if the chain needs that base.
+        // A failure to upload a copy of the database (a *base*) counts only if the newest state
+        // cannot be restored without a new copy.
         let [entries_error, bases_error, _] = &status.errors;
         let lacks_needed_base = bases_error.is_some() && status.needs_base;
 
@@ -181,8 +190,9 @@ impl Archiving {
         }
     }
 
-    /// Checks now whether a restore would take this member's history, and updates the status.
-    /// Blocks on the store.
+    /// Checks whether a restore would choose the archived log (*history*) that this member writes,
+    /// and records any competing histories (*rivals*) in the status. Blocks while it reads the
+    /// store.
     ///
     /// # Errors
     /// The store failed.
@@ -193,8 +203,9 @@ impl Archiving {
         Ok(())
     }
 
-    /// Requests a base snapshot of the current state or a later one. The `Bases` step must then be
-    /// run. The channel closes if this member stops writing its history.
+    /// Requests that a copy of the database (a *base snapshot*) be archived, with the current state
+    /// or a later one. The caller must then wake the `Bases` step, which writes the copy. The
+    /// returned channel closes if this member stops writing the archive.
     ///
     /// # Errors
     /// This member writes no history, or 64 requests are waiting.
@@ -205,8 +216,9 @@ impl Archiving {
         if status.has_crashed {
             return Err(CRASHED);
         }
-        // `status` stays locked, so that `set_writer` cannot clear the requests before this one is
-        // added and leave it waiting.
+        // `status` stays locked until the request is added. Otherwise `set_writer` could end this
+        // member's writing and clear the requests in between, and the new request would be left
+        // waiting.
         status.history.ok_or("this member is not writing an archive")?;
 
         let mut requests = self.base_requests.lock();
@@ -227,7 +239,8 @@ impl Archiving {
     pub(crate) fn set_writer(&self, is_writer: bool) {
         self.queue.reset(is_writer);
 
-        // The newest restorable state, the totals and a crash outlast a change of the writer.
+        // The status is reset, except for the newest restorable state, the counters and the crash
+        // flag, which stay valid when this member starts or stops writing.
         let status = &mut *self.status.lock();
         *status = Status {
             worked_at: is_writer.then(|| self.clock.now()),
@@ -282,7 +295,8 @@ impl Archiving {
         status.needs_base = bases_written < chain.bases_needed;
     }
 
-    /// Records the newest restorable state, and when a quorum was asked to confirm it.
+    /// Records the newest state that can be restored from the archive. `asked_at` is the mark's
+    /// time on the monotonic clock.
     pub(crate) fn note_safe(&self, mark: Mark, asked_at: Instant) {
         let mut status = self.status.lock();
         status.safe = Some((mark, asked_at));
@@ -291,7 +305,8 @@ impl Archiving {
         }
     }
 
-    /// Records a break in the chain. No state is reported as restorable any more.
+    /// Records that objects which a restore of the newest state needs are missing or unusable.
+    /// Until the next [`Archiving::note_safe`], the status reports no restorable state.
     pub(crate) fn note_break(&self, why: Break) {
         let mut status = self.status.lock();
         if status.broken.is_none() {
@@ -307,7 +322,8 @@ impl Archiving {
 
     pub(crate) fn note_rivals(&self, history: HistoryId, rivals: Vec<HistoryId>) {
         let mut status = self.status.lock();
-        // The check runs without the lock, so the member may write another history by this time.
+        // The search for rivals of `history` ran without the lock. If this member has switched to
+        // another history since then, the result is outdated and is ignored.
         if status.history == Some(history) && status.rivals != rivals {
             status.rivals = rivals;
             match status.ambiguity() {
@@ -317,14 +333,16 @@ impl Archiving {
         }
     }
 
-    /// Whether the last check, by the `Bases` step or by a request, has found rivals.
+    /// Whether the last check found other archived logs that keep a restore from choosing this
+    /// member's log. Both the `Bases` step and client requests run such checks.
     pub(crate) fn has_rivals(&self) -> bool {
         !self.status.lock().rivals.is_empty()
     }
 }
 
 impl Status {
-    /// The crate `diagnosis` recognises this message by its start.
+    /// Returns the error message for an archive in which a restore would not choose this cluster's
+    /// history. The crate `diagnosis` recognises the message by its first words, so keep them.
     fn ambiguity(&self) -> Option<String> {
         let (own, rival) = self.history.zip(self.rivals.last())?;
         Some(format!(

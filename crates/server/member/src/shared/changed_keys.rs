@@ -1,7 +1,7 @@
 //! Collects changes to the keys under given prefixes for a [`Feed`](crate::Feed).
 //!
-//! Invariants: a change is queued under the same lock that applies it, so it is here before any
-//!             client can read it or get its reply.
+//! Invariants: a change is queued under the same lock that applies it. So the change is in the
+//!             queue before any client can read it, and before its writer gets a reply.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,7 +10,8 @@ use mvcc::kv::Pair;
 use mvcc::{EventKind, Store};
 use parking_lot::Mutex;
 
-/// If more changes wait, they are dropped, and the feed reads all its keys again.
+/// Maximum size of the queued changes. Above it, the changes are dropped, and the feed reads all
+/// its keys again.
 const QUEUED_MAX_BYTES: usize = 8 << 20;
 /// Memory that a queued change takes in addition to its key and value.
 const CHANGE_BYTES: usize = 64;
@@ -35,7 +36,8 @@ struct Queue {
 #[derive(Default)]
 pub(crate) struct News {
     pub(crate) changes: Vec<(EventKind, Pair)>,
-    /// Whether any key may have changed. Then there are no `changes`.
+    /// Whether any key may have changed, so that the feed must read all its keys again. If so,
+    /// `changes` is empty.
     pub(crate) is_everything: bool,
 }
 
@@ -52,7 +54,8 @@ impl ChangedKeys {
         Self { prefixes, has_news: AtomicBool::new(false), queue: Mutex::default() }
     }
 
-    /// Records the changes made by the entries that produced `store`.
+    /// Queues the changes that `entries` have made to keys under the prefixes. `store` is the state
+    /// after these entries.
     #[cold]
     pub(crate) fn applied(&self, entries: &[Applied], store: &Store) {
         let events = entries.iter().flat_map(|applied| &applied.events);
@@ -64,8 +67,9 @@ impl ChangedKeys {
             queue.news.changes.push((event.kind, Pair::clone(&event.kv)));
         }
 
-        // A large delete is visible immediately, but its events come later. If it covers followed
-        // keys, the feed cannot wait for those events, and must read all its keys again.
+        // A large delete hides its keys from readers immediately, but produces its events later. If
+        // it covers keys under the prefixes, the feed would keep those keys until the events
+        // arrive. So the feed must read all its keys again.
         let loses_keys = entries.iter().filter(|entry| entry.deferred_keys > 0).any(|delete| {
             let mut prefixes = self.prefixes.iter();
             prefixes
@@ -80,7 +84,7 @@ impl ChangedKeys {
         }
     }
 
-    /// Notes that any key may have changed.
+    /// Drops the queued changes, and makes the feed read all its keys again.
     pub(crate) fn everything_changed(&self) {
         let mut queue = self.queue.lock();
         queue.news = News { changes: Vec::new(), is_everything: true };

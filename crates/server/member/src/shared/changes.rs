@@ -8,7 +8,8 @@ use std::task::Waker;
 
 use parking_lot::Mutex;
 
-/// Whether something has changed since the duties last checked.
+/// Tracks whether the replicated state or the size of the database has changed since the `Duties`
+/// step last checked.
 #[derive(Default)]
 pub(crate) struct Changes {
     has_changed: AtomicBool,
@@ -16,7 +17,7 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    /// Records a change, after it has become visible.
+    /// Records a change. Call it only after other threads can see the change.
     #[inline]
     pub(crate) fn note(&self) {
         // Only the first change since `take` wakes the step, so later changes take no lock.
@@ -25,7 +26,8 @@ impl Changes {
         }
     }
 
-    /// Returns whether there was a change since the last call, and ends any wait.
+    /// Returns whether there was a change since the last call. Also drops the waker that
+    /// [`Changes::wait`] has registered.
     pub(crate) fn take(&self) -> bool {
         *self.waiting.lock() = None;
         self.has_changed.swap(false, Ordering::AcqRel)
@@ -35,7 +37,8 @@ impl Changes {
     pub(crate) fn wait(&self, waker: &Waker) {
         *self.waiting.lock() = Some(waker.clone());
 
-        // A change that came before the waker was stored has found nobody to wake.
+        // If a change came before the waker was stored, `note` had no waker to call, so it is
+        // called here.
         if self.has_changed.load(Ordering::Acquire) {
             self.wake();
         }

@@ -17,8 +17,8 @@ pub struct CompactionHashes(Mutex<Vec<Kept>>);
 
 struct Kept {
     hash: HashReply,
-    /// False if the compaction hash check is off, or if Go's etcd might compute another hash from
-    /// the same data.
+    /// Whether the hash may be compared with the hashes of peers. False if the compaction hash
+    /// check is off, or if Go's etcd might compute another hash from the same data.
     is_for_peers: bool,
 }
 
@@ -28,7 +28,8 @@ impl CompactionHashes {
         self.0.lock().iter().filter(|kept| kept.is_for_peers).map(|kept| kept.hash).collect()
     }
 
-    /// Returns the hash that peers get for a revision, if it is that of a compaction.
+    /// Like [`CompactionHashes::at`], but returns only a hash that may be compared with the hashes
+    /// of peers.
     pub fn for_peers(&self, revision: Revision) -> Option<HashReply> {
         self.all().into_iter().find(|hash| hash.hash_revision == revision)
     }

@@ -1,4 +1,4 @@
-//! The database as the core crates read it.
+//! Implements the traits through which the crates `mvcc` and `apply` read the database.
 
 use std::cell::{Cell, RefCell};
 use std::ops::ControlFlow;
@@ -15,9 +15,10 @@ const NONBLOCKING_VALUES_MAX: usize = 32;
 
 /// Reads values by revision for callers that hold the lock on the replicated state.
 pub struct OverlayHistory<'a> {
-    /// The changes that may not be in `view` yet.
+    /// The applied changes that are held in memory, and that `view` may not have yet.
     pub overlay: &'a Overlay,
-    /// A view of the database. Take it only while holding the lock on the overlay.
+    /// A view of the database. Take the view while holding the lock that guards `overlay`. An older
+    /// view could lack rows that a commit has since moved from the overlay to the database.
     pub view: &'a Arc<dyn View>,
 }
 
@@ -50,13 +51,13 @@ impl History for OverlayHistory<'_> {
     }
 }
 
-/// Reads many values for one request, from one view of the database and without a lock. A
-/// compaction cannot take the rows of that view away.
+/// Reads many values for one request, from one view of the database and without a lock. The view
+/// is a snapshot, so its rows stay readable even if a compaction deletes them meanwhile.
 pub struct RowReader<'a> {
     view: Arc<dyn View>,
     cursor: RefCell<Cursor>,
     values_left: Cell<usize>,
-    /// Has the rows that are newer than the view.
+    /// The fallback for rows that were written after the view was taken.
     newer: &'a dyn History,
 }
 
@@ -66,9 +67,9 @@ impl<'a> RowReader<'a> {
         Self { view, cursor: RefCell::default(), values_left: usize::MAX.into(), newer }
     }
 
-    /// Returns a reader that fails where it would have to wait for the device, and after a few
-    /// values. So an error is no sign of a fault: the caller must repeat the read on a thread that
-    /// may block.
+    /// Returns a reader for a thread that must not block. A read fails if it would have to wait for
+    /// the disk, or if the reader has already read a few dozen values. So an error does not mean
+    /// that the database is broken: the caller must repeat the read on a thread that may block.
     #[must_use]
     pub fn nonblocking(view: Arc<dyn View>, newer: &'a OverlayHistory<'a>) -> Self {
         Self {
@@ -141,7 +142,8 @@ impl apply::Source for ViewSource<'_> {
                 let thread = std::thread::Builder::new().name("restore".to_owned());
                 (index, thread.spawn_scoped(scope, move || read(index)))
             };
-            // Collecting starts all threads before this thread reads part 0 and joins them.
+            // `collect` starts all other threads now. The iterator alone is lazy, and would start
+            // each thread only when it is about to be joined.
             let others: Vec<_> = (1..count).map(start).collect();
             let others = others.into_iter().map(|(index, thread)| match thread {
                 Ok(thread) => {

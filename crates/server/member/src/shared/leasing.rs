@@ -25,7 +25,8 @@ use types::{LeaseId, Term};
 use crate::clock::{Stopwatch, millis};
 use crate::shared::raft_state::RaftView;
 
-/// Longest wait that is returned. A TTL may be longer than the clock can represent.
+/// Upper limit for the result of [`Leasing::until_check`]. Without it, a huge TTL could give a time
+/// that the clock cannot represent.
 const WAIT_MAX: Duration = Duration::from_secs(86_400);
 
 /// The deadlines of all leases, kept while this member leads.
@@ -33,8 +34,9 @@ pub struct Leasing {
     raft: watch::Receiver<RaftView>,
     stopwatch: Stopwatch,
     leading: Mutex<Option<Leading>>,
-    /// The leases that were read from a database. By default, the database does not store
-    /// checkpoints, so other members may have a checkpoint of such a lease that this member lacks.
+    /// The leases that may have a checkpoint (a logged remaining TTL) of which this member does not
+    /// know. These leases were loaded from a database, which by default does not store checkpoints,
+    /// while other members may still have the checkpoints in memory.
     forgotten: Mutex<BTreeSet<LeaseId>>,
 }
 
@@ -51,7 +53,9 @@ struct Leading {
 pub(crate) struct Attempt {
     pub(crate) term: Term,
     pub(crate) results: Vec<Renewal>,
-    /// Whether a result waits for a batch of checkpoints.
+    /// Whether a renewal is `Undecided` because the lease's checkpoint (its logged remaining TTL)
+    /// must be cleared first. The caller must then ask the `Raft` step to propose the clearing
+    /// entry.
     pub(crate) needs_batch: bool,
 }
 
@@ -69,7 +73,8 @@ impl Leasing {
             return;
         }
 
-        // These are built before locking `leading`, so that raft does not wait for them.
+        // Both tables are built before `leading` is locked, because the `Raft` step takes that lock
+        // too, and must not wait while all leases are visited.
         let deadlines = Deadlines::new(table, millis(grace));
         let checkpoints = Checkpoints::new(table, self.forgotten.lock().clone());
 
@@ -109,9 +114,10 @@ impl Leasing {
                 }
                 Local::LeaseCheckpointed { id, remaining_seconds } => {
                     self.forgotten.lock().remove(&id);
-                    // This leader may not have proposed the checkpoint itself: a former leader that
-                    // runs Go's etcd may have forwarded it. It is recorded, so that the next
-                    // renewal clears it.
+                    // This leader may not have proposed the checkpoint (a logged remaining TTL)
+                    // itself: a former leader that runs Go's etcd may have forwarded the proposal.
+                    // So every applied checkpoint is recorded, and the lease's next renewal clears
+                    // it.
                     if remaining_seconds > 0 {
                         self.as_leader(|leading, _| leading.checkpoints.recorded(id));
                     }
@@ -132,8 +138,9 @@ impl Leasing {
         self.as_leader(|leading, now_ms| {
             let mut needs_batch = false;
             let renew = |id: &LeaseId| match leading.deadlines.renew(now_ms, *id) {
-                // The log may have a checkpoint of this lease, from which the next leader would
-                // continue. The renewal is confirmed only after an entry has cleared it.
+                // The log may have a checkpoint with the remaining TTL of this lease. The next
+                // leader would continue from that TTL, and let the renewed lease expire too early.
+                // So the renewal is confirmed only after a log entry has cleared the checkpoint.
                 Renewal::Renewed(_) if !leading.checkpoints.renewed(*id) => {
                     needs_batch = true;
                     Renewal::Undecided
@@ -183,9 +190,13 @@ impl Leasing {
         self.as_leader(|leading, _| leading.revokes.finished(id));
     }
 
-    /// Records whether the log is stalled, which stops the lease clock, and the checkpoints that
-    /// were committed since the last call. Returns whether there are deadlines, in which case the
-    /// next call is due within [`lease::READ_INTERVAL_MS`].
+    /// Receives the `Raft` step's periodic report. `is_log_stalled` means that entries are waiting
+    /// but none is being applied. Leases do not count down meanwhile, because clients may be unable
+    /// to renew them. `committed` lists the checkpoints (logged remaining TTLs) that were committed
+    /// since the last call.
+    ///
+    /// Returns whether any lease has a deadline. If so, the next call is due within
+    /// [`lease::READ_INTERVAL_MS`].
     pub(crate) fn review(&self, is_log_stalled: bool, committed: &[(LeaseId, i64)]) -> bool {
         let has_leases = self.as_leader(|leading, now_ms| {
             leading.is_log_stalled = is_log_stalled;
@@ -195,8 +206,8 @@ impl Leasing {
         has_leases.unwrap_or(false)
     }
 
-    /// Returns the next checkpoints to propose. Unless checkpoints `are_wanted`, the batch only
-    /// clears existing checkpoints.
+    /// Returns the checkpoints for the next log entry: leases with their remaining seconds, where 0
+    /// clears a lease's checkpoint. If `are_wanted` is false, the result only clears checkpoints.
     pub(crate) fn next_checkpoints(&self, are_wanted: bool) -> Vec<(LeaseId, i64)> {
         let batch = self.as_leader(|leading, now_ms| {
             leading.checkpoints.next_batch(now_ms, are_wanted.then_some(&leading.deadlines))
@@ -208,10 +219,12 @@ impl Leasing {
         self.leading.lock().iter().for_each(|leading| leading.deadlines.check_invariants());
     }
 
-    /// Calls `act` with the state of the current term and the time of its clock, if this member has
-    /// deadlines.
+    /// Calls `act` with the leader's lease state and the current time of the [`LeaseClock`], in
+    /// milliseconds. Returns `None` unless this member leads and has applied the first entry of its
+    /// term.
     fn as_leader<R>(&self, act: impl FnOnce(&mut Leading, u64) -> R) -> Option<R> {
-        // Deadlines belong to one term. Another leader may have renewed the leases since then.
+        // Deadlines are valid only while this member leads the term in which they were set. After
+        // that term, another leader may have renewed the leases.
         let mut leading = self.leading.lock();
         if leading.as_ref().is_some_and(|leading| !self.leads(leading.term)) {
             *leading = None;

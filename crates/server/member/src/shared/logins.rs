@@ -1,10 +1,11 @@
 //! What requests need to know about v3 auth without locking the replicated state.
 //!
 //! Owns:       the simple tokens, their clock, and copies of the users, roles and auth revision.
-//! Invariants: all change while the replicated state is locked for writing. Tokens are removed
-//!             before the revision changes, so a token that is found after the revision was read is
-//!             valid at that revision. If the revision is the same before and after a permission
-//!             check, the check saw the users and roles of that revision.
+//! Invariants: the tokens and the copies are updated for an entry while the replicated state is
+//!             locked for writing. Tokens are removed before the revision changes, so a token that
+//!             is found after the revision was read is valid at that revision. If the revision is
+//!             the same before and after a permission check, the check saw the users and roles of
+//!             that revision.
 //! Source:     etcd's v3 API.
 
 use std::collections::BTreeMap;
@@ -23,7 +24,8 @@ use types::RequestId;
 
 use crate::clock::{Stopwatch, millis};
 
-/// The users that have logged in.
+/// The simple tokens of logged-in users, and copies of the users and roles. With these copies,
+/// requests can check permissions without locking the replicated state.
 pub struct Logins {
     stopwatch: Stopwatch,
     tokens: Mutex<Tokens>,
@@ -85,7 +87,8 @@ impl Logins {
         (revision != 0).then_some(revision)
     }
 
-    /// Returns the user of the simple token with this random part, and extends its lifetime.
+    /// Returns the user who owns a simple token, and extends the token's lifetime. `secret` is the
+    /// random part of the token.
     pub fn token_user(&self, secret: &str) -> Option<Arc<str>> {
         self.tokens.lock().user(self.stopwatch.now_ms(), secret)
     }
@@ -136,8 +139,9 @@ impl Logins {
         }
     }
 
-    /// Forgets all tokens if `machine` has a different auth revision. A snapshot does not tell
-    /// whose passwords have changed in between.
+    /// Replaces the copies with the auth data of `machine`, after a snapshot was installed or auth
+    /// was disabled. If the auth revision differs, all tokens are dropped, because a snapshot does
+    /// not tell which users' tokens the skipped entries have revoked.
     pub(crate) fn reset(&self, machine: &Machine) {
         if self.revision.load(Ordering::Acquire) != revision_of(machine.auth()) {
             self.tokens.lock().clear();

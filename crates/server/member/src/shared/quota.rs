@@ -1,4 +1,4 @@
-//! The space that the database uses, and the alarm of this member.
+//! The space that the database uses, and this member's NOSPACE alarm.
 //!
 //! Source:     etcd's v3 API; docs/guides/maintenance.md.
 
@@ -16,7 +16,7 @@ pub use gate::{Gate, Reservation, Turn};
 
 /// The quota of one member.
 pub struct Quota {
-    /// Where writes wait with `--compact-before-quota`.
+    /// With `--compact-before-quota`, delays writes while a compaction makes room for them.
     pub gate: Gate,
     local: NodeId,
     limit_bytes: i64,
@@ -38,8 +38,9 @@ impl Quota {
         }
     }
 
-    /// Records the pages in use, without the v2 history, which has its own limits. Unlike in etcd,
-    /// free pages do not count, because many of them may come from the v2 history.
+    /// Updates the size that counts towards the quota: the database's pages in use, minus the
+    /// stored v2 events, which have their own limits. Unlike in etcd, free pages do not count,
+    /// because many of them may come from deleted v2 events.
     pub(crate) fn measure(&self, machine: &Machine, sizes: Sizes) {
         let bytes = sizes.in_use_bytes.saturating_sub(machine.v2_events().held_bytes());
         self.used_bytes.store(bytes, Ordering::Relaxed);
@@ -60,7 +61,7 @@ impl Quota {
         quota <= 0 || size * 100 < quota * i128::from(percent)
     }
 
-    /// Whether this member's alarm is raised in a state.
+    /// Whether `machine` has a NOSPACE alarm for this member.
     pub fn has_alarm(&self, machine: &Machine) -> bool {
         let alarm = AlarmMember { member_id: self.local.0, alarm: AlarmType::Nospace.into() };
         machine.alarms().contains(&alarm)
@@ -73,8 +74,8 @@ impl Quota {
         self.refused_bytes.load(Ordering::Relaxed)
     }
 
-    /// Sets [`Quota::refused_bytes`] to `to` if it still equals `from`. This keeps the size of a
-    /// write that was refused meanwhile.
+    /// Sets [`Quota::refused_bytes`] to `to` if it still equals `from`. If another write was
+    /// refused since the caller read `from`, the size of that write is thus not overwritten.
     pub(crate) fn replace_refused(&self, from: i64, to: i64) {
         let _ = self.refused_bytes.compare_exchange(from, to, Ordering::Relaxed, Ordering::Relaxed);
     }

@@ -20,7 +20,7 @@ use crate::shared::raft_state::logged_leases::LoggedLeases;
 use crate::shared::raft_state::sole_member::SoleMember;
 use crate::shared::raft_state::stall_detector::StallDetector;
 
-/// The times of older leader changes are forgotten.
+/// Maximum number of leader changes whose times are kept. The oldest are dropped first.
 const LEADER_CHANGES_MAX: usize = 1_000;
 
 /// The term and its leader, as this member knows them.
@@ -41,7 +41,7 @@ impl RaftView {
     }
 }
 
-/// The state of raft after its last run.
+/// The state that the `Raft` step has published after its last run, for use by other threads.
 pub struct RaftState {
     view: watch::Sender<RaftView>,
     commit: AtomicU64,
@@ -147,7 +147,8 @@ impl RaftState {
         self.log_bytes.load(Ordering::Acquire)
     }
 
-    /// Returns whether the disk has been too slow to lead with since the last call.
+    /// Returns whether a log write has been slow since the last call. A member with a slow disk
+    /// must not request the leadership because of its leader priority.
     pub(crate) fn take_disk_lagged(&self) -> bool {
         self.disk_lagged.swap(false, Ordering::AcqRel)
     }
@@ -158,7 +159,8 @@ impl RaftState {
 
     /// Publishes a new view, and returns the one before.
     pub(crate) fn replace_view(&self, view: RaftView, now: Instant) -> RaftView {
-        // Noted first, so that whoever sees the new view also sees the time.
+        // The time at which the leader was lost is stored before the view is published, so that a
+        // thread that sees the view without a leader also sees that time.
         if view.leader.is_none() && self.view().leader.is_some() {
             self.details.lock().leaderless_since = Some(now);
         }
@@ -185,7 +187,7 @@ impl RaftState {
             details.leader_changes.truncate(LEADER_CHANGES_MAX);
         }
 
-        // A leader that is elected again keeps the time since which it has led.
+        // If the same member is elected again, its leadership counts as uninterrupted.
         if details.leadership.leader != Some(leader) {
             details.leadership = Leadership::of(Some(leader), clock);
         }

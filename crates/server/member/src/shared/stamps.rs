@@ -10,14 +10,15 @@ use types::Bucket;
 use crate::shared::history::read_error;
 use crate::shared::state::State;
 
-/// Rows of the bucket `etchAuthors` that can be read without a lock.
+/// A point-in-time view of the bucket `etchAuthors`, which records the time and the author (the
+/// *stamp*) of each change. It can be read without a lock.
 pub struct Stamps {
     overlay: Overlay,
     view: Arc<dyn View>,
 }
 
 impl State {
-    /// Returns the stamps of all that is applied.
+    /// Returns a view of the times and authors of all changes applied so far.
     pub fn stamps(&self) -> Stamps {
         let published = self.blocking_read();
         let mut overlay = published.overlay.part(Bucket::Authors, &[][..]..&[u8::MAX][..]);

@@ -51,7 +51,7 @@ impl Published {
 pub struct AllRows {
     /// The changes that `view` may lack.
     pub overlay: Overlay,
-    /// The database.
+    /// A read-only snapshot of the database after a commit.
     pub view: Arc<dyn View>,
     /// The revision of the key-value store.
     pub revision: Revision,
@@ -77,15 +77,16 @@ pub struct State {
     view: RwLock<Arc<dyn View>>,
     total_bytes: AtomicU64,
     in_use_bytes: AtomicU64,
-    /// The size of the rows in the overlay.
+    /// The size of the rows that are applied but not committed to the database yet.
     waiting_bytes: AtomicU64,
-    /// The highest [`Urgency`] since `Flush` last took the rows.
+    /// The highest [`Urgency`] requested since the `Flush` step last tried to start a commit.
     urgency: AtomicU8,
     applied: AtomicU64,
     is_learner: AtomicBool,
     is_v2_auth_on: AtomicBool,
-    /// Notified whenever `Flush` is about to take the rows of the overlay, which it does only while
-    /// no large delete is unfinished.
+    /// Notified whenever the `Flush` step is about to collect the applied rows for a commit.
+    /// `Flush` does so only when every large delete has written all its tombstones, so this is the
+    /// moment to retry [`State::all_rows`].
     pub rows_taken: Notify,
 }
 
@@ -121,8 +122,8 @@ impl State {
 
     async fn read_after_writer(&self) -> RwLockReadGuard<'_, Published> {
         loop {
-            // Created before the attempt, so that an unlock directly after a failed attempt is not
-            // missed.
+            // Register for the notification before trying the lock. Otherwise a writer that unlocks
+            // directly after a failed `try_read` would not wake this task.
             let unlocked = self.unlocked.notified();
             if let Some(published) = self.published.try_read() {
                 return published;
@@ -140,7 +141,8 @@ impl State {
         self.read()
     }
 
-    /// Like [`State::blocking_read`], for the steps, which have reserved threads in the executor.
+    /// Like [`State::blocking_read`], but without the check of the thread. It is for the steps,
+    /// which may block because the executor has threads reserved for them.
     #[inline]
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, Published> {
         self.published.read()
@@ -151,21 +153,24 @@ impl State {
         Arc::clone(&self.view.read())
     }
 
-    /// Returns the source that the cluster was restored or recovered from. Reads the database.
+    /// Returns where the cluster's data came from, if the cluster was restored from a backup or
+    /// recovered from a data directory. Reads the database.
     pub fn origin(&self, cluster: types::ClusterId) -> Option<archive::Origin> {
         let (bucket, key) = archive::Origin::ROW;
         archive::Origin::parse(&self.view().get(bucket, key).ok()??, cluster)
     }
 
-    /// Returns the positions at which the log has skipped terms, as recorded in the database. The
-    /// list is empty if the database cannot be read.
+    /// Returns the log positions at which the term rises by more than one, as recorded in the
+    /// database. Members compare these positions to tell whether their logs have diverged. The list
+    /// is empty if the database cannot be read.
     pub(crate) fn term_jumps(&self) -> types::TermJumps {
         let source = super::history::ViewSource { view: &*self.view(), threads: 1 };
         apply::read_term_jumps(&source).unwrap_or_default()
     }
 
-    /// Returns all rows, and what `look` finds in the store at the same moment. `None` while an
-    /// entry has not written all its rows; try again after [`State::rows_taken`].
+    /// Returns a point-in-time view of all rows, and the result of calling `look` on the store at
+    /// the same moment. Returns `None` while a large delete has not written all its tombstones; try
+    /// again when [`State::rows_taken`] is notified.
     pub fn all_rows<R>(&self, look: impl FnOnce(&mvcc::Store) -> R) -> Option<(AllRows, R)> {
         let Published { machine, overlay, .. } = &*self.blocking_read();
         let store = machine.store();
@@ -230,8 +235,9 @@ impl State {
         bytes
     }
 
-    /// Asks for a commit of changes that are in the overlay already. Returns whether `Flush` must
-    /// be notified, which happens at most three times per commit.
+    /// Asks for a database commit of the changes that were applied so far. Returns whether the
+    /// urgency has risen, in which case the caller must notify the `Flush` step. The urgency can
+    /// rise at most three times per commit, so `Flush` is not woken for every entry.
     pub(crate) fn raise_urgency(&self, urgency: Urgency) -> bool {
         self.urgency.fetch_max(urgency as u8, Ordering::AcqRel) < urgency as u8
     }
@@ -251,7 +257,8 @@ impl State {
         self.applied.store(index, Ordering::Release);
     }
 
-    /// Updates the copies after the members or the v2 auth setting may have changed.
+    /// Updates the flags behind [`State::is_learner`] and [`State::is_v2_auth_on`], after the
+    /// members or the v2 auth setting may have changed.
     pub(crate) fn copy_flags(&self, local: NodeId, machine: &Machine) {
         let member = machine.membership().members.get(&local);
         self.is_learner.store(member.is_some_and(|member| member.is_learner), Ordering::Relaxed);

@@ -2,7 +2,8 @@
 //!
 //! Owns:       the counts since the start of the process.
 //! Never:      takes a lock for reads or writes of keys; decides anything.
-//! Invariants: at most three files change a counter, which `cargo xtask tidy` checks.
+//! Invariants: each counter is changed in at most three source files, which `cargo xtask tidy`
+//!             checks.
 //! Source:     etcd's metric names and buckets.
 
 mod instruments;
@@ -110,19 +111,20 @@ pub struct Stats {
     pub quota_warning: Count,
     /// Compactions that this member proposed to stay under its quota.
     pub quota_compactions: Count,
-    /// The revision of the last such compaction.
+    /// The revision of the last compaction that this member proposed to stay under its quota.
     pub quota_compacted_revision: Count,
-    /// When that revision was written, in Unix seconds; 0 if unknown.
+    /// When `quota_compacted_revision` was written, in Unix seconds; 0 if unknown.
     pub quota_compacted_seconds: Count,
     /// 1 while the database is being defragmented.
     pub defragmenting: Count,
-    /// Bytes that the scrub has checked.
+    /// Bytes checked by the *scrub*, the background scan of this member's files for corruption.
     pub scrubbed_bytes: Count,
     /// Completed scrub passes.
     pub scrub_passes: Count,
     /// 1 if the last scrub pass found a corrupt or unreadable file.
     pub damaged: Count,
-    /// 1 if this process has fetched, or is fetching, the content of corrupt files.
+    /// 1 if this process began by replacing its corrupt files with data from its peers. The value
+    /// stays 1 after that repair has finished.
     pub repairs: Count,
     /// Durations of defragmentations.
     pub defragments: Times<DefragmentBounds>,
@@ -132,7 +134,7 @@ pub struct Stats {
     pub range_times: [Times<ApplyBounds>; 2],
     /// Time to hand a batch of watch responses with events to the connection.
     pub watch_sends: Times<DiskBounds>,
-    /// The same, divided by the number of events.
+    /// The time in `watch_sends`, divided by the number of events in the batch.
     pub watch_sends_per_event: Times<DiskBounds>,
     /// Time to hand a batch of watch responses without events to the connection.
     pub watch_control_sends: Times<DiskBounds>,
@@ -218,7 +220,8 @@ impl V2Stats {
         self.reads[usize::from(recursive)][usize::from(!worked)].add(1);
     }
 
-    /// Adds the operations done between two states of the v2 tree's statistics.
+    /// Counts the writes and expiries that happened between two readings of the v2 tree's own
+    /// statistics.
     pub(crate) fn wrote(&self, before: &v2store::Stats, after: &v2store::Stats) {
         for (counts, (_, of)) in self.writes.iter().zip(WRITES) {
             for (count, (after, before)) in counts.iter().zip(of(after).into_iter().zip(of(before)))

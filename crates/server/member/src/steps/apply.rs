@@ -60,10 +60,12 @@ pub struct Apply {
     /// for long only while a large delete with an earlier revision is unfinished.
     events: Vec<(Revision, Vec<Event>)>,
     snapshots: SnapshotTrigger,
-    /// Counts the installed snapshots, to recognize compaction jobs for a replaced database.
+    /// Counts the installed snapshots. Each compaction job carries the count from when it was
+    /// created, so that a job for a database that a snapshot has since replaced can be skipped.
     generation: Generation,
     v2_watchers: V2Watchers,
-    /// The last applied index for which raft was woken.
+    /// The applied index when the `Raft` step was last woken to learn of it. Most reports of the
+    /// applied index do not wake that step.
     reported: LogIndex,
     /// When the alarm for an exceeded quota was last proposed.
     alarm_proposed_at: Option<Instant>,
@@ -71,7 +73,7 @@ pub struct Apply {
 
 /// What the step waits for. The `Option` fields hold the response once it has arrived.
 enum Waiting {
-    /// `Flush` must take the rows of the full overlay.
+    /// Too many applied rows are in memory. `Flush` must start committing them to the database.
     Room,
     /// `Raft` must report the configuration that results from this entry.
     ConfState(Entry, Receipt, Box<ConfDecision>, Option<Box<ConfState>>),
@@ -104,7 +106,8 @@ impl Step for Apply {
             {
                 *response = Some(state);
             }
-            // Nothing waits for this response. `Flush`, for example, reports room at every commit.
+            // This step is not waiting for the message, so it is ignored. For example, `Flush`
+            // sends `RoomMade` at every commit.
             (ToApply::RoomMade | ToApply::Replaced(_) | ToApply::ConfState(..), _) => {}
         }
     }
@@ -112,7 +115,9 @@ impl Step for Apply {
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         self.continue_delete(host);
 
-        // A snapshot that had to wait for the previous one must not also wait for the next entry.
+        // A change of the cluster version demands a raft snapshot, which cannot begin while another
+        // snapshot is being written. Snapshots normally begin after an entry is applied, but no
+        // further entry may come. So the demanded snapshot is retried on every run.
         if self.snapshots.is_demanded() {
             let applied = self.shared.state.read().machine.applied_index();
             self.begin_snapshot_if_due(applied, host);
@@ -138,8 +143,8 @@ impl Step for Apply {
         })
     }
 
-    /// Completes the large deletes. While a delete is unfinished, `Flush` commits nothing, so its
-    /// final commit would otherwise be skipped.
+    /// Writes the remaining tombstones of all large deletes. `Flush` commits nothing while a delete
+    /// is unfinished, so it would otherwise skip its last commit before the member stops.
     fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         self.finish_deletes(host);
         Ok(())
@@ -191,8 +196,9 @@ impl Apply {
 
         let Some(job) = self.jobs.pop_front() else { return Ok(()) };
         match job {
-            // If the database is slower than apply, the overlay would grow without limit. So jobs
-            // that add rows wait until `Flush` has taken the pending rows.
+            // Applied rows stay in memory (in the *overlay*) until they are committed. If the
+            // database is slower than apply, the overlay would grow without limit. So jobs that add
+            // rows wait until `Flush` has started a commit of the pending rows.
             ApplyJob::Entries(..) | ApplyJob::CompactRows(..) if self.is_overlay_full() => {
                 self.jobs.push_front(job);
                 self.waiting = Some(Waiting::Room);
@@ -264,7 +270,8 @@ impl Apply {
         let entries = &entries[..entries.len().min(shared.tuning.apply_entries)];
         let mut done = Vec::with_capacity(entries.len());
 
-        // The machine and the overlay change under one lock, so readers see both together.
+        // The state machine and its uncommitted rows (`overlay`) change under one lock, so a reader
+        // never sees an entry's effect in only one of the two.
         {
             let Published { machine, overlay, receipt: latest } = &mut *shared.state.write();
             *latest = receipt;
@@ -276,7 +283,8 @@ impl Apply {
             let began = shared.clock.now();
             let mut started = began;
             for entry in entries {
-                // Readers wait for this lock, so the chunk ends when its time is used up.
+                // Readers wait for the state lock, so no further entry is applied once the lock has
+                // been held for `CHUNK_TIME`.
                 let is_late = started - began > CHUNK_TIME;
                 if entry.entry_type != EntryType::Normal || is_late || !machine.can_apply(entry) {
                     break;
@@ -309,18 +317,19 @@ impl Apply {
         }
 
         let count = done.len();
-        // After an election, raft accepts a configuration change only once the first entry of the
-        // term is applied.
+        // After an election, raft accepts a configuration change only once it knows that the first
+        // entry of the term is applied. So raft is told of that entry at once.
         let urgent = done.iter().any(|applied| applied.local.contains(&Local::FirstEntryOfTerm));
         self.pass_on_results(done, urgent, host);
         Ok(count)
     }
 
-    /// Passes entries to the archive. Call it before unlocking the state, so that every entry that
-    /// the archive sees as applied has been passed on.
+    /// Queues applied entries for the `Archive` step. Call it before unlocking the state. Otherwise
+    /// `Archive` could see an entry as applied, but not find it in the queue yet.
     fn feed_archive(&self, entries: &[Entry], results: &[apply::Applied], host: &dyn Host) {
         // While a v2 key has a TTL, the leader proposes a SYNC entry twice a second. A SYNC that
-        // expires nothing is not urgent, or an idle cluster would archive as often as a busy one.
+        // expires no key does not count as a reason to write the archive soon. Otherwise an idle
+        // cluster would write the archive as often as a busy cluster.
         let is_idle = |applied: &apply::Applied| {
             applied.kind == Some(apply::RequestKind::V2Sync) && applied.v2_events.is_empty()
         };

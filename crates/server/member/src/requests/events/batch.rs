@@ -1,4 +1,4 @@
-//! Collects the events of one response, and ends it between two revisions.
+//! Collects the events of one response up to a size limit, without splitting a revision.
 
 use std::ops::ControlFlow;
 
@@ -8,17 +8,20 @@ use proto::etch::{EventsRequest, EventsResponse, KeyEvent};
 
 use super::Kept;
 
-/// No new revision is started once one of these limits is reached.
+/// Once a batch has reached one of these limits, it accepts no rows of a further revision.
 const FULL: Amounts = Amounts { rows: 4096, row_bytes: 16 << 20, events: 1000, bytes: 1 << 20 };
 /// Maximum number of rows in a batch.
 pub(super) const ROWS_MAX: usize = 16_384;
-/// The higher limits for finishing a revision that has begun. A revision that exceeds one of them
-/// is deferred to the next response. If it is the batch's first revision, it is reported as a gap.
-/// `row_bytes` needs no limit, because the maximum request size bounds the rows of one revision.
+/// The higher limits that apply while a batch reads the remaining rows of its latest revision. A
+/// revision that exceeds one of them is deferred to the next response. If that revision is the
+/// batch's first, it can never fit, so the response tells the client that changes are missing
+/// (`has_gap`). `row_bytes` needs no limit, because the maximum request size bounds the rows of one
+/// revision.
 const OVERFULL: Amounts =
     Amounts { rows: ROWS_MAX, row_bytes: usize::MAX, events: 5000, bytes: 4 << 20 };
 
-/// How much was read, and how much of it goes to the client.
+/// The size of a batch, or a limit for that size. `rows` and `row_bytes` count all that was read,
+/// while `events` and `bytes` count only what passed the filter and goes to the client.
 #[derive(Default)]
 struct Amounts {
     rows: usize,
@@ -37,14 +40,14 @@ impl Amounts {
     }
 }
 
-/// The events so far, without their authors.
+/// The events collected for one response. The caller fills in their times and authors later.
 pub(super) struct Batch {
     events: Vec<KeyEvent>,
     amounts: Amounts,
     value_max_bytes: usize,
     /// The revisions of the first row and of the latest one.
     revisions: Option<(i64, i64)>,
-    /// The revision of the row for which there was no room.
+    /// The revision of the first row that [`Batch::admit`] rejected because the batch was full.
     refused: Option<i64>,
 }
 
@@ -59,7 +62,8 @@ impl Batch {
         }
     }
 
-    /// Counts the next row, wanted or not, or breaks if the response ends before it.
+    /// Counts the next row towards the batch's limits, whether or not the client wants its event.
+    /// Returns `Break` instead if the batch is full.
     pub(super) fn admit(&mut self, revision: i64, row: &[u8]) -> ControlFlow<()> {
         // A response must not end within a revision, so a revision that has begun gets the higher
         // limits.
@@ -76,7 +80,7 @@ impl Batch {
         ControlFlow::Continue(())
     }
 
-    /// Whether a row was refused.
+    /// Whether the batch is full, which means that [`Batch::admit`] has rejected a row.
     pub(super) fn is_ended(&self) -> bool {
         self.refused.is_some()
     }
@@ -99,15 +103,16 @@ impl Batch {
         });
     }
 
-    /// Returns the response, after all rows up to the revision `last` were offered or one was
-    /// refused.
+    /// Builds the response. The caller must have passed all rows up to the revision `last` to
+    /// [`Batch::admit`], or have stopped at a row that `admit` rejected.
     pub(super) fn finish(mut self, last: i64, kept: &Kept) -> EventsResponse {
         // The first revision alone does not fit, so asking again would never make progress.
         if self.revisions.is_some_and(|(first, _)| self.refused == Some(first)) {
             return kept.gap();
         }
 
-        // The refused revision may have been added in part. The next response has all of it.
+        // The batch may have filled up in the middle of a revision. The events of that revision are
+        // removed, so that the client gets all of them together in the next response.
         let revision = self.refused.map_or(last, |refused| refused - 1);
         self.events.retain(|event| event.revision <= revision);
         let has_more = revision < kept.complete;

@@ -1,4 +1,4 @@
-//! Reads the changes of v2 keys from the rows of their events.
+//! Reads the changes of v2 keys from the database, which stores each v2 event as a row.
 
 use apply::Machine;
 use mvcc::HistoryError;
@@ -23,7 +23,8 @@ pub(super) fn list(
     request: &EventsRequest,
     is_wanted: Filter<'_>,
 ) -> Result<EventsResponse, HistoryError> {
-    // The rows are pinned under the lock and read after it, so that apply does not wait for them.
+    // Only a point-in-time view of the rows is taken under the state lock. The rows are read after
+    // the lock is released, so that the read does not delay apply.
     let (kept, rows, last) = {
         let Published { machine, overlay, .. } = &*state.blocking_read();
         let kept = kept(machine);
@@ -45,7 +46,8 @@ pub(super) fn list(
         Some(flow)
     })?;
 
-    // If the batch had room and the visit still ended early, an event cannot be read.
+    // If the scan stopped before `last` although the batch was not full, the row of an event is
+    // missing. The response then reports a gap.
     let lacks_row = first_unread <= last && !batch.is_ended();
     Ok(if lacks_row { kept.gap() } else { batch.finish(last.cast_signed(), &kept) })
 }

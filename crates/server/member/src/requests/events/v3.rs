@@ -28,7 +28,8 @@ pub(super) fn list(
 ) -> Result<EventsResponse, HistoryError> {
     let from = RevKey::new(Revision(request.after.max(0).saturating_add(1)), 0).to_live();
 
-    // The uncommitted rows are copied under the lock, so that the scan does not delay apply.
+    // The rows that are not in the database yet are copied under the state lock. The scan runs
+    // after the lock is released, so that it does not delay apply.
     let (kept, waiting, view) = {
         let Published { machine, overlay, .. } = &*state.blocking_read();
         let kept = kept(machine);
@@ -48,7 +49,8 @@ pub(super) fn list(
             return ControlFlow::Break(());
         };
 
-        // A large delete has not written all its rows yet, and must not be reported in part.
+        // This revision is that of a large delete which is still writing its tombstones, or a later
+        // one. The scan stops here, so that the client does not get only a part of the delete.
         if at.main.0 > kept.complete {
             return ControlFlow::Break(());
         }
@@ -68,8 +70,9 @@ pub(super) fn list(
     }
 }
 
-/// Copies rows starting at the key `from`, up to one more than fit in a batch. Copying all of a
-/// large delete would hold the lock for too long.
+/// Copies the uncommitted rows that start at the key `from`. It copies at most one row more than
+/// fits in a batch, because copying all tombstones of a large delete would hold the state lock for
+/// too long.
 fn first_rows(overlay: &Overlay, from: &[u8]) -> Vec<Op> {
     let rows = overlay.range(Bucket::Key, from).take(ROWS_MAX + 1);
     rows.map(|(key, value)| Op { bucket: Bucket::Key, key, value }).collect()

@@ -16,7 +16,8 @@ use crate::options::archive::ArchivePace;
 /// Per-entry overhead in memory and in an object, excluding the data.
 const ENTRY_BYTES: usize = 64;
 
-/// Carries entries from the `Apply` step to the `Archive` step. Drops them when full.
+/// Carries entries from the `Apply` step to the `Archive` step. When the queue is full, it drops
+/// its entries, and `Archive` reads them from the log's files instead.
 pub(crate) struct Queue {
     pace: ArchivePace,
     is_open: AtomicBool,
@@ -28,7 +29,8 @@ pub(crate) struct Queue {
 struct Waiting {
     entries: VecDeque<Entry>,
     bytes: usize,
-    /// Whether an entry applied since the last round began justifies a new round.
+    /// Whether an entry that should be archived soon was applied since the last call of
+    /// [`Queue::begin_round`]. Without such an entry, the archive is written less often.
     is_urgent: bool,
 }
 
@@ -37,14 +39,18 @@ impl Queue {
         Self { pace, is_open: AtomicBool::new(false), waiting: Mutex::default() }
     }
 
-    /// Empties the queue. While it is closed, it ignores entries.
+    /// Empties the queue. If `is_open` is false, [`Queue::push`] ignores entries from then on.
     pub(super) fn reset(&self, is_open: bool) {
         self.is_open.store(is_open, Ordering::Relaxed);
         *self.waiting.lock() = Waiting::default();
     }
 
-    /// Takes entries that were applied. Returns whether the `Archive` step must be notified: for
-    /// the first urgent entries, and when the waiting entries fill an object.
+    /// Adds entries that were applied. `is_urgent` tells whether one of them should be archived
+    /// soon.
+    ///
+    /// Returns whether the `Archive` step must be woken: for the first urgent entries since
+    /// [`Queue::begin_round`], and when the queued entries reach the size of one file (*object*) of
+    /// the archive.
     pub(crate) fn push(&self, entries: &[Entry], is_urgent: impl FnOnce() -> bool) -> bool {
         if !self.is_open.load(Ordering::Relaxed) {
             return false;
@@ -63,7 +69,7 @@ impl Queue {
 
         let becomes_urgent = !waiting.is_urgent && is_urgent();
         waiting.is_urgent |= becomes_urgent;
-        // Only the push that crosses the size of an object notifies, not each push after it.
+        // Only the push that crosses the size of an object wakes `Archive`, not each later push.
         let fills_object = (before + 1..=waiting.bytes).contains(&self.pace.object_bytes);
         becomes_urgent || fills_object
     }
@@ -76,13 +82,15 @@ impl Queue {
         self.waiting.lock().is_urgent
     }
 
-    /// Notes that a round will save all entries so far.
+    /// Records that the `Archive` step is about to save all entries applied so far, so that these
+    /// entries no longer count as urgent.
     pub(crate) fn begin_round(&self) {
         self.waiting.lock().is_urgent = false;
     }
 
-    /// Takes the entries from `first` up to `last`, until they fill an object. If `first` is not in
-    /// memory, returns the last index that must be read from the files.
+    /// Removes and returns consecutive entries from `first` up to `last`, but only as many as fill
+    /// one file (*object*) of the archive. If the queue lacks the entry `first`, the error is the
+    /// index up to which the caller must read the entries from the log's files.
     pub(crate) fn take(&self, first: LogIndex, last: LogIndex) -> Result<Vec<Entry>, LogIndex> {
         let waiting = &mut *self.waiting.lock();
         let mut taken = Vec::new();

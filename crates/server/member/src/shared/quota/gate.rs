@@ -12,11 +12,14 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, MutexGuard};
 
-/// Rows can take this many times their size in pages.
+/// Uncommitted rows are multiplied by this factor to estimate their size in the database, where
+/// they can take that much more space in pages.
 const PAGE_FACTOR: u64 = 2;
-/// Writes in flight count this many times, because the other members admit writes too.
+/// The size of writes that are admitted but not finished (*in flight*) is multiplied by this
+/// factor, to leave room for the writes that the other members admit at the same time.
 const IN_FLIGHT_FACTOR: u64 = 6;
-/// Waiting writes are admitted at the rate that would use up the whole reserve in this time.
+/// The *reserve* is the space between the size at which writes start to wait and the quota. Waiting
+/// writes are admitted at the rate that would use up the whole reserve in this time.
 const RESERVE_TIME: Duration = Duration::from_secs(30);
 /// A write that takes space from the reserve delays the next such write by at most this time.
 const DELAY_MAX: Duration = Duration::from_secs(1);
@@ -24,26 +27,30 @@ const DELAY_MAX: Duration = Duration::from_secs(1);
 /// measure so short a wait.
 const DELAY_MIN: Duration = Duration::from_millis(20);
 
-/// Admits writes in their order of arrival. `hold_bytes` starts at 0, so the gate is closed until
-/// the `Duties` step has first set it.
+/// Delays writes while the database is close to its quota, so that a compaction can make room
+/// first. Writes are admitted in their order of arrival.
+///
+/// `hold_bytes` is the database size above which writes wait. It starts at 0, so every write is
+/// treated as above that size until the `Duties` step has first set it.
 #[derive(Default)]
 pub struct Gate {
     hold_bytes: AtomicU64,
     in_flight_bytes: Arc<AtomicU64>,
     wanted_bytes: AtomicU64,
-    /// The lock is the queue of waiting writes. Its value is the time before which the next write
-    /// may not take space from the reserve.
+    /// Waiting writes queue up on this lock, which is granted in order of arrival. Its value is the
+    /// earliest time at which [`Turn::take_from_reserve`] may admit another write.
     queue: Mutex<Option<Instant>>,
 }
 
-/// The position of the write that is admitted next.
+/// Held by the write at the front of the [`Gate`]'s queue. Dropping it lets the next write move up.
 pub struct Turn<'a> {
     gate: &'a Gate,
     bytes: u64,
     reserve_used_until: MutexGuard<'a, Option<Instant>>,
 }
 
-/// Counts a write as in flight until it is dropped.
+/// Held by an admitted write. Until it is dropped, the [`Gate`] counts the write's size when it
+/// decides whether further writes fit.
 #[must_use]
 pub struct Reservation {
     in_flight_bytes: Arc<AtomicU64>,
@@ -51,7 +58,8 @@ pub struct Reservation {
 }
 
 impl Gate {
-    /// Like [`Turn::reserve`] without queueing; `None` if another write waits.
+    /// Admits a write without queueing, if no other write waits and the database stays within the
+    /// size at which writes wait. `sizes` is as in [`Gate::reserve`].
     pub fn pass(&self, bytes: u64, sizes: (u64, u64)) -> Option<Reservation> {
         let limit = self.hold_bytes.load(Ordering::Relaxed);
         if self.wanted_bytes() == 0 { self.reserve(bytes, sizes, limit) } else { None }
@@ -64,8 +72,9 @@ impl Gate {
         Turn { gate: self, bytes, reserve_used_until }
     }
 
-    /// Admits a write if the database would stay within `limit`. The database has `used` bytes, and
-    /// rows of `uncommitted` bytes wait for it.
+    /// Admits a write of `bytes` if the database would stay within `limit`. `used` is the current
+    /// size of the database, and `uncommitted` is the size of the applied rows that it does not
+    /// have yet.
     pub fn reserve(
         &self,
         bytes: u64,
@@ -86,7 +95,8 @@ impl Gate {
         self.hold_bytes.store(bytes.unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// Whether the gate lets all writes pass. It does so while live data fills the quota.
+    /// Whether the gate lets all writes pass. It does so while live data fills the quota, because a
+    /// compaction cannot make room then.
     pub(crate) fn is_lifted(&self) -> bool {
         self.hold_bytes.load(Ordering::Relaxed) == u64::MAX
     }
@@ -105,11 +115,12 @@ impl Turn<'_> {
     }
 
     /// Admits a write although the database has reached the size at which writes wait, if the write
-    /// fits well into the quota. Such writes pass at a limited rate.
+    /// still fits into the quota with a margin. The space between that size and the quota is the
+    /// *reserve*, which writes may use only at a limited rate.
     ///
     /// Blocking every write until the compaction ends would be wrong for two reasons. The
-    /// compaction may take longer than the clients wait. And the tombstones of a delete can only be
-    /// compacted after another write.
+    /// compaction may take longer than the clients' timeouts. And the tombstones of the latest
+    /// delete can be compacted only after another write, so their space would not be freed.
     #[must_use]
     pub fn take_from_reserve(
         &mut self,
@@ -117,7 +128,8 @@ impl Turn<'_> {
         quota_bytes: u64,
         now: Instant,
     ) -> Option<Reservation> {
-        // Earlier writes have used up the rate, so this write must wait.
+        // Each write that uses the reserve delays the next one. If that delay is not over yet, this
+        // write must wait.
         let start = self.reserve_used_until.map_or(now, |until| until.max(now));
         if start > now + DELAY_MIN {
             return None;

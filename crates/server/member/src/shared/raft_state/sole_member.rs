@@ -36,8 +36,8 @@ impl SoleMember {
         }
     }
 
-    /// Called by apply when it has applied the first entry of this term. By then it has
-    /// applied everything from earlier terms.
+    /// Called by the `Apply` step when it has applied the first entry of `term`, and thus all
+    /// entries of earlier terms.
     pub(crate) fn term_begun(&self, term: Term) {
         self.begun_term.store(term.0, Ordering::SeqCst);
     }

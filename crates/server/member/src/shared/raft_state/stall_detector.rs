@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 /// other members may be about to elect a new leader.
 const MISSED_TICKS_MAX: u32 = 3;
 
-/// Records the regular ticks of raft.
+/// Detects that raft has missed its ticks, for example because the process was suspended. After
+/// such a delay (a *stall*), this member may believe that it leads although it has been replaced.
 #[derive(Debug)]
 pub(crate) struct StallDetector {
     origin: Instant,
@@ -33,14 +34,14 @@ impl StallDetector {
         Self { origin, last_ms: zero(), stalls: zero(), confirmed: zero() }
     }
 
-    /// Called by raft at every tick. Returns whether it was delayed before this
-    /// tick.
+    /// Called by raft at every tick. Returns whether more than [`MISSED_TICKS_MAX`] tick intervals
+    /// have passed without a tick.
     pub(crate) fn record_tick(&self, now: Instant, tick: Duration) -> bool {
         let now_ms = self.millis(now);
         let is_late = is_late(self.last_ms.load(Ordering::Acquire), now_ms, tick);
 
-        // Count the delay before storing the time of this tick. Otherwise another thread could
-        // trust the role in between.
+        // Count the delay before storing the time of this tick. In the other order, another thread
+        // could see a recent tick and no counted delay, and wrongly trust that this member leads.
         if is_late {
             self.stalls.fetch_add(1, Ordering::AcqRel);
         }
@@ -48,13 +49,15 @@ impl StallDetector {
         is_late
     }
 
-    /// Records that raft deliberately skips the ticks up to `last`.
+    /// Records that raft is idle and skips the ticks up to `last` on purpose, so that those ticks
+    /// do not count as a delay.
     pub(crate) fn excuse_until(&self, last: Instant) {
         self.last_ms.fetch_max(self.millis(last), Ordering::AcqRel);
     }
 
-    /// Returns `None` when this member can trust its role. Otherwise other members must confirm the
-    /// role first. After that, pass the returned value to [`StallDetector::confirm`].
+    /// Returns `None` if raft has had no delay since a quorum last confirmed this member as the
+    /// leader. Otherwise returns the number of delays so far. The caller must then ask a quorum,
+    /// and on success pass that number to [`StallDetector::confirm`].
     pub(crate) fn unconfirmed_stalls(&self, now: Instant, tick: Duration) -> Option<u64> {
         // A delay is counted only at the next tick, so a delay that still lasts is detected here.
         let is_silent = is_late(self.last_ms.load(Ordering::Acquire), self.millis(now), tick);
@@ -66,8 +69,9 @@ impl StallDetector {
         (is_silent || !is_confirmed).then_some(stalls)
     }
 
-    /// Records that other members have confirmed the role of this member. `unconfirmed_stalls` is
-    /// the value that was returned before they were asked.
+    /// Records that a quorum has confirmed this member as the leader. Pass the value that
+    /// [`StallDetector::unconfirmed_stalls`] returned before the quorum was asked, so that any
+    /// later delay still needs its own confirmation.
     pub(crate) fn confirm(&self, unconfirmed_stalls: u64) {
         self.confirmed.fetch_max(unconfirmed_stalls, Ordering::AcqRel);
     }

@@ -1,4 +1,4 @@
-//! Asks for commits to the database, and notices when it falls behind.
+//! Asks for commits to the database, and detects when the commits cannot keep up with apply.
 //!
 //! The overlay holds the applied rows that the database lacks. Its active rows are those that no
 //! commit has taken yet.
@@ -14,8 +14,9 @@ use crate::message::{Message, ToFlush};
 use crate::shared::quota::Quota;
 use crate::shared::state::Urgency;
 
-/// The quota sees new rows only once they are committed. So a commit is requested when the pending
-/// rows reach the free part of the quota divided by this number.
+/// The size that counts towards the quota is measured at commits, so it lags behind apply. To limit
+/// the error, a commit is requested when the uncommitted rows reach the free part of the quota
+/// divided by this number.
 const QUOTA_ROOM_PARTS: i64 = 8;
 /// Apply waits for `Flush` once the pending rows would fill this many commits.
 const OVERLAY_COMMITS_MAX: usize = 2;
@@ -40,8 +41,9 @@ impl Apply {
                 // kept growing, apply would have to stop: see `is_overlay_full`.
                 Urgency::Now
             } else if overlay.active().bytes() >= shared.tuning.flush_bytes || is_near_quota() {
-                // The rows are worth a commit, or the quota needs a new measurement. `Soon` leaves
-                // a pause after the last commit, so that the batches grow with the load.
+                // Enough rows have accumulated for an efficient commit, or the database is so close
+                // to its quota that its size must be measured again. `Soon` keeps a minimum
+                // interval after the last commit, so that commits get larger as the load rises.
                 Urgency::Soon
             } else {
                 // The log already makes these changes durable. A commit can wait, but not
@@ -55,7 +57,8 @@ impl Apply {
         }
     }
 
-    /// Whether nothing more may be applied until a commit has taken the rows.
+    /// Whether so many applied rows are in memory that apply must pause until `Flush` starts to
+    /// commit them.
     pub(super) fn is_overlay_full(&self) -> bool {
         self.fills_commits(self.shared.state.read().overlay.active(), OVERLAY_COMMITS_MAX)
     }
@@ -69,8 +72,9 @@ impl Apply {
     }
 }
 
-/// Whether a change is committed at once. These changes are rare, and a repair or a tool may read
-/// them from the database without the log.
+/// Whether a change must be committed to the database at once. A repair or a tool may read the
+/// members, the cluster version, auth and the alarms from the database without replaying the log.
+/// Such changes are rare, so the extra commits cost little.
 pub(super) fn concerns_cluster(local: &Local) -> bool {
     matches!(
         local,

@@ -7,22 +7,25 @@ use std::vec;
 use mvcc::Event;
 use types::RangeSet;
 
-/// The events of one revision, collected from the steps of its delete.
+/// Collects the watch events of a large delete, which writes its tombstones in several steps but
+/// has only one revision.
 ///
-/// An event's position is its sub revision. Steps normally run in the order of positions, but a key
-/// is deleted early if a later entry puts that key before the steps have reached it.
+/// Watchers must get the events in the order of their sub revisions, called *positions* here. The
+/// steps normally run in that order. But if a later entry puts a key that the steps have not
+/// reached yet, that key's tombstone is written early, and its event arrives out of order.
 pub(super) struct DeleteEvents {
     /// The keys whose events are kept; `None` for all.
     watched: Option<Arc<RangeSet>>,
-    /// The kept events before the position `next`.
+    /// The events of watched keys at the positions before `next`, in order.
     kept: Vec<Event>,
     next: usize,
     /// The number of all events in the revision.
     total: usize,
-    /// The events of keys that were deleted early, by position.
+    /// The events that arrived out of order because a later put needed their tombstones, by
+    /// position.
     early: BTreeMap<usize, Event>,
-    /// The events of the transaction's other changes, which were applied at once. They fill the
-    /// positions between those of the deferred keys.
+    /// If the delete is part of a transaction: the events of the other changes, which were applied
+    /// without steps. These events fill the positions that no step provides.
     immediate: vec::IntoIter<Event>,
 }
 
@@ -48,7 +51,7 @@ impl DeleteEvents {
         self.early.extend((position..).zip(events));
     }
 
-    /// Returns the kept events, after the last step.
+    /// Returns the events of the watched keys, in order. Call it after the delete's last step.
     pub(super) fn finish(mut self) -> Vec<Event> {
         self.fill_until(self.total);
         self.kept

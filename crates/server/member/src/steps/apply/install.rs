@@ -1,7 +1,7 @@
 //! Replaces the whole state with a snapshot from the leader.
 //!
-//! Invariants: the `.snap` file and its record in the log are durable before this begins. So after
-//!             a crash at any point, the next start finishes the installation.
+//! Invariants: the `.snap` file and its record in the log are durable before the installation
+//!             begins. So after a crash at any point, the next start finishes the installation.
 //! Source:     internals/disk-formats.md.
 
 use std::sync::Arc;
@@ -22,7 +22,8 @@ use crate::shared::state::Published;
 use crate::steps::FatalError;
 
 impl Apply {
-    /// Asks for the database file to be replaced.
+    /// Asks the `Flush` step to replace the database file with the file received with the snapshot.
+    /// [`Apply::install`] continues when `Flush` has done so.
     pub(super) fn begin_install(
         &mut self,
         snapshot: Box<Snapshot>,
@@ -66,7 +67,8 @@ impl Apply {
         self.replace_state(Published::new(machine, restored.ops, receipt), view)?;
         host.send(Message::Publish);
 
-        // Local snapshots of the old state are obsolete.
+        // The received snapshot supersedes this member's own raft snapshots. The entries until the
+        // next snapshot are counted from its index.
         self.snapshots.advance(index);
         host.send(Message::Snapshots(ToSnapshots::Installed(index)));
 
@@ -82,11 +84,13 @@ impl Apply {
             host.send(Message::Compact(ToCompact::Resume(revision)));
         }
 
-        // The skipped entries may have changed the membership.
+        // The entries that the snapshot replaces may have changed the membership, so the transport
+        // gets the whole list of peers.
         host.send(Message::Peers(ToPeers::Replace(peers)));
 
-        // Reads that wait for this index can go on. The snapshot holds no results of the skipped
-        // entries, so the outcome of every waiting proposal is unknown.
+        // Reads that wait for this index can go on. A waiting proposal may be among the entries
+        // that the snapshot replaces, but the snapshot holds no results. So every waiting proposal
+        // fails with an unknown outcome.
         self.shared.state.set_applied(index);
         self.reported = index;
         self.waiters.applied(index, Vec::new());
@@ -121,8 +125,8 @@ impl Apply {
             std::mem::replace(&mut *published, new)
         };
 
-        // The entries that the snapshot skips have produced no events here, so the watchers must
-        // be told of the gap.
+        // This member never applied the entries that the snapshot replaces, so its watchers got no
+        // events for them. The v2 and v3 watchers are told that the state has jumped ahead.
         let new = state.read();
         self.v2_watchers.jumped((old.machine.v2(), new.machine.v2()), &new.overlay, view)?;
         shared.watch.skip_to(new.machine.store().current_revision());

@@ -19,22 +19,25 @@ use crate::host::Host;
 use crate::message::{ApplyJob, Message, ToFlush};
 use crate::shared::state::Published;
 
-/// Pause before each step, in which readers get the lock.
+/// Pause before each step of a large delete, so that readers can get the state lock.
 const PAUSE: Duration = Duration::from_micros(200);
 /// Nothing is committed to the database during a large delete, so the rows of other writes pile up
 /// in memory. Once they would fill this many commits, further entries wait for the delete.
 const HELD_COMMITS_MAX: usize = 10;
-/// Entries also wait once their rows take this many times the memory limit of the overlay.
+/// During a large delete, further entries also wait once the uncommitted rows of other writes reach
+/// this many times their usual memory limit (`overlay_bytes`).
 const HELD_OVERLAYS_MAX: usize = 2;
-/// Entries also wait while this many deletes are unfinished, because each can slow down a lookup.
+/// Further entries wait while this many large deletes are unfinished, because each unfinished
+/// delete can slow down the lookup of a key.
 const DELETES_MAX: usize = 256;
 
-/// The deletes that have their revisions, but not all their tombstones.
+/// The unfinished large deletes. A delete of many keys takes its revision and hides its keys at
+/// once, but writes its tombstones in *steps*, between which later entries are applied.
 pub(super) struct LargeDeletes {
     /// The events so far of each unfinished delete, by its revision. The map is never empty.
     events: BTreeMap<Revision, DeleteEvents>,
     pub(super) step_at: Instant,
-    /// Whether the next job waits for more steps.
+    /// Whether the next job of `Apply` cannot run until the deletes have made more progress.
     pub(super) blocks_jobs: bool,
 }
 
@@ -65,9 +68,9 @@ impl Apply {
             return;
         }
 
-        // Puts into the deleted range split it into small parts, and a step handles only one part.
-        // A pause after each part would slow the delete down, so steps repeat until they have
-        // deleted a full batch of keys.
+        // Later puts into the deleted range split the range into small parts, and one step handles
+        // only one part. A pause after each small part would slow the delete down, so steps repeat
+        // without a pause until they have deleted `keys_at_once` keys.
         let mut keys = 0;
         while keys < self.settings.store.keys_at_once.max(1)
             && let Some(deleted) = self.delete_step(None, host)
@@ -81,7 +84,8 @@ impl Apply {
         while self.delete_step(None, host).is_some() {}
     }
 
-    /// Writes the tombstones that must precede the puts of an entry.
+    /// Prepares for an entry that may put keys which an unfinished delete covers. The tombstone of
+    /// such a key must precede the put, so it is written now, ahead of the delete's regular steps.
     pub(super) fn delete_blocking_keys(&mut self, entry: &Entry, host: &dyn Host) {
         if self.large_deletes.is_some() {
             let keys = self.shared.state.read().machine.blocking_keys(entry);
@@ -119,19 +123,20 @@ impl Apply {
         }
 
         // `Flush` has skipped its commits while deletes were unfinished, and does not retry by
-        // itself. So the last delete asks for a commit.
+        // itself. So a commit is requested when the last unfinished delete ends.
         if deletes.events.is_empty() {
             self.large_deletes = None;
             host.send(Message::Flush(ToFlush::Hurry));
         }
 
-        // Watchers get revisions in order, so the delete goes before the later revisions that have
-        // waited for it.
+        // Watchers get revisions in order, so the events of later revisions were held back in
+        // `self.events`. The delete's events are inserted before them.
         let position = self.events.partition_point(|(other, _)| *other < revision);
         self.events.insert(position, (revision, all.finish()));
         self.publish_events(host);
-        // Wake `Publish` even if there are no streams. If `begin_delete` has narrowed this revision
-        // to the watched keys, the watcher table remembers those keys until it is published.
+        // Wake `Publish` even if there are no watch streams. `begin_delete` may have made the table
+        // of watchers remember which keys were watched when the delete began, and the table frees
+        // that set only when the delete's revision is published.
         host.send(Message::Publish);
         deleted
     }
@@ -140,7 +145,8 @@ impl Apply {
     pub(super) fn must_wait_for_delete(&mut self) -> bool {
         let Some(deletes) = &mut self.large_deletes else { return false };
 
-        // No commit empties the overlay during a delete, so other writes must not fill it forever.
+        // Nothing is committed during a large delete, so the rows of other writes stay in memory.
+        // Once they reach a limit, jobs that add more rows wait for the delete.
         let (rows, bytes) = self.shared.state.read().overlay.active().without_tombstones();
         let is_full = rows >= HELD_COMMITS_MAX * self.shared.tuning.flush_rows
             || bytes >= HELD_OVERLAYS_MAX * self.shared.tuning.memory.overlay_bytes;

@@ -17,15 +17,17 @@ use crate::waiters::Outcome;
 
 /// Stands for the size of the write that raises the alarm, if that size is unknown.
 const UNKNOWN_WRITE_BYTES: i64 = 1;
-/// Writes that are applied above the quota propose the alarm at most this often.
+/// Every write that is applied while the database exceeds its quota can ask for the NOSPACE alarm.
+/// The alarm is proposed at most once in this interval.
 const ALARM_INTERVAL: Duration = Duration::from_millis(100);
 /// Raft is woken after this many applied entries. Raft passes on at most `APPLIED_LAG_MAX` entries
-/// beyond the applied index that it knows, so it must hear of the progress before apply runs dry.
+/// beyond the last applied index that it knows. So it must learn the new applied index before apply
+/// has run out of entries.
 const UNREPORTED_ENTRIES_MAX: u64 = limits::APPLIED_LAG_MAX / 2;
 
 impl Apply {
-    /// Passes on the results of entries. `urgent` means that raft is waiting to hear that they are
-    /// applied, and must be woken at once.
+    /// Delivers the results of applied entries to clients, watchers and other steps. `urgent` means
+    /// that raft is waiting for these entries to be applied, and must be woken at once.
     pub(super) fn pass_on_results(&mut self, results: Vec<Applied>, urgent: bool, host: &dyn Host) {
         let Some(last) = results.last().map(|applied| applied.index) else { return };
         self.shared.state.set_applied(last);
@@ -37,9 +39,10 @@ impl Apply {
             let Applied { request_id, revision, term, .. } = applied;
             for local in applied.local {
                 match local {
-                    // The first entry of a term fails the proposals that still wait for a leader
-                    // that has exited or was removed. Earlier entries of this batch may have
-                    // completed such proposals, so their outcomes are delivered first.
+                    // When the first entry of a term is applied, `act_on` fails the proposals that
+                    // were sent to a leader which has since exited or been removed. Earlier entries
+                    // of this batch may have completed some of those proposals, so the outcomes so
+                    // far are delivered first.
                     Local::FirstEntryOfTerm => self.waiters.settle(outcomes.split_off(0)),
                     Local::SelfRemoved => is_removed = true,
                     _ => {}
@@ -96,18 +99,20 @@ impl Apply {
         }
     }
 
-    /// Keeps compactions from deleting the rows that a reply still has to read.
+    /// Keeps compactions from deleting the rows that a reply still needs. A `Response::Unread`
+    /// lacks its key-value pairs, which are read before the reply is sent to the client.
     ///
-    /// No compaction can get there first, because results are handled in log order, and `Compact`
-    /// has not yet heard of any later entry. If no client waits on this member, the outcome is
-    /// dropped at once, which ends the protection.
+    /// No compaction can delete these rows before this call, because results are handled in log
+    /// order, and the `Compact` step has not yet been told of any later entry. If no client waits
+    /// on this member, the returned guard is dropped at once, which ends the protection.
     #[inline]
     fn protect_unread(&self, reply: &Reply) -> Option<Box<OpenRevision>> {
         let Reply::V3(Ok(Response::Unread(unread))) = reply else { return None };
         self.shared.readers.open(unread.oldest_revision()).ok().map(Box::new)
     }
 
-    /// Publishes the pending events, stopping before an unfinished large delete.
+    /// Hands the pending watch events to the `Publish` step. Events from the revision of the oldest
+    /// unfinished large delete on are held back, because watchers must get revisions in order.
     pub(super) fn publish_events(&mut self, host: &dyn Host) {
         let unfinished = self.large_deletes.as_ref().and_then(LargeDeletes::oldest);
         let ready = match unfinished {
@@ -147,12 +152,13 @@ impl Apply {
                 self.waiters.member_removed(id);
                 host.send(Message::Peers(ToPeers::Remove(id)));
             }
-            // `pass_on_results` reports this, after it has delivered the replies.
+            // `pass_on_results` sends `Message::Removed`, after it has delivered the replies.
             Local::SelfRemoved => {}
             Local::ProposeNoSpaceAlarm => self.propose_alarm(host),
             Local::CompactionScheduled(at) => host.send(Message::Compact(ToCompact::Schedule(at))),
             Local::FirstEntryOfTerm => self.term_began(term),
-            // Deadlines and tokens were already updated while the replicated state was locked.
+            // Lease deadlines and auth tokens were already updated in `normal_chunk`, while the
+            // replicated state was locked.
             Local::LeaseGranted { .. }
             | Local::LeaseRevoked(_)
             | Local::LeaseCheckpointed { .. }
@@ -180,8 +186,8 @@ impl Apply {
 
         // A member that catches up applies writes faster than it compacts them, and may exceed its
         // quota for a while. An alarm would then stop the writes of the whole cluster. So with
-        // `--compact-before-quota`, the alarm is raised only if live data fills the quota, which is
-        // when the gate is lifted.
+        // `--compact-before-quota`, the alarm is raised only if live data fills the quota, so that
+        // no compaction can help. `Gate::is_lifted` reports that case.
         if shared.options.policies.compacts_before_quota && !shared.quota.gate.is_lifted() {
             return;
         }
