@@ -1,16 +1,17 @@
 //! The archive of a cluster: copies of its database, and all log entries that follow them, as
 //! immutable objects in a store.
 //!
-//! A *history* is an unbroken stretch of one log. It has *bases*, which are copies of the database,
-//! *segments* of entries, and a *mark*, which records the time up to which the history is known to
-//! be complete. Its *labels* say where it came from.
+//! A *history* is an unbroken stretch of one cluster's log. It consists of *bases*, which are
+//! copies of the database, and *segments*, which are objects with consecutive log entries. A *mark*
+//! records the time up to which the history is known to be complete. A history's *labels* say where
+//! its data came from. The *writer* is the member that uploads these objects.
 //!
 //! Owns:       the names and the contents of the objects.
 //! Uses:       a [`Store`]; `disk` for the store that is a directory.
 //! Never:      reads a clock; takes a time or an order from the store; touches an object whose name
 //!             it cannot parse.
-//! Invariants: a name stands for one content, so a write can be repeated and two writers do no
-//!             harm.
+//! Invariants: an object's name determines its content. So an upload can be repeated, and two
+//!             members that upload at the same time do no harm.
 //! Source:     docs/format/archive.md; docs/decisions/0069-archive.md.
 
 mod directory;

@@ -1,4 +1,5 @@
-//! Decides which histories succeed which, and so whether "the newest state" is unambiguous.
+//! Decides which histories have taken over from which others, and so whether a restore of "the
+//! newest state" is unambiguous.
 //!
 //! A history *follows* another if a label says that it continues the other's log. A *tip* is a
 //! history that may have the newest state. A *drill* is a trial restore, which runs at other
@@ -6,10 +7,12 @@
 //! for one history, made with `etcdutl archive choose`. The crate's header defines *history*,
 //! *base*, *mark* and *label*.
 //!
-//! Invariants: a history *succeeds* another only if it began with all of the other's data. It
-//!             *replaces* another only if it was restored at the other's address after that one
-//!             had ended. In all other cases, the operator must choose between them. Only
-//!             another choice lets a history at other addresses take the place of a chosen one.
+//! Invariants: a later history takes the place of an earlier history in two cases. It *succeeds*
+//!             the earlier history if it began with all of that history's data. It *replaces* the
+//!             earlier history if it was restored at the same address after that history had
+//!             ended. In all other cases, the operator must choose. A history that the operator
+//!             has chosen loses its place to a restored cluster at other addresses only by another
+//!             choice.
 
 use std::time::Duration;
 
@@ -21,28 +24,34 @@ use crate::label::Label;
 use crate::names::HistoryId;
 use crate::store::{Store, StoreError};
 
-/// An idle cluster writes a mark at this interval, in milliseconds, unless a label names another.
+/// A cluster that gets no writes uploads a sign of life (a *mark*) at this interval, in
+/// milliseconds, unless a [`Label::Interval`] states a longer interval.
 const IDLE_INTERVAL_MS: u64 = 10_000;
 /// Longest time for which a restore waits to see whether another cluster is still writing.
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// Returns the restorable histories that are neither rejected nor superseded by a restorable one.
+/// Returns the *tips*: the histories that may have the newest state. A restore of the newest state
+/// needs exactly one tip.
+///
+/// A tip has a complete copy of the database (a *base*), the operator has not excluded it with
+/// `etcdutl archive choose`, and no other restorable history has taken its place.
 #[must_use]
 pub fn tips(histories: &[History]) -> Vec<&History> {
     let mut tips: Vec<&History> =
         candidates(histories).filter(|history| history.has_base()).collect();
 
-    // Each tip removes the histories whose place it has taken. But two histories of one log can
-    // follow each other, and would then remove each other. So the history that ends later goes
-    // first, and a removed history removes no others.
+    // Each history in the list removes the histories whose place it has taken. But two histories of
+    // one log can each be labelled as the continuation of the other, and would remove each other.
+    // So the history that ends later goes first, and a removed history removes no others.
     tips.sort_by_key(|history| history.end);
     for history in tips.clone().into_iter().rev() {
         let is_still_tip = tips.iter().any(|tip| tip.id == history.id);
         if is_still_tip {
             let mut ancestors = superseded(history, histories);
 
-            // The previous writer may have finished a base that the new writer has not reached
-            // yet. The earlier history then still has the newest state, and stays.
+            // The member that wrote the earlier history may have finished a base at an index that
+            // `history` has not reached yet. If both histories have the same log, the earlier
+            // history has the newest state in that case, and stays in the list.
             let reached = restorable_index(history).max(history.end.index);
             ancestors.retain(|ancestor| {
                 restorable_index(ancestor) <= reached || !has_same_log(history, ancestor, histories)
@@ -53,8 +62,9 @@ pub fn tips(histories: &[History]) -> Vec<&History> {
     tips
 }
 
-/// Returns the histories that compete with `own`. While there are any, a restore of the newest
-/// state would fail, or would restore another log than that of `own`.
+/// Returns the histories that compete with `own`, the history that the caller's cluster writes.
+/// While there are any, a restore of the newest state would fail, or would restore a different log
+/// than the log of `own`.
 ///
 /// # Errors
 /// The store failed.
@@ -66,21 +76,24 @@ pub fn rivals(store: &dyn Store, own: HistoryId) -> Result<Vec<HistoryId>, Store
 
     let mut rivals = tips(&histories);
     if matches!(*rivals, [only] if has_same_log(own, only, &histories)) {
-        // A restore would take this log, even if under the name of another history.
+        // A restore would pick `own`, or another history with the same log, which is just as good.
         rivals.clear();
     } else if rivals.is_empty() {
-        // No history is a tip, as after the chosen history was deleted. The operator has to choose
-        // again, among all histories.
+        // No history qualifies for a restore of the newest state, for example because the history
+        // that the operator chose was deleted. The operator has to choose again, among all
+        // histories.
         rivals.extend(&histories);
     }
 
-    // An unattended restore also refuses while another history has writes but no base.
+    // The automatic restore at a member's start also fails while another history has log entries
+    // but no copy of the database to replay them on, because those writes would be lost.
     rivals.extend(broken(&histories).into_iter().filter(|it| !it.has_base()));
     Ok(rivals.into_iter().map(|it| it.id).filter(|id| *id != own.id).collect())
 }
 
-/// Records the operator's choice of a history, and returns the histories that it rejects. Deletes
-/// nothing, so a later choice can reverse it.
+/// Records that the operator has picked `chosen` with `etcdutl archive choose`, by adding a label
+/// to every history. Returns the histories that this choice excludes from restores. Deletes
+/// nothing, so a later choice can reverse this choice.
 ///
 /// # Errors
 /// The store failed. The call can be repeated.
@@ -89,13 +102,15 @@ pub fn choose(
     chosen: &History,
     histories: &[History],
 ) -> Result<Vec<HistoryId>, StoreError> {
-    // The label with the highest number counts, so the new choice overrides all earlier choices.
+    // Choices are numbered, and only a history's label with the highest number counts. So the next
+    // number overrides all earlier choices.
     let last = histories.iter().filter_map(|history| history.labels.last_choice()).max();
     let number = last.map_or(1, |(number, _)| number.saturating_add(1));
 
-    // The histories that led to the chosen history are superseded, not rejected, so that their
-    // states can still be restored by time or revision. A history that is already rejected, such as
-    // a drill, stays rejected. Labelling it as superseded would let such restores use it again.
+    // Find the predecessors of the chosen history. They are labelled `Superseded` instead of
+    // `Rejected`, so that their states can still be restored by time or revision. A history that is
+    // already rejected, such as that of a trial restore, is left out, because `Superseded` would
+    // let restores by time or revision use it again.
     let past = closure(chosen, histories, |later, earlier| {
         !is_rejected(earlier, histories) && (succeeds(later, earlier) || replaces(later, earlier))
     });
@@ -126,12 +141,14 @@ pub fn is_rejected(history: &History, histories: &[History]) -> bool {
     match history.labels.last_choice() {
         _ if histories.len() == 1 => false,
         Some((_, Label::Chosen(_))) => false,
-        // If a superseded history was written after the choice, its cluster is still running
-        // beside the chosen cluster.
+        // The label says that the chosen history took over from this history, which ended at
+        // `until_ms`. If this history has grown since, its cluster is in fact still running beside
+        // the chosen cluster.
         Some((_, Label::Superseded(_, until_ms))) => history.end.until_ms > until_ms,
         Some(_) => true,
-        // No choice has covered this history. It counts as a drill if it has another log and other
-        // addresses, and the chosen history was still written well after it began.
+        // `etcdutl archive choose` has never labelled this history. The history is taken for a
+        // trial restore, and rejected, if it shares neither log nor address with a chosen history,
+        // and that chosen history was still being written well after this history began.
         None => histories.iter().filter(|it| is_chosen(it)).any(|chosen| {
             let ran_side_by_side =
                 chosen.end.until_ms.saturating_sub(CLOCK_SKEW_MS) > history.id.unix_ms;
@@ -150,12 +167,13 @@ fn shares_address(one: &History, other: &History) -> bool {
     one.labels.addresses().any(|address| other.labels.addresses().any(|it| it == address))
 }
 
-/// Returns the histories that are not rejected.
+/// Returns the histories that a restore may use: all except those that [`is_rejected`] excludes.
 pub(crate) fn eligible(histories: &[History]) -> impl Iterator<Item = &History> {
     histories.iter().filter(|it| !is_rejected(it, histories))
 }
 
-/// Returns the histories that the operator's choice allows to have the newest state.
+/// Like [`eligible`], but for a restore of the newest state. It also leaves out the histories that
+/// `etcdutl archive choose` has labelled as predecessors of the chosen history.
 fn candidates(histories: &[History]) -> impl Iterator<Item = &History> {
     eligible(histories)
         .filter(|it| histories.len() == 1 || is_chosen(it) || it.labels.last_choice().is_none())
@@ -164,14 +182,16 @@ fn candidates(histories: &[History]) -> impl Iterator<Item = &History> {
 /// Returns the histories whose place `history` has taken, directly or not.
 fn superseded<'a>(history: &'a History, histories: &'a [History]) -> Vec<&'a History> {
     closure(history, histories, |later, earlier| {
-        // A cluster at other addresses may be a drill, so having all the data is not enough to take
-        // the place of a chosen history. That requires the same log, or the same address.
+        // A cluster that was restored at other addresses may be only a trial. So if the operator
+        // has chosen `earlier`, it is not enough that `later` began with all of its data. `later`
+        // must continue the same log, or have been restored at the same address.
         let inherits = if is_chosen(earlier) { follows } else { succeeds };
         (inherits(later, earlier) || replaces(later, earlier)) && !is_rejected(earlier, histories)
     })
 }
 
-/// Returns the histories that `history` succeeds, directly or not.
+/// Returns the predecessors of `history`: the histories with all of whose data it began, then their
+/// predecessors, and so on.
 #[must_use]
 pub fn ancestors<'a>(history: &'a History, histories: &'a [History]) -> Vec<&'a History> {
     closure(history, histories, succeeds)
@@ -184,7 +204,8 @@ pub(crate) fn has_same_log(one: &History, other: &History, histories: &[History]
     one.id == other.id || closure(one, histories, is_related).iter().any(|it| it.id == other.id)
 }
 
-/// Whether `history` began while a history of another log was being written, as a drill does.
+/// Whether `history` began while a history of another log was being written. That happens when an
+/// operator restores a backup as a trial while the original cluster keeps running.
 #[must_use]
 pub fn began_beside_another(history: &History, histories: &[History]) -> bool {
     eligible(histories).any(|other| {
@@ -199,7 +220,8 @@ fn restorable_index(history: &History) -> LogIndex {
     history.spans().last().map_or(LogIndex(0), |span| span.end.index)
 }
 
-/// Returns the histories that `start` leads to, directly or not, without `start` itself.
+/// Returns the transitive closure of the relation `leads_to(from, to)`: all histories that can be
+/// reached from `start` in one or more steps, without `start` itself.
 fn closure<'a>(
     start: &'a History,
     histories: &'a [History],
@@ -238,8 +260,9 @@ fn succeeds(later: &History, earlier: &History) -> bool {
     let labels = &later.labels.0;
     let has_origin = labels.iter().any(|label| matches!(label, Label::Began(_)));
     if !has_origin {
-        // etch 0.3 wrote no labels, so only the positions can be compared. A cluster that has lost
-        // data begins at a lower revision or index than that at which `earlier` ended.
+        // etch 0.3 wrote no labels, so only revisions and log indexes can be compared. If `later`
+        // lacks data of `earlier`, its first copy of the database has a lower revision or index
+        // than the end of `earlier`.
         let first = later.bases.first().map(|base| (base.id.revision, base.id.index));
         return first >= Some((end.revision, end.index));
     }
@@ -248,8 +271,10 @@ fn succeeds(later: &History, earlier: &History) -> bool {
     // `earlier`, at or after the last entry of `earlier`.
     let has_all = |cluster, index| cluster == earlier.id.cluster && index >= end.index;
 
-    // A snapshot that was restored at other addresses may be a drill beside an idle original. The
-    // original counts as gone only if `later` was still written when its next mark was overdue.
+    // A snapshot that was restored at other addresses may be only a trial, while the original
+    // cluster still runs but gets no writes. A running cluster uploads a periodic sign of life (a
+    // *mark*). So unless `later` took over an address of the original, the original counts as gone
+    // only if `later` was still being written when the original's next mark was overdue.
     let is_original_gone =
         replaces(later, earlier) || later.end.until_ms >= next_mark_deadline_ms(earlier);
     labels.iter().any(|label| match *label {
@@ -259,7 +284,8 @@ fn succeeds(later: &History, earlier: &History) -> bool {
     })
 }
 
-/// Returns the time by which a history gets its next mark, if its cluster is still running.
+/// Returns the time by which a history's cluster, if it is still running, must have uploaded its
+/// next periodic sign of life (a *mark*).
 fn next_mark_deadline_ms(history: &History) -> u64 {
     let interval_ms =
         history.labels.0.iter().fold(IDLE_INTERVAL_MS, |longest, label| match label {
@@ -273,16 +299,20 @@ fn next_mark_deadline_ms(history: &History) -> u64 {
 }
 
 /// Returns how long a restore must wait before it lists the archive again, at most a minute.
+/// Returns `None` if there is no reason to wait.
 ///
-/// The tip may have just succeeded a history at other addresses. The cluster of that earlier
-/// history may be idle instead of gone. If so, its next mark will show that it is still running.
+/// Suppose that an operator restores a backup on other machines as a drill, while the original
+/// cluster still runs but gets no writes. The drill's history is then the newest history in the
+/// archive, and looks like the successor of the original. A restore must not pick it by mistake. An
+/// idle cluster still uploads a periodic sign of life (a *mark*), so waiting for the original's
+/// next mark tells the two cases apart.
 #[must_use]
 pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
     let [tip] = *tips(histories) else { return None };
 
-    // There is nothing to wait for if the operator has chosen, if the earlier history has no
-    // addresses to compare, or if a shared address or log shows that the two histories are not
-    // separate running clusters.
+    // `tip` is the history that a restore would pick. There is nothing to wait for if the operator
+    // has chosen `tip`, if the earlier history has no addresses to compare, or if a shared address
+    // or log shows that the two histories do not come from separate running clusters.
     let may_be_original = |earlier: &&History| {
         !is_chosen(tip)
             && earlier.labels.addresses().next().is_some()
@@ -297,11 +327,13 @@ pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
 }
 
 /// Whether `later` was restored or recovered at an address of `earlier`, after `earlier` had ended.
-/// Two clusters cannot listen at one address, so `later` is not a drill.
+/// Two clusters cannot listen at one address, so `later` cannot be a trial restore that runs beside
+/// the cluster of `earlier`.
 fn replaces(later: &History, earlier: &History) -> bool {
-    // A cluster puts the same `Restored` or `Recovered` label on every history that it begins, even
-    // after its volumes were rolled back. So that label proves a new restore only if `earlier`
-    // belongs to another cluster or lacks the label.
+    // A restored or recovered cluster repeats its `Restored` or `Recovered` label on every history
+    // that it begins, even if it begins the history because its volumes were rolled back. So the
+    // label on `later` proves a new restore only if `earlier` belongs to another cluster or lacks
+    // the same label.
     let is_new_origin = |label: &Label| match label {
         Label::Restored(..) | Label::Recovered(..) => {
             later.id.cluster != earlier.id.cluster || !earlier.labels.0.contains(label)
@@ -314,7 +346,9 @@ fn replaces(later: &History, earlier: &History) -> bool {
     began_after && later.labels.0.iter().any(is_new_origin) && shares_address(later, earlier)
 }
 
-/// Returns the histories whose newest writes cannot be restored, even from a successor.
+/// Returns the histories whose newest writes cannot be restored because objects are missing. A
+/// history is left out if a restorable history has taken its place, or if the operator has ruled it
+/// out with `etcdutl archive choose`.
 #[must_use]
 pub fn broken(histories: &[History]) -> Vec<&History> {
     let succeeded: Vec<_> =
@@ -323,11 +357,13 @@ pub fn broken(histories: &[History]) -> Vec<&History> {
     candidates(histories).filter(|it| it.out_of_reach().is_some()).filter(is_current).collect()
 }
 
-/// Returns the histories that should have a complete base, but have none.
+/// Returns the histories that should have a complete copy of the database (a *base*), but have
+/// none.
 ///
-/// A writer may be replaced before it has finished its first base. That is harmless only if a later
-/// history has all the data. A digest is written after a complete base, so a history with a digest
-/// but no base has lost its base.
+/// Another member may take over the archiving before a history's first base is complete. The
+/// missing base is harmless only if a later history has all the data. A history with a
+/// [`Digest`](crate::Digest) is always returned if it has no base: a digest is uploaded only after
+/// a complete base, so that base was lost.
 #[must_use]
 pub fn without_base(histories: &[History]) -> Vec<&History> {
     let succeeded: Vec<_> =

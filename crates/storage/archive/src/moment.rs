@@ -1,8 +1,9 @@
-//! Finds the last entry before a time, with the search that a running cluster uses.
+//! Finds the archived log entry that was the newest at a given time (the *target time*). It uses
+//! [`TimeSearch`], as a running cluster does.
 //!
-//! The times in object names come from the writer's clock alone, so they only select a window of
-//! segments to read. The entries' stamps decide the result. The window grows until the result is
-//! far enough from both of its ends.
+//! The times in object names come from a single clock, that of the member that uploaded them (the
+//! *writer*). So they only select a window of segments to read, and the times in the entries decide
+//! the result. The window grows until the result is far enough from both of its ends.
 //!
 //! A *stamp* is the time that the proposing member put into an entry. A *span* is a
 //! [`RestorableRange`]. A *mark* records up to which time the archive is known to be complete.
@@ -19,42 +20,47 @@ use crate::error::Error;
 use crate::names::{Seal, SegmentId};
 use crate::reader::Reader;
 
-/// How many segments on each side of the result must have been read.
+/// The search accepts its result only after it has read this many segments on each side of the
+/// result, as far as they exist. Times in nearby segments could still change the result.
 const MARGIN: usize = 16;
-/// The precision with which the writer compares clocks, in milliseconds.
+/// The precision with which the archiving member compares the members' clocks, in milliseconds.
 const PRECISION_MS: u64 = 2_000;
 
-/// The entry that was the newest at a time.
+/// The result of [`find`]: the log entry that was the newest at the requested time.
 pub(crate) struct Moment {
     pub(crate) index: LogIndex,
-    /// How many nearby times may come from a wrong clock.
+    /// How many timestamps near the requested time may come from a wrong clock. If there are any,
+    /// the user is warned.
     pub(crate) wrong_times: u64,
 }
 
-/// The stamps of some consecutive segments.
+/// The state of a search for the entry that was the newest at `unix_ms` (the *target time*), over
+/// some consecutive segments. The *writer* is the member that applied and archived the entries.
 struct Window {
     search: TimeSearch,
     unix_ms: u64,
-    /// The index before its first entry, and that of its last one.
+    /// The window covers the entries after index `start`, up to and including index `reached`.
     start: LogIndex,
     reached: LogIndex,
     /// The last entry whose time is after the target time.
     last_late: LogIndex,
     ignored_stamps: u64,
-    /// The first entry that is stamped before the target time, but that the writer saw long after
-    /// that time.
+    /// The first entry whose own timestamp is before the target time, although the writer recorded
+    /// it as applied only long after the target time.
     first_disputed: Option<LogIndex>,
-    /// The first and last entry that only half of the clocks put before the target time.
+    /// The first and the last entry that are before the target time according to half of the
+    /// members' clocks, and after it according to the other half.
     undecided: Option<(LogIndex, LogIndex)>,
     has_skew: bool,
-    /// By how much the writer's clock was behind at the last entry.
+    /// By how much the writer's clock was behind the median of all members' clocks, at the last
+    /// entry that was read. Negative if it was ahead.
     behind_last_ms: i64,
     /// The most by which the writer's clock is known to have been behind.
     behind_max_ms: u64,
     unreadable: Vec<(SegmentId, Error)>,
 }
 
-/// Finds the entry of a span that was the newest at a time.
+/// Finds the log entry within `span` that was the newest at `unix_ms` (the *target time*).
 pub(crate) fn find(
     reader: &Reader,
     history: &History,
@@ -66,8 +72,9 @@ pub(crate) fn find(
     let around = |at: usize, margin: usize| at.saturating_sub(margin)..chain.len().min(at + margin);
     let join = |a: Range<usize>, b: Range<usize>| a.start.min(b.start)..a.end.max(b.end);
 
-    // Guess from the times in the names. If they allow two results, the window covers both. With
-    // twice the margin, a guess may be off by `MARGIN` segments without causing a second read.
+    // Guess the result from the times in the segments' names, which needs no download. If a wrong
+    // clock leaves two candidates, the window covers both. The window extends twice `MARGIN` to
+    // each side, so a guess may be off by `MARGIN` segments without causing a second read.
     let mut names = TimeSearch::new(unix_ms);
     let ends = chain.iter().map(|(id, _)| id.end).filter(|end| end.until_ms > 0);
     ends.for_each(|end| names.add(end.index.0, end.until_ms));
@@ -78,23 +85,26 @@ pub(crate) fn find(
         let start = chain[..range.start].last().map_or(span.base.index, |(id, _)| id.end.index);
         let mut window = Window::read(reader, history, &chain[range.clone()], start, unix_ms)?;
 
-        // The times in the names may all lie on one side of the target time. The span can then
-        // contain that time only if the writer's clock is known to have been behind.
+        // The times in the object names may all lie on one side of the target time. In that case
+        // the target time is outside the span, unless the segments show that the clock which made
+        // the names was behind.
         let was_clock_behind = window.behind_last_ms > 0;
         if !was_clock_behind && !may_reach(history, span, unix_ms) {
             return Err(Error::NotCovered);
         }
 
-        // If the clock jumped back after the last entry, only the last mark shows the jump. So the
-        // mark joins the search, at the index after the last entry. No entry has that index, so the
-        // mark's time is raised past the target time to keep it from becoming the result.
+        // The archiving member's clock may have jumped back after the last entry. Only the time in
+        // the last `Mark`, which was uploaded later, would show the jump. So that time is added to
+        // the search, at the index after the last entry. No entry has this index, so the time is
+        // raised past the target time to keep the index from becoming the result.
         if range.end == chain.len() && history.marks.iter().any(|it| it.index == span.end.index) {
             let until_ms = span.end.until_ms.saturating_add_signed(window.behind_last_ms.max(0));
             window.search.add(span.end.index.next().0, until_ms.max(unix_ms + 1));
         }
 
-        // Near an end of the window, stamps that were not read could change the result. Unless the
-        // window has a margin on both sides, widen it and search again.
+        // If the result is near an end of the window, timestamps just outside the window could
+        // change it. So widen the window and search again, unless `MARGIN` segments on both sides
+        // of the result were read.
         let at = position(window.best());
         let has_margins = join(range.clone(), around(at, MARGIN)) == range;
         if has_margins {
@@ -104,8 +114,9 @@ pub(crate) fn find(
     }
 }
 
-/// Whether the names of a span have times on both sides of `unix_ms`. All names count, because the
-/// times of the first and the last may come from a wrong clock.
+/// Whether `span` may contain the time `unix_ms`, because its object names have times both before
+/// and after `unix_ms`. All names are examined, because the times in the first and the last name
+/// may come from a wrong clock.
 pub(crate) fn may_reach(history: &History, span: &RestorableRange, unix_ms: u64) -> bool {
     let times =
         || history.after(span.base.index).map(|(id, _)| id.end.until_ms).filter(|it| *it > 0);
@@ -113,16 +124,18 @@ pub(crate) fn may_reach(history: &History, span: &RestorableRange, unix_ms: u64)
         && times().chain([span.end.until_ms]).any(|it| it >= unix_ms)
 }
 
-/// Returns an entry's stamp without the measured error of the clock that made it.
+/// Returns the time that the proposing member put into an entry (its *stamp*), corrected by the
+/// error that `seen` records for that member's clock. `seen_ms` is a time by which the archiving
+/// member had applied the entry.
 fn corrected_stamp(entry: &ArchivedEntry, seen: &Seen, seen_ms: u64) -> Option<u64> {
     let stamp = entry.unix_ms()?;
     let skew = seen.skews.iter().find(|it| Some(it.member) == entry.proposer());
     let corrected = stamp.saturating_add_signed(skew.map_or(0, |it| it.behind_ms));
 
-    // The clock may have been set right since it was measured, and the correction would then make
-    // the stamp wrong. So check that the error still shows. A clock that is still ahead stamps an
-    // entry later than the writer saw it. If a clock is still behind, even the corrected stamp is
-    // at most `PRECISION_MS` later than the writer saw the entry.
+    // The proposer's clock may have been set right since its error was measured, and the correction
+    // would then spoil a good stamp. So check that the error still shows. If the clock is still
+    // ahead, the stamp is later than `seen_ms`. If the clock is still behind, even the corrected
+    // stamp is at most `PRECISION_MS` later than `seen_ms`.
     let is_still_wrong = if corrected < stamp {
         stamp > seen_ms
     } else {
@@ -170,8 +183,11 @@ impl Window {
         Ok(window)
     }
 
-    /// Adds the times of a segment's entries to the search. For an entry without a credible stamp,
-    /// the time at which the writer saw it is used, unless that time is after the target time.
+    /// Adds the times of a segment's entries to the search.
+    ///
+    /// An entry's time is normally the time that its proposer put into it (its *stamp*). Without a
+    /// credible stamp, the time by which the archiving member (the *writer*) had applied the entry
+    /// is used instead, unless that time is after the target time.
     fn add(&mut self, first: LogIndex, segment: &Segment) {
         let never = Seen { unix_ms: u64::MAX, ..Seen::default() };
         let mut seen = segment.seen.iter().peekable();
@@ -180,8 +196,8 @@ impl Window {
             .zip(&segment.entries)
             .filter(|(index, _)| *index > self.reached)
         {
-            // Find when the writer first saw this entry, and correct that time for the writer's own
-            // clock.
+            // Find the earliest recorded time by which the writer had applied this entry, and
+            // correct that time for the error of the writer's own clock.
             while seen.next_if(|seen| seen.index < index.0).is_some() {}
             let seen = seen.peek().copied().unwrap_or(&never);
             self.behind_last_ms = seen.behind_ms.unwrap_or(0);
@@ -193,8 +209,8 @@ impl Window {
             let mut stamp = corrected_stamp(entry, seen, seen_ms);
             self.ignored_stamps += u64::from(stamp != entry.unix_ms());
 
-            // An entry cannot have been made long after the writer saw it, so such a stamp is
-            // wrong.
+            // An entry is proposed before it is applied. So a stamp that is much later than
+            // `seen_ms` comes from a wrong clock.
             let is_from_future =
                 stamp.is_some_and(|stamp| stamp.saturating_sub(CLOCK_SKEW_MS) > seen_ms);
             if is_from_future {
@@ -203,9 +219,9 @@ impl Window {
             }
             let unix_ms = stamp.unwrap_or(seen_ms);
 
-            // If half of the members' clocks disagreed with the other half, nobody knows which half
-            // was right. That matters only if they put the entry on different sides of the target
-            // time.
+            // If half of the members' clocks disagreed with the other half, it is unknown which
+            // half was right. The disagreement matters only if the entry is before the target time
+            // according to one half, and after it according to the other half.
             let other_ms = unix_ms.saturating_add_signed(seen.doubt_ms);
             let halves_differ = other_ms.abs_diff(unix_ms) > CLOCK_SKEW_MS;
             if halves_differ && (other_ms > self.unix_ms) != (unix_ms > self.unix_ms) {
@@ -219,8 +235,9 @@ impl Window {
                 self.first_disputed.get_or_insert(index);
             }
 
-            // The writer may see an entry long after it was made, so a late sighting does not prove
-            // that the entry is after the target time.
+            // The writer may apply an entry long after it was proposed. So for an entry without a
+            // stamp, a late `seen_ms` does not prove that the entry is after the target time, and
+            // the entry is left out of the search.
             if stamp.is_some() || unix_ms <= self.unix_ms {
                 self.search.add(index.0, unix_ms);
             }
@@ -234,8 +251,9 @@ impl Window {
     fn decide(self, span: &RestorableRange, wrong_names: u64) -> Result<Moment, Error> {
         let index = self.best();
 
-        // An unreadable segment may hide later entries that are still before the target time: if it
-        // directly follows the result, or if its name ends by that time.
+        // An unreadable segment may hide entries that come after the result but are still before
+        // the target time. That is possible if the segment directly follows the result, or if the
+        // end time in its name is not after the target time. The search fails in both cases.
         let may_have_more = |id: &SegmentId| {
             id.end.index > index && (id.first <= index.next() || id.end.until_ms <= self.unix_ms)
         };
@@ -251,8 +269,9 @@ impl Window {
             return Err(Error::UnclearTime(LogIndex(first.0 - 1), last));
         }
 
-        // The span must reach to both sides of the target time. Otherwise the search has only found
-        // one of its ends, which need not be the state at that time.
+        // If the target time lies outside the span, the search just returns the span's first or
+        // last state, which need not be the state at the target time. So check that the span
+        // reaches to both sides of the target time.
         let until_ms = span.end.until_ms.saturating_add_signed(self.behind_last_ms);
         let base_ms = span.base.unix_ms.saturating_add(self.behind_max_ms);
         let has_earlier = index > span.base.index || base_ms <= self.unix_ms;

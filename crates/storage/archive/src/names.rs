@@ -1,4 +1,5 @@
-//! Object names. They carry everything needed to select objects, so a listing is enough.
+//! The names of the objects in an archive. A name carries everything that is needed to decide
+//! whether to read the object, so objects can be selected from a listing alone.
 //!
 //! ```text
 //! <history>/bases/<base>/part-<number>-<checksum>.zst
@@ -10,7 +11,7 @@
 //! <history>/digests/<index>-<checksum>.zst
 //! ```
 //!
-//! Invariants: a name is accepted only if it is spelled exactly as it would be written.
+//! Invariants: a name is parsed only if formatting the parsed value yields exactly the same name.
 
 use std::fmt;
 
@@ -21,51 +22,55 @@ use crate::label::Label;
 /// The largest decimal number in a name. The limit keeps the sum of two numbers from overflowing.
 const NUMBER_MAX: u64 = u64::MAX >> 2;
 
-/// The name of a history.
+/// The name of a *history*: an unbroken stretch of one cluster's log, which has its own directory
+/// in the archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HistoryId {
-    /// When it began.
+    /// When the history began, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
-    /// The cluster that started it. A restored cluster can have the ID of the lost one.
+    /// The cluster that started the history. A restored cluster can have the same ID as the cluster
+    /// that it was restored from.
     pub cluster: ClusterId,
     /// Distinguishes histories that began at the same time.
     pub random: u32,
 }
 
-/// The name of a base within its history.
+/// The name of a *base* (a copy of the database) within its history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BaseId {
-    /// The index of the last entry in it.
+    /// The index of the last log entry that was applied to the copied database.
     pub index: LogIndex,
-    /// Its revision.
+    /// The revision of the copied database.
     pub revision: u64,
-    /// A time by which that entry was applied.
+    /// A time by which the entry at `index` was applied.
     pub unix_ms: u64,
-    /// The member that wrote it.
+    /// The ID of the member that uploaded the base.
     pub writer: u64,
 }
 
-/// The name of a segment within its history.
+/// The name of a *segment* (an object with consecutive log entries) within its history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SegmentId {
     /// The index of its first entry.
     pub first: LogIndex,
     /// The index, time and revision at the segment's last entry.
     pub end: Mark,
-    /// [`crate::ArchivedEntry::link`] of its last entry.
+    /// The [hash](crate::ArchivedEntry::link) of the segment's last entry. It lets a reader check
+    /// that the next segment continues the same log.
     pub link: u64,
-    /// The group that contains it. Groups keep listings short.
+    /// The number of the directory that contains the segment. Segments are spread over numbered
+    /// directories to keep listings short.
     pub group: u64,
 }
 
 /// Records that all writes acknowledged before a given time are among the entries up to an index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Mark {
-    /// The index.
+    /// The log index up to which the entries contain all writes acknowledged before `until_ms`.
     pub index: LogIndex,
-    /// The time, by the clock of the writer.
+    /// The time in milliseconds since the Unix epoch, by the clock of the archiving member.
     pub until_ms: u64,
-    /// The revision at that index, or an earlier one.
+    /// The revision at `index`, or an earlier revision.
     pub revision: u64,
 }
 
@@ -93,33 +98,38 @@ impl HistoryId {
         format!("{self}/entries/{group:06}")
     }
 
-    /// Returns the name of a part of a base, without its seal.
+    /// Returns the name of one of the numbered objects (*parts*) that hold the rows of a base,
+    /// without the checksum suffix ([`Seal`]).
     pub(crate) fn part(&self, base: &BaseId, number: u64) -> String {
         format!("{}/part-{number:06}", self.base_prefix(base))
     }
 
-    /// Returns the name of the head of a base, without its seal.
+    /// Returns the name of the object that completes a base (its *head*), without the checksum
+    /// suffix ([`Seal`]). `parts` is the number of objects that hold the rows of the base.
     pub(crate) fn head(&self, base: &BaseId, parts: u64) -> String {
         format!("{}/head-{parts:06}", self.base_prefix(base))
     }
 
-    /// Returns the name of a segment, without its seal.
+    /// Returns the name of a segment, without the checksum suffix ([`Seal`]).
     pub(crate) fn segment(&self, segment: &SegmentId) -> String {
         format!("{}/{segment}", self.group_prefix(segment.group))
     }
 
-    /// Returns the name of the digest of the state at an index, without its seal.
+    /// Returns the name of the object with the hash of the database at `index`, without the
+    /// checksum suffix ([`Seal`]).
     pub(crate) fn digest(&self, index: LogIndex) -> String {
         format!("{self}/digests/{:06}", index.0)
     }
 
-    /// Returns the name of a label. That object is empty.
+    /// Returns the name of the object that stores `label` for this history. The object is empty,
+    /// because its name has all the information.
     #[must_use]
     pub fn label(&self, label: &Label) -> String {
         format!("{self}/labels/{label}")
     }
 
-    /// Returns the name of a mark. That object is empty.
+    /// Returns the name of the object that stores `mark` for this history. The object is empty,
+    /// because its name has all the information.
     #[must_use]
     pub fn mark(&self, mark: &Mark) -> String {
         format!("{self}/marks/{mark}")
@@ -155,7 +165,7 @@ impl Mark {
 }
 
 impl Seal {
-    /// Splits an object name into its stem and its seal.
+    /// Splits an object name such as `NAME-1a2b3c4d.zst` into `NAME` and the parsed suffix.
     pub(crate) fn split(name: &str) -> Option<(&str, Self)> {
         let (stem, end) = name.rsplit_once('-')?;
         let checksum = u32::from_str_radix(end.get(..8)?, 16).ok()?;
@@ -164,14 +174,15 @@ impl Seal {
     }
 }
 
-/// Parses the number in the name of a group, a part, a head or a digest.
+/// Parses a decimal number that is padded with zeros to six digits, as in `part-000012`. The
+/// directories of segments, and the parts, heads and digests of bases are numbered in this way.
 pub(crate) fn counter(text: &str) -> Option<u64> {
     let [number] = numbers(text, [10])?;
     (format!("{number:06}") == text).then_some(number)
 }
 
-/// Parses the first `N` fields of a name, each in its radix. Hexadecimal fields are IDs and hashes,
-/// which are never added, so [`NUMBER_MAX`] does not apply to them.
+/// Parses the first `N` dash-separated fields of a name, each in its radix. Hexadecimal fields are
+/// IDs and hashes, which are never summed, so [`NUMBER_MAX`] does not apply to them.
 pub(crate) fn numbers<const N: usize>(name: &str, radixes: [u32; N]) -> Option<[u64; N]> {
     let number = |(field, radix)| {
         u64::from_str_radix(field, radix).ok().filter(|number| radix == 16 || *number <= NUMBER_MAX)
@@ -179,8 +190,9 @@ pub(crate) fn numbers<const N: usize>(name: &str, radixes: [u32; N]) -> Option<[
     name.split('-').zip(radixes).map(number).collect::<Option<Vec<_>>>()?.try_into().ok()
 }
 
-/// Returns `parsed` only if it is spelled as `name`. Objects are fetched and deleted by names that
-/// are formatted again, so any other spelling would refer to a different object.
+/// Returns `parsed` only if formatting it yields `name` again. To fetch or delete an object, its
+/// name is rebuilt from the parsed value. If `name` were spelled differently, say with an extra
+/// leading zero, the rebuilt name would refer to a different object.
 pub(crate) fn exact<T: fmt::Display>(name: &str, parsed: T) -> Option<T> {
     (parsed.to_string() == name).then_some(parsed)
 }

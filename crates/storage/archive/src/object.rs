@@ -1,6 +1,7 @@
-//! Turns a message into the bytes of an object, and back.
+//! Turns a protobuf message into the compressed and optionally encrypted bytes of an archive
+//! object, and back.
 //!
-//! Invariants: an object contains its name, so that a renamed one is noticed.
+//! Invariants: an object's content includes its name, so that a reader notices a renamed object.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,8 @@ use crate::error::Error;
 use crate::names::{BaseId, HistoryId, Seal, SegmentId};
 use crate::store::{OBJECT_MAX_BYTES, StoreError};
 
-/// The first line of the content; the second is the name.
+/// The first line of every object's uncompressed content. The second line is the object's name,
+/// without the checksum suffix.
 const FORMAT_LINE: &str = "etch archive 1\n";
 /// The fastest level of zstd that still finds repetitions across entries.
 const LEVEL: i32 = 1;
@@ -29,7 +31,8 @@ pub struct Object {
     pub content: Bytes,
 }
 
-/// Compresses objects, and encrypts them if there are recipients.
+/// Builds the objects of an archive. It compresses them, and encrypts them to the given public keys
+/// (*recipients*) if there are any.
 #[derive(Clone, Debug, Default)]
 pub struct Sealer(pub Vec<Recipient>);
 
@@ -40,7 +43,8 @@ impl Sealer {
         !self.0.is_empty()
     }
 
-    /// Returns a hash of the set of recipients.
+    /// Returns a hash of the set of recipients, which shows whether the encryption keys have
+    /// changed.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         let sorted: BTreeSet<String> = self.0.iter().map(ToString::to_string).collect();
@@ -48,7 +52,7 @@ impl Sealer {
         hash.as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
     }
 
-    /// Builds the object with the digest of the state at an index.
+    /// Builds the object that stores `digest`, the hash of the database at `index`.
     ///
     /// # Errors
     /// As [`Sealer::segment`].
@@ -67,7 +71,8 @@ impl Sealer {
     /// The system is out of memory or cannot provide random numbers.
     ///
     /// # Panics
-    /// The entries do not match `id`, or their times do not cover them.
+    /// The entries do not match `id`, or `segment.seen` is out of order or ends before the last
+    /// entry.
     pub fn segment(
         &self,
         history: &HistoryId,
@@ -85,7 +90,8 @@ impl Sealer {
         self.seal(&history.segment(id), segment)
     }
 
-    /// Builds the object for one part of a base. Parts are numbered from 0.
+    /// Builds one of the objects (*parts*) that hold the rows of a copy of the database (a *base*).
+    /// Parts are numbered from 0.
     ///
     /// # Errors
     /// As [`Sealer::segment`].
@@ -98,7 +104,8 @@ impl Sealer {
         self.seal(&history.part(base, number), part)
     }
 
-    /// Builds the object that completes a base with the given number of parts.
+    /// Builds the last object (the *head*) of a copy of the database (a *base*). `parts` is the
+    /// number of objects that hold the rows.
     ///
     /// # Errors
     /// As [`Sealer::segment`].
@@ -137,7 +144,8 @@ impl Sealer {
 }
 
 impl Object {
-    /// Checks the bytes against the name, which needs no key. Returns the parts of the name.
+    /// Checks the content against the checksum in the object's name, which needs no decryption key.
+    /// Returns the name without its checksum suffix, and the parsed suffix.
     pub(crate) fn check(&self) -> Result<(&str, Seal), Error> {
         let split = Seal::split(&self.name)
             .filter(|(_, seal)| seal.checksum == crc32c::crc32c(&self.content));
@@ -162,7 +170,8 @@ impl Object {
             }
         };
 
-        // The frame states its own size, which is allocated at once and so needs a limit.
+        // The zstd frame states its uncompressed size, and a buffer of that size is allocated up
+        // front. So the size needs a limit.
         let size = zstd::zstd_safe::get_frame_content_size(&compressed).ok().flatten();
         let size = size.filter(|size| *size <= OBJECT_MAX_BYTES).and_then(|it| it.try_into().ok());
         let size = size.ok_or_else(|| Error::corrupt(name, "its size is missing or invalid"))?;
@@ -176,7 +185,8 @@ impl Object {
             ));
         };
 
-        // The checksum does not cover the name, so only the name inside reveals a renamed object.
+        // The checksum does not cover the name, so a renamed object would pass it. Only the copy of
+        // the name in the second line of the content reveals the renaming.
         let body = rest.strip_prefix(stem.as_bytes()).and_then(|rest| rest.strip_prefix(b"\n"));
         let body = body.ok_or_else(|| Error::corrupt(name, "it was written under another name"))?;
 

@@ -1,4 +1,5 @@
-//! Chooses the base and the entries that lead to a state, and reads them.
+//! Plans a restore: chooses a copy of the database (a *base*) and the log entries that must be
+//! replayed on it to reach the requested state, and reads them.
 //!
 //! A *span* is a [`RestorableRange`]: a base, and the entries that follow it without a gap.
 
@@ -20,13 +21,13 @@ use crate::reader::{FORKED, Reader};
 /// Which state to restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// The newest one.
+    /// The newest state.
     End,
-    /// The one at this time, in milliseconds since the Unix epoch.
+    /// The state at this time, in milliseconds since the Unix epoch.
     Time(u64),
-    /// The last one with this revision.
+    /// The last state with this revision.
     Revision(u64),
-    /// The one after the entry with this index.
+    /// The state after the log entry with this index.
     Index(LogIndex),
 }
 
@@ -40,7 +41,8 @@ impl Target {
         }
     }
 
-    /// Returns the only span that the target can mean.
+    /// Returns the range of restorable states (the *span*) that contains this target, and its
+    /// history. Fails if no span contains the target, or if the target is ambiguous.
     fn locate(self, histories: &[History]) -> Result<(&History, RestorableRange), Error> {
         if !histories.iter().any(History::has_base) {
             return Err(Error::Empty);
@@ -56,14 +58,17 @@ impl Target {
         let (mut found, mut others): (Vec<_>, Vec<_>) =
             spans.partition(|(_, span)| self.is_in(span));
 
-        // The times in the names come from the writer's clock, which may have been wrong. If no
-        // span seems to contain the time, try the spans that still might.
+        // A span's first and last time come from object names, and so from the archiving member's
+        // clock, which may have been wrong. If no span seems to contain the time, try the spans
+        // that have any names with times on both sides of it.
         if let (Self::Time(unix_ms), []) = (self, &*found) {
             found
                 .extend(others.extract_if(.., |(history, span)| may_reach(history, span, unix_ms)));
             if found.is_empty() {
-                // If the writer's clock was behind, the names end too early. Only the segments
-                // can tell, so take the last span that ends before the time.
+                // If the archiving member's clock was behind, a span seems to end earlier than it
+                // does. Only the contents of its segments record the clock's error. So take the
+                // last span that seems to end before the time; `moment::find` reads its segments
+                // and decides.
                 others.retain(|(_, span)| span.end.until_ms < unix_ms);
                 found.extend(others.into_iter().max_by_key(|(_, span)| span.end.until_ms));
             }
@@ -73,8 +78,9 @@ impl Target {
         found.sort_by_key(|(_, span)| (span.end.index, span.history));
         let (history, span) = found.pop().ok_or(Error::NotCovered)?;
 
-        // Histories of one log have the same states, so overlap between them is harmless. But
-        // different logs reuse indexes and revisions, and may have run at the same time.
+        // Several matches are harmless if their histories have the same log, and so the same
+        // states. But different logs reuse indexes and revisions, and their clusters may have run
+        // at the same time. The target is ambiguous in that case.
         let is_time = matches!(self, Self::Time(_));
         let matches_other_log =
             found.iter().any(|(other, _)| !has_same_log(history, other, histories));
@@ -82,10 +88,11 @@ impl Target {
             return Err(Error::Ambiguous);
         }
 
-        // The remaining matches belong to the same log. If such a span ends before this span
-        // begins, both can contain the time only because a clock was wrong, and the time may mean a
-        // state in either span. That is an error if the revision changed between the two spans. If
-        // only the index changed, an overlap within normal clock skew is accepted.
+        // All spans left in `found` have the same log as `span`. If one of them ends at a lower
+        // position in the log than `span` begins, both can contain the time only because a clock
+        // was wrong, and the time may mean a state in either span. The search fails if the revision
+        // changed between the two spans. If only the log index changed, it fails only if their
+        // times overlap by more than normal clock skew.
         let is_earlier = |end: Mark| {
             end.revision < span.base.revision
                 || (end.index < span.base.index && end.until_ms > span.base.unix_ms + CLOCK_SKEW_MS)
@@ -99,26 +106,30 @@ impl Target {
     }
 }
 
-/// The objects that lead to one state.
+/// The plan of a restore: a copy of the database (a *base*), and the log entries to replay on it to
+/// reach the requested state.
 pub struct Plan<'a> {
     reader: &'a Reader,
     history: Cow<'a, History>,
     base: Base,
-    /// The span that has the state.
+    /// The range of restorable states that contains the requested state.
     pub span: RestorableRange,
     /// The index of the last entry to apply, unless the replay reaches `revision` first.
     pub last: LogIndex,
     /// The highest revision that the replay may reach.
     pub revision: Option<u64>,
-    /// How many timestamps near the target come from a wrong clock.
+    /// How many timestamps near the requested time may come from a wrong clock; 0 unless the target
+    /// is a time.
     pub wrong_times: u64,
 }
 
 impl<'a> Plan<'a> {
-    /// Plans the restore of a state in one of these histories, from the nearest base.
+    /// Plans the restore of `target`, starting from the newest copy of the database that leads to
+    /// it.
     ///
     /// # Errors
-    /// None or several of them have the state, or its time is unclear or cannot be read.
+    /// No history has the state, or several different logs have it. For a time as the target, also
+    /// if wrong clocks make it unclear, or if the entries around it cannot be read.
     pub fn new(
         reader: &'a Reader,
         histories: &'a [History],
@@ -143,7 +154,8 @@ impl<'a> Plan<'a> {
                 plan.last = moment.index;
                 plan.wrong_times = moment.wrong_times;
             }
-            // The names do not tell which entry has a revision, so the replay has to find it.
+            // Object names do not tell which entry produced a revision, so the replay has to find
+            // that entry.
             Target::Revision(revision) => plan.revision = Some(revision),
             Target::Index(index) => plan.last = index,
         }
@@ -154,10 +166,12 @@ impl<'a> Plan<'a> {
         Ok(plan)
     }
 
-    /// Chooses the base to start from. Of the bases that lead to the state, this is the newest that
-    /// satisfies `accepts`, or the oldest if none does. Returns false if no base leads there.
+    /// Chooses the copy of the database (the *base*) from which the replay starts. Of the bases
+    /// from which the requested state can be reached, it takes the newest that satisfies `accepts`,
+    /// or the oldest if none does. Returns false if the state cannot be reached from any base.
     pub fn choose_base(&mut self, accepts: impl Fn(&BaseId) -> bool) -> bool {
-        // `avoid` may have removed objects, which can split the span.
+        // `avoid` may have removed unreadable objects from the history, which can leave a gap in
+        // `self.span`. So the restorable ranges are computed again.
         let spans = self.history.spans();
         let Some(span) = spans.iter().find(|span| Target::Index(self.last).is_in(span)) else {
             return false;
@@ -173,11 +187,12 @@ impl<'a> Plan<'a> {
         true
     }
 
-    /// Looks for another way to the same state, without the object that `error` names. Returns
-    /// false if there is none; the plan is then unusable.
+    /// Changes the plan so that it reaches the same state without the unreadable object that
+    /// `error` names. Returns false if that is impossible; the plan is then unusable.
     pub fn avoid(&mut self, error: &Error) -> bool {
         let object = match error {
-            // Without that segment, the restore would silently follow one side of the fork.
+            // The history has segments of two diverging logs. Dropping the segment that revealed
+            // this would make the restore silently follow one of the two logs.
             Error::Corrupt { reason, .. } if reason == FORKED => return false,
             Error::Corrupt { object, .. } | Error::WrongIdentity(object) => object,
             _ => return false,
@@ -189,7 +204,8 @@ impl<'a> Plan<'a> {
         self.choose_base(|base| *base <= before)
     }
 
-    /// Returns the newest digest on the way to the state, with its index.
+    /// Returns the newest archived hash of the database (a [`Digest`]) between the start of `span`
+    /// and the requested state, with the log index at which the hash was taken.
     ///
     /// # Errors
     /// The object cannot be fetched or opened.
@@ -206,19 +222,19 @@ impl<'a> Plan<'a> {
         &self.history
     }
 
-    /// Returns the names of the history and of the base.
+    /// Returns the IDs of the history and of the copy of the database from which the replay starts.
     #[must_use]
     pub fn start(&self) -> (HistoryId, BaseId) {
         (self.history.id, self.base.id)
     }
 
-    /// Returns the number of parts and segments that may have to be read.
+    /// Returns the number of objects with rows or log entries that the restore may have to read.
     #[must_use]
     pub fn objects(&self) -> u64 {
         (self.base.parts.len() + self.segments().count()) as u64
     }
 
-    /// Reads the head of the base.
+    /// Reads the raft state and the settings that were stored with the chosen copy of the database.
     ///
     /// # Errors
     /// The object cannot be fetched or opened.
@@ -227,7 +243,7 @@ impl<'a> Plan<'a> {
         self.reader.fetch(name)?.open(&self.reader.identities)
     }
 
-    /// Passes the parts of the base to `visit`.
+    /// Passes the rows of the chosen copy of the database to `visit`, one object at a time.
     ///
     /// # Errors
     /// An object cannot be fetched or opened, or `visit` fails.
@@ -257,8 +273,8 @@ impl<'a> Plan<'a> {
             let object = object?;
             let segment = self.reader.segment(&object, &id)?;
 
-            // Matching indexes do not prove that two segments belong to one log. The link, which is
-            // a hash of the earlier segment's last entry, does.
+            // Consecutive indexes do not prove that two segments belong to one log. So `follows`
+            // compares the hash of the earlier segment's last entry.
             let is_forked =
                 before.replace(id).is_some_and(|before| !segment.follows(id.first, &before));
             if is_forked {

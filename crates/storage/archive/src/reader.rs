@@ -1,4 +1,4 @@
-//! Fetches and opens objects, several at a time.
+//! Downloads and decodes the objects of an archive, several at a time.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -14,10 +14,10 @@ use crate::names::SegmentId;
 use crate::object::Object;
 use crate::store::{OBJECT_MAX_BYTES, Store};
 
-/// How many objects are fetched ahead at first, and while they are large.
+/// How many objects are prefetched at the start, and again after each large object.
 const AHEAD_MIN: usize = 8;
-/// Each object below this many bytes lets one more be fetched ahead, because small objects cost
-/// round trips, not bandwidth or memory.
+/// Each fetched object below this many bytes raises the number of prefetched objects by one,
+/// because small objects cost round trips, not bandwidth or memory.
 const SMALL_BYTES: usize = 256 << 10;
 
 /// An archive, and the keys that open it.
@@ -25,14 +25,15 @@ const SMALL_BYTES: usize = 256 << 10;
 pub struct Reader {
     /// Where the objects are.
     pub store: Arc<dyn Store>,
-    /// The secret keys, if it is encrypted.
+    /// The secret keys, if the archive is encrypted.
     pub identities: Identities,
     /// How many objects may be fetched ahead, each on a thread. With 0, no thread is started.
     pub ahead: usize,
 }
 
-/// A thread that fetches one object at a time, until this is dropped. It is reused for many
-/// objects, because starting a thread costs nearly as much as a request.
+/// The channels to a thread that fetches one object at a time. The thread exits when the `Fetcher`
+/// is dropped. It is reused for many objects, because starting a thread costs nearly as much as a
+/// request.
 struct Fetcher {
     names: mpsc::Sender<String>,
     objects: mpsc::Receiver<Result<Object, Error>>,
@@ -43,8 +44,9 @@ impl Reader {
         Ok(Object { content: self.store.get(&name, OBJECT_MAX_BYTES)?, name })
     }
 
-    /// Passes objects to `visit` in the order in which `names` yields them, until it returns
-    /// `ControlFlow::Break`. Each name comes with a value for the caller.
+    /// Fetches the named objects concurrently, and passes them to `visit` in the order of `names`,
+    /// until `visit` returns `ControlFlow::Break`. The value that comes with each name is passed to
+    /// `visit` with the object.
     pub(crate) fn fetch_all<T, E>(
         &self,
         names: impl Iterator<Item = (String, T)>,
@@ -81,7 +83,8 @@ impl Reader {
         })
     }
 
-    /// Returns `None` if no thread may or can be started.
+    /// Starts a thread that fetches objects. Returns `None` if `ahead` is 0, or if the system
+    /// cannot start a thread.
     fn spawn_fetcher<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>) -> Option<Fetcher> {
         if self.ahead == 0 {
             return None;
@@ -108,8 +111,8 @@ impl Reader {
 }
 
 impl Segment {
-    /// Whether this segment, which begins at the index `first`, continues the log that `before`
-    /// ends.
+    /// Whether this segment, which begins at the index `first`, continues the same log as the
+    /// preceding segment `before`.
     pub(crate) fn follows(&self, first: LogIndex, before: &SegmentId) -> bool {
         // If this segment begins after the end of `before`, its field `previous` must be the link
         // (hash) of the last entry of `before`.
@@ -117,7 +120,8 @@ impl Segment {
             return self.previous == before.link;
         };
 
-        // Segments of two writers may overlap. Then the last entry of `before` is in both.
+        // If two members have archived the same indexes, their segments overlap. The last entry of
+        // `before` must then be in this segment too, with the same hash.
         let shared = usize::try_from(position).ok().and_then(|position| self.entries.get(position));
         shared.is_some_and(|entry| entry.link(before.end.index) == before.link)
     }

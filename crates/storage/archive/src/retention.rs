@@ -1,16 +1,18 @@
-//! Deletes what is no longer needed to restore the states within the retention.
+//! Deletes the objects that are no longer needed to restore any state within the retention period.
 //!
-//! Ages come from *ticks*. A tick is an empty object whose name has the total time for which the
-//! writers have run, by their monotonic clocks, and the newest complete base at that time. So
-//! neither a wrong clock nor a cluster that was stopped for a month deletes anything early.
+//! A wall clock may be wrong, so ages are measured in *running time*: the total time for which
+//! members have archived the log, by their monotonic clocks. The archiving member (the *writer*)
+//! periodically stores a *tick*. That is an empty object whose name has the running time so far,
+//! and the index of the newest complete copy of the database (a *base*). So neither a wrong clock
+//! nor a cluster that was stopped for a month deletes anything early.
 //!
-//! Only retention makes room on a full volume. So it continues while the store rejects writes, and
-//! while segments are missing.
+//! If the archive's volume is full, only this module can make room. So it keeps deleting while the
+//! store rejects writes, and while segments are missing.
 //!
 //! Never:      touches a history that is not labelled as an earlier part of the same log.
-//! Invariants: every state within the retention stays restorable at all times. So a base is
-//!             deleted, head first, only when a later base is complete. Its segments are deleted
-//!             after it.
+//! Invariants: every state within the retention period stays restorable at all times. So a base is
+//!             deleted only when a later base is complete. Its head (the object that marks it as
+//!             complete) is deleted first, and the log entries that follow it are deleted last.
 
 use std::fmt;
 
@@ -23,37 +25,47 @@ use crate::label::Labels;
 use crate::names::{BaseId, HistoryId, exact, numbers};
 use crate::store::{Store, StoreError};
 
-/// Longest time between two ticks, in milliseconds.
+/// Longest time between two [`Tick`]s, in milliseconds.
 const INTERVAL_MAX_MS: u64 = 3_600_000;
-/// Time between the first ticks of a writer, in milliseconds.
+/// Time between two [`Tick`]s while a member has only just begun to archive, in milliseconds.
 const FIRST_INTERVAL_MS: u64 = 10_000;
-/// A writer ticks at least this many times per retention period, because an age is known only as
-/// precisely as the ticks are spaced.
+/// At least this many [`Tick`]s are stored per retention period, because the age of an object is
+/// known only as precisely as the ticks are spaced.
 const TICKS_PER_RETENTION: u64 = 4;
 
-/// The retention of one history, as its writer applies it.
+/// Deletes the expired objects of one history, on the member that archives it (the *writer*).
+///
+/// Ages are measured with *ticks*. A tick is an empty object that the writer stores periodically.
+/// Its name has the total time for which the log has been archived, and the index of the newest
+/// complete copy of the database (a *base*) at that time.
 #[derive(Debug)]
 pub struct Retention {
     history: HistoryId,
     retention_ms: u64,
     /// The monotonic time at which this writer began.
     began_ms: u64,
-    /// The last tick, and the monotonic time at which this writer made or first saw it.
+    /// The last tick, and the monotonic time at which this writer made or first saw it. The time
+    /// that has passed since then is added to that tick to get the next tick.
     anchor: Option<(Tick, u64)>,
-    /// A tick that the store has rejected. It counts as stored until any writer stores a new tick.
+    /// A tick that could not be stored, for example because the volume is full. It is used like a
+    /// stored tick, so that objects keep expiring, until any writer stores a new tick.
     unsaved: Option<Tick>,
-    /// The newest tick in the last listing.
+    /// The newest tick in the previous listing of the store. It shows whether a tick was stored
+    /// since.
     last_stored: Option<Tick>,
 }
 
-/// Pairs a complete base with the total time for which the log had been archived by then.
+/// Records that the copy of the database at `base_index` was complete when the log had been
+/// archived for a total of `running_ms`. Once a tick is a whole retention period old, the objects
+/// before that copy can be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Tick {
     running_ms: u64,
     base_index: LogIndex,
 }
 
-/// The current history, or an earlier one of the same log.
+/// What retention needs to know about one history: the current history, or an earlier history of
+/// the same log.
 struct Relative {
     id: HistoryId,
     labels: Labels,
@@ -62,8 +74,8 @@ struct Relative {
 }
 
 impl Retention {
-    /// Keeps `retention_ms` milliseconds of a history, and of the earlier ones of its log. `now_ms`
-    /// is a monotonic time.
+    /// Creates a retention that keeps the states of the last `retention_ms` milliseconds, in
+    /// `history` and in the earlier histories of the same log. `now_ms` is a monotonic time.
     #[must_use]
     pub fn new(history: HistoryId, retention_ms: u64, now_ms: u64) -> Self {
         Self {
@@ -76,7 +88,7 @@ impl Retention {
         }
     }
 
-    /// Returns the history that it was made for.
+    /// Returns the history that was passed to [`Self::new`].
     #[must_use]
     pub fn history(&self) -> HistoryId {
         self.history
@@ -84,22 +96,25 @@ impl Retention {
 
     /// Returns the time until [`Self::expire`] should be called again, in milliseconds.
     ///
-    /// When a writer stops, the time since its last tick is never counted. So a new writer ticks
-    /// often, and the interval grows with the time for which the writer has run.
+    /// `expire` records in the store how long the log has been archived. When a member stops
+    /// archiving, the time since its last record is never counted, which delays deletions. So the
+    /// interval is short at first, and grows with the time for which the member has been archiving.
     #[must_use]
     pub fn interval_ms(&self, now_ms: u64) -> u64 {
-        // With an interval of half its age, a writer loses at most a third of its running time.
+        // With an interval of half the time for which the member has been archiving, at most a
+        // third of its total time goes uncounted when it stops.
         let half_age_ms = now_ms.saturating_sub(self.began_ms) / 2;
         let for_age_ms = half_age_ms.max(FIRST_INTERVAL_MS);
         for_age_ms.min(self.retention_ms / TICKS_PER_RETENTION).min(INTERVAL_MAX_MS)
     }
 
-    /// Writes a tick for the newest complete base, and deletes what has expired. `now_ms` returns a
-    /// monotonic time.
+    /// Stores a *tick* if one is due, and deletes what has expired. A tick records the total time
+    /// for which the log has been archived, and the newest complete copy of the database (a
+    /// *base*). `now_ms` returns a monotonic time.
     ///
     /// # Errors
-    /// The store failed. If it only rejected the tick, all else is done. Calling this again resumes
-    /// the work.
+    /// The store failed. If only the tick could not be stored, the expired objects were still
+    /// deleted. Calling this method again resumes the work.
     pub fn expire(
         &mut self,
         store: &dyn Store,
@@ -108,9 +123,10 @@ impl Retention {
         let family = family(store, self.history)?;
         let stored = family.iter().flat_map(|it| it.ticks.iter().copied());
 
-        // If another writer has stored a tick, continue from that tick and forget `unsaved`. The
-        // other writer has not counted the time in `unsaved`. Keeping that time would make the new
-        // tick look older than it is, and expire its predecessors' bases early.
+        // If another member has stored a tick, continue from its tick and forget `unsaved`. The
+        // other member has not counted the time in `unsaved`. Adding that time here would make the
+        // other member's tick look older than it is, and the bases before that tick would be
+        // deleted early.
         let last_stored = stored.clone().max();
         let has_new_tick = last_stored > self.last_stored;
         if has_new_tick {
@@ -121,14 +137,16 @@ impl Retention {
         let ticks: Vec<Tick> = stored.chain(self.unsaved).collect();
         let last = ticks.iter().copied().max();
 
-        // If this history has no base yet, the tick repeats the base of the last tick, which may
-        // belong to an earlier history. That lets the earlier history expire meanwhile.
+        // If this history has no base yet, the new tick names the same base as the last tick, which
+        // may belong to an earlier history. The counted time thus keeps advancing, and the old
+        // objects of the earlier history still expire.
         let base_index = newest_base(store, &self.history)?.or(last.map(|tick| tick.base_index));
 
-        // Without a base, there is nothing to keep yet, and so nothing to count.
+        // No base is complete yet, so no state is restorable, and there is no age to measure.
         let Some(base_index) = base_index else { return Ok(()) };
 
-        // The time is read after the listings, so that the base is not newer than its tick.
+        // The tick claims that its base was complete at the tick's time. So the clock is read only
+        // after the base was found in the store.
         let now_ms = now_ms();
         let elapsed_ms = last.map(|last| self.observe_tick(last, now_ms));
         let running_ms = last.map_or(0, |last| last.running_ms) + elapsed_ms.unwrap_or(0);
@@ -143,13 +161,14 @@ impl Retention {
             saved = self.save(store, own_ticks, Tick { running_ms, base_index }, now_ms);
         }
 
-        // A rejected tick must not stop the deletion, because only that makes room on a full
-        // volume.
+        // Deletion goes ahead even if the tick could not be stored. The volume may be full, and
+        // only deleting makes room on it.
         self.delete_expired(store, &family, ticks, running_ms).and(saved)
     }
 
-    /// Returns the age of the last tick. The age of another writer's tick is unknown, so this
-    /// records in `anchor` when it first sees the tick, and counts from that moment.
+    /// Returns how many milliseconds have passed since the tick `last` was made. That is unknown
+    /// for a tick of another member. So this method records in `anchor` when it first sees the
+    /// tick, and counts from that moment.
     fn observe_tick(&mut self, last: Tick, now_ms: u64) -> u64 {
         match self.anchor {
             Some((known, seen_ms)) if known == last => now_ms.saturating_sub(seen_ms),
@@ -160,8 +179,8 @@ impl Retention {
         }
     }
 
-    /// Stores a tick, or remembers it if the store rejects it. `earlier` are the stored ticks of
-    /// this history.
+    /// Stores `tick`, or keeps it in `unsaved` if the store rejects it. `earlier` has the ticks
+    /// that are already stored for this history.
     fn save(
         &mut self,
         store: &dyn Store,
@@ -171,16 +190,17 @@ impl Retention {
     ) -> Result<(), StoreError> {
         let put = || store.put(&tick.name(&self.history), Bytes::new());
         let saved = put().or_else(|error| {
-            // The volume may be out of inodes, so free one and try again. A tick is safe to delete
-            // if the tick before it names the same base, because that earlier tick expires first.
+            // The volume may be out of inodes, so delete a redundant tick and try again. A tick is
+            // redundant if the tick before it names the same base: the earlier tick expires first,
+            // and already allows the same deletions.
             let spare = earlier.windows(2).find(|pair| pair[0].base_index == pair[1].base_index);
             let Some([_, spare]) = spare else { return Err(error) };
             store.delete(&[spare.name(&self.history)]).map_err(|_| error)?;
             put()
         });
 
-        // Only one rejected tick is remembered. If several name the same base, keep the earliest,
-        // because it expires first.
+        // `unsaved` holds only one tick. If the store rejects several ticks that name the same
+        // base, keep the earliest, because it is the first to expire and to allow deletions.
         let has_earlier = self.unsaved.is_some_and(|it| it.base_index == tick.base_index);
         if saved.is_ok() || !has_earlier {
             self.unsaved = saved.is_err().then_some(tick);
@@ -201,9 +221,10 @@ impl Retention {
         let (expired, current): (Vec<_>, Vec<_>) =
             ticks.into_iter().partition(|tick| running_ms - tick.running_ms >= self.retention_ms);
 
-        // The store can be replaced for a while, as when its volume is unmounted. A history that
-        // began during that time has restarted its ticks at zero. Such a tick looks old but names
-        // a recent base, so it must not become the cutoff.
+        // The archive can look empty for a while, as when its volume is unmounted. A history that
+        // began during that time found no ticks, and restarted its count at zero. Its ticks look
+        // old but name a recent base, so they must not become the cutoff. They are recognised by
+        // naming a newer base than some tick that has not expired.
         let is_in_order =
             |tick: &Tick| current.iter().all(|later| tick.base_index <= later.base_index);
         let Some(cutoff) = expired.into_iter().filter(is_in_order).max() else { return Ok(()) };
@@ -211,7 +232,8 @@ impl Retention {
         let mut covered_from = None;
         let mut obsolete = Vec::new();
         for relative in family {
-            // If a later history keeps a base at or after this history's end, all of it can go.
+            // This whole history can be deleted if a later history keeps a base between this
+            // history's end and the cutoff.
             let is_covered = covered_from >= Some(relative.tail.index());
             if is_covered {
                 assert_ne!(relative.id, self.history, "the current history is never obsolete");
@@ -224,7 +246,8 @@ impl Retention {
             store.delete(&old.map(|tick| tick.name(&relative.id)).collect::<Vec<_>>())?;
         }
 
-        // Oldest first, because older histories can be found only through the labels of later ones.
+        // An older history can be found only through the labels of a later history. Deleting the
+        // oldest first lets the next call find the rest after an interruption.
         obsolete.into_iter().rev().try_for_each(|relative| relative.delete(store))
     }
 }
@@ -255,8 +278,9 @@ impl Relative {
     fn delete(&self, store: &dyn Store) -> Result<(), StoreError> {
         let id = &self.id;
 
-        // Digests are deleted first. If a history has a digest but no base, `verify` reports a
-        // loss.
+        // The hashes of the database (*digests*) are deleted before the bases. Otherwise an
+        // interruption could leave a digest without a base, which `etcdutl archive verify` reports
+        // as a lost base.
         store.delete(&Vec::from_iter(digests(store, id)?.into_iter().map(|(_, name)| name)))?;
         bases(store, id)?.iter().try_for_each(|base| delete_base(store, id, base))?;
         store.delete(&self.tail.marks.iter().map(|mark| id.mark(mark)).collect::<Vec<_>>())?;
@@ -268,7 +292,8 @@ impl Relative {
     }
 }
 
-/// Returns a history, and then those that it follows, directly or not.
+/// Returns the history `current`, and then the earlier histories whose log it continues according
+/// to the labels, directly or through other histories.
 fn family(store: &dyn Store, current: HistoryId) -> Result<Vec<Relative>, StoreError> {
     let existing = histories(store)?;
     let mut family = vec![Relative::of(store, current)?];
@@ -277,7 +302,8 @@ fn family(store: &dyn Store, current: HistoryId) -> Result<Vec<Relative>, StoreE
     while let Some(labels) = family.get(next).map(|it| it.labels.clone()) {
         for (id, index) in labels.followed().filter(|(id, _)| existing.contains(id)) {
             if family.iter().all(|it| it.id != id) {
-                // Skip a history that has grown past the labelled index: it has its own writer.
+                // The label vouches for a shared log only up to `index`. Skip a history that has
+                // grown past `index`, because another member has continued to write it.
                 family.extend(Some(Relative::of(store, id)?).filter(|it| it.tail.index() <= index));
             }
         }
@@ -286,7 +312,9 @@ fn family(store: &dyn Store, current: HistoryId) -> Result<Vec<Relative>, StoreE
     Ok(family)
 }
 
-/// Deletes what precedes the newest complete base up to an index. Returns the index of that base.
+/// Finds the newest complete copy of the database (a *base*) at or before `index_max`, and deletes
+/// the older bases and log entries. Returns the index of the base that was found, or `None` if
+/// there is none.
 fn trim(
     store: &dyn Store,
     history: &HistoryId,
@@ -300,8 +328,8 @@ fn trim(
         delete_base(store, history, base)?;
     }
 
-    // The segment that ends at the base stays. Its name records until when the state of the base
-    // was current.
+    // The segment that ends exactly at the base's index is kept. The time in its name records until
+    // when the base's state was still the cluster's newest state.
     delete_segments(store, history, index).map(|()| Some(index))
 }
 
@@ -309,7 +337,8 @@ fn newest_base(store: &dyn Store, history: &HistoryId) -> Result<Option<LogIndex
     Ok(bases(store, history)?.iter().rfind(|base| base.is_complete()).map(|base| base.id.index))
 }
 
-/// Deletes the parts of a base whose writer has given up before it sent the head.
+/// Deletes the objects that were already uploaded for a copy of the database (a *base*), after the
+/// upload was abandoned before its last object (the *head*).
 ///
 /// # Errors
 /// The store failed.
@@ -322,8 +351,9 @@ pub fn delete_unfinished_base(
 }
 
 fn delete_base(store: &dyn Store, history: &HistoryId, base: &Base) -> Result<(), StoreError> {
-    // The head goes first. An interruption then leaves what looks like an unfinished base, and not
-    // a base that has lost parts.
+    // The head, the object that marks the base as complete, is deleted first. An interruption then
+    // leaves what looks like an unfinished upload, and not like a complete base that has lost
+    // objects.
     store.delete(base.head_name(history).as_slice())?;
     store.delete(&base.part_names(history))
 }
@@ -339,7 +369,8 @@ fn delete_segments(
         let old = all.iter().filter(|(id, _)| id.end.index < index);
         let old: Vec<_> = old.map(|(id, seal)| format!("{}{seal}", history.segment(id))).collect();
 
-        // Later groups have later entries, so the first group without an old segment ends the work.
+        // Segments are stored in numbered directories (*groups*), in log order. So if a group has
+        // segments but none is old enough, the later groups have none to delete either.
         if old.is_empty() && !all.is_empty() {
             break;
         }

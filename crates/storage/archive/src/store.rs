@@ -6,7 +6,8 @@ use bytes::Bytes;
 /// holds a few megabytes, plus at most one entry or row.
 pub(crate) const OBJECT_MAX_BYTES: u64 = 1 << 30;
 
-/// Objects by name. Names are slash-separated paths. Each call blocks for a limited time.
+/// A store of named objects, such as a directory or an S3 bucket. Names are slash-separated paths.
+/// Each call blocks for a limited time.
 pub trait Store: Send + Sync {
     /// Stores an object durably and atomically. The object may exist even if the call fails.
     ///
@@ -27,7 +28,7 @@ pub trait Store: Send + Sync {
     /// The store is unreachable or rejects the request.
     fn list(&self, dir: &str) -> Result<Vec<String>, StoreError>;
 
-    /// Deletes objects, in any order. A missing one counts as deleted.
+    /// Deletes objects, in any order. An object that does not exist counts as deleted.
     ///
     /// # Errors
     /// The store is unreachable or rejects the request. Some of the objects may be gone.

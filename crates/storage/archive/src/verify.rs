@@ -21,14 +21,15 @@ const MISSING_PARTS_MAX: usize = 1_000;
 pub struct Findings {
     /// One line for each object that is missing or corrupt.
     pub problems: Vec<String>,
-    /// One line for each base that has no head. It may still be in progress.
+    /// One line for each copy of the database that lacks its last object (the *head*). Its upload
+    /// may still be in progress.
     pub unfinished: Vec<String>,
     /// The number of objects that were read.
     pub objects: u64,
-    /// Their size in bytes.
+    /// The total size in bytes of the objects that were read.
     pub bytes: u64,
-    /// How many of them are encrypted and were only compared with their checksum, for lack of a
-    /// key.
+    /// The number of encrypted objects that were only compared with their checksum, because no key
+    /// could decrypt them.
     pub unopened: u64,
 }
 
@@ -42,7 +43,8 @@ enum Kind {
 /// Verifies histories. `progress` gets the number of objects verified so far and the total.
 ///
 /// # Errors
-/// The identities cannot decrypt the newest state. All other problems are returned as findings.
+/// The reader's secret keys cannot decrypt an object that a restore of the newest state needs. All
+/// other problems are returned as findings.
 pub fn verify(
     reader: &Reader,
     histories: &[History],
@@ -100,7 +102,9 @@ fn objects(history: &History) -> impl Iterator<Item = (String, Kind)> {
     bases.chain(segments)
 }
 
-/// `before` is the intact segment that reaches furthest so far.
+/// Checks that an object can be decoded, and that a segment continues the same log as `before`. Of
+/// the readable segments checked so far, `before` is the segment that ends at the highest index;
+/// this function updates it.
 fn check(
     reader: &Reader,
     object: &Object,
@@ -114,12 +118,14 @@ fn check(
     };
     let segment = reader.segment(object, &id)?;
 
-    // A segment that ends within `before` does not contain the entry whose link is known.
+    // Segments are compared by the hash of the last entry of `before`. A segment that ends earlier
+    // than `before` does not contain that entry, so it cannot be compared.
     if before.is_some_and(|before| before.end.index > id.end.index) {
         return Ok(());
     }
 
-    // Across a gap there is no link to compare. `find_missing` reports the gap.
+    // If entries are missing between the two segments, their hashes cannot be compared.
+    // `find_missing` reports the gap.
     match before.replace(id) {
         Some(before)
             if id.first <= before.end.index.next() && !segment.follows(id.first, &before) =>
@@ -142,8 +148,9 @@ fn find_missing(history: &History, findings: &mut Findings) {
         }
     }
 
-    // Entries are needed from the oldest base on. The last mark acts as an empty segment, so that
-    // entries missing at the end show up as a gap too.
+    // All log entries after the oldest copy of the database must be present. The last `Mark` says
+    // up to which index the history should reach. It is treated as an empty segment after that
+    // index, so that entries missing at the end show up as a gap too.
     let Some(oldest) = history.bases.iter().find(|base| base.head.is_some()) else { return };
     let segments = history.segments.iter().map(|(segment, _)| (segment.first, segment.end.index));
     let marked = history.marks.last().map(|mark| (mark.index.next(), mark.index));
