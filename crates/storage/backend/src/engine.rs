@@ -47,7 +47,7 @@ pub trait Engine: Send {
     /// Disk errors or a corrupt file. After an error, the engine refuses all writes.
     fn commit(&mut self, batch: &SortedBatch) -> Result<(), EngineError>;
 
-    /// Writes several batches as one atomic commit, with only one in memory at a time.
+    /// Writes several batches as one atomic commit, with only one batch in memory at a time.
     ///
     /// # Errors
     /// As [`Engine::commit`].
@@ -59,8 +59,8 @@ pub trait Engine: Send {
     /// Returns a view of the database after the last commit to it.
     fn view(&self) -> Arc<dyn View>;
 
-    /// Like [`Engine::view`], but [`View::read_image`] returns zeros for unused pages, which may
-    /// still hold deleted rows. Use it for every copy of the file.
+    /// Like [`Engine::view`], but [`View::read_image`] returns zeros for unused pages. Those pages
+    /// may still hold deleted rows, so use this method whenever the file is copied.
     fn view_for_copy(&self) -> Arc<dyn View> {
         self.view()
     }
@@ -69,7 +69,7 @@ pub trait Engine: Send {
     fn sizes(&self) -> Sizes;
 
     /// Runs one step of a defragmentation. The rows stay the same, but the caller must replace its
-    /// view before the next step.
+    /// [`View`] before the next step, because the pages that an older view needs cannot be reused.
     ///
     /// # Errors
     /// As [`Engine::commit`].
@@ -92,7 +92,8 @@ pub trait View: Send + Sync {
     /// Read errors.
     fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
 
-    /// Like [`View::get`], for a series of lookups; see [`bolt::View::get_with`].
+    /// Like [`View::get`], for a series of lookups that share a cursor, so that neighbouring keys
+    /// need only one read; see [`bolt::View::get_with`].
     ///
     /// # Errors
     /// Read errors, or a [non-blocking](Cursor::nonblocking) cursor would have to wait.
@@ -112,7 +113,8 @@ pub trait View: Send + Sync {
     /// Read errors.
     fn scan(&self, bucket: Bucket, from: &[u8], visit: Visit<'_>) -> Result<(), EngineError>;
 
-    /// Calls `visit` for the rows of one part of a bucket; see [`bolt::View::scan_part`].
+    /// Divides a bucket into `count` consecutive parts, and calls `visit` for the rows of part
+    /// `index`; see [`bolt::View::scan_part`].
     ///
     /// # Errors
     /// Read errors, or corruption.
@@ -140,7 +142,8 @@ pub trait View: Send + Sync {
         Ok(())
     }
 
-    /// Validates the next pages; see [`Scrubber::advance`].
+    /// Continues a gradual check of the database's pages by about `budget_bytes`. Returns the size
+    /// of the checked rows, or `None` if the check has ended; see [`Scrubber::advance`].
     ///
     /// # Errors
     /// Read errors, or corruption.
@@ -151,7 +154,8 @@ pub trait View: Send + Sync {
     /// Returns the length in bytes of the database file that [`View::read_image`] reads.
     fn image_len(&self) -> u64;
 
-    /// Reads a part of a complete database file that contains exactly the rows of this view.
+    /// Reads bytes at `offset` from this view's *image*: a complete database file that contains
+    /// exactly the rows of this view. Returns the number of bytes read.
     ///
     /// # Errors
     /// Read errors.

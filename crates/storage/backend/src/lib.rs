@@ -4,9 +4,9 @@
 //!             engine that writes them to the file.
 //! Uses:       `types` for rows, `bolt` for the database file, `disk` for file access.
 //! Never:      knows raft or requests; starts threads (the flusher thread of `runtime` calls it).
-//! Invariants: a reader misses no row if it first reads the changes that wait for a flush, then
-//!             those being flushed, and takes its view of the database last. A durable batch always
-//!             ends at the boundary of a log entry.
+//! Invariants: a row moves from the changes that wait for a flush, to the changes being flushed, to
+//!             the database. A reader misses no row if it looks in the same order, and so takes its
+//!             view of the database last. A durable batch has all changes of a log entry or none.
 //! Source:     decision 0004.
 
 mod engine;

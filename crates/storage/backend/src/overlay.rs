@@ -1,7 +1,8 @@
 //! The overlay: applied changes that are not committed to the database file yet.
 //!
 //! A *tombstone* is a row of the bucket `key` that records the deletion of a client's key. It has a
-//! value, unlike a change that deletes a row. The tombstones of large deletes are stored packed.
+//! value, unlike a change that deletes a row. A *large delete* is a range delete that is applied in
+//! several steps. Its many tombstones are packed into shared buffers to save memory.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -13,7 +14,8 @@ use types::{Bucket, Op};
 
 use crate::tombstones::Tombstones;
 
-/// Maximum number of rows of the bucket `key` in one part of a commit.
+/// Maximum number of rows of the bucket `key` in one batch, when [`Rows::to_parts`] splits a commit
+/// into several batches.
 const PART_ROWS: usize = 32_768;
 
 /// The key of a row, and its new value; `None` marks a deleted row.
@@ -23,7 +25,8 @@ type Change = (Bytes, Option<Bytes>);
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
     buckets: BTreeMap<Bucket, BTreeMap<Bytes, Option<Bytes>>>,
-    /// Further rows of the bucket `key`, which `ops` and `bytes` do not count.
+    /// The rows of the bucket `key` that record the keys removed by large range deletes. They are
+    /// packed to save memory, and are not included in `buckets`, `ops` or `bytes`.
     tombstones: Tombstones,
     ops: usize,
     bytes: usize,
@@ -37,7 +40,8 @@ impl Rows {
         self.buckets.entry(op.bucket).or_default().insert(op.key, op.value);
     }
 
-    /// Returns the change of a row, if there is one.
+    /// Returns the change of a row: `None` if the row is unchanged, and `Some(None)` if it is
+    /// deleted.
     #[must_use]
     pub fn get(&self, bucket: Bucket, key: &[u8]) -> Option<Option<Bytes>> {
         let change = self.buckets.get(&bucket).and_then(|rows| rows.get(key)).cloned();
@@ -73,11 +77,13 @@ impl Rows {
         self.batch(Bucket::ALL.iter())
     }
 
-    /// Returns all changes as the batches of one commit, unpacking tombstones one batch at a time.
-    /// With `is_first`, the commit also creates all buckets.
+    /// Returns all changes as the batches of one commit. The packed rows of large range deletes
+    /// (their *tombstones*) are expanded only one batch at a time. With `is_first`, the commit also
+    /// creates all buckets.
     pub fn to_parts(&self, is_first: bool) -> impl Iterator<Item = SortedBatch> {
-        // Unpacking all tombstones at once would take the memory that packing saves. So if there
-        // are any, the bucket `key` is split into parts, and the last batch has the other buckets.
+        // Expanding all tombstones at once would take the memory that packing saves. So if there
+        // are packed tombstones, the rows of the bucket `key` are split over several batches, and
+        // the last batch has the other buckets.
         let is_split = self.tombstones.rows > 0;
         let buckets =
             Bucket::ALL.iter().filter(|bucket| is_first || self.buckets.contains_key(bucket));
@@ -100,7 +106,8 @@ impl Rows {
         SortedBatch { buckets: buckets.collect() }
     }
 
-    /// Returns the number and the size in bytes of all changes except those of large deletes.
+    /// Returns the number and the size in bytes of all changes, except the rows that were added
+    /// with [`Overlay::add_tombstones`].
     #[must_use]
     pub fn without_tombstones(&self) -> (usize, usize) {
         (self.ops, self.bytes)
@@ -119,8 +126,8 @@ impl Rows {
     }
 }
 
-/// The overlay. It consists of active changes, which wait for a flush, and of changes that the
-/// flusher is committing to the database.
+/// The applied changes that are not in the database file yet. They consist of the *active* changes,
+/// which wait for a flush, and the changes that the flusher thread is committing to the database.
 #[derive(Clone, Debug, Default)]
 pub struct Overlay {
     active: Rows,
@@ -141,12 +148,15 @@ impl Overlay {
         }
     }
 
-    /// Adds the tombstone rows of one step of a large delete, which have consecutive revisions.
+    /// Adds the rows that record the deleted keys (*tombstones*) of one step of a large range
+    /// delete. The rows must have consecutive revisions. They are packed into one buffer to save
+    /// memory.
     ///
     /// # Panics
     /// If a row has no value, or the keys differ in length.
     pub fn add_tombstones(&mut self, rows: &[Op]) {
-        // `to_batch` looks only at the buckets in this map, so `key` needs an entry there.
+        // The tombstones are stored outside `buckets`, but `to_batch` visits only the buckets in
+        // that map. So the bucket `key` needs an entry there, even if the entry is empty.
         self.active.buckets.entry(Bucket::Key).or_default();
         self.active.tombstones.add(rows);
     }
@@ -196,7 +206,8 @@ impl Overlay {
         part
     }
 
-    /// Returns the latest change of a row, if there is one.
+    /// Returns the latest change of a row: `None` if the row is unchanged, and `Some(None)` if it
+    /// is deleted.
     #[must_use]
     pub fn get(&self, bucket: Bucket, key: &[u8]) -> Option<Option<Bytes>> {
         self.active

@@ -10,10 +10,11 @@ use types::Bucket;
 use crate::engine::{EngineError, View, Visit};
 use crate::overlay::Overlay;
 
-/// A read-only view that combines the overlay with a view of the database.
+/// A read-only view that combines the changes that are not in the database file yet (the
+/// [`Overlay`]) with a view of the database.
 ///
-/// The view of the database must not be older than the overlay. Otherwise changes that were
-/// committed in between would be missing.
+/// The view of the database must not be older than the overlay. A flush moves changes from the
+/// overlay to the database, so changes that were flushed in between would be missing from both.
 pub struct Reader<'a> {
     overlay: &'a Overlay,
     view: &'a Arc<dyn View>,

@@ -1,5 +1,6 @@
-//! The tombstone rows of large deletes. Consecutive rows are packed into one buffer, called a
-//! *run*, which takes much less memory than a map entry for each row.
+//! Stores the *tombstones* of large range deletes: the rows that record the deletion of a client's
+//! key. Consecutive rows are packed into one buffer, called a *run*, which takes much less memory
+//! than a map entry for each row.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -8,7 +9,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use types::Op;
 
-/// Runs of rows, by their last key. The key ranges of the runs do not overlap.
+/// The rows that record the keys removed by large range deletes, packed into [`Run`]s. Each run is
+/// indexed by its last key. The key ranges of the runs do not overlap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tombstones {
     runs: BTreeMap<Bytes, Arc<Run>>,
@@ -17,7 +19,7 @@ pub(crate) struct Tombstones {
     pub(crate) bytes: usize,
 }
 
-/// Ascending rows with keys of one length.
+/// Rows that are packed into one buffer. Their keys ascend, and all have the same length.
 #[derive(Debug)]
 struct Run {
     /// Each key, followed by its value.
@@ -49,7 +51,8 @@ impl Tombstones {
 
     /// Returns the rows from the key `from` on, ascending.
     pub(crate) fn range(&self, from: &[u8]) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
-        // Runs are indexed by their last key, so this skips exactly those that end before `from`.
+        // Runs are indexed by their last key, so this lookup skips exactly the runs that end before
+        // `from`.
         let runs = self.runs.range::<[u8], _>((Bound::Included(from), Bound::Unbounded));
         runs.flat_map(move |(_, run)| {
             let first =
