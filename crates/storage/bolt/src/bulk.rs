@@ -25,7 +25,7 @@ use crate::page::{
 };
 use crate::store::FIRST_PAGE;
 
-/// How full branches are made, in percent.
+/// Branch pages are filled up to this percentage of their capacity.
 const FILL_PERCENT: usize = 90;
 /// The sequence number of a new bucket. bbolt keeps this counter for the application.
 const NEW_SEQUENCE: u64 = 0;
@@ -59,7 +59,8 @@ where
 /// Writes a new database file row by row.
 pub struct BulkWriter {
     out: Output,
-    /// The finished buckets, as items for the tree of buckets.
+    /// The finished buckets, as items for the database's root tree, which maps bucket names to
+    /// buckets.
     roots: Vec<Item>,
     /// The name of the bucket being written, and the tree of its rows.
     current: Option<(Bytes, Tree)>,
@@ -129,7 +130,8 @@ impl BulkWriter {
     pub fn finish(mut self) -> Result<u64, BoltError> {
         self.end_bucket()?;
 
-        // The tree of buckets comes last, because its values contain the root pages of the buckets.
+        // The root tree, which maps bucket names to buckets, is written last, because its values
+        // contain the root page numbers of the buckets.
         let mut tree = Tree::default();
         for item in std::mem::take(&mut self.roots) {
             tree.put(item, &mut self.out)?;
@@ -191,7 +193,8 @@ impl OpenBranch {
         let count = self.children.len();
         let full = self.bytes + child.bytes() > target || count == ELEMENTS_MAX;
 
-        // The finished branch gives up one child, and must still have its minimum afterwards.
+        // The full branch passes its last child to the new branch, so it is finished only if it
+        // still has `Child::MIN_PER_PAGE` children afterwards.
         let mut done = None;
         if full && count > Child::MIN_PER_PAGE {
             done = Some(self.children.drain(..count - 1).collect());
@@ -248,8 +251,9 @@ impl Tree {
         }
         self.add_page(0, &leaf, out)?;
 
-        // Each incomplete branch becomes a child of the level above, so the levels are closed from
-        // the bottom up. That may add another level.
+        // Each incomplete branch becomes a child of the level above, so the branches are written
+        // from the bottom up. If a new child overflows the top branch, the tree gains another
+        // level.
         let mut level = 0;
         loop {
             let children = std::mem::take(&mut self.branches[level].children);

@@ -92,8 +92,8 @@ fn check_freelist(store: &Store, meta: &Meta, walk: &mut Walk<'_>) -> Result<(),
         last = Some(*id);
     }
 
-    // The listed pages are distinct and unreachable. So if their number is right, no page is
-    // missing from the list.
+    // The loop has shown that the pages in the freelist are distinct and not in use. So if there
+    // are as many of them as there are unused pages, no page is missing from the freelist.
     let unreached = meta.high_water - walk.seen.len();
     if unreached != ids.len() as u64 {
         return Err(corrupt(format!("{} of {unreached} pages", ids.len())));

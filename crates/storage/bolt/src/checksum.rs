@@ -1,6 +1,7 @@
-//! Checksums of pages, in a gap that bbolt skips: between the elements and the first key.
+//! Checksums of pages. bbolt's format has no field for them. So the checksum is stored in a *gap*
+//! between a page's array of element headers and its first key, which bbolt skips when it reads.
 //!
-//! Invariants: bbolt leaves no gap there, so a page with a gap must have a correct checksum.
+//! Invariants: bbolt never writes a gap, so a page with a gap must have a correct checksum.
 //! Source:     docs/format/bolt.md 11.
 
 use crate::page::{
@@ -8,12 +9,16 @@ use crate::page::{
 };
 
 const MARK: &[u8] = b"cs";
-/// Length in bytes of the mark and the checksum. A page without a gap is accepted unchecked, so
-/// corruption must not hide the gap. With 6 bytes (binary 110), two bits of the first key's
-/// position would have to flip for that.
+/// Length in bytes of the gap between a page's element headers and its first key, which holds
+/// [`MARK`] and the checksum.
+///
+/// A page without a gap is accepted unchecked, so corruption must not make the gap disappear. With
+/// 6 bytes (binary 110), at least two bits of the first key's position would have to flip to hide
+/// the gap.
 pub(crate) const GAP_BYTES: usize = 6;
 
-/// Fills the gap of an encoded page. A page without elements gets no checksum.
+/// Writes the checksum into an encoded page, in the gap before its first key. A page without
+/// elements gets no checksum.
 pub(crate) fn seal(page: &mut [u8]) {
     let at = elements_end(page);
     if at > HEADER_BYTES {
@@ -46,8 +51,9 @@ fn has_gap(page: &[u8]) -> bool {
     let first_key = HEADER_BYTES + u32_at(page, field).unwrap_or(0) as usize;
 
     match elements_end(page) {
-        // The page is empty, or its number of elements is corrupt. In the second case the mark is
-        // still before the first key, and the checksum must expose the corruption.
+        // The header counts no elements: the page is empty, or the count is corrupt. If the count
+        // is corrupt, `MARK` is still found before the first key. The page then counts as having a
+        // gap, so that `verify` compares the checksum and reports the corruption.
         HEADER_BYTES => page.get(first_key - GAP_BYTES..).is_some_and(|gap| gap.starts_with(MARK)),
         end => first_key != end,
     }
@@ -57,7 +63,8 @@ fn elements_end(page: &[u8]) -> usize {
     HEADER_BYTES + usize::from(u16_at(page, COUNT_AT).unwrap_or(0)) * ELEMENT_BYTES
 }
 
-/// Returns what the gap at `at` must contain: the mark, and the checksum of all other bytes.
+/// Returns the bytes that belong at offset `at`, after the element headers: [`MARK`], and the
+/// checksum of all other bytes of the page.
 fn gap(page: &[u8], at: usize) -> [u8; GAP_BYTES] {
     let sum = crc32c::crc32c_append(crc32c::crc32c(&page[..at]), &page[at + GAP_BYTES..]);
     let [a, b, c, d] = sum.to_le_bytes();

@@ -18,8 +18,8 @@ use crate::node::Node;
 use crate::page::{FLAG_FREELIST, Header, PAGE_SIZES};
 use crate::store::FIRST_PAGE;
 
-/// Suffix for the name of the temporary file in which a database is created. etcd removes `db.tmp*`
-/// when it starts.
+/// Suffix for the name of the temporary file in which a database is created. Go's etcd removes
+/// `db.tmp*` when it starts, and so also removes this file if a crash has left it behind.
 const TEMPORARY_SUFFIX: &str = ".tmp.create";
 
 /// Adds the path of the file to a file system error.
@@ -161,13 +161,14 @@ pub(crate) fn read_metas(file: &dyn BlockFile) -> Result<Metas, BoltError> {
     let first = read(0)?;
     let second = match first {
         Some(first) => {
-            // A file has one page size for its whole life. A meta page that states another size
-            // contradicts its own position in the file, and is treated as invalid.
+            // A file's page size never changes. If the second meta page states another size than
+            // the first, it is not where that size would put it, and is treated as invalid.
             read(first.page_size as u64)?.filter(|second| second.page_size == first.page_size)
         }
         None => {
-            // Most of these offsets are not page 1, and may lie inside a stored value that looks
-            // like a meta page. The real page 1 begins at exactly the page size that it states.
+            // The page size is unknown, so look for the second meta page at every possible size. A
+            // wrong offset may lie inside a stored value that looks like a meta page. So a
+            // candidate counts only if its offset equals the page size that it states.
             let mut found = None;
             for shift in PAGE_SIZES {
                 let meta = read(1 << shift)?.filter(|meta| meta.page_size == 1 << shift);

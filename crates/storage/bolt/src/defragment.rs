@@ -6,14 +6,16 @@
 //! ```
 //!
 //! Packing rewrites neighbouring leaves into fewer pages. Shrinking moves the last pages of the
-//! file into gaps (runs of free pages), and truncates the file. Sliding empties one part of the
-//! file after the other, from the first gap on, so that small gaps merge into larger ones.
+//! file into gaps (runs of free pages), and truncates the file. Sliding moves the pages out of one
+//! part of the file after the other, from the first gap on, so that small gaps merge into larger
+//! gaps.
 //!
-//! Owns:       the position of one defragmentation. It is not stored.
+//! Owns:       how far one defragmentation has got. That is kept only in memory.
 //! Uses:       `pack`, `shrink`, `erase`, `engine` (commits).
 //! Never:      changes a row; needs a second file.
-//! Invariants: every step is at most one ordinary commit, so a crash loses nothing but the
-//!             position. Every stage ends, however much is written meanwhile.
+//! Invariants: every step is at most one ordinary commit, so after a crash the data is intact and
+//!             only the defragmentation must start again. Every stage ends, however much is
+//!             written meanwhile.
 //! Source:     docs/format/bolt.md 9; decision 0056.
 
 use std::ops::Range;
@@ -29,13 +31,16 @@ use crate::pack::Survey;
 use crate::page::{BucketRoot, PageId};
 use crate::shrink::Region;
 
-/// A packing step may read this many pages even if fewer are free. The file may then grow by about
-/// this many pages.
+/// A step that packs sparse leaves into fewer pages normally reads no more pages than are free. So
+/// that it makes progress in a full file, it may always read this many. The file may then grow by
+/// about this many pages.
 const PACK_PAGES_MIN: u64 = 64;
-/// The sliding stage runs only if more than 1/16 of the pages are free. Each of its steps empties
-/// at most 1/16 of the file, which limits how much the file grows in the meantime.
+/// The stage that joins small gaps of free pages ([`slide`]) runs only if more than 1/16 of the
+/// pages are free. Each of its steps empties at most 1/16 of the file, which limits how much the
+/// file grows in the meantime.
 const GAPS_ONE_IN: u64 = 16;
-/// Up to this many free pages are left alone, because later commits need them anyway.
+/// [`slide`] does not run if at most this many pages are free, because later commits need those
+/// pages anyway.
 const GAP_PAGES_MIN: u64 = 32;
 /// Other commits may use up the space as fast as shrinking gains it. So shrinking ends after this
 /// many steps in which the database has not reached a new lowest size.
@@ -44,9 +49,10 @@ const VAIN_STEPS_MAX: u32 = 32;
 /// The result of [`Defragmenter::advance`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// Another step may gain more.
+    /// The defragmentation is not finished, and the next step can run at once.
     Made,
-    /// Nothing can be gained until the readers of older views have finished.
+    /// The defragmentation cannot continue until views of earlier commits are dropped, because
+    /// those views still need pages that it has to reuse or remove.
     Blocked,
     /// All stages have finished.
     Done,
@@ -55,14 +61,17 @@ pub enum Progress {
     NoRoomToErase,
 }
 
-/// The position of one defragmentation.
+/// The progress of one defragmentation, which runs in steps so that other commits can run in
+/// between.
 #[derive(Debug)]
 pub struct Defragmenter {
     step_bytes: u64,
     stage: Stage,
-    /// Whether the last packing or sliding step was a commit without changes.
+    /// Whether the last step of [`Stage::Pack`] or [`Stage::Slide`] was a commit without changes.
+    /// Two such commits in a row are not allowed.
     made_empty_commit: bool,
-    /// Whether the stages after packing are left out.
+    /// Whether the defragmentation ends once sparse leaves are packed into fewer pages, without
+    /// shrinking the file.
     only_packs: bool,
 }
 
@@ -70,7 +79,8 @@ pub struct Defragmenter {
 enum Stage {
     Pack(Packing),
     Shrink(Shrinking),
-    /// The pages that are still to be slid down.
+    /// Joins small gaps of free pages by moving the pages in use towards the start of the file. The
+    /// range is the part of the file that is still to be processed.
     Slide(Range<PageId>),
     Erase(Eraser),
     Done,
@@ -91,9 +101,11 @@ struct Shrinking {
     /// The number of pages that the next step tries to move.
     pages: usize,
     lowest_high_water: PageId,
-    /// Steps since `lowest_high_water` last decreased.
+    /// The number of steps that have done work since the database last reached a new lowest size
+    /// (`lowest_high_water`, in pages).
     vain_steps: u32,
-    /// Whether the sliding stage is over. It runs at most once, so that the defragmentation ends.
+    /// Whether [`Stage::Slide`] has already run. It runs at most once, so that the defragmentation
+    /// ends.
     has_slid: bool,
 }
 
@@ -127,19 +139,20 @@ impl Defragmenter {
         let pages = (self.step_bytes / bolt.store.page_size as u64).max(1);
 
         if matches!(self.stage, Stage::Pack(_) | Stage::Slide(_)) {
-            // These stages write to the pages that their earlier steps have freed. While a view
-            // pins those pages, the file would grow by a copy of the database, so the step waits.
-            // A defragmenter that only packs accepts the growth, because writes may be waiting for
-            // it to finish.
+            // These stages write to the pages that their earlier steps have freed. While a view of
+            // an earlier commit still needs those pages, they cannot be reused, and the file would
+            // grow by a copy of the database. So the step waits. With `only_packs`, the growth is
+            // accepted, because writes may be waiting for the packing to finish.
             bolt.begin()?;
             if !self.only_packs && bolt.space.pinned_pages(&bolt.store.pins()) > pages {
                 return Ok(Progress::Blocked);
             }
 
-            // Freed pages also cannot be reused until the older meta page is replaced, so this step
-            // may be an empty commit. If other commits keep freeing pages, every step would find
-            // that necessary and the stage would never advance. So an empty commit never follows
-            // another.
+            // Freed pages also cannot be reused while the older of the two meta pages refers to
+            // them. A commit without changes overwrites that meta page, so this step may do only
+            // that. But if other commits keep freeing pages, every step would be an empty commit,
+            // and the stage would never advance. So two steps in a row are never both empty
+            // commits.
             self.made_empty_commit =
                 !self.made_empty_commit && bolt.space.waits_for_commit(bolt.older_txid);
             if self.made_empty_commit {
@@ -169,7 +182,8 @@ impl Defragmenter {
 }
 
 impl Packing {
-    /// Packs the next leaves. Returns the next stage after the last bucket.
+    /// Rewrites the next sparse leaves into fewer pages. Returns the next stage once all buckets
+    /// are finished, and `None` until then.
     fn step(&mut self, bolt: &mut Bolt, pages: u64) -> Result<Option<Stage>, BoltError> {
         let Some((root, from)) = self.position(bolt)? else {
             let has_slid = false;
@@ -223,8 +237,9 @@ impl Shrinking {
     }
 
     fn step(&mut self, bolt: &mut Bolt) -> Result<Progress, BoltError> {
-        // A view may block the step and be dropped before the step returns. The views are checked
-        // first, so that such a step still counts as blocked.
+        // A view of an earlier commit may keep the step from gaining anything, and be dropped
+        // before the step returns. Old views are looked for before the step, so that the step is
+        // still reported as `Blocked` in that case.
         let had_old_views = bolt.has_old_views();
         let has_gained = bolt.shrink_step(self.pages)? > 0;
 
@@ -235,15 +250,17 @@ impl Shrinking {
 
         match (has_gained, had_old_views) {
             (false, true) => {
-                // The file may grow until the view is dropped, so the lowest size so far is no fair
-                // measure for the steps after that.
+                // The file may grow until the view is dropped. Later steps would then need long to
+                // get back to the lowest size so far, and would all count towards `VAIN_STEPS_MAX`.
+                // So the lowest size is forgotten.
                 self.lowest_high_water = PageId::MAX;
                 return Ok(Progress::Blocked);
             }
-            // An old view can keep the size from falling, so the step is not counted as vain.
+            // An old view can keep the size from falling, so the step does not count towards
+            // `VAIN_STEPS_MAX`.
             (true, true) => {}
             (true, false) => self.vain_steps += 1,
-            // The remaining free pages may suffice for a smaller move.
+            // Nothing could be moved. The free pages may still suffice to move fewer pages at once.
             (false, false) => self.pages /= 2,
         }
 
@@ -251,8 +268,9 @@ impl Shrinking {
         Ok(if is_done { Progress::Done } else { Progress::Made })
     }
 
-    /// Chooses between sliding and erasing. Shrinking leaves many gaps if the values at the end of
-    /// the file are larger than each gap. Sliding joins these gaps.
+    /// Chooses the stage that follows shrinking. If the values at the end of the file are larger
+    /// than each gap of free pages, shrinking cannot move them, and many gaps remain. [`slide`]
+    /// then joins the gaps. Otherwise only the erasing of unused pages is left.
     fn next_stage(&self, bolt: &Bolt) -> Stage {
         let free = bolt.space.free();
         let end = bolt.space.high_water;
@@ -264,8 +282,10 @@ impl Shrinking {
     }
 }
 
-/// Moves the pages in use out of the first part of `rest`. That part then forms one large gap, into
-/// which the next step can move its pages. Returns the next stage at the end of the file.
+/// Joins small gaps of free pages. `rest` is the part of the file that is still to be processed,
+/// and each call moves the pages in use out of its beginning. The emptied pages form one large gap,
+/// into which the next call can move its pages. Returns the next stage once the end of the file is
+/// reached.
 fn slide(
     bolt: &mut Bolt,
     rest: &mut Range<PageId>,
@@ -281,8 +301,8 @@ fn slide(
     let region =
         Region::mark(&bolt.store, bolt.meta.root, bolt.meta.high_water, start..rest.start)?;
     if region.moves().pages.len() > 0 {
-        // Moved pages go to the lowest free positions. Without this, they could land in the gaps of
-        // the very region that is being emptied.
+        // Moved pages go to the lowest free positions, which could be in the very region that is
+        // being emptied. So the free pages of the region are made unavailable for this commit.
         bolt.space.withhold(start..rest.start, bolt.next_txid());
         commit_moves(bolt, &region.buckets, region.moves())?;
     }
@@ -300,7 +320,8 @@ fn commit_moves(
 
     match bolt.grow() {
         Err(error) if error.is_disk_full() => {
-            // No page was written yet, so restoring the free space cancels the transaction.
+            // No page was written yet, so the transaction is cancelled just by undoing its
+            // allocations.
             bolt.space = before;
             // The failed attempt to enlarge the file may have taken all remaining disk space.
             // Truncating the file to its old length gives that space back.

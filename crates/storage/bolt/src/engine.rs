@@ -1,7 +1,8 @@
 //! The only writer of a database.
 //!
-//! The file has two meta pages, which commits overwrite in turn. Each names the root page of one
-//! state and its high-water mark, the number of pages in the database including free ones.
+//! The file has two meta pages, which commits overwrite in turn. Each meta page describes the
+//! database after one commit: its root page, and its *high-water mark*, which is the number of
+//! pages in the database including free pages.
 //!
 //! Owns:       the newest durable state and the free pages.
 //! Uses:       `create`, `walk` (opening), `merge` (changes), `space` (free pages), `store`
@@ -36,8 +37,8 @@ const FILE_BYTES_MIN: u64 = 32 << 10;
 /// A file up to this size in bytes grows to the next power of two. A larger file grows to the next
 /// multiple of this size. As in bbolt, the file length therefore changes rarely.
 const FILE_GROWTH_BYTES: u64 = 16 << 20;
-/// Adjacent pages are written together until they have this many bytes. Their buffer then stays in
-/// the processor's cache.
+/// Adjacent pages are collected in a buffer and written together, until the buffer has this many
+/// bytes. A buffer of this size stays in the processor's cache.
 const WRITE_BYTES: usize = 128 << 10;
 /// Capacity in bytes that the write buffer keeps between commits. Ordinary commits exceed
 /// [`WRITE_BYTES`] by only one node and so fit. The extra memory for a large value is given back.
@@ -132,8 +133,9 @@ impl Unchecked {
         self.view.clone()
     }
 
-    /// Opens the database for writing without reading all its pages. Use this method only if the
-    /// whole file has just been checked, or is checked before its next use.
+    /// Opens the database for writing without reading all its pages. Use this method only if every
+    /// page of the file has just been validated, or will be validated before the file is used
+    /// again.
     ///
     /// Without the check, the engine does not know which pages are free, so it writes changes at
     /// the end of the file. The next [`Unchecked::check`] finds the free pages again.
@@ -143,8 +145,9 @@ impl Unchecked {
         Bolt::assemble(self, space, None)
     }
 
-    /// Reads and validates every page, which also shows which pages are free. What
-    /// [`View::scan_part`] has read is not read again. Returns the database opened for writing.
+    /// Reads and validates every page, which also shows which pages are free. Pages that
+    /// [`View::scan_part`] has already validated are not read again. Returns the database opened
+    /// for writing.
     ///
     /// # Errors
     /// [`BoltError::Corrupt`] if the database is corrupt.
@@ -164,8 +167,8 @@ pub struct Bolt {
     slot: u64,
     /// Transaction number of the older of the two meta pages in the file.
     pub(crate) older_txid: u64,
-    /// High-water mark of the older meta page, or 0 if that page is invalid. The file is not
-    /// truncated below it.
+    /// The number of pages in the database according to the older meta page, or 0 if that meta page
+    /// is invalid. The file is not truncated to fewer pages.
     pub(crate) older_high_water: PageId,
     pub(crate) space: Space,
     /// First page and number of pages of the freelist in the file, if bbolt has stored one. The
@@ -173,7 +176,8 @@ pub struct Bolt {
     stored_freelist: Option<(PageId, u64)>,
     pub(crate) file_bytes: u64,
     no_sync: bool,
-    /// The buffer for encoding pages. It is kept because new memory costs page faults.
+    /// The buffer for encoding pages. It is reused across commits, because newly allocated memory
+    /// costs page faults.
     chunk: Vec<u8>,
     pub(crate) failed: bool,
 }
@@ -197,8 +201,8 @@ impl Bolt {
         let Unchecked { store, metas, view, file_bytes, .. } = &unchecked;
         let meta = metas.newest;
 
-        // The file need not have a freelist, so the free pages are those that the walk does not
-        // reach.
+        // The file need not have a freelist. So the free pages are found by walking all trees: a
+        // page that the walk does not reach is free.
         let mut walk = Walk::new(store, meta.high_water);
         view.checked_parts().drain(..).for_each(|part| walk.adopt(part));
         walk.commit(&meta)?;
@@ -217,8 +221,9 @@ impl Bolt {
         let held = metas.older.map(|older| older_pages(store, &older, &used, *file_bytes));
         let space = free_space(store, &meta, &used, held.as_ref())?;
 
-        // The meta page may have no checksum of the tree, for example after a commit by bbolt.
-        // Commits only update that checksum, so they need the walk's result to start from.
+        // `tree_sum` combines the checksums of all pages in use. The meta page may lack it, for
+        // example after a commit by bbolt. A commit only adjusts the sum for the pages that it
+        // changes, so it needs the sum that the walk has computed as a starting value.
         unchecked.metas.newest.tree_sum = Some(tree_sum);
         Ok(Bolt::assemble(unchecked, space, stored_freelist))
     }
@@ -230,12 +235,14 @@ impl Bolt {
     ) -> Bolt {
         let Unchecked { store, metas, file_bytes, no_sync, .. } = unchecked;
 
-        // The kernel's read-ahead doubles the disk reads for a large value. Scans do their own.
+        // The kernel's read-ahead doubles the disk reads for a large value. Scans, which do benefit
+        // from reading ahead, prefetch their pages themselves.
         store.file.disable_read_ahead();
 
         let meta = metas.newest;
         // Only the newest meta page was checked against the length of the file. The older meta page
-        // may claim any number of pages, so its high-water mark is capped at the end of the file.
+        // may claim any number of pages, so its page count (`high_water`) is capped at the length
+        // of the file.
         let file_pages = file_bytes.div_ceil(store.page_size as u64);
         Bolt {
             store,
@@ -261,13 +268,15 @@ impl Bolt {
     /// whether the batch was committed, and all later calls return [`BoltError::Failed`].
     pub fn commit(&mut self, batch: &SortedBatch) -> Result<(), BoltError> {
         self.require_usable()?;
-        // The batch is validated outside `attempt`, so that a bad batch leaves the engine usable.
+        // An error inside `commit_valid` makes the engine unusable. The batch is validated first,
+        // so that a bad batch does not have that effect.
         batch.validate()?;
         self.commit_valid(std::iter::once(Ok(batch)))
     }
 
-    /// Commits several batches as one transaction. The pages of each are written before those of
-    /// the next are built, so the memory needed does not grow with their number.
+    /// Commits several batches as one transaction. The pages of each batch are written before the
+    /// pages of the next batch are built, so the memory needed does not grow with the number of
+    /// batches.
     ///
     /// # Errors
     /// Like [`Bolt::commit`], but every error makes the engine unusable.
@@ -286,8 +295,8 @@ impl Bolt {
         self.attempt(|bolt| {
             bolt.begin()?;
 
-            // Each part builds on the pages of the previous part. No meta page refers to them yet,
-            // so a crash loses all parts together.
+            // Each batch is merged into the tree that the previous batch produced. No meta page
+            // refers to any of the new pages until the end, so a crash loses all batches together.
             let mut root = bolt.meta.root;
             let mut sum_change = 0;
             for part in parts {
@@ -308,7 +317,7 @@ impl Bolt {
     }
 
     /// Like [`Bolt::view`], but [`View::read_image`] returns zeros for the unused pages, which may
-    /// hold deleted rows. Takes time in proportion to the number of gaps in the file.
+    /// hold deleted rows. Takes time in proportion to the number of runs of unused pages.
     #[must_use]
     pub fn view_for_copy(&self) -> View {
         self.view().without(self.space.unused_runs(self.meta.high_water))
@@ -317,8 +326,9 @@ impl Bolt {
     /// Returns the size of the database after its newest commit.
     #[must_use]
     pub fn sizes(&self) -> Sizes {
-        // The next commit will remove these free pages from the end of the database. Until then,
-        // the total size includes them, so they are added to the free pages.
+        // `space` may already have dropped free pages from the end of the database, which the meta
+        // page records only with the next commit. Until then, the total size includes those pages,
+        // so they are counted as free.
         let trimmed = self.meta.high_water.saturating_sub(self.space.high_water);
         let freelist = self.stored_freelist.map_or(0, |(_, count)| count);
         let free_pages = self.space.unused_pages() + trimmed + freelist;
@@ -345,15 +355,16 @@ impl Bolt {
 
     /// Returns the transaction number of the next commit.
     ///
-    /// As in bbolt, transaction `txid` writes meta page `txid % 2`. A copy made from a view has its
-    /// newest transaction in page 0 even if the number is odd, say 7. Transaction 8 would then
-    /// overwrite the newest meta page, so the next commit gets number 9.
+    /// As in bbolt, transaction `txid` writes meta page `txid % 2`. But a file that was copied with
+    /// [`View::read_image`] has its newest transaction in page 0 even if the number is odd, say 7.
+    /// Transaction 8 would then overwrite the newest meta page, so the next commit gets number 9.
     pub(crate) fn next_txid(&self) -> u64 {
         let next = self.meta.txid + 1;
         if next % 2 == self.slot { next + 1 } else { next }
     }
 
-    /// Begins a transaction: makes the freed pages available that no meta page or view needs.
+    /// Begins a transaction. Pages that earlier commits have freed become available for reuse, if
+    /// no meta page or view needs them any more.
     pub(crate) fn begin(&mut self) -> Result<(), BoltError> {
         let result = self.space.begin(self.older_txid, &self.store.pins());
         result.map_err(|DoubleFreeError(page)| double_free(&self.store, page))
@@ -370,14 +381,16 @@ impl Bolt {
         let txid = self.next_txid();
         let pinned = !self.store.pins().is_empty();
         let store = Arc::clone(&self.store);
-        // An earlier part of this transaction may have added pages.
+        // Page numbers below `limit` are valid. With `commit_parts`, an earlier batch of this
+        // transaction may have added pages that the meta page does not count yet.
         let limit = self.meta.high_water.max(self.space.high_water);
         let space = &mut self.space;
         let mut tx =
             Tx { store: &store, limit, space, txid, pinned, moves, writes: PageWrites::default() };
 
-        // The value of a bucket contains its root page. So the buckets are merged first, and their
-        // new values then become the changes to the tree of buckets.
+        // The database's root tree maps each bucket's name to a value that contains the bucket's
+        // root page. So the buckets are updated first, and their new values are then applied as
+        // changes to the root tree.
         let mut root_ops: Vec<Op> = Vec::with_capacity(buckets.len());
         for (name, ops) in buckets {
             let old = store.find(root, limit, name)?;
@@ -402,13 +415,14 @@ impl Bolt {
         self.write_meta(root, sum_change)
     }
 
-    /// Writes and syncs pages. Returns the resulting change of the tree's checksum.
+    /// Writes and syncs pages. Returns the value to XOR into [`Meta::tree_sum`], the combined
+    /// checksum of all pages in use.
     fn write_synced(&mut self, writes: PageWrites) -> Result<u32, BoltError> {
         assert!(!self.failed, "a commit follows a failed one");
         self.grow()?;
 
-        // The disk may reorder writes. Without this sync, a crash could keep the next meta page and
-        // lose the pages that it refers to.
+        // The disk may reorder writes. Without a sync before the meta page is written, a crash
+        // could keep the meta page and lose the pages that it refers to.
         let mut sum_change = writes.freed_sum;
         if !writes.pages.is_empty() {
             sum_change ^= self.write_pages(writes.pages)?;
@@ -417,15 +431,18 @@ impl Bolt {
         Ok(sum_change)
     }
 
-    /// Commits the transaction by durably writing its meta page. Its other pages must be synced.
+    /// Commits the transaction by durably writing its meta page. All other pages of the transaction
+    /// must already be synced.
     fn write_meta(&mut self, root: PageId, sum_change: u32) -> Result<(), BoltError> {
         let txid = self.next_txid();
-        // Opening a file with a higher transaction number fails, so such a file is never written.
+        // A file with a transaction number above `TXID_MAX` could not be opened again, so the
+        // commit fails instead.
         if txid > TXID_MAX {
             return Err(self.store.corrupt(0, format!("a transaction up to {TXID_MAX}"), txid));
         }
 
-        // The new meta page names no freelist, so the pages of a stored freelist become free.
+        // This engine stores no freelist. If bbolt has left a freelist in the file, the new meta
+        // page no longer refers to it, so its pages become free.
         if let Some((page, count)) = self.stored_freelist.take() {
             self.space.release_after(page, count, txid);
         }
@@ -516,7 +533,8 @@ impl Bolt {
             assert!(end <= limit, "a write ends at {end}, after the database's end at {limit}");
             assert!(end <= self.file_bytes, "a write ends at {end}, after the file's end");
 
-            // The branch cache may still have what these pages contained before they were freed.
+            // The cache of branch pages may still hold the old contents of the pages that are about
+            // to be overwritten.
             let page_bytes = self.store.page_size as u64;
             self.store.branches.forget(offset / page_bytes..end / page_bytes);
             self.store.io(self.store.file.write_at(offset, &self.chunk))?;
@@ -555,7 +573,8 @@ pub(crate) fn require_length(store: &Store, meta: &Meta, file_bytes: u64) -> Res
 /// commit, so that the state before the newest commit stays complete while its meta page is in the
 /// file.
 fn older_pages(store: &Store, older: &Meta, used: &PageSet, file_bytes: u64) -> PageSet {
-    // A page that the newest state uses too is shared with its whole subtree, which is skipped.
+    // Pages are copied on write. So if the newest state uses a page too, it also uses the whole
+    // subtree below that page, and the walk can skip the subtree.
     let limit = older.high_water.min(file_bytes / store.page_size as u64);
     let mut walk = Walk::new(store, limit);
     walk.skip = Some(used);
@@ -582,7 +601,8 @@ fn free_space(
         space.add_free(start, count).map_err(|DoubleFreeError(page)| double_free(store, page))?;
     }
 
-    // The held pages count as freed by the newest commit, so they wait for one more commit.
+    // The pages that only the older meta page refers to are treated as freed by the newest commit.
+    // They can be reused once the next commit has overwritten the older meta page.
     let waiting = |page| page >= FIRST_PAGE && !used.contains(page) && is_held(page);
     for (start, count) in PageSet::runs(meta.high_water, waiting) {
         space.release_after(start, count, meta.txid);

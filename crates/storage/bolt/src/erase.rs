@@ -1,9 +1,10 @@
 //! Overwrites unused pages with zeros, so that deleted rows leave the file.
 //!
-//! Owns:       the position of one erasure.
+//! Owns:       how far one pass over the file has got.
 //! Uses:       `engine` (commits), `space`.
 //! Never:      writes a page that a meta page or a view refers to, so a crash needs no recovery.
-//! Invariants: at the end, the file holds no row that was deleted or replaced before the start.
+//! Invariants: when a pass ends, the file holds no row that was deleted or replaced before the
+//!             pass began.
 //! Source:     docs/format/bolt.md 9.
 
 use std::io::ErrorKind;
@@ -18,10 +19,12 @@ use crate::store::FIRST_PAGE;
 /// The size of one read and of one write.
 const CHUNK_BYTES: u64 = 128 << 10;
 
-/// One pass over the file. Other commits may run between its steps.
+/// One pass over the file that overwrites its unused pages with zeros. Other commits may run
+/// between its steps.
 #[derive(Debug)]
 pub(crate) struct Eraser {
-    /// The newest transaction at the start. The pages freed up to this transaction must be erased.
+    /// The newest transaction when the pass began. The pages freed up to this transaction must be
+    /// erased.
     txid: u64,
     next: PageId,
 }
@@ -35,11 +38,13 @@ impl Eraser {
     pub(crate) fn step(&mut self, bolt: &mut Bolt, pages_max: u64) -> Result<Progress, BoltError> {
         bolt.begin()?;
         if bolt.older_txid < self.txid {
-            // The older meta page still refers to pages that have been replaced.
+            // The older of the two meta pages still refers to pages that must be erased. A commit
+            // without changes overwrites that meta page.
             return bolt.commit_nothing().map(|()| Progress::Made);
         }
 
-        // Both meta pages are new enough, so only a view can still hold pages with old rows.
+        // Neither meta page refers to the pages that must be erased. So if some of those pages are
+        // still not free, a view of an earlier commit needs them.
         if bolt.space.has_pending_up_to(self.txid) {
             return Ok(Progress::Blocked);
         }
@@ -88,8 +93,9 @@ impl Bolt {
         })
     }
 
-    /// Returns the first pages from `from` on that may be written. The file can be longer than the
-    /// database, and the pages after the high-water mark may still contain old rows.
+    /// Returns the first run of pages, from page `from` on, that may be overwritten. The file can
+    /// be longer than the database. The pages after the database's end count too, because they may
+    /// still contain old rows.
     fn next_unused(&self, from: PageId) -> Option<Range<PageId>> {
         let file_pages = self.file_bytes / self.store.page_size as u64;
         let rest = from.max(self.space.high_water)..file_pages;
@@ -97,7 +103,7 @@ impl Bolt {
     }
 
     fn erase(&self, first: PageId, count: u64) -> Result<(), BoltError> {
-        // Most pages after the high-water mark were never written and are zeros already. Writing
+        // Most pages after the database's end were never written and are zeros already. Writing
         // them would only wear the device.
         let mut bytes = self.store.read(first, self.store.bytes_of(count)?)?;
         if bytes.iter().all(|byte| *byte == 0) {

@@ -19,7 +19,7 @@ pub(crate) struct FreeSet {
     pages: u64,
 }
 
-/// Which run of free pages is used if several are long enough.
+/// How an allocation picks among the runs of adjacent free pages that are long enough.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
     /// For a single page, the first run in the file; for several pages, the shortest run that is
@@ -74,7 +74,7 @@ impl FreeSet {
         true
     }
 
-    /// Removes `count` adjacent pages from the set and returns the first one. Returns `None` if no
+    /// Removes `count` adjacent pages from the set and returns the first page. Returns `None` if no
     /// run is long enough.
     pub(crate) fn take(&mut self, count: u64, choice: Choice) -> Option<PageId> {
         let lowest = count == 1 || choice == Choice::Lowest;
@@ -111,7 +111,8 @@ impl FreeSet {
         run.map_or(page, |(start, len)| page.max(start + len))
     }
 
-    /// Returns the first adjacent free pages from `page` on.
+    /// Returns the first run of adjacent free pages at or after `page`. If `page` lies inside a
+    /// run, returns the rest of that run.
     pub(crate) fn run_from(&self, page: PageId) -> Option<Range<PageId>> {
         // `page` itself may lie inside a run.
         let around = page..self.skip_free(page);

@@ -20,15 +20,19 @@ use crate::error::BoltError;
 use crate::page::{DEPTH_MAX, Header, Kind, Page, PageError, PageId};
 use crate::store::{FIRST_PAGE, ReadAhead, Store, find_in_leaf};
 
-/// The cache starts over when it reaches this size. That is enough for all branches of a database
-/// of about 1 GB; in a larger one, most lookups also read the lowest branch.
+/// The cache of branch pages is emptied when it reaches this size in bytes. The size is enough for
+/// all branches of a database of about 1 GB. In a larger database, most lookups have to read the
+/// branch just above the leaf from the file too.
 const CACHE_BYTES_MAX: usize = 8 << 20;
-/// The first read of a leaf fetches as many pages as the last leaf had, but at most this many.
+/// A leaf's length is unknown until its header is read. So the first read fetches as many pages as
+/// the previously read leaf had, but at most this many.
 const GUESSED_PAGES_MAX: u64 = 4;
-/// A lookup that must not block gives up on a longer leaf, because copying it takes too long.
+/// A lookup that must not block fails if it would have to read more than this many bytes at once,
+/// because copying them takes too long even from the system's page cache.
 const NONBLOCKING_BYTES_MAX: usize = 128 << 10;
 
-/// What the lookups of all views of one file share.
+/// The cache of branch pages, and a hint for the length of leaves. All views of one file share it
+/// for their lookups.
 #[derive(Default)]
 pub(crate) struct Branches {
     cache: RwLock<Cache>,
@@ -42,8 +46,8 @@ struct Cache {
     bytes: usize,
 }
 
-/// The position of a series of lookups in one bucket of one view. Lookups of neighbouring keys
-/// share a read.
+/// Remembers the last leaf that a series of lookups has read, so that lookups of neighbouring keys
+/// share one read. All lookups of the series must be in the same bucket of the same view.
 #[derive(Debug, Default)]
 pub struct Cursor {
     is_nonblocking: bool,
@@ -51,7 +55,7 @@ pub struct Cursor {
 }
 
 impl Branches {
-    /// Removes the pages that are about to be overwritten.
+    /// Removes pages from the cache. The engine calls this method before it overwrites them.
     pub(crate) fn forget(&self, pages: Range<PageId>) {
         let cache = &mut *self.cache.write();
         while let Some((&id, _)) = cache.pages.range(pages.clone()).next() {
@@ -65,7 +69,8 @@ impl Branches {
             *cache = Cache::default();
         }
 
-        // Two lookups may have read the same branch at the same time.
+        // Two lookups may have read the same branch at the same time. If the branch is already
+        // cached, its size must not be counted twice.
         cache.bytes += page.bytes().len();
         if let Some(same) = cache.pages.insert(page.header.id, page) {
             cache.bytes -= same.bytes().len();
@@ -81,7 +86,8 @@ impl Cursor {
         Self { is_nonblocking: true, last_leaf: None }
     }
 
-    /// Like [`Store::find`].
+    /// Finds the item with `key` in the tree at page `root`, and returns its flags and value.
+    /// Unlike [`Store::find`], it uses the cache of branch pages and the last leaf that was read.
     pub(crate) fn find(
         &mut self,
         store: &Store,
