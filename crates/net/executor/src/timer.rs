@@ -1,8 +1,8 @@
-//! Precise timers that can be moved repeatedly without waking a thread.
+//! Precise timers that can be rescheduled repeatedly without waking a thread.
 //!
-//! `tokio`'s timers count in milliseconds, wake their thread at each level of their wheel, and wake
-//! it at their old time after they were moved. The timers in this module share one kernel timer
-//! instead.
+//! `tokio`'s timers count in milliseconds, and wake their thread needlessly: at each level of their
+//! timing wheel, and at the old due time of a timer that was rescheduled. The timers in this module
+//! share one kernel timer instead.
 //!
 //! Invariants: the kernel's timer fires no later than the earliest timer is due.
 
@@ -24,8 +24,8 @@ const WAIT_MAX: Duration = Duration::from_secs(86_400);
 /// timer that is due in 200 ms, by 50 ms.
 const SLACK_DIVISOR: u32 = 4;
 
-/// A timer of an executor. The cost of setting a timer grows with the number of timers, so use them
-/// for a member's steps and peers, not for each request.
+/// A timer of an executor. The cost of setting a timer grows with the number of timers. So keep
+/// timers few: use one for a long-lived task of a member or for a peer, not one for each request.
 pub struct Timer {
     timers: Arc<Timers>,
     id: u64,

@@ -20,8 +20,8 @@ use crate::{Demand, Grant, Outcome, RESOURCES, Resource, Shares, stalls};
 
 /// A request counts as delayed once it has waited this long.
 const DELAY_REPORTED: Duration = Duration::from_millis(100);
-/// A delayed request is reported again after this many checks (10 s), so that it stays among the
-/// recent reports.
+/// A waiting request checks its pool every 250 ms. After this many checks (10 s), its delay is
+/// reported again, so that [`Shares::recently_held_back`] still lists the client.
 const REPORT_CHECKS: u32 = 40;
 
 tokio::task_local! {
@@ -73,8 +73,9 @@ impl Client {
         }))
     }
 
-    /// Runs `connection` with this client as [`Client::current`]. Returns early if the client
-    /// stalls while requests wait for its memory; the caller must then close the connection.
+    /// Runs `connection` with this client as [`Client::current`]. Returns early if the client stops
+    /// sending or reading while it holds memory that other requests wait for. The caller must then
+    /// close the connection.
     pub async fn serve(&self, mut connection: Pin<&mut impl Future<Output = ()>>) {
         let mut disconnect = pin!(self.0.disconnect.notified());
         let served = poll_fn(|context| match disconnect.as_mut().poll(context) {
@@ -111,9 +112,10 @@ impl Client {
         self.0.window_bytes.load(Ordering::Relaxed)
     }
 
-    /// Sets [`Client::window_bytes`] and returns true. Returns false instead while requests of this
-    /// client wait for memory. The queue has counted their size by the old window, and a larger
-    /// window would let them buffer more than that.
+    /// Sets [`Client::window_bytes`] and returns true. While requests of this client wait for
+    /// [`Resource::RequestMemory`], changes nothing and returns false. The queue has accounted for
+    /// each of those requests with the old window, and a larger window would let them buffer more
+    /// bytes than the queue has counted.
     pub fn try_set_window(&self, bytes: usize) -> bool {
         let is_free = !self.pool(Resource::RequestMemory).queue.has(self);
         if is_free {
@@ -122,7 +124,8 @@ impl Client {
         is_free
     }
 
-    /// Names the connection's latest user in reports.
+    /// Records the user who has last used this connection, so that reports of throttling can name
+    /// that user.
     pub fn set_user(&self, name: &str) {
         name.clone_into(&mut self.0.user.lock());
     }
@@ -155,7 +158,7 @@ impl Client {
         self.pool(resource).grant(self, demand)
     }
 
-    /// Takes the amount when it is this client's turn.
+    /// Takes the amount. If it is not available, waits for it in the pool's fair queue.
     ///
     /// # Errors
     /// `RequestTooManyRequests` for any [`Rejection`].
@@ -200,9 +203,10 @@ impl Client {
         }
     }
 
-    /// Waits outside the queue while the demand is too large to be granted. A queued request makes
-    /// other clients give up their unread data, which is pointless for a request that cannot fit.
-    /// The wait lasts up to 3 s, in case the member needs the missing memory only briefly.
+    /// Waits outside the queue while the demand is too large to be granted. To make room for a
+    /// queued request, the member drops unread watch events and disconnects stalled clients, which
+    /// is pointless if the request cannot fit anyway. The wait lasts up to 3 s, in case the member
+    /// itself uses the missing memory only briefly.
     async fn wait_until_possible(
         &self,
         resource: Resource,
@@ -240,7 +244,8 @@ impl Client {
             (self.0.shares.reclaim)();
         }
 
-        // Unlike a new request, a request that has waited is not penalized for overtaking others.
+        // A new request that overtakes the queue must meet a stricter memory limit (see
+        // `Pool::take`). This request has waited, so its retries below count as next in line.
         let is_next = true;
         for check in 0.. {
             let interval = if check == 0 { DELAY_REPORTED } else { stalls::CHECK_INTERVAL };
@@ -252,11 +257,12 @@ impl Client {
                 Err(_) => {}
             }
 
-            // Memory can become free without any grant being released. The empty change makes the
-            // pool serve its queue again.
+            // The pool serves its queue whenever it is changed, for example when a grant is
+            // released. But memory can also become free without that, so an empty change is made.
             pool::change(self.pool(resource), |_| {});
 
-            // This request may also fit while the head of the queue does not.
+            // The pool stops serving at the first request that does not fit. This request may be
+            // further back in the queue and still fit, so it also tries on its own.
             let retry = || {
                 let mut pool = self.pool(resource);
                 let demand = pool.fit(demand);
@@ -327,7 +333,7 @@ impl Client {
         EtcdError::RequestTooManyRequests
     }
 
-    /// Shows in the log and the metric that this client was held back.
+    /// Records that this client was throttled, for the log and the metrics.
     pub fn report(&self, resource: Resource, outcome: Outcome) {
         self.0.shares.reports.lock().add(self, resource, outcome);
     }

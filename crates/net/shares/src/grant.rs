@@ -1,4 +1,4 @@
-//! What a client holds of one pool, which is the supply of one resource.
+//! The amount of a resource that a client has been granted and holds.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,13 +9,15 @@ use tokio::sync::oneshot;
 
 use crate::{Client, Resource, Transfer, pool};
 
-/// A part of a pool, which is returned when this is dropped.
+/// An amount of one resource that a client holds. Dropping the grant returns the amount to the
+/// resource's pool.
 pub struct Grant {
     pub(crate) client: Client,
     pub(crate) resource: Resource,
     pub(crate) amount: usize,
     pub(crate) transfer: Option<Arc<Transfer>>,
-    /// The bytes that are still to be allocated.
+    /// The granted bytes that the request has yet to allocate. A measurement of the process cannot
+    /// see them, so they are subtracted from the free memory separately.
     pub(crate) promised: AtomicUsize,
     pub(crate) on_drop: Option<oneshot::Sender<()>>,
 }
@@ -39,8 +41,9 @@ impl Grant {
         *self.promised.get_mut() += std::mem::take(other.promised.get_mut());
     }
 
-    /// Records that the granted memory has been allocated. From then on, it is part of the measured
-    /// size of the process, and must not count as promised as well.
+    /// Records that the granted memory has been allocated. Until this call, the bytes are
+    /// *promised*: they are subtracted from the free memory in addition to the measured size of the
+    /// process. Once allocated, they are part of that size, and would be counted twice.
     pub fn allocated(&self) {
         self.allocated_except(0);
     }
@@ -52,8 +55,8 @@ impl Grant {
 
         if self.promised.load(Ordering::Relaxed) > later_bytes {
             pool::change(self.client.pool(self.resource), |pool| {
-                // Without measurements, nothing else would count the allocated bytes. They then
-                // stay promised until the grant is released.
+                // If the size of the process cannot be measured, nothing else would count the
+                // allocated bytes. So they keep counting as promised until the grant is released.
                 if let Some(memory) = &pool.memory
                     && memory.is_measured
                 {
@@ -75,7 +78,7 @@ impl Grant {
         let amount = amount.min(self.amount);
         self.amount -= amount;
 
-        // A grant cannot go on promising more bytes than it holds.
+        // The bytes that are still to be allocated (`promised`) cannot exceed the reduced amount.
         let unneeded = self.promised.get_mut().saturating_sub(self.amount);
         *self.promised.get_mut() -= unneeded;
 
@@ -87,15 +90,18 @@ impl Grant {
         });
     }
 
-    /// Starts a transfer. The client's speed now determines how long the grant is held, so a client
-    /// that stalls may be disconnected. Grants of [`Resource::RequestMemory`] begin in this state.
+    /// Marks the grant as belonging to a [`Transfer`], that is, to data that the client is sending
+    /// or reading. From here on, the client's speed determines how long the grant is held, so a
+    /// client that stalls may be disconnected. Grants of [`Resource::RequestMemory`] are marked
+    /// from the start.
     #[must_use]
     pub fn into_transfer(mut self) -> Arc<Self> {
         self.client.clone().pool(self.resource).begin_transfer(&mut self);
         Arc::new(self)
     }
 
-    /// The transfer, once it has started.
+    /// Returns the handle through which the transport reports progress and learns that it must
+    /// reset the stream. `None` unless a transfer is in progress; see [`Grant::into_transfer`].
     #[must_use]
     pub fn transfer(&self) -> Option<Arc<Transfer>> {
         self.transfer.clone()
@@ -113,7 +119,8 @@ impl Grant {
         }
     }
 
-    /// Like [`Grant::attach`], for the final encoding of a response. Starts stall detection.
+    /// Like [`Grant::attach`], for response bytes that are ready to be sent. The client has
+    /// something to read from here on, so a lack of progress starts to count as a stall.
     #[must_use]
     pub fn attach_encoded(self: &Arc<Self>, data: impl Into<Bytes>) -> Bytes {
         if let Some(transfer) = &self.transfer {

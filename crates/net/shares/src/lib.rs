@@ -37,7 +37,8 @@ use report::Reports;
 
 /// The memory that each waiting request is assumed to use in addition to its data.
 const CALL_BYTES: usize = 8 << 10;
-/// What the transport allocates at once for a large response: a chunk, or one large value as JSON.
+/// The memory that the transport needs at one time to encode a large response: enough for one chunk
+/// of the response, or for one large value as JSON.
 const RESPONSE_BUFFER_BYTES: usize = 2 << 20;
 /// How long a request waits for its share before it is rejected, unless it sets its own timeout.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -59,7 +60,8 @@ pub enum Resource {
     ShortReads,
     /// Threads that read many keys.
     LongReads,
-    /// The console's searches and sums that are queued or running.
+    /// Searches and sums over keys that the web console has requested, while they are queued or
+    /// running.
     Scans,
 }
 
@@ -102,8 +104,11 @@ impl Resource {
 #[derive(Clone, Copy, Debug)]
 pub struct Limit {
     /// The amount that the pool guarantees to all clients together, in the unit of the resource.
-    /// Memory is granted up to this amount even if none is free. A client that holds little passes
-    /// even when the pool is full: with 10 holders, each may have a tenth of a quarter of this.
+    /// Memory is granted up to this amount even if none is free.
+    ///
+    /// A client that holds little is served even when the pool is full. The rule is that the
+    /// client's amount, times the number of clients that hold a part of the pool, is at most a
+    /// quarter of `capacity`. With 10 such clients, that allows `capacity / 40`.
     pub capacity: usize,
     /// Limit for the memory that all waiting requests use. Above it, the requests that would be
     /// served last are rejected. In a pool of memory, the limit is doubled while more than an
@@ -111,16 +116,17 @@ pub struct Limit {
     pub queue_bytes: usize,
 }
 
-/// What a request asks of a pool. A number converts to a demand for that amount.
+/// What a request asks of a pool. A `usize` converts to a demand for exactly that amount.
 #[derive(Clone, Copy, Debug)]
 pub struct Demand {
-    /// What the request holds, in the unit of the resource.
+    /// How much of the resource the request wants to hold, in the unit of the resource.
     pub amount: usize,
     /// The part of `amount` that the request is known to need; the rest is an estimate. An estimate
     /// may delay the request. But if the estimate cannot be granted, the request gets a smaller
     /// amount instead of being rejected.
     pub at_least: usize,
-    /// The bytes of `at_least` that exist already, and so need no free memory.
+    /// The bytes of `at_least` that are in memory already, such as values that a response shares
+    /// with the store. Granting them takes no free memory.
     pub existing: usize,
     /// The memory that the request's data uses while it waits.
     pub waiting_bytes: usize,
@@ -129,13 +135,15 @@ pub struct Demand {
 }
 
 impl Demand {
-    /// For a response whose `bytes` are in memory, and are encoded as the client reads them.
+    /// Returns the demand for sending a response whose `bytes` are in memory already. The response
+    /// is encoded piece by piece as the client reads it, so only a buffer counts as new memory.
     #[must_use]
     pub fn to_send(bytes: usize) -> Self {
         Self { existing: bytes.saturating_sub(RESPONSE_BUFFER_BYTES), ..bytes.into() }
     }
 
-    /// For a request that may need up to this many bytes, or none.
+    /// Returns the demand of a request whose size is only estimated: it may need up to `bytes`, or
+    /// nothing at all.
     #[must_use]
     pub fn estimate(bytes: usize) -> Self {
         Self { at_least: 0, ..bytes.into() }
@@ -168,8 +176,8 @@ pub struct Shares {
 }
 
 impl Shares {
-    /// Creates unused pools. `reclaim` is called when a request starts to wait for memory, and must
-    /// not block.
+    /// Creates unused pools. `reclaim` is called when a request starts to wait for memory, so that
+    /// the member can free some memory for it. `reclaim` must not block.
     pub fn new(
         memory: Memory,
         limit: impl Fn(Resource) -> Limit,
@@ -228,14 +236,14 @@ impl Shares {
         bytes.min(half_guarantee.max(half_unused))
     }
 
-    /// Returns the clients throttled since startup, by IP address.
+    /// Returns how often clients were throttled (see [`Outcome`]) since startup, by IP address.
     #[must_use]
     pub fn held_back(&self) -> Counts {
         self.reports.lock().totals.clone()
     }
 
-    /// Returns the connections throttled in the last 15 s, from the latest 1,000 events per
-    /// resource.
+    /// Returns how often each connection was throttled in the last 15 s. Only the latest 1,000
+    /// cases of each resource are counted.
     #[must_use]
     pub fn recently_held_back(&self) -> Counts {
         self.reports.lock().recent()

@@ -22,9 +22,10 @@ const TRIM_INTERVAL: Duration = Duration::from_millis(50);
 /// The last sixteenth of the limit is a reserve, which keeps the member alive while it serves one
 /// very large request.
 const RESERVE_DIVISOR: usize = 16;
-/// Even the lightest client must leave an eighth of the limit unused.
+/// Beyond its pool's guaranteed capacity, even a client that holds very little must leave an eighth
+/// of the memory limit unused. See [`Memory::free`].
 const LOAD_MIN_DIVISOR: usize = 8;
-/// The heaviest client must leave a third of the limit unused.
+/// A client that holds a lot must leave more of the memory limit unused, but at most a third.
 const LOAD_MAX_DIVISOR: usize = 3;
 /// If the process cannot be measured, a third of the limit is assumed to be resident.
 const ASSUMED_RESIDENT_DIVISOR: usize = 3;
@@ -45,7 +46,8 @@ pub fn set_trim(trim: fn()) {
 /// The budget that all uses of memory share. Sizes are in bytes.
 pub struct Memory {
     limit: AtomicUsize,
-    /// What requests and responses hold, in all pools. It becomes free when they have finished.
+    /// The bytes that requests and responses hold, summed over all pools. Unlike the memory of
+    /// watchers, these bytes are expected to become free soon.
     pub(crate) in_transit: AtomicUsize,
     measure: Box<dyn Fn() -> Option<usize> + Send + Sync>,
     pub(crate) is_measured: bool,
@@ -61,8 +63,9 @@ struct Usage {
 }
 
 impl Memory {
-    /// `measure` returns the resident size of the process. If it cannot, a third of `limit` is
-    /// assumed, and each grant counts in full until it is dropped.
+    /// Creates a budget of `limit` bytes. `measure` returns the resident size of the process, or
+    /// `None` if that is unknown. Without measurements, a third of `limit` is assumed to be
+    /// resident, and each grant counts in full on top of that until it is dropped.
     pub fn new(limit: usize, measure: impl Fn() -> Option<usize> + Send + Sync + 'static) -> Self {
         let first = measure();
         let resident = first.unwrap_or(limit / ASSUMED_RESIDENT_DIVISOR);
@@ -92,17 +95,17 @@ impl Memory {
         self.limit.store(bytes, Ordering::Relaxed);
     }
 
-    /// What a request within its pool's guarantee may allocate: all unused memory except the
-    /// reserve.
+    /// Returns the bytes that a request may allocate if its pool's guaranteed capacity covers it:
+    /// all unused memory except a reserve of a sixteenth of the limit.
     pub(crate) fn grantable(&self) -> usize {
         self.unused().saturating_sub(self.limit() / RESERVE_DIVISOR)
     }
 
-    /// What a request could allocate at best if all others had finished.
+    /// Returns the most bytes that a request could allocate once all other requests had finished.
     pub(crate) fn grantable_later(&self) -> usize {
-        // A request reports its allocation only afterwards, so promised bytes may already be part
-        // of the measured size. Adding them to that size could count them twice, and would reject
-        // requests that fit.
+        // `promised` counts the bytes that were granted but are not reported as allocated yet. A
+        // request reports an allocation only after making it, so the measured size may include some
+        // of these bytes already. Counting them twice would reject requests that fit.
         let (resident, promised) = self.usage();
         let used = if self.is_measured { resident } else { resident + promised };
 
@@ -110,22 +113,26 @@ impl Memory {
         self.limit().saturating_sub(kept + self.limit() / RESERVE_DIVISOR)
     }
 
-    /// What a client may still allocate. The client must leave as much memory unused as its `load`,
-    /// but at least an eighth and at most a third of the limit. So heavy clients stop at two thirds
-    /// of the limit, and light clients at seven eighths. The rest is for uses that do not wait: the
-    /// store, the log, and requests within a pool's guarantee.
+    /// Returns the bytes that a client may still allocate. Its `load` is the memory that its pool
+    /// would use if all clients of the pool held as much as this client.
+    ///
+    /// The client must leave as much memory unused as its `load`, but at least an eighth and at
+    /// most a third of the limit. So clients that hold a lot stop at two thirds of the limit, and
+    /// clients that hold little at seven eighths. The rest is for uses that do not wait: the store,
+    /// the log, and requests within a pool's guaranteed capacity.
     pub(crate) fn free(&self, load: usize) -> usize {
         let limit = self.limit();
         self.unused().saturating_sub(load.clamp(limit / LOAD_MIN_DIVISOR, limit / LOAD_MAX_DIVISOR))
     }
 
-    /// The distance to the limit.
+    /// Returns the bytes below the limit that are neither resident nor granted for allocation.
     pub(crate) fn unused(&self) -> usize {
         let (resident, promised) = self.usage();
         self.limit().saturating_sub(resident + promised)
     }
 
-    /// Returns the resident and the promised bytes.
+    /// Returns the resident size of the process, and the bytes that were granted but are not
+    /// allocated yet.
     fn usage(&self) -> (usize, usize) {
         let mut usage = self.usage.lock();
         let is_outdated = usage.allocated_since >= MEASURE_BYTES
@@ -163,7 +170,7 @@ impl Memory {
         self.usage.lock().promised += bytes;
     }
 
-    /// Ends the promise of bytes that were allocated, or are no longer needed.
+    /// Reverses [`Memory::promise`] for bytes that have been allocated, or are no longer needed.
     pub(crate) fn settle(&self, bytes: usize) {
         let mut usage = self.usage.lock();
         usage.promised -= bytes;

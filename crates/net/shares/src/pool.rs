@@ -16,7 +16,8 @@ use crate::queue::{Position, Queue, Waiter};
 use crate::stalls::{Stalls, Tracked};
 use crate::{Client, Demand, Grant, Limit, Memory, Resource};
 
-/// A load of up to a quarter of a pool's capacity is light, and passes even if the pool is full.
+/// A request is served even if the pool is full, as long as its client's load is at most a quarter
+/// of the pool's capacity. The load is what the pool would hold if all its clients held as much.
 const LIGHT_LOAD_DIVISOR: usize = 4;
 /// While memory is free, a queue may hold this many times [`Limit::queue_bytes`]. A longer queue
 /// rejects fewer requests of a burst, but the waiting requests take memory themselves.
@@ -61,13 +62,15 @@ fn serve(mut pool: MutexGuard<'_, Pool>) {
     }
 }
 
-/// Admits one waiting request regardless of its load, and then ends stalled transfers. Every
-/// waiting request calls this function, but it acts only once per check interval.
+/// Helps the waiting requests when slow or stalled clients occupy the pool. Admits one waiting
+/// request under a looser memory limit than usual, and then resets stalled streams or closes their
+/// connections. Every waiting request calls this function, but it acts at most every 250 ms.
 pub(crate) fn relieve(mut pool: MutexGuard<'_, Pool>) {
     let Some(stalled) = pool.stalls.check() else { return };
 
-    // Slow clients can keep the load high for minutes. So the pool admits one request that fits
-    // into free memory, from a client that holds none of the pool.
+    // Slow clients can hold most of the pool for minutes, and `take` may refuse large requests for
+    // all that time. So the pool admits one waiting request that fits into free memory, from a
+    // client that holds none of the pool.
     let resource = pool.resource;
     let free = pool.memory.as_ref().map_or(0, |memory| memory.free(LIGHTEST_LOAD));
     let next = pool
@@ -101,14 +104,16 @@ impl Pool {
         self.take(client, demand, self.queue.is_empty())
     }
 
-    /// Grants the demand if it is within the guarantee, or if memory is free. `is_next` is false
-    /// for a request that would overtake waiting requests.
+    /// Grants the demand if the pool's guaranteed capacity covers it, or if enough memory is free.
+    /// `is_next` is false for a request that would overtake waiting requests.
     pub(crate) fn take(&mut self, client: &Client, demand: Demand, is_next: bool) -> Option<Grant> {
         let capacity = self.limit.capacity;
         let new = self.new_bytes(demand);
 
-        // Suppose that 20 clients hold 20 MB each. Another request for 20 MB has a load of 400 MB,
-        // which is all that the pool holds. A bystander's request for 100 kB has a load of 2 MB.
+        // The client's *load* is what the pool would hold if all its clients held as much as this
+        // client, but at most what the pool really holds. Suppose that 20 clients hold 20 MB each.
+        // A new client's request for 20 MB has a load of 400 MB, so it counts as part of the flood.
+        // A new client's request for 100 kB has a load of only 2 MB.
         let own = client.held(self.resource) + demand.amount;
         let load = own.saturating_mul(self.holders).min(self.used);
 
@@ -120,8 +125,9 @@ impl Pool {
             // The guarantee holds even if no memory is free, so that a flood of one resource cannot
             // block another resource. A request above the capacity must still fit into memory.
             Some(memory) if is_guaranteed => new <= capacity.max(memory.grantable()),
-            // Beyond the guarantee, a request must leave its load unused, so the heaviest clients
-            // stop first. A request that overtakes the queue counts as having the highest load.
+            // Beyond the guarantee, a request must leave an amount of memory unused that grows with
+            // its load, so the clients that hold the most are refused first. A request that
+            // overtakes the queue counts as having the highest load.
             Some(memory) => new < memory.free(if is_next { load } else { HEAVIEST_LOAD }),
         };
         fits.then(|| self.grant(client, demand))
@@ -154,14 +160,16 @@ impl Pool {
         later.max(self.limit.capacity)
     }
 
-    /// Returns the stalled transfers that must end for the waiting requests.
+    /// Chooses which of the `stalled` requests and responses to *evict*, by resetting their streams
+    /// or closing their connections, so that the waiting requests get their memory.
     fn choose_victims(&self, mut stalled: Vec<Tracked>) -> Vec<Tracked> {
         if stalled.is_empty() {
             return Vec::new();
         }
 
-        // Evictions are for the first waiting request that can use the memory. A client that reads
-        // nothing gains nothing from more memory, and neither does a request that cannot fit.
+        // Find the first waiting request that would benefit from an eviction. Two kinds would not:
+        // a request whose own client has stopped sending and reading, and a request that is too
+        // large to fit anyway.
         let silent_clients: BTreeSet<u64> = stalled
             .iter()
             .filter(|transfer| transfer.is_silent())
@@ -172,8 +180,9 @@ impl Pool {
         });
         let Some(first) = first else { return Vec::new() };
 
-        // An eviction harms its client, so it must help that request: either it frees enough
-        // memory, or it leaves so little in the pool that any load is light.
+        // An eviction harms the evicted client, so it is done only if it helps `first`. Either it
+        // frees the memory that `first` needs, or it takes the pool down to a quarter of its
+        // capacity, at which the guarantee covers every client (see `is_light`).
         let freed: usize = stalled.iter().map(|transfer| transfer.amount).sum();
         let empties_pool =
             !self.is_light(self.used) && self.is_light(self.used.saturating_sub(freed));
@@ -206,8 +215,9 @@ impl Pool {
         self.holders = self.holders - usize::from(before > 0) + usize::from(amount > 0);
         client.set_held(self.resource, amount);
 
-        // Memory in transit is expected to become free soon, but watchers may keep their memory for
-        // years. The wrapping difference also subtracts, if the client holds less than before.
+        // `in_transit` counts the memory that is expected to become free soon. Watchers may keep
+        // their memory for years, so it is left out. If the client holds less than before, the
+        // difference wraps around, and adding it acts as a subtraction.
         if let Some(memory) = &self.memory
             && self.resource != Resource::WatchMemory
         {
@@ -215,7 +225,8 @@ impl Pool {
         }
     }
 
-    /// The bytes that a measurement of the memory does not include yet.
+    /// Returns how much free memory a grant of `demand` would take. Bytes that exist already are
+    /// left out if the process is measured, because the measurement includes them.
     fn new_bytes(&self, demand: Demand) -> usize {
         match &self.memory {
             None => 0,
@@ -242,7 +253,8 @@ impl Pool {
             on_drop: None,
         };
 
-        // The client has yet to send the request, so it can stall from the start.
+        // Request memory is granted while the client is still sending the request. The client can
+        // stall at any time from here on, so stall detection starts at once.
         if resource == Resource::RequestMemory {
             self.begin_transfer(&mut grant);
         }

@@ -13,7 +13,8 @@ use tokio::sync::oneshot;
 
 use crate::{CALL_BYTES, Client, Demand, Grant};
 
-/// The virtual time at which a request is due, and its arrival sequence number.
+/// The sort key of a waiting request: the virtual time at which it is due, and its arrival number
+/// to break ties. Virtual time advances by the amounts that are requested, not by a clock.
 pub(crate) type Position = (u128, u64);
 
 pub(crate) struct Waiter {
@@ -30,7 +31,7 @@ pub(crate) struct Queue {
     /// The virtual time: when the last served request was due.
     now: u128,
     arrivals: u64,
-    /// By connection ID.
+    /// The totals of each connection that has waiting requests, by connection ID.
     backlogs: BTreeMap<u64, Backlog>,
     /// The number of waiting connections of each address.
     hosts: BTreeMap<Option<IpAddr>, u128>,
@@ -56,9 +57,10 @@ impl Queue {
         let connections = self.hosts.entry(waiter.client.host()).or_default();
         *connections += u128::from(backlog.count == 0);
 
-        // The request lines up behind the connection's previous request. But `last_due` also
-        // includes requests that were cancelled or rejected, and these must not delay the new
-        // request. So the start is capped by the amount that the connection still has queued.
+        // The new request starts at the virtual time at which the connection's previous request is
+        // due (`last_due`). But requests that were cancelled or rejected since have advanced
+        // `last_due` too, and they must not delay the new request. So the start is no later than
+        // the connection's remaining requests justify.
         let start = backlog.last_due.clamp(self.now, self.now + backlog.amount * *connections);
 
         // A larger request is due later. Its amount counts once for each waiting connection of the

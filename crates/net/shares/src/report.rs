@@ -10,13 +10,13 @@ use tokio::time::Instant;
 
 use crate::{Client, Resource};
 
-/// Once a table has this many rows, further clients are counted as `(others)`.
+/// Once a [`Counts`] map has this many entries, further clients are counted as `(others)`.
 const ROWS_MAX: usize = 200;
 /// Each combination of resource and outcome is logged at most once in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// How long an event counts as recent.
+/// How long a case of throttling counts as recent.
 const RECENT_TIME: Duration = Duration::from_secs(15);
-/// Number of recent events that are kept for each resource.
+/// Number of recent cases of throttling that are kept for each resource.
 const RECENT_MAX: usize = 1_000;
 
 /// What happened to a client that asked for a scarce resource.
@@ -45,7 +45,7 @@ impl Outcome {
 /// Who was throttled, and how.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HeldBack {
-    /// Empty for a Unix socket.
+    /// The client's network address; empty for a Unix socket.
     pub address: String,
     /// The latest v3 user or the certificate name of the connection; empty if there is none.
     pub user: String,
@@ -55,7 +55,7 @@ pub struct HeldBack {
     pub outcome: Outcome,
 }
 
-/// How often each case has happened.
+/// How often each client was throttled, by resource and outcome.
 pub type Counts = BTreeMap<HeldBack, u64>;
 
 /// Counts throttled clients until it is dropped.

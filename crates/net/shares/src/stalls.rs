@@ -14,19 +14,21 @@ use tokio::time::Instant;
 
 use crate::{Client, Outcome, Resource};
 
-/// A stream that can be reset has stalled once more than this many checks have found an empty send
-/// queue and no progress. Checks are counted instead of time, because a pause of this process must
-/// not look like a pause of the client.
+/// A stream that can be reset counts as stalled once more than this many periodic checks have found
+/// the socket's send queue empty while the stream made no progress. Checks are counted instead of
+/// time, because a pause of this process must not look like a pause of the client.
 pub(crate) const STALL_CHECKS: u32 = 12;
-/// A whole connection has stalled if this many checks find no progress. The limit is higher,
-/// because the TCP window of a slow reader can stay closed for seconds.
+/// A whole connection counts as stalled if this many checks find no progress. This limit is higher
+/// than [`STALL_CHECKS`], because the TCP window of a slow reader can stay closed for seconds.
 const SILENT_CHECKS: u32 = 40;
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A large request or response, as its transport sees it.
+/// A large request that a client is sending, or a large response that it is reading. Through this
+/// handle, the transport reports progress, and learns when it must reset a stalled stream.
 #[derive(Default)]
 pub struct Transfer {
-    /// False while the server has not encoded anything that the client could read.
+    /// Whether progress depends on the client, so that a lack of progress counts as a stall. False
+    /// for a response until the server has encoded something that the client could read.
     pub(crate) is_clients_turn: AtomicBool,
     /// Whether the transport can end this stream without closing the connection.
     can_reset: AtomicBool,
@@ -41,8 +43,9 @@ impl Transfer {
         self.has_moved.store(true, Ordering::Relaxed);
     }
 
-    /// Ready when the transport must reset the stream. A transport that calls this method must also
-    /// call [`Transfer::moved`].
+    /// Returns `Ready` when the stream has stalled and the transport must reset it. A transport
+    /// that calls this method must also call [`Transfer::moved`], or the stream looks stalled even
+    /// while the client reads it.
     pub fn poll_evicted(&self, context: &Context<'_>) -> Poll<()> {
         self.transport.register(context.waker());
         self.can_reset.store(true, Ordering::Relaxed);
@@ -52,7 +55,7 @@ impl Transfer {
 
 pub(crate) struct Stalls {
     resource: Resource,
-    /// By the address of the [`Transfer`].
+    /// The transfers in progress, by the memory address of their [`Transfer`].
     transfers: BTreeMap<usize, Tracked>,
     next_check: Instant,
 }
@@ -78,7 +81,8 @@ impl Tracked {
         self.silent_checks >= STALL_CHECKS
     }
 
-    /// Resets the stream. If that is impossible or did not help, closes the connection.
+    /// Ends the stalled transfer by resetting its stream. Closes the whole connection instead if
+    /// the transport cannot reset streams, or if an earlier reset has not ended the transfer.
     pub(crate) fn evict(&self, resource: Resource) {
         self.client.report(resource, Outcome::Disconnected);
         if self.can_reset() {
@@ -116,7 +120,7 @@ impl Tracked {
         let is_connection_stalled = self.silent_checks >= SILENT_CHECKS;
 
         // A single unread stream counts as stalled only if it can be reset on its own. Otherwise
-        // its eviction would close a connection that may be serving other streams.
+        // ending it would mean closing a connection that may be serving other streams.
         is_connection_stalled || (self.can_reset() && self.unread_checks > STALL_CHECKS)
     }
 }
@@ -127,7 +131,8 @@ impl Stalls {
     }
 
     pub(crate) fn begin(&mut self, client: &Client, amount: usize) -> Arc<Transfer> {
-        // A request waits for the client from the start, a response only once it is encoded.
+        // A client can stall its request from the start. It can stall a response only once the
+        // server has encoded something to read (see `Grant::attach_encoded`).
         let is_clients_turn = (self.resource == Resource::RequestMemory).into();
         let transfer = Arc::new(Transfer { is_clients_turn, ..Transfer::default() });
         let tracked = Tracked {
