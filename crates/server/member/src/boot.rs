@@ -68,7 +68,8 @@ pub struct Booted {
     pub metadata: Metadata,
     /// The raft log, ready for appending entries.
     pub wal: Wal,
-    /// Records the unacknowledged end of the log when the member stops.
+    /// When the member stops, records which entries at the end of the log it has not acknowledged
+    /// to clients. `--force-new-cluster` may leave those entries out.
     pub clean_stop: CleanStop,
     /// The snapshot files.
     pub snaps: SnapStore,
@@ -86,16 +87,19 @@ pub struct Booted {
     /// The settings with which the state machine was restored. They are needed again when a
     /// snapshot is received.
     pub settings: Settings,
-    /// What the data directory held.
+    /// The state in which this start found the data directory.
     pub found: Found,
-    /// What the files say about the cluster.
+    /// The membership and log position according to the files, for comparison with the peers.
     pub stored: joining::Stored,
 }
 
 impl Booted {
-    /// Tells raft what the startup check (`joining::StartCheck`) has learned from the peers. The
-    /// data directory may be an old copy, so raft must know an entry that is certainly committed,
-    /// and whether it could reuse a term.
+    /// Tells raft what the startup check (`joining::StartCheck`) has learned from the peers.
+    ///
+    /// The data directory may be an old copy, which raft cannot detect by itself. So raft is told
+    /// of an entry that is known to be committed, and votes for no candidate that lacks this entry.
+    /// If the member could reuse a term that the cluster has already had, raft also skips a random
+    /// number of terms.
     pub fn take_precautions(&mut self, precautions: joining::Precautions) {
         self.driver.expect_entry(precautions.committed);
         if precautions.skips_terms {
@@ -106,8 +110,8 @@ impl Booted {
 
 /// The state of the data directory at startup.
 ///
-/// A directory *is adopted* if another etcd implementation created it. The v2 API is then on by
-/// default only if the directory holds v2 keys.
+/// A directory is *adopted* if another etcd implementation created it. In an adopted directory, the
+/// v2 API is on by default only if the directory holds v2 keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
     /// No log. The files were just created.
@@ -120,7 +124,8 @@ pub enum Found {
         /// Whether the directory is adopted.
         is_adopted: bool,
     },
-    /// Corrupt files were set aside, and the member has not received their content yet.
+    /// A [`repair`] has renamed the corrupt files to `*.damaged`, and the member has not yet
+    /// fetched all of their content from the leader.
     Repairing {
         /// Whether the directory is adopted.
         is_adopted: bool,
@@ -162,8 +167,9 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
         create_durably(disk.as_ref(), dir)?;
     }
 
-    // If an earlier start has decided on a repair, the corrupt files are replaced before any file
-    // is opened. The promises are the term, vote and last log position saved from those files.
+    // If an earlier start has decided to repair corrupt files, they are replaced by an empty log
+    // before any file is opened. `promises` holds the term, the vote and the last log position that
+    // were saved from the corrupt files, because other members rely on them.
     let promises = Promises::resume(options)?;
 
     let snaps = SnapStore::new(Arc::clone(&disk), &options.paths.snap);
@@ -198,8 +204,9 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
         database = catch_up_database(options, &snaps, database, LogIndex(snapshot.metadata.index))?;
     }
 
-    // With `--wal-dir`, the log may belong to another history than the database. That must be
-    // ruled out before any of its entries is applied.
+    // With `--wal-dir`, the log and the database may not belong together: for example, the database
+    // was restored from a backup, and the old log was left in place. A mismatch must be detected
+    // before any entry of the log is applied.
     Pair {
         disk: options.disk.as_ref(),
         paths: &options.paths,
@@ -210,7 +217,7 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
     }
     .check()?;
 
-    // A repair is over once the new log has caught up with the old one.
+    // A repair is over once the new log reaches the last entry of the corrupt log that it replaces.
     let promises = match promises {
         Some(promises) => promises.unless_kept(options, &replay)?,
         None => None,
@@ -222,7 +229,8 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
         None => Found::Existing { is_adopted: false },
     };
 
-    // Both of these steps append to the log, so they come before raft is built from it.
+    // Forcing a new cluster and writing the bootstrap entries both append to the log, so they come
+    // before raft is built from the log.
     if options.force_new_cluster && matches!(found, Found::Existing { .. }) {
         let conf_state = conf_state_of(&replay, snapshot.as_ref());
         let consistent = consistent_index(database.view().as_ref())?;
@@ -238,13 +246,15 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
     if let Some(Promises { last_entry: (term, index), voters, is_adopted, .. }) = promises {
         // The member is under repair, so its new log lacks entries that it may have acknowledged.
         // If it compared candidates with that short log, it could help to elect a leader that lacks
-        // those entries too. So it votes as if it still had the old log.
+        // those entries too. So it votes as if it still had the log from before the repair.
         booted.driver.recall_log(term, index, &voters);
 
-        // The row that marks the directory as adopted was set aside with the old database.
+        // A row of the database records that another etcd implementation created the directory.
+        // The repair has replaced the database, so the row must be written again.
         booted.restored.ops.extend(is_adopted.then(|| adoption_op(true)));
     } else if let Found::Existing { is_adopted } = &mut booted.found {
-        // This must follow the database check, which ensures that all rows are readable.
+        // `Adoption::look` reads rows, so it comes after `assemble`, which has checked that all
+        // rows of the database are readable.
         let adoption = Adoption::look(booted.engine.view().as_ref())?;
         *is_adopted = adoption != Adoption::Ours;
         booted.restored.ops.extend((adoption == Adoption::New).then(|| adoption_op(true)));
@@ -257,9 +267,9 @@ fn mismatch(options: &Options, why: ContradictionError) -> BootError {
     pair::refuse(options.disk.as_ref(), &options.paths, why)
 }
 
-/// Creates a directory under the data directory, and syncs the directories above it. Without that,
-/// a crash could remove the directory together with the files synced inside it. The sync is
-/// repeated at each start, because an earlier start may have been killed before it.
+/// Creates a directory under the data directory, and syncs the directories above it. Without these
+/// syncs, a crash could remove the directory together with the files synced inside it. The syncs
+/// are repeated at each start, because an earlier start may have been killed before it got to them.
 fn create_durably(disk: &dyn Disk, dir: &Path) -> Result<(), BootError> {
     disk.create_dir_all(dir)
         .map_err(|source| BootError::Directory { path: dir.to_owned(), source })?;
@@ -309,8 +319,8 @@ fn append_bootstrap_entries(
 }
 
 /// Whether this member has never voted or acknowledged anything, which is the case if its log has
-/// no hard state. The log may still have entries, if a crash interrupted the write of the first
-/// ones.
+/// no hard state. The log may still have entries, if a crash interrupted
+/// [`append_bootstrap_entries`].
 fn is_unbootstrapped(replay: &Replay) -> bool {
     replay.hard_state.is_empty() && replay.snapshot.index == 0
 }
@@ -415,8 +425,9 @@ fn assemble(
         Machine::restore(&source, settings.clone(), base)
     };
 
-    // The restore has already checked most pages. If the restore and this check both fail, the
-    // check's error is returned, because it identifies the corruption.
+    // `database.check()` looks for corrupt pages. It comes second, because restoring the state has
+    // already checked most pages. If both fail, the check's error is returned, because it
+    // identifies the corruption.
     let engine = Box::new(database.check()?);
     let (machine, restored) = restored?;
 
@@ -509,10 +520,10 @@ fn force_new_cluster(
     conf_state: &ConfState,
     consistent: LogIndex,
 ) -> Result<(), BootError> {
-    // A crash may have lost the last commit index, but whatever was applied is committed. The
-    // entries after `commit` are dropped here if a clean stop has recorded that they were never
-    // acknowledged. Of those that remain, `bootstrap::force_new_cluster` drops the first
-    // configuration change and everything after it.
+    // A crash may have lost the last commit index, but whatever was applied is committed. If the
+    // member stopped cleanly, it has recorded which entries after `commit` it never acknowledged to
+    // clients, and those entries are dropped here. Among the remaining entries after `commit`,
+    // `bootstrap::force_new_cluster` drops the first configuration change and everything after it.
     let commit = replay.hard_state.commit.max(consistent.0);
     let tail = CleanStop::split_off_unacknowledged(
         &**disk,
@@ -533,7 +544,9 @@ fn force_new_cluster(
         consistent,
     );
 
-    // A killed member may have acknowledged entries after its commit index, so some may be kept.
+    // A member that was killed has no record of a clean stop, and may have acknowledged entries
+    // after its commit index. So `forced.kept` may include such entries, although their requests
+    // may also have failed.
     let tail = &forced.kept[forced.kept.partition_point(|entry| entry.index <= commit)..];
     if let Some(requests) = apply::summarize_requests(tail) {
         tracing::warn!(requests, "no clean stop recorded: applying requests that may have failed");

@@ -35,7 +35,8 @@ impl Clock for SystemClock {
     }
 }
 
-/// Monotonic time in milliseconds, as the core crates take it.
+/// Counts monotonic milliseconds since its start. The core crates read no clock, and take the time
+/// as such a number.
 pub(crate) struct Stopwatch {
     clock: Arc<dyn Clock>,
     origin: Instant,

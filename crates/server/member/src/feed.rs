@@ -1,7 +1,8 @@
 //! Lets one reader keep an up-to-date copy of the keys under given prefixes.
 //!
-//! Invariants: the reader does all the work, and `Apply` only queues the changes. A full read
-//!             releases the state lock after each chunk of keys, so it delays `Apply` only briefly.
+//! Invariants: the reader does all the work, and the `Apply` step only queues the changes. Reading
+//!             all keys releases the state lock after each chunk, so it delays `Apply` only
+//!             briefly.
 //! Source:     docs/decisions/0059-dns-catches-up-before-each-answer.md.
 
 use std::sync::Arc;
@@ -18,7 +19,7 @@ const CHUNK_KEYS: usize = 500;
 /// One update that brings the reader's copy closer to the current keys.
 #[derive(Clone, Copy, Debug)]
 pub enum Change<'a> {
-    /// Discard all keys. The existing keys follow.
+    /// Discard all keys of the copy. A [`Change::Put`] for each existing key follows.
     Clear,
     /// A key has this value and lease.
     Put(KvView<'a>),
@@ -33,7 +34,8 @@ pub struct Feed {
 }
 
 impl Feed {
-    /// Opens the feed of a member. It begins with the keys that exist.
+    /// Opens the feed of a member. The first [`Feed::catch_up`] delivers all existing keys under
+    /// `prefixes`.
     ///
     /// # Panics
     /// If the member has had a feed before.
@@ -45,15 +47,16 @@ impl Feed {
         Self { shared: Arc::clone(shared), changed }
     }
 
-    /// Passes on the changes since the last call. Afterwards the copy has every write that this
-    /// member had applied before this call. Without changes, this reads one atomic flag.
+    /// Calls `copy` with each change since the last call. Afterwards the reader's copy has every
+    /// write that this member had applied before this call. If nothing has changed, the call costs
+    /// only the read of one atomic flag.
     ///
     /// # Errors
     /// A value could not be read from the database. The next call begins again with all keys.
     pub fn catch_up(&mut self, copy: &mut dyn FnMut(Change<'_>)) -> Result<(), HistoryError> {
-        // A full read is not atomic: keys may change between its chunks. A second round applies
-        // those changes, so that the copy shows one revision. If the second round is a full read
-        // too, the changes during it are left for the next call.
+        // Reading all keys is not atomic: keys may change between its chunks. A second iteration
+        // applies those changes, so that the copy shows one revision. If the second iteration must
+        // read all keys too, the changes made meanwhile are left for the next call.
         for _ in 0..2 {
             let Some(news) = self.changed.take() else { break };
             if news.is_everything {
@@ -97,7 +100,8 @@ impl Feed {
 
                 // The lock is released here, so loading values does not delay apply.
                 for latest in chunk.drain(..) {
-                    // If the row is gone, the key has changed, and that change is queued.
+                    // The value may have to be read from the database. If its row is gone, the key
+                    // has changed since the scan, and that change is queued for the reader.
                     let Some(pair) = latest.load(state)? else { continue };
                     let pair =
                         KvView::parse(&pair).map_err(|error| HistoryError(error.to_string()))?;

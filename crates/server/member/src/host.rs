@@ -1,4 +1,5 @@
-//! What the steps need from the driver that runs them.
+//! What the steps of a member (its parts in [`crate::steps`]) need from the code that runs them,
+//! which is either the server's runtime or the simulation.
 
 use apply::{Applied, Machine};
 use consensus::Effect;
@@ -7,7 +8,8 @@ use proto::raftpb::Entry;
 
 use crate::message::Message;
 
-/// The environment that a member runs in.
+/// The environment that runs a member's [steps](crate::steps) and delivers their messages: the
+/// server's runtime, or the simulation.
 pub trait Host: Send + Sync {
     /// Queues a message without waiting. Each step receives its messages in the order of sending.
     fn send(&self, message: Message);
@@ -27,10 +29,11 @@ pub trait Host: Send + Sync {
 pub enum Observed<'a> {
     /// An effect of raft is about to be executed.
     Effect(&'a Effect),
-    /// The log writes up to this number are finished.
+    /// The log write with this sequence number is finished, and so are all earlier writes.
     Synced(u64),
     /// An entry was applied, producing this result, this state and these rows.
     Applied(&'a Entry, &'a Applied, &'a Machine, &'a dyn History),
-    /// A snapshot's state replaces the current one. Includes the notes from restoring it.
+    /// The state from a received snapshot replaces the current state. The strings are the messages
+    /// for the operator that restoring the state has produced.
     Installed(&'a Machine, &'a [String]),
 }

@@ -4,8 +4,8 @@
 //!
 //! A *driver* runs the steps: `runtime` runs them on threads, and `sim` under virtual time.
 //!
-//! Owns:       the [steps], the [messages](message) between them, and what they [publish](Shared)
-//!             for requests.
+//! Owns:       the [steps], the [messages](message) between them, and the [state](Shared) that they
+//!             share with request handlers.
 //! Uses:       the core crates, `wal`, `backend`; a [`Clock`] and a [`Host`] from the driver.
 //! Never:      sockets, sleeps or timers; threads, except to read the database at startup.
 //! Invariants: a request is acknowledged only after it was applied, and applied only after a quorum

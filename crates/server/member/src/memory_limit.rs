@@ -19,9 +19,9 @@ impl Shared {
         self.proposal_bytes.load(Ordering::Relaxed)
     }
 
-    /// Applies new limits to the running member. `value_bytes` is the memory for current values.
-    /// What is in memory already stays there, and values on disk stay on disk until they are
-    /// written.
+    /// Applies new limits to the running member. `value_bytes` limits the memory that holds the
+    /// current values of keys. The call moves no value: values in memory stay there, and values
+    /// that are only on disk stay there until their keys are written again.
     pub fn resize(&self, memory: MemoryBudget, value_bytes: usize, host: &dyn Host) {
         self.memory_limit_bytes.store(memory.total_bytes, Ordering::Relaxed);
         self.proposal_bytes.store(memory.proposal_bytes(), Ordering::Relaxed);

@@ -54,7 +54,7 @@ pub enum Message {
     Compact(ToCompact),
     /// To [`Duties`](crate::steps::Duties).
     Duties(ToDuties),
-    /// To [`Publish`](crate::steps::Publish): new events are pending.
+    /// To [`Publish`](crate::steps::Publish): new events wait to be sent to watchers.
     Publish,
     /// To [`CatchUp`](crate::steps::CatchUp): a watcher is behind, or a stream has ended.
     CatchUp,
@@ -68,7 +68,8 @@ pub enum Message {
     Bases(ToBases),
     /// To the transport.
     Peers(ToPeers),
-    /// To the driver, which runs the query for the step that has asked.
+    /// To the driver (the runtime or the simulation), which runs the query on behalf of the sending
+    /// step, so that the step does not block.
     Ask(Query),
     /// To the driver: this member has applied its own removal from the cluster.
     Removed,
@@ -80,21 +81,25 @@ pub enum Message {
 pub enum ToRaft {
     /// An input for the consensus core.
     Input(Input),
-    /// The log write with this number is finished, and so are all earlier ones.
+    /// The log write with this sequence number is finished, and so are all earlier writes.
     Persisted(u64, Receipt),
     /// The entries up to `index` are applied.
     Applied {
         /// Index of the last applied entry.
         index: LogIndex,
-        /// Whether raft waits for this. Otherwise it may read the message when it next runs.
+        /// Whether raft must be woken for this message. Otherwise raft may read the message
+        /// whenever it next runs.
         urgent: bool,
     },
-    /// A snapshot for a follower, with its database and the term jumps of its log.
+    /// A snapshot to send to a follower, with its database and the positions at which this member's
+    /// log skips terms (see [`types::TermJumps`]).
     Snapshot(Snapshot, Arc<dyn View>, types::TermJumps),
     /// Write the commit index to the log, then pass this record on as [`ToLog::SnapshotRecord`].
     /// The order matters, because startup ignores a record above the commit index in the log.
     SnapshotRecord(Box<WalSnapshot>),
-    /// A renewal waits until the checkpoint of its lease is cleared.
+    /// Propose an entry that clears lease checkpoints, which are the remaining times of leases as
+    /// recorded in the log. The next leader would continue from a checkpoint, so a renewal of a
+    /// lease is not confirmed until the lease's checkpoint is cleared.
     ClearCheckpoints,
     /// The member's memory limit has changed.
     Resize(consensus::ByteLimits),
@@ -108,11 +113,12 @@ pub enum ToLog {
     SnapshotRecord(WalSnapshot),
     /// Segments that end before this index may be deleted.
     Release(LogIndex),
-    /// Tell the scrub which records it may read.
+    /// The background scan for corruption (the *scrub*) asks for a reader of the records written so
+    /// far; the response is [`Message::Scrub`].
     Scrub,
 }
 
-/// One `Effect::Persist` of raft.
+/// One write to the log that raft has requested with `Effect::Persist`.
 pub struct LogWrite {
     pub(crate) number: u64,
     pub(crate) entries: Vec<Entry>,
@@ -129,20 +135,21 @@ pub type HistoryRows = Vec<(RevKey, bool, Bytes)>;
 
 /// A message to the step that changes the replicated state.
 pub enum ToApply {
-    /// Work that is done in order.
+    /// Work on the replicated state. Jobs are done in the order of their arrival.
     Job(ApplyJob),
-    /// The configuration that results from the change at this index.
+    /// The raft configuration that results from the configuration change at this log index.
     ConfState(LogIndex, Box<ConfState>),
     /// The response to [`ToFlush::Replace`]: the first view of the new database.
     Replaced(Arc<dyn View>),
-    /// A commit has taken the rows of the overlay, so there is room for more.
+    /// A database commit has taken over the applied rows that were waiting in memory (the
+    /// *overlay*). If applying was paused because too many rows were waiting, it can continue.
     RoomMade,
     /// A snapshot has finished, with this index and this size of the v2 tree in bytes.
     SnapshotSaved(LogIndex, u64),
     /// The connection of this v2 watcher has closed.
     V2Leave(WatcherId),
-    /// The member's memory limit has changed. The number is the memory for current values, in
-    /// bytes.
+    /// The member's memory limit has changed. The number limits the memory that holds the current
+    /// values of keys, in bytes.
     Resize(Box<crate::MemoryBudget>, usize),
 }
 
@@ -152,8 +159,9 @@ pub enum ApplyJob {
     Entries(std::vec::IntoIter<Entry>, Receipt),
     /// Install a received snapshot. Its file and its record in the log are durable.
     Install(Box<Snapshot>, Receipt),
-    /// Delete whichever of these rows the compaction at this revision removes, and make these
-    /// changes to their stamps; the response is [`ToCompact::Continue`].
+    /// Delete whichever of these rows the compaction at this revision removes. The operations make
+    /// the matching changes to the *stamps*, the rows that record the time and author of each
+    /// change. The response is [`ToCompact::Continue`].
     CompactRows(HistoryRows, Vec<Op>, Revision, Generation),
     /// Record that the compaction at this revision is finished; the response is
     /// [`ToCompact::Continue`].
@@ -166,14 +174,17 @@ pub enum ApplyJob {
 pub enum ToFlush {
     /// Commit without waiting for the interval.
     Hurry,
-    /// The next commit has become more urgent.
+    /// The urgency of the next commit has been raised in the shared state, so the commit may be due
+    /// earlier than planned.
     Changed,
-    /// Commit everything applied so far, and pass on the state at that commit.
+    /// Commit everything applied so far, and pass the state or the database as of that commit to
+    /// the receiver that [`CaptureFor`] names.
     Capture(CaptureFor),
     /// Replace the database with the one received for the snapshot at this index. Nothing is
     /// committed until [`ToFlush::Resume`], because the old state would end up in the new file.
     Replace(LogIndex),
-    /// The state that belongs to the new database is in place.
+    /// Follows [`ToFlush::Replace`]: the in-memory state has been restored from the new database,
+    /// so commits may continue.
     Resume,
     /// Shrink the file as far as possible, then notify the client.
     Defragment(oneshot::Sender<Defragmented>),
@@ -197,21 +208,22 @@ impl Defragmented {
                                   old values from its file; free some space and defragment again";
 }
 
-/// Who waits for a commit to the database.
+/// Who has asked for a commit to the database with [`ToFlush::Capture`], and gets its result.
 pub enum CaptureFor {
-    /// The response is [`ToSnapshots::Save`].
+    /// A snapshot file is to be written; the response is [`ToSnapshots::Save`].
     SnapFile,
-    /// The response is [`ToSnapshots::ForFollower`].
+    /// A follower needs a snapshot; the response is [`ToSnapshots::ForFollower`].
     Follower,
-    /// The response is [`ToCompact::Continue`].
+    /// A compaction waits for the commit; the response is [`ToCompact::Continue`].
     Compaction,
-    /// A client that saves the database.
+    /// A client downloads a backup of the database.
     Backup(oneshot::Sender<Arc<dyn View>>),
-    /// A base snapshot for the archive.
+    /// A full copy of the database (a *base*) is to be uploaded to the archive.
     Archive(oneshot::Sender<Captured>),
 }
 
-/// The state at a commit, and the database after it.
+/// A copy of the replicated state as of a database commit, and a view of the database right after
+/// that commit.
 pub type Captured = (Box<Frozen>, Arc<dyn View>);
 
 /// A message to the step that makes snapshots.
@@ -242,18 +254,21 @@ pub enum ToCompact {
     Resume(Revision),
     /// A snapshot has replaced the database. The compaction in progress begins again.
     Replaced(Generation),
-    /// Another step has completed this step's request.
+    /// The `Apply` or `Flush` step has finished what the compaction asked of it, so the compaction
+    /// can go on.
     Continue,
 }
 
 /// A message to the step that does the background work.
 pub enum ToDuties {
-    /// With `--compact-before-quota`: a commit has measured the database, or a write waits.
+    /// With `--compact-before-quota`: check whether history must be compacted to stay within the
+    /// quota. Sent when the database's size has been measured anew, and while a write waits for
+    /// space.
     CheckSpace,
     /// The role of this member has changed.
     RoleChanged,
     /// Only wakes the step: one of its proposals or queries has completed, the state has changed
-    /// while it slept, or an empty member has asked to be admitted.
+    /// while it slept, or a server without data has asked to join the cluster.
     Responded,
     /// Compare this member's data with its peers' data. The member stops if there is a mismatch and
     /// no majority agrees with it. Otherwise the sender is notified.
@@ -262,21 +277,26 @@ pub enum ToDuties {
 
 /// A message to the step that archives entries.
 pub enum ToArchive {
-    /// Entries are pending, a response has arrived, or the leader has changed.
+    /// Only wakes the step: entries wait to be archived, a response to one of its queries has
+    /// arrived, or the leader has changed.
     Wake,
-    /// This member has completed another base.
+    /// This member has finished uploading another *base*, a full copy of the database.
     BaseWritten,
 }
 
-/// A message to the step that archives copies of the database.
+/// A message to the step that uploads *bases*, which are full copies of the database, to the
+/// archive.
 pub enum ToBases {
-    /// A client has requested a base, or a commit is captured.
+    /// Only wakes the step: a client has requested a base, or the database commit that the step has
+    /// asked for with [`CaptureFor::Archive`] is done.
     Wake,
-    /// The writer's chain has changed.
+    /// The `Archive` step reports a change in what it knows about the *chain*: a base and the
+    /// archived entries after it, which a restore needs without gaps.
     Chain(ChainReport),
-    /// The writer has stored a segment or opened a history. Enough new entries make a base due, but
-    /// this message does not wake the step. The step notices at its next poll, which limits how
-    /// often load causes a base.
+    /// The `Archive` step has uploaded a *segment* (a batch of log entries), or has chosen where in
+    /// the archive it appends them. Enough new entries make a new base due, but this message does
+    /// not wake the receiving step. That step notices when it next runs on its timer, which limits
+    /// how often heavy writing causes a base.
     Appended {
         /// The last index that the segments cover.
         index: LogIndex,
@@ -285,21 +305,22 @@ pub enum ToBases {
     },
 }
 
-/// A query that would block a step, so the driver runs it. The driver passes the response to the
-/// sender, or drops the sender if there is none. In both cases the asking step is woken, for
-/// example with [`ToDuties::Responded`].
+/// A query that would block a step, so the driver (the runtime or the simulation) runs it. The
+/// driver sends the response through the query's `oneshot::Sender`, or drops the `Sender` if there
+/// is no response. In both cases the asking step is woken, for example with
+/// [`ToDuties::Responded`].
 pub enum Query {
     /// The version that a peer announces.
     Version(Peer, oneshot::Sender<String>),
     /// The members that a peer knows.
     Members(Peer, oneshot::Sender<Vec<Member>>),
-    /// The hash of a peer's history up to a revision.
+    /// The hash of a peer's key-value history up to a revision.
     Hash(Peer, Revision, oneshot::Sender<HashReply>),
     /// The hash that this member would report to a peer for its latest revision.
     OwnHash(oneshot::Sender<Result<HashReply, EtcdError>>),
     /// Whether the transport is connected to a member.
     IsConnected(NodeId, oneshot::Sender<bool>),
-    /// The presence of the member at these URLs. A query about this member is served locally.
+    /// Which server listens at these peer URLs. A query about this member is answered locally.
     Presence(Peer, oneshot::Sender<joining::Presence>),
     /// A peer's archiving status.
     Archive(Peer, oneshot::Sender<PeerArchive>),
@@ -308,9 +329,10 @@ pub enum Query {
 /// A peer's archiving status.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PeerArchive {
-    /// Whether it tries to write the archive, but cannot.
+    /// Whether the peer tries to write the archive, but cannot.
     pub is_failing: bool,
-    /// The history that it writes.
+    /// The *history* to which the peer appends, that is, which of the archive's sequences of log
+    /// entries it continues.
     pub history: Option<archive::HistoryId>,
     /// Its wall clock, in milliseconds since the Unix epoch; `None` for etch 0.3.
     pub unix_ms: Option<u64>,
@@ -326,10 +348,12 @@ pub struct Peer {
     pub timeout: Duration,
 }
 
-/// A search of the v2 history, and the watcher that waits for the first matching event, if any.
+/// A search of the past v2 events on behalf of a new watcher, and the channel for its result: the
+/// first matching event, if there is one.
 pub type ToV2Search = (Search, oneshot::Sender<Result<Option<Arc<V2Notice>>, V2Error>>);
 
-/// A reader for the part of the log written so far.
+/// A reader with which the background scan for corruption checks the part of the log written so
+/// far.
 pub type ToScrub = Box<wal::Scrubber>;
 
 /// A message to the transport.

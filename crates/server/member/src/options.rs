@@ -16,15 +16,18 @@ pub use disk::Paths;
 /// The part of the request timeout that does not depend on the election timeout.
 const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
 
-/// How the leader writes the remaining time of leases to the log (decision 0010).
+/// Whether and how the leader writes *checkpoints*: log entries with the remaining time of leases,
+/// from which the next leader continues instead of restarting each TTL (decision 0010).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseCheckpoints {
     /// The leader writes no checkpoints, and clears those that exist.
     Off,
-    /// The default. Go's etcd with the same settings would never clear a checkpoint, so it must not
-    /// see one. The remaining time is negated, which Go takes for no checkpoint.
+    /// The default. The leader writes checkpoints in a form that Go's etcd ignores, with the
+    /// remaining time negated. After a rollback to Go's etcd with the same settings, Go would obey
+    /// an ordinary checkpoint but never clear it, so each renewal would give too little time.
     HiddenFromGo,
-    /// The settings turn the feature on, so Go's etcd would write and clear checkpoints too.
+    /// The operator has turned checkpoints on explicitly, so Go's etcd would write and clear them
+    /// too. The leader writes them in Go's form.
     AsInGo,
 }
 
@@ -90,24 +93,26 @@ pub struct Policies {
     pub lease_checkpoints: LeaseCheckpoints,
     /// `--auth-token-ttl`: how long a simple token is valid after its last use.
     pub token_ttl: Duration,
-    /// `--scrub-interval`: interval before each pass through the files; `None` turns the scrub off.
+    /// `--scrub-interval`: the wait before each background scan of the files for corruption; `None`
+    /// turns the scans off.
     pub scrub_interval: Option<Duration>,
-    /// `--scrub-bytes-per-second`.
+    /// `--scrub-bytes-per-second`: how fast the scan for corruption reads.
     pub scrub_bytes_per_second: u64,
     /// `--corrupt-check-time`: how often the leader compares the hashes of all members.
     pub hash_check: Option<Duration>,
-    /// `--compact-hash-check-time`: how often the leader compares the hashes of compactions. With
-    /// `None`, this member does not compute them.
+    /// `--compact-hash-check-time`: how often the leader compares the hashes that the members have
+    /// computed during compactions. With `None`, this member does not compute such hashes.
     pub compaction_hash_check: Option<Duration>,
-    /// `--auto-promote`.
+    /// `--auto-promote`: while this member leads, it promotes learners that have caught up.
     pub promotes_learners: bool,
     /// `--initial-cluster-state=auto`.
     pub is_automatic: bool,
-    /// `--learner-serves-clients`.
+    /// `--learner-serves-clients`: as a learner, this member serves all calls, and is never
+    /// promoted automatically.
     pub is_standby: bool,
-    /// `--leader-priority`.
+    /// `--leader-priority`: while healthy, this member takes over from a leader with a lower value.
     pub leader_priority: u64,
-    /// `--record-authors`.
+    /// `--record-authors`: whether the time, user and address of each change are kept.
     pub records_authors: bool,
 }
 
@@ -160,7 +165,8 @@ pub struct Options {
     pub quota_bytes: i64,
     /// `--v2-history-events` and `--v2-history-bytes`.
     pub v2_history: v2store::HistoryLimits,
-    /// `--value-memory-bytes`, and the size of the steps of a large delete.
+    /// Limits of the key-value store: `--value-memory-bytes`, and how many keys a large delete
+    /// removes at a time.
     pub store: mvcc::Limits,
     /// `--max-request-bytes`.
     pub max_request_bytes: u64,
@@ -170,7 +176,7 @@ pub struct Options {
     pub compaction: CompactionBudget,
     /// Settings for automatic background work.
     pub policies: Policies,
-    /// The archive, if there is one.
+    /// The settings of the continuous backup (`--archive-url`); `None` if it is off.
     pub archive: Option<archive::ArchiveOptions>,
     /// `--max-learners`.
     pub max_learners: usize,
@@ -180,7 +186,8 @@ pub struct Options {
     pub strict_reconfig_check: bool,
     /// `--force-new-cluster`.
     pub force_new_cluster: bool,
-    /// Version reported to peers unless the cluster version is higher, as `major.minor.patch`.
+    /// The version that this member reports to peers, as `major.minor.patch`. If the cluster
+    /// version is higher, the member reports the cluster version instead.
     pub server_version: String,
     /// Takes the place of `server_version` for clients. With `None`, clients and peers are told the
     /// same version.

@@ -2,9 +2,10 @@
 //!
 //! Owns:       the revisions of the reads in progress.
 //! Never:      holds data of a read; decides which revisions a compaction keeps (`mvcc` does that).
-//! Invariants: after a readable revision was registered under the read lock, all of it stays
-//!             available until the guard is dropped or the timeout expires. After that, the store
-//!             refuses the next step of the read, so a response is never incomplete.
+//! Invariants: once a readable revision is registered under the state's read lock, all its data
+//!             stays available until the guard is dropped or the timeout expires. If a compaction
+//!             then deletes the data, the store refuses to continue the read, so a response is
+//!             never incomplete.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -58,8 +59,9 @@ impl Readers {
         Self { clock, state: Mutex::default() }
     }
 
-    /// Registers a read of this revision. The caller must still hold the read lock on the
-    /// replicated state under which it found the revision readable.
+    /// Registers a read of this revision, so that a compaction does not delete its data yet. The
+    /// caller must check that the revision is readable and call this method under one and the same
+    /// read lock on the replicated state.
     ///
     /// # Errors
     /// `RequestTooManyRequests` when too many reads are registered.
@@ -81,8 +83,8 @@ impl Readers {
         self.lock().registered.len()
     }
 
-    /// Whether a compaction at `at` must wait, because a read within its time limit needs an older
-    /// revision.
+    /// Whether a compaction at `at` must wait, because a read that began less than
+    /// [`PROTECTED_MAX`] ago needs an older revision.
     pub(crate) fn hold_back(&self, at: Revision, now: Instant) -> bool {
         // Among the reads of older revisions, the one that began last is protected the longest.
         let latest = self.lock().registered.range(..(at, 0)).map(|(_, began)| *began).max();

@@ -1,4 +1,5 @@
-//! The proof that entries are durable, without which their rows cannot be committed.
+//! The proof that log entries are durable. Without it, the changes that those entries make cannot
+//! be committed to the database.
 
 use types::LogIndex;
 use wal::Wal;

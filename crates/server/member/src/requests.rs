@@ -30,7 +30,8 @@ pub struct Proposal {
     pub sender: oneshot::Sender<Outcome>,
 }
 
-/// Registers the waiters of proposals. Returns the proposals that must be passed to raft.
+/// Registers each proposal's `sender` in `waiters`, so that it gets the proposal's outcome. Returns
+/// the proposals that must be passed to raft.
 pub fn register(
     raft: &RaftState,
     waiters: &Waiters,
@@ -82,7 +83,8 @@ pub async fn watch_v2(
         Err(refusal) => return Ok(Err(refusal)),
     };
 
-    // A watcher with a past index may have its event in the history already.
+    // A watcher may ask for events from a past index. The event that it waits for may then have
+    // happened already, so the history of v2 events is searched for it.
     let Some(search) = search else { return Ok(Ok(watch)) };
     let (reply, found) = oneshot::channel();
     host.send(Message::V2Search((search, reply)));

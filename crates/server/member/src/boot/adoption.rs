@@ -34,8 +34,9 @@ pub(super) enum Adoption {
 }
 
 impl Adoption {
-    /// Only this implementation writes the bucket `etchV2Meta`, so a database that has applied
-    /// entries and no row in that bucket comes from another implementation.
+    /// Determines from the database which implementation created the directory. Only this
+    /// implementation writes the bucket `etchV2Meta`, so a database that has applied entries and no
+    /// row in that bucket comes from another implementation.
     pub(super) fn look(view: &dyn View) -> Result<Self, BootError> {
         let mut rows = 0;
         let mut marked = false;
@@ -47,8 +48,9 @@ impl Adoption {
 
         Ok(match (marked, rows) {
             (true, _) => Self::Known,
-            // A database to which nothing was ever committed belongs to an interrupted first start
-            // of this implementation. It does not count as created by another one.
+            // An empty bucket points to another implementation only if entries were applied. A
+            // database without applied entries is left over from an interrupted first start of this
+            // implementation.
             (false, 0) if consistent_index(view)?.0 > 0 => Self::New,
             (false, _) => Self::Ours,
         })

@@ -27,7 +27,8 @@ pub enum BootError {
         /// The file that the other process has locked.
         path: PathBuf,
     },
-    /// The log and the database of the member belong to different clusters or histories.
+    /// The log and the database of the member do not belong together. For example, the database was
+    /// restored from a backup, and the old log was left in place.
     #[error("the log in {log} and the database {database} do not belong together: {why}; {advice}")]
     Mismatch {
         /// The directory of the log.
@@ -79,8 +80,9 @@ pub enum BootError {
 }
 
 impl BootError {
-    /// Describes the error, without advice, if it means that files are corrupt, missing or
-    /// mismatched. Other errors may be transient, and are no reason to replace the files.
+    /// If the error means that files are corrupt, missing or mismatched, returns a description of
+    /// the problem without the advice for the operator. Returns `None` for other errors, which may
+    /// be transient and are no reason to replace the files.
     #[must_use]
     pub fn damage(&self) -> Option<String> {
         let is_damage = match self {
@@ -136,7 +138,8 @@ pub enum ContradictionError {
         /// Index of the last entry applied to the database.
         database: LogIndex,
     },
-    /// The log in use does not match the database, but a log inside the data directory does.
+    /// The log in `--wal-dir` does not match the database, but another log inside the data
+    /// directory does.
     #[error("the database was created with a different log")]
     OtherLog,
 }

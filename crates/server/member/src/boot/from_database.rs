@@ -1,5 +1,6 @@
-//! Creates a snapshot for a data directory that has none: etcd 3.8 writes no `.snap` files, and
-//! sends snapshots without a v2 tree. Index and members then come from the database.
+//! Creates a snapshot file for a data directory that has no usable one. A `.snap` file normally
+//! holds the v2 tree, which includes the members. But etcd 3.8 writes no such files, and sends
+//! snapshots without a v2 tree. The index and the members are then taken from the database.
 //!
 //! Source: internals/mixed-versions.md.
 
@@ -19,15 +20,17 @@ use crate::shared::history::ViewSource;
 /// The row of the bucket `meta` that etcd writes since 3.6.
 const STORAGE_VERSION: &[u8] = b"storageVersion";
 
-/// Returns the newest snapshot record of the log, if it lacks a file with a v2 tree and the
-/// database can supply the members instead. `newest` is the newest snapshot that has a file.
+/// Returns the log's newest snapshot record if a `.snap` file must be created for it. That is the
+/// case if the record has no file with a v2 tree, and the member rows of the database are reliable
+/// enough to replace the tree. `newest` is the newest snapshot that has a file.
 pub(super) fn record_without_tree(
     options: &Options,
     database: &UncheckedEngine,
     newest: Option<&Snapshot>,
 ) -> Result<Option<WalSnapshot>, BootError> {
-    // Before 3.6, the member rows of the database can be wrong, and only the v2 tree is reliable.
-    // A snapshot file without a tree shows that a later release has sent the database.
+    // Before etcd 3.6, the member rows of the database can be wrong, and only the v2 tree is
+    // reliable. Two things show that the database is from 3.6 or later: its `storageVersion` row,
+    // or a snapshot file without a tree, which only a later release sends.
     let is_from_3_6_or_later = database.view().get(Bucket::Meta, STORAGE_VERSION)?.is_some();
     let has_file_without_tree = newest.is_some_and(|snapshot| snapshot.data.is_empty());
     let has_exact_members = is_from_3_6_or_later || has_file_without_tree;
@@ -35,7 +38,8 @@ pub(super) fn record_without_tree(
         return Ok(None);
     }
 
-    // If the newest file has a tree, only later records matter. Otherwise all records do.
+    // If the newest snapshot file has a v2 tree, the member can start from that file, so only the
+    // records after it need a look. Otherwise any record may be the one that needs a file.
     let usable_file = newest.filter(|snapshot| !snapshot.data.is_empty());
     let from = usable_file.map_or(0, |snapshot| snapshot.metadata.index);
 
@@ -49,9 +53,9 @@ pub(super) fn record_without_tree(
     Ok(records.into_iter().filter(|record| record.index > from).max_by_key(|record| record.index))
 }
 
-/// Writes a snapshot file for the last entry that was applied to the database. That entry is the
-/// one of `record` or a later one. Returns the database, which may have been replaced by one from a
-/// received snapshot.
+/// Writes a snapshot file for the last entry that was applied to the database. That entry is at or
+/// after the index of `record`, the snapshot record that lacks a usable file. Returns the database,
+/// which may have been replaced by the database of a received snapshot.
 pub(super) fn supply_snapshot(
     options: &Options,
     snaps: &SnapStore,
@@ -68,7 +72,8 @@ pub(super) fn supply_snapshot(
     let LogIndex(index) = consistent_index(view.as_ref())?;
     let entry = log.entries.iter().find(|entry| entry.index == index);
     let term = entry.map(|entry| entry.term).or((index == record.index).then_some(record.term));
-    // A log that ends before the database is refused later, with the reason.
+    // If the entry is in neither place, the log ends before the database does. No snapshot is
+    // written here, and a later step of startup refuses these files and reports why.
     let Some(term) = term else { return Ok(database) };
 
     let source = ViewSource { view: view.as_ref(), threads: options.start_threads };

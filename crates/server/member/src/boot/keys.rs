@@ -16,7 +16,8 @@ use wal::snap::SnapStore;
 use crate::options::Options;
 use crate::shared::history::ViewSource;
 
-/// The rows of the bucket `key`, if they were read ahead.
+/// The keys of the database, if they were read while the log was being opened. Restoring the state
+/// then does not have to read the bucket `key` again.
 #[derive(Default)]
 pub(super) struct KeysAhead {
     runs: Cell<Option<Result<Vec<Run>, FatalError>>>,
@@ -26,7 +27,8 @@ pub(super) struct KeysAhead {
 
 impl KeysAhead {
     /// Reads the keys of `view` on other threads while `work` runs. Reads nothing if the options
-    /// allow no threads, or if a received database may replace this one.
+    /// allow no threads, or if a database received from the leader may still replace the database
+    /// of `view`.
     pub(super) fn read_during<T>(
         options: &Options,
         snaps: &SnapStore,
@@ -52,7 +54,8 @@ impl KeysAhead {
         })
     }
 
-    /// Returns a source that has these keys, and reads all else from `rest`.
+    /// Returns the source from which the state is restored. It supplies the keys that were read
+    /// ahead, and reads everything else from `rest`.
     pub(super) fn with(self, rest: ViewSource<'_>) -> impl Source {
         Joined { keys: self, rest }
     }
@@ -78,8 +81,8 @@ impl Source for Joined<'_> {
     }
 
     fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, FatalError> {
-        // The limit decides which values stay in memory, so runs that were read with another limit
-        // cannot be used.
+        // `bytes_max` decides which values stay in memory, so keys that were read ahead with
+        // another limit cannot be used.
         if let Some(runs) = self.keys.runs.take()
             && self.keys.bytes_max == bytes_max
         {

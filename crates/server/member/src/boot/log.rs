@@ -1,7 +1,7 @@
 //! Finds the snapshot at which a member starts, and opens the log there.
 //!
-//! Invariants: that snapshot is the newest one that has a file, and a record at or below the commit
-//!             index.
+//! Invariants: the member starts at the newest snapshot that has both a `.snap` file and a record
+//!             in the log at or below the commit index.
 //! Source:     internals/disk-formats.md.
 
 use std::sync::Arc;
@@ -54,8 +54,9 @@ pub(super) fn open(
     Ok((log, database))
 }
 
-/// Fast path that reads the log only once, if the newest `.snap` file matches the newest snapshot
-/// record. Corruption is left for the full search to report.
+/// Fast path that reads the log only once. It works if the newest `.snap` file matches the log's
+/// newest snapshot record. Otherwise, and also for corrupt files, it returns `None`. The caller
+/// then searches all snapshots, and reports any corruption.
 fn open_at_newest_file(options: &Options, snaps: &SnapStore) -> Result<Option<OpenLog>, WalError> {
     let snapshot = match snaps.names()?.last().map(|name| snaps.load(name)) {
         Some(Ok(snapshot)) if !snapshot.data.is_empty() => Some(snapshot),
@@ -65,13 +66,15 @@ fn open_at_newest_file(options: &Options, snaps: &SnapStore) -> Result<Option<Op
 
     let log = match open_at(options, snapshot) {
         Ok(log) => log,
-        // A failed sync must not be retried.
+        // The I/O error may be a failed sync. The caller's search would open and sync the log
+        // again, and a sync that succeeds after a failed one does not prove that the data is
+        // durable.
         Err(error @ WalError::Io { .. }) => return Err(error),
         Err(_) => return Ok(None),
     };
 
-    // The full search would choose differently if the log has a newer record, or if this snapshot
-    // is above the commit index.
+    // The caller's search would choose another snapshot if the log has a newer snapshot record, or
+    // if this snapshot is above the commit index. In those cases, the choice is left to the search.
     let Replay { snapshot, hard_state, newest_record, .. } = &log.replay;
     let is_newest = snapshot.index == newest_record.0;
     let is_committed = snapshot.index <= hard_state.commit;

@@ -24,7 +24,8 @@ pub(crate) fn report_regained(local: NodeId, last: LogIndex) {
     tracing::info!(%local, %last, "this member has recovered its lost log entries");
 }
 
-/// Returns the reason to stop for a member that has committed entries that its leader lacks.
+/// Returns the message with which this member stops when it has committed the entries `first` to
+/// `last`, but its leader has different entries there.
 pub(crate) fn contradicted(
     options: &Options,
     membership: &Membership,

@@ -1,8 +1,8 @@
 //! Checks whether the log and the database of a member belong together.
 //!
 //! `--wal-dir` puts the log and the database in different directories. After somebody restores a
-//! snapshot, the old log may still be there, and its entries would be applied to data from a
-//! different history.
+//! snapshot, the old log may still be in `--wal-dir`. Its entries would then be applied to the
+//! restored data, which they were not written for.
 //!
 //! Owns:       the rules that detect a mismatch.
 //! Uses:       the database, the replayed log, and the log that a restore created in the data
@@ -80,14 +80,16 @@ impl Pair<'_> {
     /// Whether the database has keys that no entry of the log has written. This can be determined
     /// only if the log still has the first entries of the cluster.
     fn has_keys_from_elsewhere(&self) -> Result<bool, BootError> {
-        // The index of a restored database is never 0, because `etcdctl snapshot restore` counts
-        // the entries that add the members. So a database at index 0 was not restored.
+        // This check is meant for a database that was restored from a backup. The applied index of
+        // a restored database is never 0, because `etcdctl snapshot restore` counts the entries
+        // that add the members. So a database at index 0 needs no check.
         if self.end == LogIndex(0) {
             return Ok(false);
         }
 
-        // The keys are accounted for if the log starts at a snapshot, because the entries before it
-        // may have written them, or if an applied entry of the log may have written them.
+        // The log can explain the database's keys in two ways. If it starts at a snapshot, the
+        // entries before the snapshot may have written them. Otherwise one of its applied entries
+        // may have written them.
         let starts_at_snapshot = self.log.snapshot.index > 0;
         let mut applied = self.log.entries.iter().take_while(|entry| entry.index <= self.end.0);
         if starts_at_snapshot || applied.any(may_write_keys) {
@@ -110,24 +112,28 @@ impl Pair<'_> {
         Ok(snapshots.iter().any(|snapshot| (1..=self.end.0).contains(&snapshot.index)))
     }
 
-    /// Whether the log inside the data directory matches the database, while the log in use is
-    /// neither a copy nor a continuation of it.
+    /// Whether the database belongs to a second log, in `member/wal` of the data directory, and not
+    /// to the log in `--wal-dir`. A restore leaves such a second log. The result is false if the
+    /// log in `--wal-dir` may be a copy or a continuation of the second log.
     fn belongs_to_log_inside(&self) -> bool {
         let Some(inside) = self.read_log_inside() else { return false };
         let inside_end = inside.entries.last().map_or(inside.snapshot.index, |last| last.index);
 
         // An old log may have stayed in the data directory when `--wal-dir` was first set. The
-        // database has then usually applied entries beyond the end of that log, which rules it out.
+        // database has then usually applied entries beyond the end of the old log, which shows that
+        // the database does not belong to it.
         if self.end > LogIndex(inside_end) {
             return false;
         }
 
         match inside.snapshot.index.cmp(&self.log.snapshot.index) {
-            // A copy or a continuation of the log inside would have that log's snapshot too.
+            // The log in `--wal-dir` lacks the newer snapshot of `inside`, so it is neither a copy
+            // nor a continuation of `inside`.
             Ordering::Greater => true,
-            // A restore always writes a snapshot, so a log without a snapshot was not restored.
+            // Both logs start at the same index, so their entries must be compared. But a restore
+            // always writes a snapshot, so at index 0, `inside` does not come from a restore.
             Ordering::Equal => inside.snapshot.index > 0 && self.differs_from(&inside),
-            // The log in use has a newer snapshot, so it may be a continuation.
+            // The log in `--wal-dir` has a newer snapshot, so it may be a continuation of `inside`.
             Ordering::Less => false,
         }
     }
@@ -162,9 +168,10 @@ impl Pair<'_> {
         is_committed && in_own_log.is_some() && in_own_log != in_other_log
     }
 
-    /// Logs a warning if the log in use may be older than the restored database. Two cases cannot
-    /// be distinguished: the restored member was killed before its first commit to the database, or
-    /// the database was restored a second time while the log of the first restore is still in use.
+    /// Logs a warning if the log in use may date from before the database was restored. It is only
+    /// a warning, because two cases look the same. In the harmless case, the restored member was
+    /// killed before its first commit to the database. In the harmful case, the database was
+    /// restored a second time, and the log of the first restore is still in use.
     fn warn_of_another_restore(&self, other: &Replay) {
         if other.entries.is_empty() && self.log.entries.iter().any(may_write_keys) {
             tracing::warn!(
@@ -183,8 +190,9 @@ impl Pair<'_> {
     }
 }
 
-/// Whether `entry` may account for rows in the bucket `key`, which holds the v3 keys. If no entry
-/// does, the member refuses to start, so any doubt counts as `true`.
+/// Whether `entry` may account for rows in the bucket `key`, which holds the v3 keys. If the
+/// database has keys that no entry accounts for, the member refuses to start. So any doubt counts
+/// as `true`.
 ///
 /// A v2 request for a user key counts, because `etcdctl migrate` turns v2 keys into v3 keys by
 /// changing only the database, not the log. A v3 delete counts, because its tombstones are rows of

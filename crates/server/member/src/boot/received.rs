@@ -1,8 +1,8 @@
 //! Replaces the database file with one received from the leader.
 //!
 //! Invariants: a single rename replaces the file, so after a crash either the old or the received
-//!             database is complete. Whatever must survive from the old one is durable in the
-//!             received one before that.
+//!             database is complete. Whatever must survive from the old database is durable in the
+//!             received database before the rename.
 
 use std::path::Path;
 
@@ -15,7 +15,8 @@ use super::adoption::{Adoption, adoption_op};
 use crate::options::Options;
 use crate::shared::history::ViewSource;
 
-/// Moves the file `received` over the database `old`, whose users have `passwords`.
+/// Replaces the database file with the file `received`. `old` is a view of the database that is
+/// replaced, and `passwords` are the passwords of its users, if they were readable.
 pub(crate) fn replace_database(
     options: &Options,
     received: &Path,
@@ -45,8 +46,9 @@ pub(crate) fn replace_database(
     Ok(options.disk.sync_dir(&options.paths.snap).map_err(io)?)
 }
 
-/// Reads the passwords of the unchecked database at `path`. Returns `None` if the file is corrupt.
-/// Any other failure is an error, because ignoring it would make revoked JWTs valid again.
+/// Reads the passwords of the database at `path`, which has not been checked for corruption.
+/// Returns `None` if the file is corrupt. Any other failure is an error: the passwords are needed
+/// to keep refusing JWTs from before a password change (see [`replace_database`]).
 pub(super) fn read_passwords(
     view: &dyn View,
     path: &Path,
@@ -80,8 +82,8 @@ fn store_password_revisions(
     }
 
     // The password rows go into the bucket `etchV2Meta`, and any row there makes `Adoption::look`
-    // conclude that etch created the directory. So the old database's adoption mark is carried
-    // over.
+    // conclude that etch created the directory. If another etcd implementation created it, the row
+    // that says so must therefore be written together with the password rows.
     let is_adopted = !matches!(Adoption::look(old), Ok(Adoption::Ours));
     rows.push(adoption_op(is_adopted));
     database.commit_and_close(&rows.to_batch())

@@ -53,8 +53,8 @@ impl Damaged {
     /// if the log no longer identifies its member.
     #[must_use]
     pub fn examine(options: &Options, error: &BootError) -> Option<Self> {
-        // A log can lack entries although all its remaining records are intact. Its readable end
-        // then cannot be trusted to be the real end.
+        // Some errors show that the log has lost entries although all its remaining records are
+        // intact. The last readable record may then not be the last record that the member wrote.
         let is_log_cut = match error {
             BootError::Engine(error) if error.is_damage() => false,
             BootError::Wal(error) if error.is_damage() => false,
@@ -76,8 +76,9 @@ impl Damaged {
             members: database.as_ref().map(members_in).unwrap_or_default(),
             salvage,
             has_log_end: salvage.has_end() && !is_log_cut,
-            // The v2 API is on by default unless the directory is adopted. If the database is too
-            // corrupt to tell, it counts as adopted, so that a repair cannot switch that API on.
+            // If another etcd implementation created the directory (it is *adopted*), the v2 API
+            // may be off by default, whereas it is otherwise on. If the database is too corrupt to
+            // tell, the directory counts as adopted, so that a repair cannot switch that API on.
             is_adopted: adoption != Some(Adoption::Ours),
         })
     }
@@ -98,8 +99,9 @@ impl Damaged {
         let Salvage { hard_state: HardState { term, vote, .. }, last_entry, .. } = self.salvage;
         let (last_term, _) = last_entry;
 
-        // An earlier repair may be unfinished. The log that it created is then shorter than the
-        // log that the member had before, and the promise about that older log still holds.
+        // An earlier repair may be unfinished. The current log is then shorter than the log that
+        // the earlier repair discarded. The member may have acknowledged the discarded entries, so
+        // it must keep remembering the last position of that longer log.
         let earlier =
             Promises::read(options, FETCHING)?.filter(|earlier| earlier.identity == self.identity);
 
@@ -136,7 +138,7 @@ fn members_in(database: &UncheckedEngine) -> Vec<Member> {
 pub struct Peers {
     /// All members of the cluster.
     pub members: Vec<Member>,
-    /// The other members that are running and know the corrupt one.
+    /// The other members that are running and know the member whose files are corrupt.
     pub running: BTreeSet<NodeId>,
 }
 
@@ -156,7 +158,8 @@ impl Peers {
     }
 }
 
-/// The raft state that a member keeps from the files it abandoned.
+/// The raft state that a member keeps when it abandons its corrupt files. Other members rely on its
+/// vote and on the entries that it has acknowledged, so it must not forget them.
 #[derive(Debug)]
 pub(super) struct Promises {
     identity: Metadata,
@@ -169,8 +172,9 @@ pub(super) struct Promises {
 }
 
 impl Promises {
-    /// If a repair was begun, sets the corrupt files aside and creates an empty log. Returns the
-    /// saved promises, or `None` if there is no marker file and so no repair.
+    /// Continues a repair that an earlier start has decided on. Unless that is done already,
+    /// renames the corrupt files to `*.damaged` and creates an empty log. Returns the raft state
+    /// that was saved from the corrupt files, or `None` if no repair is in progress.
     pub(super) fn resume(options: &Options) -> Result<Option<Self>, BootError> {
         let Some(promises) = Self::read(options, BEGUN)? else {
             return Self::read(options, FETCHING);
@@ -195,8 +199,9 @@ impl Promises {
         Ok(Some(promises))
     }
 
-    /// Ends the repair and deletes its marker file, if the log has caught up with the promises or
-    /// belongs to another member. Otherwise returns the promises, which still bind this member.
+    /// Ends the repair, deletes the file [`FETCHING`] and returns `None`, if `log` has reached the
+    /// last entry of the corrupt log or belongs to another member. Otherwise the repair goes on,
+    /// and `self` is returned.
     pub(super) fn unless_kept(
         self,
         options: &Options,
@@ -214,7 +219,8 @@ impl Promises {
             return Ok(None);
         }
 
-        // The log still lacks entries, so a cluster made from it would lose them.
+        // The log still lacks entries of the corrupt log, so a new cluster that is forced from it
+        // would lose those entries.
         if options.force_new_cluster { Err(BootError::UnderRepair) } else { Ok(Some(self)) }
     }
 

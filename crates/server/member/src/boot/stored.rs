@@ -46,8 +46,8 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
 /// A restored or recovered cluster is made from the data of another cluster. Returns how much of
 /// that other cluster's log the data covers.
 pub(crate) fn source_log(origin: &archive::Origin) -> SourceLog {
-    // etch 0.5 did not record `committed_index`. For a snapshot it equals `index`, because a
-    // snapshot has only committed entries.
+    // etch 0.5 did not record `committed_index`. If the data was restored from a snapshot, `index`
+    // can be used instead, because a snapshot has only committed entries.
     let committed_index = if origin.is_recovered { origin.committed_index } else { origin.index };
     SourceLog {
         committed: (Term(origin.committed_term), LogIndex(committed_index)),
@@ -60,8 +60,9 @@ pub(crate) fn source_log(origin: &archive::Origin) -> SourceLog {
 
 /// Returns a log position after which no entry holds a client's write.
 ///
-/// The end of the log would not serve to compare the data of members: members that were stopped one
-/// after the other have logs of different lengths, although no client has written meanwhile.
+/// Members compare these positions to find out who has the newest data. The end of the log would
+/// mislead them: members that were stopped one after the other have logs of different lengths,
+/// although no client has written meanwhile.
 fn last_write(machine: &Machine, log: &Replay) -> (Term, LogIndex) {
     let last_logged = log.entries.last().map_or(log.snapshot.index, |entry| entry.index);
     if machine.consistent_index().0 > last_logged {

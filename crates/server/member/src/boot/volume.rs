@@ -27,43 +27,51 @@ const STATE_MAX_BYTES: u64 = 1 << 20;
 /// How many directories above `auto/state` are synced: `auto`, the data directory and its parent.
 const LEVELS_SYNCED: usize = 3;
 
-/// A data directory. All methods can return file system errors.
+/// The data directory of a member with `--initial-cluster-state=auto`. All methods can return file
+/// system errors.
 #[derive(Clone)]
 pub struct Volume {
     disk: Arc<dyn Disk>,
     root: PathBuf,
 }
 
-/// The file `auto/state`.
+/// What a member with `--initial-cluster-state=auto` remembers across restarts, apart from its
+/// data. It is stored in the file `auto/state`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct VolumeState {
     /// The ID that an empty member has chosen; `None` once raft may have used it.
     pub unused_id: Option<NodeId>,
-    /// The ID in the data when that was last opened.
+    /// The member ID that the data had when it was last opened. If the data becomes unreadable, the
+    /// member can still tell from this ID whether the cluster has removed it.
     #[serde(default)]
     pub last_id: Option<NodeId>,
-    /// How the member gets its first log, or has got it.
+    /// The cluster that the member starts or joins, and where its first data comes from.
     pub plan: Option<Plan>,
     /// Whether the next start creates a single-member cluster from the data.
     pub is_recovering: bool,
-    /// Whether that recovery starts from corrupt files, of which only the database may be readable.
+    /// Whether the recovery that `is_recovering` requests starts from corrupt files, of which only
+    /// the database may be readable.
     #[serde(default)]
     pub is_damaged: bool,
-    /// The members with another history, which keep this one from starting.
+    /// The members whose data raft cannot reconcile with this member's data, for example because
+    /// they were restored from a backup. This member does not start while there are any.
     #[serde(default)]
     pub conflict: Conflict,
-    /// The survivors that this member has listed as choices for `--recover-from`.
+    /// The members with data that this member has named to the operator, in a log message, as the
+    /// choices for `--recover-from`.
     #[serde(default)]
     pub offer: Option<Offer>,
-    /// What `offer` was when the member was recovered.
+    /// The value of `offer` when the operator made a new cluster from this member's data. The
+    /// operator has knowingly given up the writes that only the other listed members have.
     #[serde(default)]
     pub accepted_offer: Option<Offer>,
 }
 
 impl VolumeState {
-    /// Creates the check that compares the opened data with what the peers report. A member that
-    /// has just joined may not be in its own membership yet. If it knows no `peers` either, they
-    /// are filled in from the plan.
+    /// Creates the check that compares the opened data with what the peers report.
+    ///
+    /// A member that has just joined may not appear in its own stored membership yet. If `peers` is
+    /// empty too, it is filled with the members of [`VolumeState::plan`].
     #[must_use]
     pub fn into_check(
         self,
@@ -78,7 +86,8 @@ impl VolumeState {
         StartCheck::new(resident, booted.stored.clone(), peers, plan, self.conflict)
     }
 
-    /// Returns what [`super::open`] needs to create the log, unless the plan restores one.
+    /// Returns what [`super::open`] needs to create the log. Returns `None` if the member has no
+    /// unused ID or no plan, or if its data is to be restored from the archive.
     #[must_use]
     pub fn bootstrap_data(&self) -> Option<BootstrapData> {
         let (local, plan) = self.unused_id.zip(self.plan.as_ref())?;
@@ -107,7 +116,8 @@ impl Volume {
             || disk.exists(&paths.snap.join(super::repair::BEGUN))?)
     }
 
-    /// Reads the state. A corrupt file counts as missing, because a new ID is always safe.
+    /// Reads the file `auto/state`. A corrupt file counts as missing. An empty member then chooses
+    /// a new ID, which is always safe.
     pub fn state(&self) -> io::Result<VolumeState> {
         let file = match self.disk.open(&self.path("state"), OpenMode::Read) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(VolumeState::default()),
@@ -133,8 +143,8 @@ impl Volume {
         self.sync()
     }
 
-    /// Returns the ID and the plan of an empty member. If no unused ID is stored, `random` becomes
-    /// the ID.
+    /// Returns the ID of a member that has no data, and its [`VolumeState::plan`]. If no unused ID
+    /// is stored, `random` is stored as the new ID.
     pub fn identify(&self, random: u64) -> io::Result<(NodeId, Option<Plan>)> {
         let VolumeState { unused_id, last_id, plan, .. } = self.state()?;
         if let Some(id) = unused_id {
@@ -147,7 +157,8 @@ impl Volume {
         Ok((id, None))
     }
 
-    /// Makes sure that the ID is not used again if the data is lost.
+    /// Marks the ID from [`Volume::identify`] as used. If the member later loses its data, it then
+    /// chooses a new ID instead of returning empty under its old ID.
     pub fn spend_id(&self) -> io::Result<()> {
         let mut state = self.state()?;
         if state.unused_id.take().is_some() { self.save(&state) } else { Ok(()) }
@@ -158,7 +169,8 @@ impl Volume {
         self.save(&VolumeState { conflict, ..self.state()? })
     }
 
-    /// Adds to [`VolumeState::offer`]. Writes only if that changes it.
+    /// Merges `offer` into the stored [`VolumeState::offer`]. Writes the file only if the stored
+    /// offer changes.
     pub fn record_offer(&self, offer: Offer) -> io::Result<()> {
         let state = self.state()?;
         let offer = Some(offer.added_to(state.offer.as_ref()));
@@ -172,8 +184,8 @@ impl Volume {
     /// member's files must be closed.
     pub fn conclude(&self, ending: Ending) -> io::Result<()> {
         match ending {
-            // The ID is spent first. Otherwise a crash in between would leave an empty member that
-            // takes the same ID again.
+            // The ID is marked as used before the data is moved away. In the other order, a crash
+            // between the two steps would leave an empty member that takes the same ID again.
             Ending::Removed | Ending::SetAside(_) => {
                 self.spend_id().and_then(|()| self.set_aside())
             }
@@ -188,7 +200,7 @@ impl Volume {
         }
     }
 
-    /// Moves the member's data out of the way.
+    /// Moves the member's data to a new directory `auto/retired-N`, which leaves the member empty.
     pub fn set_aside(&self) -> io::Result<()> {
         let auto = self.root.join("auto");
         self.disk.create_dir_all(&auto)?;
@@ -209,7 +221,8 @@ impl Volume {
         self.path("staged")
     }
 
-    /// Installs the staged data as the member's data, if it is complete.
+    /// Makes the data that a restore or a recovery has written to [`Volume::staging`] the member's
+    /// data, and sets any previous data aside. Does nothing if no complete data is there.
     pub fn install_staged(&self) -> io::Result<()> {
         let staged = self.staging().join("member");
         let member = self.root.join("member");

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use archive::{Sealer, Store};
 
-/// The archive may lag by this many poll intervals before it counts as behind.
+/// The archive counts as behind once it lags by this many times [`ArchivePace::poll_interval`].
 const LAG_MAX_POLLS: u32 = 6;
-/// With a long `--archive-interval`, the archive may lag by this many of those intervals instead.
+/// With a long `--archive-interval`, the archive may lag by this many times that interval instead.
 const LAG_MAX_SEGMENTS: u32 = 3;
 
 /// `--archive-url`, and the flags that go with it.
@@ -20,9 +20,9 @@ const LAG_MAX_SEGMENTS: u32 = 3;
 pub struct ArchiveOptions {
     /// The URL, for display.
     pub url: String,
-    /// The store that it names.
+    /// The storage that `url` points to.
     pub store: Arc<dyn Store>,
-    /// `--archive-recipient`.
+    /// Compresses the uploaded objects, and encrypts them for each `--archive-recipient`.
     pub sealer: Sealer,
     /// `--archive-retention`; `None` keeps everything.
     pub retention: Option<Duration>,
@@ -41,19 +41,24 @@ pub struct ArchiveOptions {
 /// them.
 #[derive(Clone, Copy, Debug)]
 pub struct ArchivePace {
-    /// `--archive-interval`: the time between two segments that are not full.
+    /// `--archive-interval`: the time between two uploads of new log entries. Entries that fill a
+    /// whole object are uploaded sooner.
     pub interval: Duration,
-    /// Delay before a failed request is retried. A round waits half as long for its quorum.
+    /// Delay before a failed request is retried. Before an upload, the member waits up to half this
+    /// time for a quorum to confirm that its state is current.
     pub backoff: Duration,
-    /// How often the other members ask the writer whether it is working.
+    /// How often the other members ask the member that writes the archive whether its uploads
+    /// succeed.
     pub poll_interval: Duration,
-    /// An object is full when its entries or rows have this many bytes.
+    /// An object in the archive is full when its log entries or database rows have this many bytes.
     pub object_bytes: usize,
-    /// Limit for the entries that wait in memory. Beyond it, they are read from the log's files.
+    /// Limit for the entries that wait in memory to be uploaded. Beyond this limit, the entries are
+    /// read back from the log's files instead.
     pub waiting_bytes: usize,
-    /// Number of segments in one directory. S3 lists 1,000 names at a time.
+    /// Number of segments (objects with log entries) in one directory of the archive. S3 lists
+    /// 1,000 names at a time.
     pub group_segments: usize,
-    /// Longest time between two bases, if anything has changed.
+    /// Longest time between two *bases* (full copies of the database), if anything has changed.
     pub base_period: Duration,
     /// A base is taken before `base_period` is over once the entries since the last base reach both
     /// this size and four times the size of the database.
@@ -61,7 +66,9 @@ pub struct ArchivePace {
 }
 
 impl ArchivePace {
-    /// Returns the time between two checks of the chain, and between two marks of an idle cluster.
+    /// Returns the interval of the archive's periodic work: checking that the last full copy and
+    /// the entries after it are still stored, and uploading a sign of life (a *mark*) while the
+    /// cluster gets no writes.
     #[must_use]
     pub fn idle_interval(&self) -> Duration {
         self.interval.max(self.poll_interval)

@@ -15,18 +15,22 @@ const IN_FLIGHT_DIVISOR: u64 = 32;
 /// Each buffer of rows or watch events may take 1/64 of the memory.
 const BUFFER_DIVISOR: u64 = 64;
 
-/// Limits in bytes. The backlog, the appends in flight and each buffer get a share of the memory,
-/// capped by a constant in `types::limits`. That constant documents what happens at the limit.
+/// The memory limits of a member's log, queues and buffers, in bytes. The limits for unapplied
+/// entries, for unacknowledged appends and for each buffer are fractions of the process's memory.
+/// Each is capped by a constant in `types::limits`, which documents what happens at the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
-    /// The memory of the process, of which clients get their shares.
+    /// The memory that the whole process may use, including what it needs to serve clients.
     pub total_bytes: usize,
     /// The limits of the consensus core.
     pub raft: ByteLimits,
+    /// Limit for the applied changes that are not in the database file yet; at most
     /// [`limits::OVERLAY_BYTES_MAX`].
     pub overlay_bytes: usize,
+    /// Limit for the applied revisions that wait to be sent to watchers; at most
     /// [`limits::WATCH_PUBLISH_BYTES`].
     pub watch_publish_bytes: usize,
+    /// Limit for the latest revisions that are kept in memory while a watcher is behind; at most
     /// [`limits::WATCH_RECENT_BYTES`].
     pub watch_recent_bytes: usize,
 }
@@ -54,8 +58,9 @@ impl MemoryBudget {
         }
     }
 
-    /// Lowers the limits of caches and buffers to those for this many bytes. The limits at which
-    /// requests are rejected stay.
+    /// Applies a soft memory limit, such as `GOMEMLIMIT`: shrinks the caches and buffers to the
+    /// sizes that a process with `bytes` of memory would get. The limits at which requests are
+    /// rejected do not change.
     #[must_use]
     pub fn with_soft_limit(self, bytes: u64) -> Self {
         let soft = Self::of(bytes.min(self.total_bytes as u64));

@@ -13,8 +13,9 @@ pub struct Tuning {
     /// Maximum time a change waits for a database commit, which bounds the work replayed at
     /// startup. It is etcd's `--backend-batch-interval`.
     pub flush_interval: Duration,
-    /// Minimum time between the last commit and one that [`Tuning::flush_bytes`] or the quota asks
-    /// for. It makes the batches grow with the load.
+    /// Minimum time between the end of the last commit and an early commit, which starts because
+    /// [`Tuning::flush_bytes`] is reached or the database is near its quota. Changes accumulate
+    /// during this time, so the batches grow with the load.
     pub flush_pause: Duration,
     /// When this many changed rows wait, a commit starts before the interval is over. When twice as
     /// many wait, no more entries are applied until a commit has taken them.
@@ -23,12 +24,14 @@ pub struct Tuning {
     pub flush_bytes: usize,
     /// Maximum number of entries applied per acquisition of the state lock.
     pub apply_entries: usize,
-    /// How long the log is kept for a follower that has received a snapshot.
+    /// After a follower has received a snapshot, how long the leader keeps the log entries that
+    /// follow the snapshot, so that the follower can fetch them.
     pub follower_catch_up: Duration,
     /// How long after a start or a snapshot the old log segments and snapshot files are deleted.
     pub purge_interval: Duration,
     /// Maximum number of responses that wait on a watch stream.
     pub watch_responses: usize,
+    /// Bytes that a watch stream may queue even if no memory is free. The default is
     /// [`limits::WATCH_STREAM_MIN_BYTES`].
     pub watch_min_bytes: usize,
     /// Maximum number of revisions that wait to be sent to watchers. Beyond it, the watchers read
@@ -46,8 +49,8 @@ pub struct Tuning {
 impl Default for Tuning {
     fn default() -> Self {
         Self {
-            // Leaves 100 ms for the commit, so that a copy of the file misses at most one second of
-            // writes.
+            // A copy of the database file should miss at most one second of writes. This interval
+            // leaves 100 ms of that second for the commit itself.
             flush_interval: Duration::from_millis(900),
             flush_pause: Duration::from_millis(100),
             flush_rows: limits::OVERLAY_OPS_MAX,

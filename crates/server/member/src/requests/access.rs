@@ -1,4 +1,5 @@
-//! When the permissions of a call are checked, and checked again while users and roles change.
+//! Decides when the permissions of a call are checked, and when they must be checked again because
+//! users or roles have changed.
 //!
 //! Owns:       the user of a call, and the auth revision at its last check.
 //! Uses:       a [`Context`], through which the server and the simulation supply their member.
@@ -30,7 +31,8 @@ pub struct User {
 
 /// A member, together with the credentials that one of its clients presented.
 pub trait Context: Copy {
-    /// Returns the auth revision, or `None` while auth is off.
+    /// Returns the auth revision, a counter that rises when users or roles change. Returns `None`
+    /// while auth is off.
     fn auth_revision(self) -> Option<u64>;
 
     /// Returns the user identified by the credentials at this auth revision, or `None` if the
@@ -89,7 +91,8 @@ impl Checks {
         check: impl Fn(&Authorizer<'_>) -> Verdict,
     ) -> Verdict {
         let verdict = self.authorize_locally(context, &check);
-        // Without a leader, the member cannot catch up, so its own denial stands.
+        // A denial may be due to this member lagging behind, so it is checked again below. But
+        // without a leader, the member cannot catch up, so the denial is final.
         if verdict.is_ok() || !context.has_leader() {
             return verdict;
         }
@@ -121,8 +124,8 @@ impl Checks {
     ) -> Verdict {
         let Some(revision) = context.auth_revision() else { return Ok(()) };
 
-        // The user of the last check still counts if no auth change has happened since, or if the
-        // user exists and has the password from before that check.
+        // The user from the last check remains valid if users and roles have not changed since, or
+        // if the user still exists and has not been given a new password since that check.
         let is_unchanged = |user: &&User| {
             self.checked_at == Some(revision)
                 || context
@@ -133,24 +136,27 @@ impl Checks {
             Some(user) => Some(user.clone()),
             // The user was deleted or has a new password.
             None if self.user.is_some() => context.identify(revision)?,
-            // The call began before auth was enabled. The client's certificate may name a user that
-            // does not exist, while the client logs in with a password. Such a name is ignored, so
-            // that the check fails with `UserEmpty`, which makes the client log in.
+            // The call began before auth was enabled. A client that logs in with a password may
+            // also present a certificate, whose name need not be that of any user. A name without a
+            // user is ignored, so that the check fails with `UserEmpty`, which makes the client log
+            // in.
             None => {
                 context.identify(revision)?.filter(|user| context.password(&user.name).is_some())
             }
         };
 
-        // The authorizer refuses an identity that is older than the last change of users or roles.
-        // This user is known to be valid, so only the current permissions should decide.
+        // The authorizer refuses an identity whose auth revision is older than the last change of
+        // users or roles. This user was just found to be valid, so the revision is set to the
+        // maximum, and only the current permissions decide.
         check_as(context, user.map(|user| User { revision: u64::MAX, ..user }).as_ref(), check)
     }
 
     /// Identifies the user again, without checking a permission.
     ///
     /// The authorizer refuses credentials from before the last change of users or roles, even if
-    /// the change concerns another user. That must not fail a call in progress. So credentials that
-    /// were up to date at the last check, and still identify a user, count as up to date again.
+    /// the change concerns another user. A call in progress must not fail for that reason. So
+    /// credentials that were up to date at the last check, and still identify a user, count as up
+    /// to date again.
     pub fn refresh_user(&mut self, context: impl Context) -> Verdict {
         let current = context.auth_revision();
         if let Some(revision) = current {
@@ -166,8 +172,9 @@ impl Checks {
         Ok(())
     }
 
-    /// Identifies the user of a watch or keep-alive stream. An outdated JWT is accepted, because
-    /// jetcd would give up its watchers and leases instead of logging in again.
+    /// Identifies the user of a watch or keep-alive stream. A JWT from before the last change of
+    /// users or roles is accepted. If it were refused, the Java client jetcd would give up its
+    /// watchers and leases instead of logging in again.
     pub async fn open_stream(&mut self, context: impl Context) -> Verdict {
         self.authorize(context, |may| may.login()).await?;
         if let (Some(user), Some(revision)) = (&mut self.user, self.checked_at) {
@@ -176,7 +183,8 @@ impl Checks {
         Ok(())
     }
 
-    /// Checks one renewal of a keep-alive stream, which outlives its token as a watch does.
+    /// Checks the permission for one lease renewal on a keep-alive stream. Like a watch, the stream
+    /// stays valid after its token has expired.
     pub async fn authorize_renewal(&mut self, context: impl Context, lease: LeaseId) -> Verdict {
         let mut attempt = || {
             // Identifying the user extends the life of a simple token. The error is ignored,
@@ -229,8 +237,8 @@ fn check_as(
 /// Permission checks for the events that a watch stream sends.
 #[derive(Debug)]
 pub struct WatchChecks {
-    /// The auth revision when the stream was opened. As long as it is current, the checks at the
-    /// creation of the watchers cover all events.
+    /// The auth revision when the stream was opened. As long as users and roles have not changed
+    /// since, events need no check, because each watcher was checked when it was created.
     first_auth_revision: Option<u64>,
     /// IDs of the watchers that were cancelled for lack of permission, but still have queued items.
     revoked: BTreeSet<i64>,
@@ -242,10 +250,10 @@ pub struct WatchChecks {
 pub enum Delivery {
     /// The client gets it.
     Send,
-    /// It belongs to a watcher that the client already knows is cancelled.
+    /// The item is dropped, because the client was already told that its watcher is cancelled.
     Skip,
-    /// The user may no longer read one of its events. The caller must end the watcher with
-    /// `WatchStream::revoke`, and tell the client so in place of the item.
+    /// The user may no longer read one of the item's events. The caller must end the watcher with
+    /// `WatchStream::revoke`, and send the client a cancellation instead of the item.
     Revoke {
         /// ID of the watcher.
         id: i64,
