@@ -180,6 +180,10 @@ export const keys = {
   noHistory: ["No history is available for this key.", "没有保留此键的变更记录。"],
   changeAt: ["Revision {revision}", "修订版本 {revision}"],
   deletedAt: ["Revision {revision}: deleted", "修订版本 {revision}：已删除"],
+  directoryDeletedAt: [
+    "Revision {revision}: a folder above was deleted; the key may not have existed",
+    "修订版本 {revision}：上级文件夹已删除；该键当时可能并不存在",
+  ],
   compactedAt: ["Before revision {revision}", "修订版本 {revision} 之前"],
   older: ["Older changes", "更早的变更"],
   newest: ["Newest changes", "最新的变更"],

@@ -55,6 +55,8 @@ export interface PastChange {
   revision: number;
   isDelete: boolean;
   isCompacted: boolean;
+  /** A v2 directory above the key was deleted, and it is unknown whether the key existed then. */
+  isUncertain: boolean;
 }
 
 type Texts<Names extends string> = Partial<Record<Names, string>>;
@@ -109,7 +111,12 @@ export async function summary(
 
 /** Returns changes before a revision, newest first; `next` is 0 after the oldest. */
 export async function history(store: StoreName, key: Bytes, before: number) {
-  type ChangeJson = { revision: string; is_delete?: boolean; is_compacted?: boolean };
+  type ChangeJson = {
+    revision: string;
+    is_delete?: boolean;
+    is_compacted?: boolean;
+    is_uncertain?: boolean;
+  };
   const request = { v2: store === "v2", key: toBase64(key), before };
   const found = await call<{ changes?: ChangeJson[]; next?: string }>("etch/history", request);
   const changes = (found.changes ?? []).map(
@@ -117,6 +124,7 @@ export async function history(store: StoreName, key: Bytes, before: number) {
       revision: Number(json.revision),
       isDelete: json.is_delete ?? false,
       isCompacted: json.is_compacted ?? false,
+      isUncertain: json.is_uncertain ?? false,
     }),
   );
   return { changes, next: Number(found.next ?? 0) };

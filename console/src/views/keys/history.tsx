@@ -27,10 +27,12 @@ export function History({ name, stored }: { name: Bytes; stored: Item | null }) 
   const loaded = useRead(() => withAuthors(name, before), [name, before], {
     version: generation.value + (stored?.revision ?? 0),
   });
-  const label = ({ revision, isDelete, isCompacted }: PastChange, hasTag: boolean) =>
-    t(isDelete && !hasTag ? "deletedAt" : isCompacted ? "compactedAt" : "changeAt", {
-      revision: String(revision),
-    });
+  const label = ({ revision, isDelete, isCompacted, isUncertain }: PastChange, hasTag: boolean) => {
+    const values = { revision: String(revision) };
+    if (isUncertain) return t("directoryDeletedAt", values);
+    if (isDelete && !hasTag) return t("deletedAt", values);
+    return t(isCompacted ? "compactedAt" : "changeAt", values);
+  };
   return (
     <Await loaded={loaded} busy="loadingHistory">
       {({ changes, next }) => {

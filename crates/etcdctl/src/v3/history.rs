@@ -93,6 +93,7 @@ async fn list(session: Session, mut history: History) -> Result<(), Stop> {
             let source = Source::open(&session)?;
             let left_out = history.add(&source, request.clone()).await?;
             let mut remarks: Vec<String> = left_out.remark(&source, v2).into_iter().collect();
+            remarks.extend(history.directory_remark(&request));
             if history.changes.is_empty() {
                 remarks.extend(why_empty(&source, request).await.map(|it| format!("hint: {it}")));
             }
@@ -240,6 +241,17 @@ impl History {
 
     fn time(&self, change: &Change) -> Option<String> {
         (change.unix_ms > 0).then(|| self.clock.show(change.unix_ms))
+    }
+
+    /// Explains why the delete of a v2 directory above the requested key is listed, if one is.
+    fn directory_remark(&self, request: &ChangesRequest) -> Option<String> {
+        let above = self.changes.iter().find(|change| !change.key.starts_with(&request.key))?;
+        Some(format!(
+            "the directory {} was deleted at index {}; the history is too short to tell whether it held {}",
+            cli::escape(&above.key),
+            above.revision,
+            cli::escape(&request.key),
+        ))
     }
 
     /// Says how to read a whole value, if one is truncated.

@@ -26,6 +26,7 @@ pub use member::requests::events::Touched;
 pub use member::shared::archiving::ArchiveStatus;
 pub use member::shared::history::{OverlayHistory, ViewSource};
 pub use member::shared::stats::{self, Stats};
+pub use member::v2_watch::key_changes::V2Change;
 pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};
 pub use member::{ArchiveOptions, ArchivePace, Change, Feed};
 pub use member::{

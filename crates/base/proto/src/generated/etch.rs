@@ -214,6 +214,9 @@ pub struct KeyChange {
     /// Whether the change is older than the last compaction, whose revision is then given instead of its own.
     #[prost(bool, tag = "3")]
     pub is_compacted: bool,
+    /// Whether the delete removed a v2 directory above the key, and the history is too short to tell if the key existed.
+    #[prost(bool, tag = "4")]
+    pub is_uncertain: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecodeRequest {
@@ -653,6 +656,7 @@ pub struct ChangesResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Change {
+    /// In v2, this is a removed directory above the requested key if the history is too short to tell what it held.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: ::prost::bytes::Bytes,
     #[prost(int64, tag = "2")]

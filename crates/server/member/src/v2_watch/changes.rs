@@ -13,16 +13,18 @@ use v2store::{Action, EventHead, event_rows};
 
 use crate::shared::Shared;
 use crate::v2_watch::history::EventRows;
-use crate::v2_watch::removals::Subject;
+use crate::v2_watch::removals::{Removed, Subject};
 
 /// Limit for the events that are searched for one response.
 const SEARCHED_MAX: u64 = 100_000;
 /// Limit for the changes in one response, whose keys may have 32 KB each.
 const LISTED_MAX: usize = CHANGES_MAX / 4;
 
-/// Returns the newest changes that a request asks for, of the keys that `may_read` accepts. The
-/// removal of a directory above the requested key counts as a change of that key, unless the key is
-/// known not to have existed then.
+/// Returns the newest changes that a request asks for, of the keys that `may_read` accepts.
+///
+/// The removal of a directory above the requested key is listed as a delete of that key if the key
+/// existed then. If the history is too short to tell, the removal is listed as what is known for
+/// certain: a delete of the directory.
 ///
 /// # Errors
 /// The database cannot be read, or has a malformed row.
@@ -62,8 +64,8 @@ pub fn list(
         let room = limit - changes.len();
         let mut found = VecDeque::new();
         rows.visit(|index, row| {
-            let key = shown_key(request, EventHead::parse(row)?, removals.contains_key(&index));
-            if let Some(key) = key.filter(|key| may_read(key)) {
+            let removed = removals.get(&index).copied();
+            if let Some(key) = listed_key(request, EventHead::parse(row)?, removed, may_read) {
                 let event = event_rows::decode(index, row)?;
                 found.push_front((index, Bytes::copy_from_slice(key), event));
                 found.truncate(room);
@@ -97,12 +99,13 @@ pub fn list(
     })
 }
 
-/// Returns the key under which an event is listed, if the request asks for it. `removes_subject`
-/// says whether the event has removed requested keys together with a directory above them.
-fn shown_key<'a>(
+/// Returns the key under which an event is listed, or `None` if the event is not listed. `removed`
+/// is set if the event has removed a directory that held, or may have held, requested keys.
+fn listed_key<'a>(
     request: &'a ChangesRequest,
     event: EventHead<'a>,
-    removes_subject: bool,
+    removed: Option<Removed>,
+    may_read: &dyn Fn(&[u8]) -> bool,
 ) -> Option<&'a [u8]> {
     // Only user keys are listed, and a refresh does not count as a change.
     let key = event.path.strip_prefix(KEYS)?;
@@ -112,10 +115,19 @@ fn shown_key<'a>(
 
     let key = key.as_bytes();
     if key == request.key || (request.is_prefix && key.starts_with(&request.key)) {
-        return Some(key);
+        return may_read(key).then_some(key);
     }
 
     // `/app/` also stands for the directory `/app` itself, even if that directory is empty.
     let names_directory = event.removes_directory && request.key.strip_suffix(b"/") == Some(key);
-    (removes_subject || names_directory).then_some(&request.key)
+    let listed: &[u8] = match removed {
+        _ if names_directory => &request.key,
+        Some(Removed::Key | Removed::Directory) => &request.key,
+        Some(Removed::Unknown) => key,
+        None => return None,
+    };
+
+    // The user need not be allowed to read the directory. Its name is a part of the requested key,
+    // so listing it reveals nothing else.
+    may_read(&request.key).then_some(listed)
 }

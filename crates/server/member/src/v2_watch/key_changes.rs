@@ -10,11 +10,23 @@ use crate::shared::Shared;
 use crate::v2_watch::history::EventRows;
 use crate::v2_watch::removals::{Removed, Subject};
 
+/// What an event has done to a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum V2Change {
+    /// The key got a value.
+    Written,
+    /// The key was deleted, has expired, or was replaced by a directory.
+    Removed,
+    /// A directory above the key was removed, and the history is too short to tell whether the key
+    /// existed then.
+    RemovedIfItExisted,
+}
+
 /// The changes of one key among some events.
 #[derive(Clone, Debug, Default)]
 pub struct V2Changes {
-    /// The index of each change and whether it has removed the key, newest first.
-    pub changes: Vec<(u64, bool)>,
+    /// Each change with its index, newest first.
+    pub changes: Vec<(u64, V2Change)>,
     /// The index of the oldest event that was looked at, if the history has older ones.
     pub next: Option<u64>,
 }
@@ -34,20 +46,23 @@ pub fn changes_of(shared: &Shared, path: &str, before: u64) -> Result<V2Changes,
     Ok(V2Changes { changes, next: (start > kept.start).then_some(start) })
 }
 
-/// Returns the index of each change of the key at `path`, and whether that change has removed
-/// the key, newest first. `removals` are those of the directories above the key.
+/// Returns each change of the key at `path` with its index, newest first. `removals` holds the
+/// events that have removed a directory above the key.
 fn changes_in(
     rows: &EventRows,
     path: &str,
     removals: &BTreeMap<u64, Removed>,
-) -> Result<Vec<(u64, bool)>, HistoryError> {
+) -> Result<Vec<(u64, V2Change)>, HistoryError> {
     let mut changes = Vec::new();
     rows.visit(|index, row| {
         let head = EventHead::parse(row)?;
-        if let Some(Removed::Key | Removed::Unknown) = removals.get(&index) {
-            // The key has no event of its own when a directory above it is removed.
-            let is_removed = true;
-            changes.push((index, is_removed));
+
+        // The key has no event of its own when a directory above it is removed.
+        let removed = removals.get(&index);
+        if removed == Some(&Removed::Key) {
+            changes.push((index, V2Change::Removed));
+        } else if removed == Some(&Removed::Unknown) {
+            changes.push((index, V2Change::RemovedIfItExisted));
         } else if head.path == path {
             // A directory can have had the key's name. That concerns the key only if the
             // directory has replaced it, which even a refresh can do.
@@ -55,8 +70,9 @@ fn changes_in(
             let was_key = event.prev_node.is_some_and(|previous| !previous.dir);
             let is_change = if event.node.dir { was_key } else { !head.refresh };
             if is_change {
-                let is_removed = event.node.value.is_none();
-                changes.push((index, is_removed));
+                let has_value = event.node.value.is_some();
+                changes
+                    .push((index, if has_value { V2Change::Written } else { V2Change::Removed }));
             }
         }
         Some(())
@@ -94,6 +110,9 @@ mod tests {
         overlay.extend(ops);
 
         let rows = EventRows::pin(&overlay, MemoryEngine::new().view(), 1..5);
-        assert_eq!(changes_in(&rows, "/1/x", &BTreeMap::new()).unwrap(), [(4, true), (3, false)]);
+        assert_eq!(
+            changes_in(&rows, "/1/x", &BTreeMap::new()).unwrap(),
+            [(4, V2Change::Removed), (3, V2Change::Written)]
+        );
     }
 }

@@ -44,6 +44,7 @@ pub(super) async fn history(
                 revision,
                 is_delete: false,
                 is_compacted: pair.mod_revision < oldest,
+                is_uncertain: false,
             });
             at = revision - 1;
         } else if at == oldest {
@@ -55,6 +56,7 @@ pub(super) async fn history(
                     revision: revision + 1,
                     is_delete: true,
                     is_compacted: false,
+                    is_uncertain: false,
                 });
             }
             absent += at - revision;

@@ -6,6 +6,7 @@ use kubernetes::Stored;
 use mvcc::kv::KvView;
 use proto::etcdserverpb::RangeRequest;
 use proto::etch as pb;
+use runtime::V2Change;
 use types::{EtcdError, Revision};
 
 use super::rights::Rights;
@@ -49,6 +50,7 @@ async fn v3_history(call: &Call, key: &[u8], before: Revision) -> pb::HistoryRes
                 revision: change.revision.max(compacted).0,
                 is_delete: change.is_delete,
                 is_compacted: change.revision < compacted,
+                is_uncertain: false,
             };
             let changes = machine.store().changes_of(key, before, CHANGES_MAX + 1);
             pb::HistoryResponse { changes: changes.into_iter().map(message).collect(), next: 0 }
@@ -62,10 +64,11 @@ async fn v2_history(call: &Call, key: &[u8], before: i64) -> Result<pb::HistoryR
     let (began, mut changes, mut before) = (Instant::now(), Vec::new(), before.cast_unsigned());
     while before > 0 && changes.len() <= CHANGES_MAX && began.elapsed() < V2_BUDGET {
         let found = call.handle().v2_changes(path.clone(), before).await?;
-        changes.extend(found.changes.into_iter().map(|(index, is_delete)| pb::KeyChange {
+        changes.extend(found.changes.into_iter().map(|(index, change)| pb::KeyChange {
             revision: number(index),
-            is_delete,
+            is_delete: change != V2Change::Written,
             is_compacted: false,
+            is_uncertain: change == V2Change::RemovedIfItExisted,
         }));
         before = found.next.unwrap_or(0);
     }

@@ -1,8 +1,8 @@
 //! A v2 key has no event of its own when a directory above it is removed. Its history lists that
-//! removal, unless the key is known not to have existed then.
+//! removal as a delete of the key only if the key is known to have existed then.
 
 use e2e::v3::json::{number, text};
-use e2e::{Cluster, Program, http};
+use e2e::{Cluster, Program, Shell, http};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
@@ -113,7 +113,7 @@ fn a_prefix_lists_a_removed_directory_only_if_that_held_a_match() {
 }
 
 #[test]
-fn a_key_that_is_older_than_the_history_is_listed_as_removed_with_its_directory() {
+fn a_directory_that_is_older_than_the_history_is_not_claimed_to_have_held_a_key() {
     let options = [("unsafe-no-fsync", "true"), ("v2-history-events", "1000")];
     let cluster = Cluster::with_options("v2-directories-old", &[Program::Ours], &options);
     v2(&cluster, "PUT", "/d/k", "value=1");
@@ -124,6 +124,18 @@ fn a_key_that_is_older_than_the_history_is_listed_as_removed_with_its_directory(
     v2(&cluster, "PUT", "/d", "dir=true");
     v2(&cluster, "DELETE", "/d?recursive=true", "");
 
-    assert_eq!(deletes_in_console(&cluster, "/d/k"), [index]);
-    assert_eq!(deletes_in_etcdctl(&cluster, "/d/k", false), [("/d/k".to_owned(), index)]);
+    // The history cannot tell the key that existed from the key that did not.
+    let shell =
+        Shell::new(cluster.directory().join("home"), Program::OurEtcdctl, &cluster.endpoints()[0]);
+    for key in ["/d/k", "/d/never"] {
+        assert_eq!(deletes_in_console(&cluster, key), [index]);
+        let page = cluster.connect(0).ok("etch/history", format!(r#"{{"v2":true,"key":`{key}`}}"#));
+        assert_eq!(page["changes"][0]["is_uncertain"], true, "{page}");
+
+        for is_prefix in [false, true] {
+            assert_eq!(deletes_in_etcdctl(&cluster, key, is_prefix), [("/d".to_owned(), index)]);
+        }
+        let stderr = shell.run(&format!("etcdctl history --v2 {key}")).stderr;
+        assert!(stderr.contains(&format!("too short to tell whether it held {key}")), "{stderr}");
+    }
 }
