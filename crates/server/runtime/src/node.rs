@@ -186,7 +186,14 @@ impl Node {
     async fn finish_owed_snapshot(&self) {
         let owes_snapshot = &self.handle.inner().shared.owes_snapshot;
         let deadline = Instant::now() + self.handle.options().timing.request_timeout();
-        while owes_snapshot.load(Ordering::Relaxed) && Instant::now() < deadline {
+        while owes_snapshot.load(Ordering::Relaxed) {
+            if Instant::now() >= deadline {
+                tracing::warn!(
+                    "stopping without a snapshot of the new cluster version, so Go's etcd may fail \
+                     to open this data directory; run etch on it until it has saved a snapshot"
+                );
+                return;
+            }
             tokio::time::sleep(SNAPSHOT_POLL).await;
         }
     }
