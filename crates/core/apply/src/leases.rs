@@ -20,7 +20,7 @@ use crate::position::lease_key;
 
 /// From this cluster version on, lease checkpoints are stored in the database row of the lease, as
 /// Go etcd does by default.
-const CHECKPOINT_PERSISTED_FROM: ClusterVersion = ClusterVersion { major: 3, minor: 6 };
+pub(crate) const CHECKPOINT_PERSISTED_FROM: ClusterVersion = ClusterVersion { major: 3, minor: 6 };
 
 impl Machine {
     pub(crate) fn grant_entry(

@@ -22,6 +22,7 @@ use types::{Bucket, LeaseId, LogIndex, RevKey, Revision, Term};
 use crate::alarms::Alarms;
 use crate::cluster::{Cluster, DOWNGRADE_KEY, MemberRows, Replay, Stage, check_version};
 use crate::contract::{FatalError, Restored, Settings, SnapshotBase, Source};
+use crate::leases::CHECKPOINT_PERSISTED_FROM;
 use crate::machine::{Machine, Position};
 use crate::position::{
     CONF_STATE, CONSISTENT_INDEX, LOWERED_FROM, STORAGE_VERSION, TERM, TERM_JUMPS, bad_row,
@@ -70,7 +71,7 @@ impl Machine {
             });
         }
 
-        let (kv, leases) = restore_kv(source, &settings, &mut restored)?;
+        let (kv, mut leases) = restore_kv(source, &settings, &mut restored)?;
 
         // Only etch stores the v2 tree in database rows. If Go etcd has run on this database since,
         // those rows are outdated. They are checked before the members are read: up-to-date v2 rows
@@ -79,6 +80,12 @@ impl Machine {
         let stored = v2::restore_stored_tree(source, &settings, consistent, &base, &mut restored)?;
         let trust = Trust { consistent, v2: stored.is_some() };
         let mut cluster = restore_cluster(source, &settings, &base, trust, &mut restored)?;
+
+        // After a downgrade, a lease's row can still hold a checkpoint. Go's etcd 3.5 may have
+        // renewed the lease since then without updating the row.
+        if cluster.version() < Some(CHECKPOINT_PERSISTED_FROM) {
+            leases.drop_checkpoints();
+        }
 
         let lowered_from = read_pinned(source, LOWERED_FROM, consistent)?;
         cluster.lowered_from =

@@ -70,11 +70,15 @@ impl Checkpoints {
         let mut checkpoints = Self { forgotten, ..Self::default() };
         for (id, lease) in table.iter() {
             if lease.has_checkpoint() {
-                // A hidden checkpoint ends with this term, unless this leader writes it again. So
-                // the next checkpoint is due at once.
+                // The members drop the checkpoint when this term ends, unless this leader writes it
+                // again. So the next checkpoint is due at once.
                 checkpoints.recorded(id);
                 checkpoints.schedule_at(0, id, lease.ttl_seconds);
             } else {
+                // This member has dropped the checkpoint, but Go's etcd would still obey it.
+                if lease.has_visible_checkpoint() {
+                    checkpoints.forgotten.insert(id);
+                }
                 checkpoints.granted(0, id, lease.ttl_seconds);
             }
         }

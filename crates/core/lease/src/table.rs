@@ -18,25 +18,14 @@ pub const TTL_MAX_SECONDS: i64 = 9_000_000_000;
 pub struct Lease {
     /// The granted TTL in seconds.
     pub ttl_seconds: i64,
-    /// The remaining TTL in seconds at the last checkpoint, or 0 if the lease has no checkpoint.
+    /// The remaining TTL in seconds at the last checkpoint, or 0 if the lease has no checkpoint from
+    /// which a leader may continue.
     pub remaining_ttl_seconds: i64,
-    /// For how long the checkpoint can be relied on.
-    validity: Validity,
+    /// Whether the checkpoint was written in the previous term; see [`Table::term_began`].
+    is_checkpoint_inherited: bool,
+    /// See [`Lease::has_visible_checkpoint`].
+    is_checkpoint_visible: bool,
     keys: BTreeSet<Bytes>,
-}
-
-/// For how long a checkpoint can be relied on. A leader that does not see a checkpoint renews the
-/// lease without clearing it. So a hidden checkpoint is valid only for the very next leader, which
-/// writes it again if it has seen it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Validity {
-    /// Every release obeys the checkpoint until an entry clears it.
-    #[default]
-    UntilCleared,
-    /// A hidden checkpoint of the current term.
-    ThroughNextTerm,
-    /// A hidden checkpoint of the previous term.
-    ThroughThisTerm,
 }
 
 impl Lease {
@@ -44,10 +33,12 @@ impl Lease {
         self.remaining_ttl_seconds > 0
     }
 
-    /// Whether the lease has a checkpoint that every release sees.
+    /// Whether the last checkpoint has the form that Go's etcd and etch 0.5 obey. Those releases
+    /// keep a checkpoint until an entry clears it, so this stays true after this member has dropped
+    /// the checkpoint's time.
     #[must_use]
     pub fn has_visible_checkpoint(&self) -> bool {
-        self.has_checkpoint() && self.validity == Validity::UntilCleared
+        self.is_checkpoint_visible
     }
 }
 
@@ -71,7 +62,9 @@ impl Table {
 
     /// Restores a stored lease without its keys; [`Table::attach`] adds them.
     pub fn restore(&mut self, id: LeaseId, ttl_seconds: i64, remaining_ttl_seconds: i64) {
-        let lease = Lease { ttl_seconds, remaining_ttl_seconds, ..Lease::default() };
+        let is_checkpoint_visible = remaining_ttl_seconds > 0;
+        let lease =
+            Lease { ttl_seconds, remaining_ttl_seconds, is_checkpoint_visible, ..Lease::default() };
         self.leases.insert(id, lease);
     }
 
@@ -147,27 +140,36 @@ impl Table {
     }
 
     /// Records the remaining TTL of a lease. Returns `false` if there is no such lease, which is
-    /// not an error. A negative time stands for a hidden checkpoint of the opposite time.
+    /// not an error. A log entry hides a checkpoint from Go's etcd by negating its time, so -30
+    /// means that 30 s remain.
     pub fn checkpoint(&mut self, id: LeaseId, remaining_ttl_seconds: i64) -> bool {
         let Some(lease) = self.leases.get_mut(&id) else { return false };
-        let is_hidden = remaining_ttl_seconds < 0;
-        lease.validity = if is_hidden { Validity::ThroughNextTerm } else { Validity::UntilCleared };
         lease.remaining_ttl_seconds = remaining_ttl_seconds.saturating_abs();
+        lease.is_checkpoint_inherited = false;
+        lease.is_checkpoint_visible = remaining_ttl_seconds > 0;
         true
     }
 
-    /// Records that a term has begun, which drops the hidden checkpoints that the previous leader
-    /// has not written again.
+    /// Records that a term has begun, and drops the checkpoints from before the previous term.
+    ///
+    /// The previous leader may not have known such a checkpoint, because it runs another release or
+    /// was restarted. It has then renewed the lease without clearing the checkpoint, and continuing
+    /// from the recorded time would expire a live lease. An etch leader that does know a checkpoint
+    /// writes it again at the start of its term.
     pub fn term_began(&mut self) {
         for lease in self.leases.values_mut() {
-            match lease.validity {
-                Validity::UntilCleared => {}
-                Validity::ThroughNextTerm => lease.validity = Validity::ThroughThisTerm,
-                Validity::ThroughThisTerm => {
-                    lease.validity = Validity::UntilCleared;
-                    lease.remaining_ttl_seconds = 0;
-                }
+            if lease.is_checkpoint_inherited {
+                lease.remaining_ttl_seconds = 0;
             }
+            lease.is_checkpoint_inherited = lease.has_checkpoint();
+        }
+    }
+
+    /// Drops the times of all checkpoints, so that the next leader gives each lease its whole TTL.
+    pub fn drop_checkpoints(&mut self) {
+        for lease in self.leases.values_mut() {
+            lease.remaining_ttl_seconds = 0;
+            lease.is_checkpoint_inherited = false;
         }
     }
 

@@ -61,8 +61,8 @@ fn attaching_a_key_to_a_missing_lease_does_nothing() {
 }
 
 #[test]
-fn a_hidden_checkpoint_reaches_only_the_next_leader() {
-    for (written, seen_by_later_leaders) in [(400, [400, 400, 400]), (-400, [400, 0, 0])] {
+fn a_checkpoint_reaches_only_the_next_leader() {
+    for (written, is_visible) in [(400, true), (-400, false)] {
         let mut table = Table::new();
         table.restore(LeaseId(7), 600, 0);
         table.checkpoint(LeaseId(7), written);
@@ -71,7 +71,11 @@ fn a_hidden_checkpoint_reaches_only_the_next_leader() {
             table.term_began();
             table.get(LeaseId(7)).unwrap().remaining_ttl_seconds
         });
-        assert_eq!(seen, seen_by_later_leaders);
+        assert_eq!(seen, [400, 0, 0]);
+
+        // Go may still obey a visible checkpoint, so a renewal must wait until it is cleared.
+        let mut checkpoints = lease::Checkpoints::new(&table, [].into());
+        assert_eq!(checkpoints.renewed(LeaseId(7)), !is_visible);
     }
 }
 

@@ -108,6 +108,25 @@ fn a_checkpoint_that_was_stored_under_other_settings_is_gone_before_go_returns()
     assert!(left > TTL / 2 + 1, "{left} s are left after a renewal");
 }
 
+#[test]
+fn etch_ignores_a_stored_checkpoint_that_go_3_5_has_left_in_place() {
+    const TTL: i64 = 20;
+    let options = [("experimental-enable-lease-checkpoint", "true")];
+    let mut cluster = start_with("release-stored-lowered", &[Program::Ours], &options);
+    let member = cluster.member_mut(0);
+    let client = member.connect();
+    client.ok("etch/raise-version", r#"{"version":"3.6"}"#);
+    let id = client.grant_with_id(0, TTL).expect("a lease").id;
+    metrics::wait_for(member.client(), r#"op="LeaseCheckpoint""#);
+    client.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.5"}"#);
+
+    swap(member, Program::GoEtcd351);
+    assert_eq!(member.connect().renew(id), TTL);
+    swap(member, Program::Ours);
+    let left = member.connect().time_to_live(id).expect("the time to live").ttl;
+    assert!(left > TTL / 2 + 1, "{left} s are left after a renewal");
+}
+
 fn assert_forwarded(cluster: &Cluster, follower: &Client, leader: usize) {
     let id = follower.grant_with_id(0, LONG_TTL).expect("a lease").id;
     follower.put_with_lease("kept", id).expect("a key");
