@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use cli::{Call, Command, Stop};
+use cli::{Call, Command, Stop, note};
 use etch_client::etcdserverpb::DowngradeRequest;
 use etch_client::etcdserverpb::downgrade_request::DowngradeAction;
 
@@ -13,7 +13,8 @@ use super::show::Done;
 
 /// The server's error does not say which target it expects.
 const INVALID_TARGET: &str = "invalid downgrade target version";
-/// How long the hint for that error waits for `/version`.
+const IN_PROGRESS: &str = "downgrade job in progress";
+/// How long a hint or a warning waits for `/version`.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) const COMMAND: Command = Command::group(
@@ -65,27 +66,54 @@ fn ask(call: &Call, name: &str, action: DowngradeAction, version: String) -> Res
             Err(error) if error.to_string().contains(INVALID_TARGET) => {
                 return Err(failed(error).with_hint(&explain_target(&session, &version).await));
             }
+            Err(error) if error.to_string().contains(IN_PROGRESS) => {
+                let hint =
+                    "it ends a few seconds after every member runs etch or the older release";
+                return Err(failed(error).with_hint(hint));
+            }
             Err(error) => return Err(failed(error)),
         };
 
         let text = format!("Downgrade {name} success, cluster version {}", response.version);
-        session.show(&Done { text, header: response.header, has_fields: false })
+        session.show(&Done { text, header: response.header, has_fields: false })?;
+
+        // Success only means that the downgrade has begun. A Go leader takes seconds to lower the
+        // version, and the older release cannot open a data directory before then.
+        if action == DowngradeAction::Enable
+            && let Some(cluster) = cluster_version(&session).await
+            && minor_of(&cluster) > minor_of(&version)
+        {
+            note(&format!(
+                "warning: the cluster version is still {cluster}; replace a member only when \
+                 `etcdcluster` in its /version is lower"
+            ));
+        }
+        Ok(())
     })
+}
+
+/// Reads the cluster version from `/version`, if an endpoint serves that path.
+async fn cluster_version(session: &Session) -> Option<String> {
+    let versions = async { session.client.v2()?.versions().await };
+    let versions = tokio::time::timeout(VERSION_TIMEOUT, versions).await.ok()?.ok()?;
+    Some(versions.cluster)
+}
+
+/// Returns 6 for `3.6` and `3.6.0`.
+fn minor_of(version: &str) -> Option<u16> {
+    version.strip_prefix("3.")?.split('.').next()?.parse().ok()
 }
 
 /// Says why a target is invalid. The server's version misleads, because a new cluster of etch
 /// reports 3.7 while its cluster version is 3.4.
 async fn explain_target(session: &Session, target: &str) -> String {
     const RULE: &str = "the target must be one release below the cluster version";
-    let versions = async { session.client.v2()?.versions().await };
-    let Ok(Ok(versions)) = tokio::time::timeout(VERSION_TIMEOUT, versions).await else {
+    let Some(cluster) = cluster_version(session).await else {
         return format!("{RULE}, which is `etcdcluster` in /version");
     };
 
-    let minor_of = |version: &str| version.strip_prefix("3.")?.split('.').next()?.parse().ok();
-    let cluster = versions.cluster;
     match minor_of(&cluster).zip(minor_of(target)) {
-        Some::<(u16, u16)>((current, wanted)) if current <= wanted => format!(
+        Some((current, wanted)) if current <= wanted => format!(
             "the cluster version is {cluster}, so etcd {target} needs no downgrade; see `etcdutl \
              check upgrade --to 3.{wanted}`"
         ),

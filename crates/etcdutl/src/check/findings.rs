@@ -124,6 +124,11 @@ impl Findings {
                     "etcd {name} refuses cluster version {cluster}; lower it one release at a time, \
                      beginning with: etcdctl downgrade enable {next}"
                 ));
+                if facts.files.is_some() {
+                    let text = "a member that was stopped during a downgrade must run once more, \
+                                until its /version shows the lower cluster version";
+                    self.effects.push(text.to_owned());
+                }
             }
             Some(cluster) if cluster < release => self.effects.push(format!(
                 "when all members run etcd {name}, the cluster version rises and older releases \

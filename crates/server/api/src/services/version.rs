@@ -18,6 +18,9 @@ use crate::error::{Error, Result};
 /// How long a request waits for the leader to lower the version, and how often it looks.
 const LOWERING_TIMEOUT: Duration = Duration::from_secs(2);
 const LOWERING_POLL: Duration = Duration::from_millis(50);
+/// How long the other members get to learn that the new version rejects v2 writes, and to commit
+/// the v2 writes that they accepted before.
+const LATE_V2_WRITES: Duration = Duration::from_millis(500);
 
 /// Validates, starts or cancels a downgrade. Once it has started, the leader lowers the cluster
 /// version, and ends the downgrade when all members announce that version.
@@ -38,22 +41,34 @@ pub(crate) async fn downgrade(
             return Err(EtcdError::InvalidDowngradeTargetVersion.into());
         }
         let releases = call.handle().peer_releases();
-        if target == ClusterVersion::V3_4
-            && releases.iter().flatten().any(|it| it.go_minor() == Some(current))
-        {
-            let text =
-                "etch: members of etcd 3.5 would exit during a downgrade; move them to etch first";
+        let has_go_member = releases.iter().flatten().any(|it| it.go_minor().is_some());
+        if target == ClusterVersion::V3_4 && has_go_member {
+            let text = "etch: members of Go's etcd would exit during a downgrade to 3.4, or undo \
+                        it; move them to etch first";
             return Err(Error::new(GrpcCode::FailedPrecondition, text));
         }
         if action == DowngradeAction::Enable {
-            let start = DowngradeInfoSetRequest { enabled: true, ver: target.to_string() };
-            call.propose(|entry| entry.downgrade_info_set = Some(start)).await?;
-
-            // The operator may stop this member next, and start the older release on its files.
-            wait_until_lowered(call, Some(target)).await;
+            enable(call, target).await?;
         }
     }
     Ok(DowngradeResponse { header: Some(call.current_header()), version: current.to_string() })
+}
+
+/// Starts a downgrade, and gives the leader a moment to lower the version.
+async fn enable(call: &mut Call, target: ClusterVersion) -> Result<()> {
+    // Go's 3.4 knows nothing of downgrades, so it would leave this one in progress for ever, and
+    // Go's 3.5 refuses to start on such data. All members run etch, which keeps whichever version
+    // is set, so no downgrade needs to be recorded.
+    if target == ClusterVersion::V3_4 {
+        return set(call, target).await;
+    }
+
+    let start = DowngradeInfoSetRequest { enabled: true, ver: target.to_string() };
+    call.propose(|entry| entry.downgrade_info_set = Some(start)).await?;
+
+    // The operator may stop this member next, and start the older release on its files.
+    wait_until_lowered(call, Some(target)).await;
+    Ok(())
 }
 
 /// Ends a downgrade, and returns the resulting cluster version. Members of etch announce the lower
@@ -77,7 +92,8 @@ async fn cancel(call: &mut Call, running: Option<ClusterVersion>) -> Result<Clus
     let explain =
         |it: Error| Error::new(it.code, format!("{it}. The downgrade has ended at {current}"));
     check_raise(call.handle(), former).await.map_err(explain)?;
-    set(call, former).await.map(|()| former)
+    raise_from(call, current, former).await.map_err(explain)?;
+    Ok(former)
 }
 
 /// Waits until the leader has lowered the version to `target`, or for [`LOWERING_TIMEOUT`].
@@ -109,7 +125,7 @@ pub(crate) async fn raise(
     if previous < target {
         check_raise(call.handle(), target).await?;
         if !request.dry_run {
-            set(call, target).await?;
+            raise_from(call, previous, target).await?;
         }
     }
     let (name, mut consequences) = (format!("{}.{}", target.major, target.minor), Vec::new());
@@ -127,11 +143,41 @@ pub(crate) async fn raise(
     })
 }
 
-async fn check_raise(handle: &Handle, target: ClusterVersion) -> Result<()> {
+/// Raises the version, after [`check_raise`] has passed.
+///
+/// A v2 write that began before the new version was applied may create a key after that check. At
+/// a version without v2, nobody could delete the key, and Go's etcd would refuse the data. So the
+/// check is repeated once such writes have arrived, and the raise is undone if it fails.
+async fn raise_from(
+    call: &mut Call,
+    previous: ClusterVersion,
+    target: ClusterVersion,
+) -> Result<()> {
+    set(call, target).await?;
+    if target.has_v2() || !previous.has_v2() {
+        return Ok(());
+    }
+
+    tokio::time::sleep(LATE_V2_WRITES).await;
+    call.handle().linearize().await?;
+    if let Err(error) = check_v2_data(call.handle(), target).await {
+        set(call, previous).await?;
+        return Err(error);
+    }
+    Ok(())
+}
+
+async fn check_v2_data(handle: &Handle, target: ClusterVersion) -> Result<()> {
     if !target.has_v2() && handle.with_machine(|it| apply::has_v2_data(it.v2())).await {
         let reason = "v2 keys, users or roles exist; copy the keys with `etcdutl v2-to-v3`, then delete all of them";
         return Err(refusal(target, reason));
     }
+    Ok(())
+}
+
+async fn check_raise(handle: &Handle, target: ClusterVersion) -> Result<()> {
+    check_v2_data(handle, target).await?;
+
     let connected = handle.transport().connected_peers();
     for member in handle.membership().members.values().filter(|it| it.id != handle.local()) {
         // A member that is down may be about to start with another release.

@@ -79,6 +79,30 @@ fn alarm_and_auth_reads_bypass_the_log_and_downgrade_lowers_the_version() {
     wait_for(cluster.member(0), "/version", r#""etcdcluster":"3.4.0""#);
     assert_eq!(
         http::get(cluster.member(0).peer(), "/downgrade/enabled").expect("a reply").body,
-        "true"
+        "false"
     );
+}
+
+#[test]
+fn upgrade_leaves_no_v2_key_behind_that_was_written_meanwhile() {
+    let cluster = Cluster::with_options("raise-race", &[Program::Ours; 3], &[]);
+    let (client, address) = (cluster.connect(0), cluster.member(1).client());
+    let v2 = |method, form| http::form(address, method, "/v2/keys/lock", form).expect("a response");
+
+    // A client takes and releases a lock, until the new version rejects one of its writes.
+    let raise = || client.call("etch/raise-version", r#"{"version":"3.6"}"#)["version"].is_string();
+    let is_raised = std::thread::scope(|scope| {
+        let locking = scope
+            .spawn(|| while v2("PUT", "value=1").status < 400 && v2("DELETE", "").status < 400 {});
+        eventually("a raise", TIMEOUT, || {
+            let is_raised = raise();
+            (is_raised || locking.is_finished()).then_some(is_raised)
+        })
+    });
+
+    // Either the lock is gone, or it can still be released.
+    let member = cluster.member(1);
+    wait_for(member, "/version", if is_raised { r#""3.6.0""# } else { r#""3.4.0""# });
+    let (method, status) = if is_raised { ("GET", 404) } else { ("DELETE", 200) };
+    assert_eq!(v2(method, "").status, status);
 }

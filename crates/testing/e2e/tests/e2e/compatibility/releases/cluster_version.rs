@@ -52,3 +52,17 @@ fn go_opens_a_directory_right_after_a_downgrade() {
     swap(member, Program::GoEtcd36);
     member.connect().put("k", "v");
 }
+
+#[test]
+fn a_cluster_that_was_lowered_to_3_4_can_be_upgraded_by_go_again() {
+    let mut cluster = start_with("release-lowest", &[Program::Ours], &[]);
+    let member = cluster.member_mut(0);
+    let client = member.connect();
+    client.ok("etch/raise-version", r#"{"version":"3.5"}"#);
+    client.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.4"}"#);
+
+    for go in [Program::GoEtcd34, Program::GoEtcd351] {
+        swap(member, go);
+        member.connect().put("k", "v");
+    }
+}
