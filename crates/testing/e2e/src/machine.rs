@@ -1,7 +1,7 @@
 //! Machines with a loopback interface of their own, as network namespaces. Needs root.
 //!
 //! The test itself runs in one more namespace, the *network*, which routes between the machines.
-//! Every address of [`SUBNET`] that is not a machine's belongs to that namespace, so the machines
+//! Every address of `SUBNET` that is not a machine's belongs to that namespace, so the machines
 //! reach the test's mocks and proxies.
 //!
 //! Owns:       the network, which all tests of the process share, and the list of machines.
