@@ -18,8 +18,9 @@ use crate::kv::{V3Result, within_quota};
 use crate::machine::Machine;
 use crate::position::lease_key;
 
-/// From this cluster version on, lease checkpoints are stored in the database row of the lease, as
-/// Go etcd does by default.
+/// From this cluster version on, a lease's checkpoint (its logged remaining TTL) is stored in the
+/// database row of the lease, as Go etcd does by default. A checkpoint that is hidden from Go is
+/// never stored; see [`Machine::checkpoint_entry`].
 pub(crate) const CHECKPOINT_PERSISTED_FROM: ClusterVersion = ClusterVersion { major: 3, minor: 6 };
 
 impl Machine {
@@ -59,13 +60,18 @@ impl Machine {
         Ok(Response::LeaseRevoke)
     }
 
-    /// Records the remaining TTL of leases. Unknown leases are skipped, because they were revoked
-    /// while the entry was being committed. A remaining TTL of 0 deletes the stored checkpoint of a
-    /// lease at any cluster version. Otherwise a member could find the old checkpoint after a
-    /// restart and expire the lease too early.
+    /// Applies an entry with *checkpoints*: the remaining TTLs of leases, from which the next
+    /// leader continues instead of restarting the full TTLs. Unknown leases are skipped, because
+    /// they were revoked while the entry was being committed.
     ///
-    /// A negative remaining TTL is a checkpoint that Go's etcd must not see. It is never stored,
-    /// because Go could open the database, renew the lease, and leave the row as it is.
+    /// A remaining TTL of 0 deletes the stored checkpoint of a lease at any cluster version.
+    /// Otherwise a member could find the old checkpoint after a restart and expire the lease too
+    /// early.
+    ///
+    /// A negative remaining TTL is a checkpoint that is *hidden from Go*: -9 means that 9 seconds
+    /// remain, but Go's etcd ignores negative values. A checkpoint that is hidden from Go is never
+    /// stored, because Go could open the database, renew the lease, and leave the outdated
+    /// checkpoint in the row.
     pub(crate) fn checkpoint_entry(
         &mut self,
         request: &LeaseCheckpointRequest,
@@ -79,7 +85,10 @@ impl Machine {
             let mut leases = self.leases.write();
             let Some(lease) = leases.get(id) else { continue };
 
-            // The row gets a visible checkpoint, and must lose it when a hidden one replaces it.
+            // `stored` is the remaining TTL to write to the lease's row, or `None` to leave the row
+            // alone. A negative value (hidden from Go) is not stored. But if it replaces a
+            // checkpoint that Go can see, the row may still hold the older checkpoint, so the row
+            // is reset to 0.
             let stored = match checkpoint.remaining_ttl {
                 0 => Some(0),
                 visible @ 1.. => is_persisted.then_some(visible),

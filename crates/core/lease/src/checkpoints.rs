@@ -5,10 +5,11 @@
 //! would still continue from the recorded time, and expire the lease early. So the renewal is
 //! confirmed only after another entry has *cleared* the checkpoint.
 //!
-//! By default, the database does not store checkpoints. A member that has loaded its
-//! leases from a database may therefore lack checkpoints that other members still have. Such a
-//! checkpoint is *forgotten*. The member cannot tell which leases have one, so as the leader it
-//! clears the checkpoints of all the leases that it has loaded.
+//! By default, the database does not store checkpoints. A member that has loaded its leases from a
+//! database may therefore lack checkpoints that other members still have in memory. A checkpoint
+//! that this member lacks is called *forgotten*. The member cannot tell which leases have a
+//! forgotten checkpoint, so as the leader it clears the checkpoints of all the leases that it has
+//! loaded.
 //!
 //! Invariants: once a lease was renewed in this term, it gets no further checkpoint in this term.
 //!             So a lease needs at most one clearing entry per term, however late its renewals are.
@@ -21,17 +22,21 @@ use types::LeaseId;
 use crate::deadlines::Deadlines;
 use crate::table::Table;
 
-/// The remaining seconds with which a log entry clears a checkpoint.
+/// A log entry clears (deletes) the checkpoint of a lease by giving this as its remaining seconds.
 const CLEARED_SECONDS: i64 = 0;
 /// Maximum number of leases in one log entry.
 const BATCH_LEASES: usize = 1_024;
-/// Shortest interval between batches that no renewal waits for, in milliseconds.
+/// Shortest interval between two log entries with checkpoints, in milliseconds. It does not apply
+/// if a client's renewal is waiting for the entry.
 const BATCH_INTERVAL_MS: u64 = 200;
-/// The clearing entries that renewals wait for form a *burst* if each follows the commit of the
-/// previous one within this many milliseconds.
+/// The renewal of a lease that has a checkpoint must wait for a log entry that clears the
+/// checkpoint. A client that renews many leases one at a time causes a series of these entries.
+/// The series counts as a *burst* while each entry follows the commit of the previous entry within
+/// this many milliseconds.
 const BURST_GAP_MS: u64 = 1_000;
-/// Once a burst has this many entries, each entry also clears checkpoints that no renewal waits
-/// for yet. Those checkpoints are written again when they are next due.
+/// Once a burst (see [`BURST_GAP_MS`]) has this many entries, each entry also clears the
+/// checkpoints of leases that were not renewed yet, so that their renewals need not wait. If those
+/// leases are not renewed after all, they get new checkpoints at their next scheduled time.
 const BURST_ENTRIES_MIN: u32 = 8;
 /// The first checkpoint is due after the TTL divided by this. Clients renew after a third of the
 /// TTL, so a lease with a healthy client normally gets no checkpoint.
@@ -43,16 +48,20 @@ const INTERVAL_MIN_SECONDS: i64 = 5;
 /// The longest time until a lease's next checkpoint. etcd uses this interval whatever the TTL is.
 const INTERVAL_MAX_SECONDS: i64 = 300;
 
-/// The checkpoints of one term of leadership. Times are those of its [`crate::LeaseClock`].
+/// Decides, during one term of leadership, which leases get a *checkpoint* and when. A checkpoint
+/// is a lease's remaining TTL, written to the log so that the next leader does not restart the
+/// full TTL. All times are those of the term's [`crate::LeaseClock`].
 #[derive(Clone, Debug, Default)]
 pub struct Checkpoints {
     /// The leases that were not renewed in this term, with the time of their next checkpoint.
     due_ms: BTreeMap<LeaseId, u64>,
-    /// The same leases by that time, with their TTLs in seconds.
+    /// The leases of `due_ms`, ordered by the time of their next checkpoint. The value is the
+    /// lease's TTL in seconds.
     agenda: BTreeMap<(u64, LeaseId), i64>,
     /// The leases that have a checkpoint in the log, or in a batch that is not committed yet.
     recorded: BTreeSet<LeaseId>,
-    /// The leases that may have a checkpoint on other members only.
+    /// The leases that this member has loaded from a database, which by default stores no
+    /// checkpoints. Other members may still have a checkpoint of these leases in memory.
     forgotten: BTreeSet<LeaseId>,
     /// The leases whose renewal waits until their checkpoint is cleared.
     awaited: BTreeSet<LeaseId>,
@@ -63,8 +72,9 @@ pub struct Checkpoints {
 }
 
 impl Checkpoints {
-    /// Starts a term at time 0. The `forgotten` leases were read from a database, which may lack
-    /// their checkpoints.
+    /// Schedules the checkpoints for a new term, whose clock starts at 0. `forgotten` lists the
+    /// leases that this member has loaded from a database. Other members may have checkpoints of
+    /// these leases that the database lacked.
     #[must_use]
     pub fn new(table: &Table, forgotten: BTreeSet<LeaseId>) -> Self {
         let mut checkpoints = Self { forgotten, ..Self::default() };
@@ -118,27 +128,33 @@ impl Checkpoints {
         !must_clear
     }
 
-    /// Returns the next log entry: leases with their remaining seconds, where 0 clears a checkpoint.
-    /// Without `deadlines`, all checkpoints are cleared. The previous batch must be committed or
-    /// rejected.
+    /// Returns the contents of the next log entry (a *batch*): leases with their remaining seconds,
+    /// where 0 clears a checkpoint. The result is empty if there is nothing to write.
+    ///
+    /// The caller passes `None` for `deadlines` if no new checkpoints may be written. The batches
+    /// then only clear the existing checkpoints. The caller must not ask for a batch until the
+    /// previous batch is committed or rejected.
     pub fn next_batch(
         &mut self,
         now_ms: u64,
         deadlines: Option<&Deadlines>,
     ) -> Vec<(LeaseId, i64)> {
-        // Clients are waiting for this entry, so the interval between batches does not apply.
+        // Renewals are waiting for an entry that clears their checkpoints, so the entry is returned
+        // at once, without regard to `BATCH_INTERVAL_MS`.
         if !self.awaited.is_empty() {
-            // A client that renews 1,000 leases one at a time would wait for 1,000 log syncs. Such
-            // a client shows as a burst of clearing entries, so those entries are counted.
+            // A client that renews 1,000 leases one at a time would wait for 1,000 log syncs. To
+            // detect this pattern, count the clearing entries that follow each other closely (a
+            // *burst*).
             if now_ms >= self.burst_until_ms {
                 self.burst_entries = 0;
             }
             self.burst_entries = self.burst_entries.saturating_add(1);
             let is_burst = self.burst_entries >= BURST_ENTRIES_MIN;
 
-            // The remaining room in the entry is used for forgotten checkpoints, which must be
-            // cleared anyway. During a burst, the entry also clears the recorded checkpoints of
-            // other leases, so that the client's next renewals need not wait.
+            // The remaining room in the entry is used for the leases that may have a checkpoint on
+            // other members only (`forgotten`), which must be cleared anyway. During a burst, the
+            // entry also clears the known checkpoints of other leases (`recorded`), so that the
+            // client's next renewals need not wait.
             let recorded_max = if is_burst { usize::MAX } else { 0 };
             let recorded = self.recorded.iter().take(recorded_max);
             let others =
@@ -151,8 +167,9 @@ impl Checkpoints {
         }
         self.next_batch_ms = now_ms + BATCH_INTERVAL_MS;
 
-        // Other members may have checkpoints that this leader does not know. Until those are
-        // cleared, the first renewal of each such lease has to wait for the log.
+        // Other members may have checkpoints that this leader does not know. The first renewal of
+        // each affected lease would have to wait for a clearing entry, so these checkpoints are
+        // cleared in advance.
         if !self.forgotten.is_empty() {
             return clearing(self.forgotten.iter());
         }
@@ -168,14 +185,16 @@ impl Checkpoints {
     pub fn committed(&mut self, now_ms: u64, batch: &[(LeaseId, i64)]) {
         for (id, _) in batch.iter().filter(|(_, remaining)| *remaining == CLEARED_SECONDS) {
             if self.awaited.contains(id) {
-                // Only entries that a renewal has waited for extend a burst.
+                // A renewal was waiting for this entry. If another renewal soon needs a clearing
+                // entry too, both entries count as one series (a burst) in `next_batch`.
                 self.burst_until_ms = now_ms + BURST_GAP_MS;
             }
             self.cleared(*id);
         }
     }
 
-    /// Returns the checkpoints that are due, and schedules the next checkpoint of each such lease.
+    /// Returns the leases that are due for a checkpoint, with their remaining seconds, and
+    /// schedules the following checkpoint of each of them.
     fn take_due(&mut self, now_ms: u64, deadlines: &Deadlines) -> Vec<(LeaseId, i64)> {
         let due = self.agenda.iter().take_while(|((due_ms, _), _)| *due_ms <= now_ms);
         let due: Vec<_> = due.take(BATCH_LEASES).map(|((_, id), ttl)| (*id, *ttl)).collect();
@@ -197,7 +216,8 @@ impl Checkpoints {
         batch
     }
 
-    /// Schedules the next checkpoint of a lease after its TTL divided by `divisor`, within limits.
+    /// Schedules the next checkpoint of a lease for `ttl_seconds / divisor` seconds from now, but
+    /// no sooner than [`INTERVAL_MIN_SECONDS`] and no later than [`INTERVAL_MAX_SECONDS`].
     fn schedule(&mut self, now_ms: u64, id: LeaseId, ttl_seconds: i64, divisor: i64) {
         let seconds = (ttl_seconds / divisor).clamp(INTERVAL_MIN_SECONDS, INTERVAL_MAX_SECONDS);
         self.schedule_at(now_ms + seconds.unsigned_abs() * 1_000, id, ttl_seconds);

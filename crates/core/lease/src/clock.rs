@@ -1,14 +1,18 @@
-//! The time that counts against leases.
+//! The clock by which the leader counts down the TTLs of leases.
 //!
 //! Source:     docs/decisions/0010-lease-expiry.md.
 
 /// A leader that has leases must advance its [`LeaseClock`] at least this often, in milliseconds.
 pub const READ_INTERVAL_MS: u64 = 250;
-/// A longer gap between two readings means that the process did not run.
+/// The longest gap between two calls of [`LeaseClock::advance`] that is added to the clock, in
+/// milliseconds. A longer gap means that the process did not run, for example because it was
+/// suspended.
 const GAP_MAX_MS: u64 = 2 * READ_INTERVAL_MS;
 
-/// The milliseconds since the start of a term, without the leader's stalls. It never runs faster
-/// than real time, so it can delay an expiry but never cause an early one.
+/// The clock by which leases expire. It shows the milliseconds since the start of a term, minus the
+/// periods in which the leader was stalled, because clients may have been unable to renew during
+/// those periods. The clock never runs faster than real time, so it can delay an expiry but never
+/// make a lease expire early.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaseClock {
     real_ms: u64,
@@ -22,7 +26,9 @@ impl LeaseClock {
         Self { real_ms, now_ms: 0 }
     }
 
-    /// Adds the time since the last call, unless the leader was stalled or did not run.
+    /// Adds the time since the last call, given the current monotonic time `real_ms`. Adds nothing
+    /// if the gap is so long that the process cannot have been running, or if `was_stalled` is
+    /// set, which means that log entries were waiting but none was being applied.
     pub fn advance(&mut self, real_ms: u64, was_stalled: bool) {
         let gap_ms = real_ms.saturating_sub(self.real_ms);
         self.real_ms += gap_ms;

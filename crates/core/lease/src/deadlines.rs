@@ -19,10 +19,11 @@ use types::LeaseId;
 
 use crate::table::{Lease, Table};
 
-/// If a lease still exists this long after it was returned as expired, it is returned again. In
-/// milliseconds.
+/// The milliseconds after which the revocation of an expired lease is retried: if the lease still
+/// exists this long after [`Deadlines::due`] has returned it, `due` returns it again.
 pub const RETRY_MS: u64 = 3_000;
-/// A new leader with at least this many leases spreads their deadlines over time.
+/// A new leader restarts the TTLs of leases at the same moment, so many leases could expire
+/// together. If there are at least this many leases, the leader spreads their deadlines over time.
 const SPREAD_FROM_LEASES: usize = 1_000;
 /// Number of leases that expire per second after a new leader has spread the deadlines. This is
 /// etcd's rate: three quarters of the 1,000 revocations per second that etcd allows.
@@ -35,8 +36,8 @@ pub enum Renewal {
     Renewed(i64),
     /// There is no such lease.
     NotFound,
-    /// The response depends on a log entry, such as the revocation of an expired lease. The attempt
-    /// must be repeated.
+    /// The result is not known until a pending log entry takes effect, such as the revocation of
+    /// an expired lease. The caller must try the renewal again later.
     Undecided,
 }
 
@@ -45,8 +46,8 @@ pub enum Renewal {
 pub struct Deadlines {
     grace_ms: u64,
     leases: BTreeMap<LeaseId, Deadline>,
-    /// The leases by the time at which to check each of them: its deadline, or a later time if the
-    /// lease has already been returned as expired.
+    /// The leases, ordered by the time at which [`Deadlines::due`] returns them next. That time is
+    /// the lease's deadline, or the time of the retry if `due` has already returned the lease.
     agenda: BTreeSet<(u64, LeaseId)>,
 }
 
@@ -54,7 +55,8 @@ pub struct Deadlines {
 struct Deadline {
     ttl_seconds: i64,
     expires_ms: u64,
-    /// The time under which the lease is in the agenda.
+    /// When [`Deadlines::due`] returns the lease next. This is the lease's key in
+    /// `Deadlines::agenda`.
     look_ms: u64,
 }
 
@@ -65,14 +67,15 @@ impl Deadline {
 }
 
 impl Deadlines {
-    /// Starts a term at time 0, after its first entry has been applied.
+    /// Computes the deadlines for a new term, whose clock starts at 0. The leader calls this after
+    /// it has applied the first entry of the term.
     ///
     /// The previous leader may go on confirming renewals for `grace_ms`, so a lease gets `grace_ms`
     /// on top of its TTL. If there are many leases, their deadlines are also spread over time.
     ///
-    /// A lease with a checkpoint has had no confirmed renewal since that checkpoint, so it gets
-    /// only the recorded time. It still gets at least `grace_ms`, so that its holder can find this
-    /// leader.
+    /// A lease may have a *checkpoint*: a remaining TTL that an earlier leader has written to the
+    /// log. No renewal of the lease was confirmed since then, so the lease gets only that remaining
+    /// TTL. It still gets at least `grace_ms`, so that its client has time to find this leader.
     #[must_use]
     pub fn new(table: &Table, grace_ms: u64) -> Self {
         let delays = spread(table);
@@ -114,9 +117,10 @@ impl Deadlines {
             return Renewal::Undecided;
         }
 
-        // During the grace, the previous leader may still confirm a renewal and promise a full TTL.
-        // With a grace of 2 s and a TTL of 10 s, such a promise can last until 12 s. So a renewal
-        // here at 1 s must not move the deadline from 12 s back to 11 s.
+        // For the first `grace_ms` of this term, the previous leader may still confirm a renewal
+        // and promise a full TTL. With a grace of 2 s and a TTL of 10 s, the promise can last until
+        // 12 s, which is the lease's initial deadline. So a renewal on this leader at 1 s must not
+        // move the deadline from 12 s back to 11 s.
         let earliest_ms = expires_ms.min(after(self.grace_ms, ttl_seconds));
         self.put(id, Deadline::new(ttl_seconds, after(now_ms, ttl_seconds).max(earliest_ms)));
         Renewal::Renewed(ttl_seconds)
@@ -214,14 +218,16 @@ fn spread(table: &Table) -> BTreeMap<LeaseId, u64> {
         return delays;
     }
 
-    // Leases with a checkpoint are left out, because their recorded time already includes any delay
-    // from an earlier term.
+    // A lease with a checkpoint continues from the remaining TTL that an earlier leader has logged.
+    // That TTL already includes any delay from the earlier term, so the lease is not delayed again.
     let restarted = table.iter().filter(|(_, lease)| !lease.has_checkpoint());
     let mut leases: Vec<(u64, LeaseId)> =
         restarted.map(|(id, lease)| (after(0, lease.ttl_seconds), id)).collect();
     leases.sort_unstable();
 
-    // Leases that expire close together form a window, which starts out one second long.
+    // Leases that expire close together are grouped into a time window, which starts at the expiry
+    // of its first lease and is initially one second long. The first `SPREAD_PER_SECOND` leases of
+    // a window keep their deadlines, and the remaining leases are delayed.
     let mut window_from_ms = leases.first().map_or(0, |(left_ms, _)| *left_ms);
     let mut window_to_ms = window_from_ms.saturating_add(1_000);
     let mut in_window = 0_u64;
@@ -238,7 +244,8 @@ fn spread(table: &Table) -> BTreeMap<LeaseId, u64> {
             continue;
         }
 
-        // The later a lease expires within its window, the less additional delay it needs.
+        // At the target rate, this lease should expire `full_ms` after the start of the window. Its
+        // TTL already puts it some way into the window, so only the difference is added as a delay.
         let full_ms = in_window.saturating_mul(1_000) / SPREAD_PER_SECOND;
         let delay_ms = full_ms.saturating_sub(left_ms - window_from_ms);
         window_to_ms = window_from_ms.saturating_add(delay_ms);

@@ -13,21 +13,27 @@ use types::{LeaseId, Revision};
 
 use crate::deadlines::Renewal;
 
-/// Maximum number of renewals in a [`RenewalQueue`]. Further ones stay unread in the connection.
+/// Maximum number of renewals in a [`RenewalQueue`]. While the queue is full, the server reads no
+/// further renewals from the client's stream.
 pub const RENEWALS_MAX: usize = 1_024;
-/// How long an undecided renewal holds back later responses, in milliseconds. A client gives up on
-/// a lease whose renewals get no response, so one stuck renewal must not delay the responses for
-/// other leases for long. After this time, those responses are sent out of order.
+/// How long a renewal that has no result yet may delay the responses to later renewals, in
+/// milliseconds. A client gives up on a lease whose renewals get no response, so one stuck renewal
+/// must not delay the responses for other leases for long. After this time, the later responses are
+/// sent out of order.
 const ORDER_TIMEOUT_MS: u64 = 1_000;
-/// The shortest backoff between attempts, which keeps a new renewal from retrying in a busy loop.
+/// The shortest wait before a renewal without a result is passed to the leader again. Without this
+/// minimum, a renewal that has just arrived would be retried in a busy loop.
 const BACKOFF_MIN_MS: u64 = 1;
-/// The longest backoff between attempts, which bounds the delay that it adds to a response.
+/// The longest wait before a renewal without a result is passed to the leader again. It limits how
+/// much the backoff can delay the response.
 const BACKOFF_MAX_MS: u64 = 50;
 
-/// Returns the milliseconds until the next attempt for a renewal that has waited this long.
+/// Returns how many milliseconds to wait before retrying a renewal that arrived `waited_ms` ago and
+/// has no result yet.
 #[must_use]
 pub fn retry_backoff_ms(waited_ms: u64) -> u64 {
-    // The backoff grows with the wait, so short waits end promptly and long waits cost little.
+    // The backoff grows with the time already waited. A result that comes soon is thus noticed
+    // soon, and a renewal that is stuck causes few retries.
     let half_of_wait_ms = waited_ms / 2;
     half_of_wait_ms.clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS)
 }
@@ -39,10 +45,12 @@ pub struct RenewalQueue(VecDeque<Queued>);
 #[derive(Debug)]
 struct Queued {
     id: LeaseId,
-    /// The number of responses that the client expects.
+    /// The number of responses that the client expects for this queue entry. It exceeds 1 if
+    /// several renewals of the lease were merged by [`RenewalQueue::merge_repetitions`].
     count: u64,
     arrived_ms: u64,
-    /// The TTL and the revision of the response.
+    /// The TTL in seconds and the header revision to respond with; `None` until the leader has
+    /// given a result.
     response: Option<(i64, Revision)>,
 }
 
@@ -68,15 +76,16 @@ impl RenewalQueue {
         self.0.push_back(Queued { id, count: 1, arrived_ms: now_ms, response: None });
     }
 
-    /// Returns the leases for the next attempt.
+    /// Returns the leases of all renewals that have no result yet, in order of arrival. The caller
+    /// passes them to the leader, and gives the results to [`RenewalQueue::record`].
     #[must_use]
     pub fn undecided(&self) -> Vec<LeaseId> {
         self.0.iter().filter(|queued| queued.response.is_none()).map(|queued| queued.id).collect()
     }
 
-    /// Records the results of an attempt, which are in the order of [`RenewalQueue::undecided`].
-    /// Renewals beyond the end of `results` stay undecided. `revision` is the store's revision from
-    /// before the attempt, for the response headers.
+    /// Records the leader's results, which are in the order of [`RenewalQueue::undecided`].
+    /// Renewals beyond the end of `results` stay undecided. `revision` goes into the response
+    /// headers; it is the store's revision from before the renewals were passed to the leader.
     pub fn record(&mut self, results: &[Renewal], revision: Revision) {
         let undecided = self.0.iter_mut().filter(|queued| queued.response.is_none());
         for (queued, result) in undecided.zip(results) {
@@ -88,8 +97,8 @@ impl RenewalQueue {
             };
         }
 
-        // Clients repeat an overdue renewal. If the repetitions filled the queue, the renewals of
-        // all other leases would stay unread in the connection.
+        // A client that gets no response to a renewal sends the renewal again. If these repetitions
+        // filled the queue, the renewals of all other leases would stay unread in the connection.
         if !self.has_room() && results.contains(&Renewal::Undecided) {
             self.merge_repetitions();
         }
@@ -112,11 +121,11 @@ impl RenewalQueue {
         });
     }
 
-    /// Removes the next response: a lease, its TTL in seconds (0 if it does not exist), and the
-    /// revision for the header.
+    /// Removes and returns the next response that is ready to be sent: a lease, its TTL in seconds
+    /// (0 if the lease does not exist), and the revision for the header.
     pub fn pop(&mut self, now_ms: u64) -> Option<(LeaseId, i64, Revision)> {
-        // Responses keep their order, so an undecided renewal holds back all later responses until
-        // it is overdue.
+        // Responses keep the order of the requests, so a renewal without a result blocks all later
+        // responses. Once it has waited for `ORDER_TIMEOUT_MS` (is overdue), it is skipped.
         let position = self.0.iter().position(|queued| !queued.is_overdue(now_ms))?;
         let Queued { id, response, ref mut count, .. } = self.0[position];
         let (ttl_seconds, revision) = response?;
@@ -128,10 +137,12 @@ impl RenewalQueue {
         Some((id, ttl_seconds, revision))
     }
 
-    /// Returns the milliseconds until the next attempt, or `None` if nothing is undecided.
+    /// Returns how many milliseconds to wait before the renewals without a result are passed to the
+    /// leader again, or `None` if all renewals have a result.
     #[must_use]
     pub fn backoff_ms(&self, now_ms: u64) -> Option<u64> {
-        // All undecided renewals share an attempt, and the newest has the shortest backoff.
+        // All renewals without a result are retried together, so the shortest backoff applies,
+        // which is the backoff of the newest renewal.
         let newest = self.0.iter().rfind(|queued| queued.response.is_none())?;
         Some(retry_backoff_ms(now_ms.saturating_sub(newest.arrived_ms)))
     }

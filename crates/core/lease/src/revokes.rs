@@ -14,14 +14,15 @@ use types::LeaseId;
 
 use crate::deadlines::Deadlines;
 
-/// Shortest interval between two regular checks of the deadlines, in milliseconds.
-/// [`Revokes::next`] checks sooner if the last check has left expired leases behind.
+/// Shortest interval between two regular calls of [`Revokes::check`], in milliseconds.
+/// [`Revokes::next`] checks sooner if the last check had no room to queue all expired leases.
 pub const CHECK_INTERVAL_MS: u64 = 500;
 /// Size of the queue of expired leases. Further leases stay in [`Deadlines`] until a later check
 /// finds room for them.
 const QUEUED_MAX: usize = 500;
-/// Maximum number of revokes that are proposed but not yet applied. They share log syncs, and a
-/// client's write waits for at most this many revokes.
+/// Maximum number of revokes that are proposed but not yet applied. Proposing many at once lets one
+/// sync of the log cover several revokes. The limit ensures that a client's write waits behind at
+/// most this many revokes.
 pub const IN_FLIGHT_MAX: usize = 256;
 
 /// The expired leases that the leader has to revoke, and the revokes in progress.
@@ -29,7 +30,8 @@ pub const IN_FLIGHT_MAX: usize = 256;
 pub struct Revokes {
     queued: VecDeque<LeaseId>,
     in_flight: BTreeSet<LeaseId>,
-    /// Whether the last check may have left expired leases behind for lack of room.
+    /// Whether the last [`Revokes::check`] used all room in the queue, so that [`Deadlines`] may
+    /// have further expired leases.
     has_more: bool,
 }
 
@@ -48,13 +50,15 @@ impl Revokes {
         let due = deadlines.due(now_ms, room);
         self.has_more = due.len() == room;
 
-        // `due` repeats a lease after a while, even if its revoke is still queued or in progress.
+        // `Deadlines::due` returns a lease again after `RETRY_MS`, even if its revoke is still
+        // queued or in progress. The lease must not be queued a second time.
         let is_new = |id: &LeaseId| !waiting.contains(id) && !self.in_flight.contains(id);
         self.queued.extend(due.into_iter().filter(is_new));
     }
 
-    /// Returns the next lease to revoke, unless too many revokes are in progress. Leases that are
-    /// no longer expired are skipped: they may have been revoked and granted again.
+    /// Returns the next lease to revoke, unless too many revokes are in progress. A queued lease is
+    /// skipped if it is no longer expired: while it was queued, a client may have revoked it and
+    /// been granted a new lease with the same ID.
     pub fn next(&mut self, now_ms: u64, deadlines: &mut Deadlines) -> Option<LeaseId> {
         while self.in_flight.len() < IN_FLIGHT_MAX {
             // The last check ran out of room. Waiting for the next regular check would limit the

@@ -8,14 +8,14 @@ use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::table::Table;
 
-/// A handle to a [`Table`]. Permission checks need the keys of a lease, and must not wait for a
-/// log entry that takes seconds to apply. So the table is locked for single changes, never for a
-/// whole entry.
+/// A shared handle to a [`Table`]. Permission checks read the keys of a lease, and must not wait
+/// for a log entry that takes seconds to apply. So the table has a lock of its own, which the state
+/// machine holds for one change at a time, never while it applies a whole entry.
 #[derive(Clone, Debug)]
 pub struct SharedTable(Arc<RwLock<Table>>);
 
 impl SharedTable {
-    /// Returns the first handle to `table`.
+    /// Puts `table` behind a lock. Clones of the result refer to the same table.
     #[must_use]
     pub fn new(table: Table) -> Self {
         Self(Arc::new(RwLock::new(table)))

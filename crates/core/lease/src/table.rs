@@ -1,8 +1,11 @@
 //! The table of leases.
 //!
 //! A delete of many keys takes effect at once, but detaches the keys from their leases later, in
-//! steps. In between, the keys are *hidden*: they are still attached, but [`Table::keys`] omits
-//! them.
+//! steps. In between, the deleted keys are *hidden keys*: they are still attached, but
+//! [`Table::keys`] omits them.
+//!
+//! A checkpoint that is *hidden from Go* has nothing to do with hidden keys. It is a lease's
+//! remaining TTL that was logged in a form that Go's etcd ignores; see [`Table::checkpoint`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -18,8 +21,8 @@ pub const TTL_MAX_SECONDS: i64 = 9_000_000_000;
 pub struct Lease {
     /// The granted TTL in seconds.
     pub ttl_seconds: i64,
-    /// The remaining TTL in seconds at the last checkpoint, or 0 if the lease has no checkpoint from
-    /// which a leader may continue.
+    /// The lease's *checkpoint*: the remaining TTL in seconds that a leader has last written to the
+    /// log, so that the next leader does not restart the full TTL. 0 if there is no checkpoint.
     pub remaining_ttl_seconds: i64,
     /// Whether the checkpoint was written in the previous term; see [`Table::term_began`].
     is_checkpoint_inherited: bool,
@@ -46,10 +49,11 @@ impl Lease {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Table {
     leases: BTreeMap<LeaseId, Lease>,
-    /// The keys in these ranges are deleted, but not detached yet.
+    /// The key ranges of large deletes that are not finished. The keys in these ranges are deleted,
+    /// but may not be detached from their leases yet, so [`Table::keys`] omits them.
     hidden: RangeSet,
-    /// The keys in the `hidden` ranges that were put and attached again after the delete. They are
-    /// not hidden.
+    /// The keys in the `hidden` ranges that were put and attached again after the delete. These
+    /// keys exist, so [`Table::keys`] returns them.
     recreated: BTreeSet<Bytes>,
 }
 
@@ -96,7 +100,9 @@ impl Table {
         Ok(ttl_seconds)
     }
 
-    /// Removes a lease and returns its keys, hidden ones included; the caller must delete them.
+    /// Removes a lease and returns all keys that are attached to it, which the caller must delete.
+    /// The result includes the keys that an unfinished large delete has not detached yet (see
+    /// [`Table::hide`]).
     ///
     /// # Errors
     ///
@@ -113,7 +119,8 @@ impl Table {
 
     /// Attaches a key to a lease; returns `false` if there is no such lease.
     pub fn attach(&mut self, id: LeaseId, key: Bytes) -> bool {
-        // The key was put again after a large delete, so its hidden range must not hide it.
+        // The key lies in the range of a large delete that is not finished, but was put again after
+        // that delete. Remember the key, or `keys` would omit it as deleted.
         if self.hidden.contains(&key) && self.exists(id) {
             self.recreated.insert(key.clone());
         }
@@ -139,9 +146,11 @@ impl Table {
         }
     }
 
-    /// Records the remaining TTL of a lease. Returns `false` if there is no such lease, which is
-    /// not an error. A log entry hides a checkpoint from Go's etcd by negating its time, so -30
-    /// means that 30 s remain.
+    /// Records a *checkpoint*: the remaining TTL of a lease, from which the next leader continues.
+    /// Returns `false` if there is no such lease, which is not an error.
+    ///
+    /// A value of 0 clears the checkpoint. A negative value is a checkpoint that is *hidden from
+    /// Go*: -9 means that 9 seconds remain, but Go's etcd ignores negative values.
     pub fn checkpoint(&mut self, id: LeaseId, remaining_ttl_seconds: i64) -> bool {
         let Some(lease) = self.leases.get_mut(&id) else { return false };
         lease.remaining_ttl_seconds = remaining_ttl_seconds.saturating_abs();
@@ -179,7 +188,8 @@ impl Table {
         self.leases.get(&id)
     }
 
-    /// The keys of a lease in order; none if there is no such lease.
+    /// The keys of a lease in order; none if there is no such lease. Omits the keys that a large
+    /// delete has deleted but not detached yet (see [`Table::hide`]).
     pub fn keys(&self, id: LeaseId) -> impl Iterator<Item = &Bytes> {
         let attached = self.get(id).into_iter().flat_map(|lease| &lease.keys);
         attached.filter(|key| !self.hidden.contains(key) || self.recreated.contains(*key))
@@ -191,8 +201,9 @@ impl Table {
         self.get(id).map_or(0, |lease| lease.keys.len())
     }
 
-    /// Hides the keys that are in these ranges at the time of the call: [`Table::keys`] omits them.
-    /// A key that is attached later is not hidden.
+    /// Makes [`Table::keys`] omit the keys that are in these ranges at the time of the call. A
+    /// large delete calls this, because its keys must disappear at once, but are detached from
+    /// their leases only later, in steps. A key that is attached after the call is not omitted.
     pub fn hide(&mut self, ranges: impl Iterator<Item = KeyRange>) {
         let ranges: RangeSet = ranges.collect();
         // The new delete also covers the keys that were recreated after an earlier delete.
@@ -200,7 +211,7 @@ impl Table {
         self.hidden.add(ranges);
     }
 
-    /// Undoes [`Table::hide`]. Call it once all hidden keys are detached.
+    /// Undoes [`Table::hide`]. Call it once the large deletes have detached all their keys.
     pub fn stop_hiding(&mut self) {
         self.hidden = RangeSet::default();
         self.recreated.clear();

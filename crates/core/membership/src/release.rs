@@ -1,5 +1,6 @@
-//! The release that a member runs, and which log entries it can apply. Go etcd stops at an entry
-//! that it cannot apply, and again at each start.
+//! The release that a member runs, and which log entries it can apply. This matters because Go etcd
+//! exits when it reaches an entry that it cannot apply, and exits at the same entry after each
+//! restart.
 //!
 //! Source: internals/mixed-versions.md.
 
@@ -16,17 +17,17 @@ use crate::{ClusterVersion, Kind, v2_tree};
 pub enum Release {
     /// Any version of etch.
     Etch(Etch),
-    /// Go etcd with these major, minor and patch numbers. The first etch release is
-    /// indistinguishable from Go etcd 3.5.
+    /// Go etcd with these major, minor and patch numbers. A member that runs the first etch release
+    /// gets this variant too, because its peers cannot tell it from Go etcd 3.5.
     Go([u16; 3]),
 }
 
-/// What a member that runs etch says about itself.
+/// The version and the features that a member running etch reports to its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Etch {
     /// The major, minor and patch numbers of its version.
     pub version: [u16; 3],
-    /// Whether it has `--archive-url`.
+    /// Whether the member was started with `--archive-url`, so that it can write the archive.
     pub archives: bool,
 }
 
@@ -85,7 +86,7 @@ impl Release {
         self.go_minor().is_none_or(ClusterVersion::has_v2)
     }
 
-    /// Whether this release can run at a cluster version.
+    /// Whether this release can be a member of a cluster whose cluster version is `cluster`.
     #[must_use]
     pub fn supports(self, cluster: ClusterVersion) -> bool {
         self.go_minor().unwrap_or(ClusterVersion::NEWEST) >= cluster
@@ -103,8 +104,8 @@ impl Release {
         matches!(self, Self::Etch(etch) if etch.archives)
     }
 
-    /// Whether this release can apply the entry. A malformed entry counts as applicable, because it
-    /// stops all releases alike.
+    /// Whether this release can apply the entry. The result is `true` for a malformed entry,
+    /// because a malformed entry stops every member, whichever release it runs.
     #[must_use]
     pub fn can_apply(self, entry: &Entry) -> bool {
         // `go` is `None` for etch, which passes both version checks below.
@@ -121,7 +122,9 @@ impl Release {
             Ok(EntryPayload::Empty) | Err(_) => true,
             // etcd 3.7 reads no v2 request at all.
             Ok(EntryPayload::V2(_)) if go > Some(ClusterVersion::V3_6) => false,
-            // etcd 3.6 has no v2 store, but still reads the v2 requests about the cluster.
+            // A request for v2 keys, users or roles needs the v2 store, which etcd 3.6 lacks. But
+            // 3.6 still applies the v2 requests that publish a member or set the cluster version,
+            // which the next arm handles.
             Ok(EntryPayload::V2(request)) if !is_about_cluster(&request) => self.has_v2(),
             // Go etcd stops at an entry that sets a cluster version above its own version.
             Ok(EntryPayload::V2(request)) => {
@@ -151,19 +154,21 @@ pub fn is_v2_write(entry: &Entry) -> bool {
         && matches!(decode_payload(&entry.data), Ok(EntryPayload::V2(it)) if !is_about_cluster(&it))
 }
 
-/// Whether a v2 request publishes a member or sets the cluster version.
+/// Whether a v2 request sets a member's attributes (name and client URLs) or the cluster version.
 fn is_about_cluster(request: &V2Request) -> bool {
     request.method == "PUT"
         && (request.path == v2_tree::VERSION_PATH
             || v2_tree::attributes_owner(&request.path).is_some())
 }
 
-/// Returns the version that a member reports: `own`, unless the cluster version is higher.
+/// Returns the etcd version that a member reports to peers and clients. This is `own`, unless the
+/// cluster version is higher, in which case the member reports a release of the cluster version.
 #[must_use]
 pub fn announced_version(own: &str, cluster: Option<ClusterVersion>) -> String {
     match cluster.filter(|cluster| Some(*cluster) > ClusterVersion::parse(own)) {
         None => own.to_owned(),
-        // Clients choose features by the patch level too; these are the releases that etch follows.
+        // Clients also look at the patch number to decide which features to use. So the member
+        // reports the patch release of etcd whose behaviour etch reproduces, instead of `.0`.
         Some(ClusterVersion::V3_6) => "3.6.14".to_owned(),
         Some(ClusterVersion::V3_7) => "3.7.1".to_owned(),
         Some(cluster) => cluster.to_string(),
