@@ -39,14 +39,14 @@ pub use line::V2Leave;
 /// What a watcher receives next.
 #[derive(Clone, Debug)]
 pub enum V2Next {
-    /// An event. A watcher that is not a stream receives only one.
+    /// An event. A watcher receives only one event, unless it was requested with `stream=true`.
     Event(Arc<V2Notice>),
     /// No more events will come, because the watcher asked for a single event and has received it,
     /// or because an earlier call has returned [`V2Next::Cut`].
     End,
-    /// No more events will come, but the watcher may have missed some, because the server stops,
-    /// the client was too slow, or this member does not know all events. The client must create a
-    /// new watcher.
+    /// The watcher was disconnected, and may have missed events. This happens if the server stops,
+    /// if the client reads too slowly, or if this member has installed a snapshot and cannot
+    /// deliver the events that it skipped. The client must create a new watcher.
     Cut,
 }
 
@@ -60,8 +60,8 @@ pub struct V2Watch {
 }
 
 impl V2Watch {
-    /// Returns this watcher with an event that was found in the history. The watcher then receives
-    /// no further events.
+    /// Makes the watcher deliver `notice`, a past event that the search of [`V2Registered::search`]
+    /// has found. The watcher receives no further events after that one.
     #[must_use]
     pub fn responded(mut self, notice: Arc<V2Notice>) -> Self {
         self.events.first = Some(notice);
@@ -75,7 +75,8 @@ impl V2Watch {
 pub struct V2Registered {
     /// The registered watcher.
     pub watch: V2Watch,
-    /// The search for past events that must be run for the watcher. If it finds an event, pass the
+    /// Set if the watcher starts at an index whose event is no longer in memory. The caller must
+    /// run this search over the events in the database. If the search finds an event, pass the
     /// event to [`V2Watch::responded`].
     pub search: Option<Search>,
 }
@@ -126,8 +127,8 @@ impl V2Events {
         let received = async {
             match live {
                 Some(live) => live.receive().await,
-                // As in etcd, a stream that has received an event from the history stays open, but
-                // receives no further events.
+                // As in etcd, a watcher with `stream=true` that has received an event from the
+                // history stays open, but receives no further events.
                 None => std::future::pending().await,
             }
         };
@@ -141,7 +142,8 @@ impl V2Events {
     }
 }
 
-/// Counts one watcher in the statistics until it is dropped.
+/// A guard that keeps one watcher counted in the member's statistics. Dropping the guard decrements
+/// the count.
 #[derive(Debug)]
 pub struct Slot(Arc<AtomicUsize>);
 
@@ -217,7 +219,9 @@ impl V2Watchers {
         let (first, live, search) = match self.hub.register(store, oldest, watch)? {
             Registered::Past(event) => (Some(Arc::new(V2Notice::new(event))), None, None),
             Registered::Live(id) => (None, Some(self.connect(id)), None),
-            // The search may find nothing, so the watcher must collect live events meanwhile.
+            // The watcher starts at an event that is only in the database, which the caller must
+            // search. If no past event matches, the watcher needs the next new event. So it
+            // collects new events while the search runs.
             Registered::Older(id, search) => (None, Some(self.connect(id)), Some(search)),
         };
 
@@ -257,16 +261,19 @@ impl V2Watchers {
     }
 
     /// Sends the events of one log entry to their watchers. Each event comes with the paths of all
-    /// v2 nodes that it removed. One entry can yield many events, for example when many keys
-    /// expire. A stream may then exceed its usual limit of unread events, but is still disconnected
-    /// if the excess is more than [`limits::V2_WATCHER_BURST_MAX`].
+    /// v2 nodes that it removed.
+    ///
+    /// One entry can yield many events, for example when many keys expire, and the client cannot
+    /// read any of them until this call sends them. So a watcher may exceed its usual limit of
+    /// unread events by up to [`limits::V2_WATCHER_BURST_MAX`] before it is disconnected.
     pub fn notify<E: Into<Arc<Event>>>(
         &mut self,
         burst: impl IntoIterator<Item = (E, impl AsRef<[String]>)>,
     ) {
         let mut batch = Batch::default();
         for (position, (event, removed)) in burst.into_iter().enumerate() {
-            // There are no watchers, or the earlier events have ended the last watcher.
+            // Nobody needs the remaining events: either there were no watchers, or the last watcher
+            // was removed while the earlier events were delivered.
             if self.hub.is_empty() {
                 break;
             }
@@ -289,7 +296,8 @@ impl V2Watchers {
             return;
         }
 
-        // All watchers share one notice, so the event is encoded as JSON only once.
+        // All watchers share one `V2Notice`, which caches the event's JSON, so the event is encoded
+        // only once.
         let notice = Arc::new(V2Notice::new(event));
         for delivery in deliveries {
             let id = delivery.watcher;
@@ -310,8 +318,9 @@ impl V2Watchers {
     }
 
     /// Called after a received snapshot has replaced the state. Sends the watchers the events that
-    /// this member skipped, and disconnects the watchers that may have missed one. `overlay` and
-    /// `view` belong to the state after the replacement.
+    /// this member skipped. If it cannot send them all, it disconnects the watchers that may have
+    /// missed an event. `earlier` and `now` are the v2 store before and after the replacement.
+    /// `overlay` and `view` belong to the state after the replacement.
     ///
     /// # Errors
     /// The rows of the skipped events cannot be read.
@@ -329,8 +338,9 @@ impl V2Watchers {
         // Delivering the skipped events delays the `Apply` step, so their number is limited.
         let end = missed.end;
         if end - missed.start <= limits::V2_MISSED_EVENTS_MAX {
-            // An event row does not list the nodes that were removed with a directory. Replaying
-            // the events on the earlier tree yields their paths.
+            // The watchers of a key must also be notified when a directory above the key is
+            // deleted, but the stored event names only the directory. So the events are replayed on
+            // the tree from before the snapshot (`shape`), which yields the removed paths.
             let mut shape = Shape::of(earlier);
             let mut position = 0;
             let mut batch = Batch::default();
@@ -343,15 +353,17 @@ impl V2Watchers {
             });
             batch.send();
 
-            // The history may not reach back to the first skipped event. Then the visit has
-            // stopped before `end`.
+            // `visit` stops at the first event that the database lacks, which happens if the stored
+            // history does not reach back to the first skipped event. If it got to `end`, all
+            // skipped events were delivered.
             if stopped_at? == end {
                 return Ok(());
             }
         }
 
-        // A watcher left waiting might wait for a change that has already happened. A disconnected
-        // client watches again, and gets either the event or error 401 (decision 0014).
+        // Some skipped events were not delivered, so a watcher might wait forever for a change that
+        // has already happened. A disconnected client watches again, and gets either the event or
+        // v2 error 401, which says that the event is no longer in the history (decision 0014).
         self.cut_waiting(now);
         Ok(())
     }

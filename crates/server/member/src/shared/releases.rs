@@ -2,7 +2,8 @@
 //!
 //! Owns:       the row `etchV2Meta/releases`, which remembers the release of a member that is down,
 //!             even after this member restarts.
-//! Invariants: the driver records the release of a peer before it passes on a message of that peer.
+//! Invariants: the driver (`runtime` or `sim`) records the release of a peer here before it
+//!             delivers a message from that peer to the member.
 //! Source:     docs/decisions/0048-members-of-other-releases.md.
 
 use std::collections::BTreeMap;
@@ -15,16 +16,17 @@ use parking_lot::{Mutex, MutexGuard};
 use types::{Bucket, NodeId, Op};
 
 const ROW_KEY: &[u8] = b"releases";
-/// Limit for the recorded peers. A joining member hears from peers before it knows the members, so
-/// any ID is accepted. At the limit, further ones are ignored until the next commit to the database
-/// has dropped those that are not members.
+/// Maximum number of peers whose release is recorded. A joining member receives messages before it
+/// knows who the members are, so a release is recorded for any ID. At the limit, new IDs are
+/// ignored until the next database commit, which drops the IDs that are not members.
 const PEERS_MAX: usize = 1_024;
 
 /// The release of each peer that this member has heard from.
 #[derive(Default)]
 pub struct Releases {
     known: Mutex<Known>,
-    /// Whether a recorded release may be unable to apply an entry. If not, callers skip the lock.
+    /// Whether some peer runs a release that cannot apply every entry that this binary may write.
+    /// If no peer does, callers can skip their checks without locking `known`.
     any_limited: AtomicBool,
 }
 
@@ -35,7 +37,8 @@ struct Known {
 }
 
 impl Releases {
-    /// Reads the row. What cannot be read is learned again when the peer connects.
+    /// Loads the peers' releases from the database row `etchV2Meta/releases`. Read errors and
+    /// malformed lines are ignored, because a peer's release is learned again when it connects.
     pub(crate) fn restore(view: &dyn View, membership: &Membership) -> Self {
         let releases = Self::default();
         let row = view.get(Bucket::V2Meta, ROW_KEY).ok().flatten().unwrap_or_default();
@@ -57,7 +60,8 @@ impl Releases {
     }
 
     /// Records the release that a peer has named in a request or a response. Returns whether the
-    /// database needs a commit, which stores the change or drops former members from a full table.
+    /// caller should trigger a database commit, either to store a changed release, or to make room
+    /// when the maximum number of peers is recorded (a commit drops the IDs that are not members).
     pub fn record(&self, id: NodeId, release: Release) -> bool {
         let mut known = self.lock();
         if known.peers.len() >= PEERS_MAX && !known.peers.contains_key(&id) {
@@ -78,7 +82,8 @@ impl Releases {
         self.lock().peers.get(&id).copied()
     }
 
-    /// Whether some peer may be unable to apply some entry; takes no lock.
+    /// Whether some peer runs a release that cannot apply every entry that this binary may write.
+    /// Takes no lock.
     #[inline]
     pub fn any_limited(&self) -> bool {
         self.any_limited.load(Ordering::Acquire)
@@ -93,7 +98,8 @@ impl Releases {
         })
     }
 
-    /// Returns a member other than `local` that is not known to be able to apply a kind of entry.
+    /// Returns a member other than `local` that may be unable to apply entries of this `kind`. A
+    /// member whose release is unknown is assumed to run etcd 3.4.
     pub fn unable<'a>(
         &self,
         kind: &Kind,
@@ -105,7 +111,8 @@ impl Releases {
         others.find(|member| !kind.is_known_to(known.peers.get(&member.id).copied()))
     }
 
-    /// Returns the versions that decide which entries may be written.
+    /// Returns the cluster version, and the lowest and highest version among the members that are
+    /// known to run Go etcd. These versions decide which kinds of log entries may be written.
     pub fn versions(&self, membership: &Membership) -> Versions {
         let known = self.lock();
         let minors = membership.members.keys().filter_map(|id| known.peers.get(id)?.go_minor());
@@ -116,17 +123,19 @@ impl Releases {
         }
     }
 
-    /// Makes the next commit write the row, because the database was replaced by another member's.
+    /// Records that a snapshot has replaced the database. The new database lists the releases that
+    /// the snapshot's sender knew, so the next commit must overwrite them with this member's list.
     pub(crate) fn database_replaced(&self) {
         self.lock().is_row_outdated = true;
     }
 
-    /// Forgets former members, and returns the change of the row if it is outdated.
+    /// Called before a database commit. Forgets the releases of former members, and returns the
+    /// write that updates the stored list of releases, or `None` if that list is up to date.
     pub(crate) fn take_change(&self, membership: &Membership) -> Option<Op> {
         let mut known = self.lock();
 
-        // An unknown ID may be that of a member whose addition is not applied yet. It is kept as
-        // long as the table has room.
+        // An ID that is neither a member nor a removed member may belong to a new member whose
+        // addition is not applied here yet. Its release is kept unless `PEERS_MAX` is reached.
         let count = known.peers.len();
         let has_room = count < PEERS_MAX;
         known.peers.retain(|id, _| {

@@ -15,9 +15,11 @@ use crate::shared::Shared;
 use crate::v2_watch::history::EventRows;
 use crate::v2_watch::removals::{Removed, Subject};
 
-/// Limit for the events that are searched for one response.
+/// The number of events after which the search for one response stops. The client continues the
+/// search with another request.
 const SEARCHED_MAX: u64 = 100_000;
-/// Limit for the changes in one response, whose keys may have 32 KB each.
+/// Maximum number of changes in one response. It is lower than the general limit [`CHANGES_MAX`],
+/// because a v2 key can be up to 32 KB long.
 const LISTED_MAX: usize = CHANGES_MAX / 4;
 
 /// Returns the newest changes that a request asks for, of the keys that `may_read` accepts.
@@ -49,9 +51,9 @@ pub fn list(
     let path = [KEYS.as_bytes(), &request.key].concat();
     let subject = Subject { path: &path, is_prefix: request.is_prefix };
 
-    // The newest changes come first, so go backwards. `first..end` remains to be searched. Each
-    // chunk gets its own view, because the database cannot reuse the pages of a view while it is
-    // being read.
+    // The response lists the newest changes first, so the events are searched backwards, in chunks.
+    // `first..end` remains to be searched. Each chunk is read from a new view (read snapshot) of
+    // the database, because the database cannot reuse the pages of a view while the view is open.
     let mut end = before;
     let mut changes = Vec::new();
     let mut stamps = Reader::new(&stamps, Series::V2);
@@ -60,7 +62,9 @@ pub fn list(
         let rows = EventRows::pin_kept(shared, start..end);
         let removals = subject.removals(shared, &rows)?;
 
-        // The rows of a chunk are visited oldest first, so later matches push out earlier matches.
+        // The rows of a chunk are visited oldest first, but the response needs the newest `room`
+        // matches. So each match goes to the front of `found`, and the oldest matches are dropped
+        // from its back.
         let room = limit - changes.len();
         let mut found = VecDeque::new();
         rows.visit(|index, row| {
@@ -73,8 +77,9 @@ pub fn list(
             Some(())
         })?;
 
-        // If the response is full, older matches of this chunk may have been pushed out. The next
-        // request must then continue before the oldest listed change, not before the chunk.
+        // If the response is full, older matches of this chunk may have been dropped from `found`.
+        // The next request must then continue before the oldest listed change, not before the
+        // chunk.
         end = match found.back() {
             Some((oldest_index, ..)) if found.len() == room => *oldest_index,
             _ => start,
@@ -89,8 +94,9 @@ pub fn list(
         }
     }
 
-    // A full response or `SEARCHED_MAX` may have ended the search early. `sub` orders the changes
-    // within one v3 revision; a v2 index has only one event.
+    // If a full response or `SEARCHED_MAX` has ended the search early, `next` tells the client
+    // where to continue. `sub` is always 0: it orders the changes within one v3 revision, but a v2
+    // index has only one event.
     let next = (first < end).then(|| Place { revision: end.cast_signed(), sub: 0 });
     Ok(ChangesResponse {
         changes,
@@ -107,7 +113,7 @@ fn listed_key<'a>(
     removed: Option<Removed>,
     may_read: &dyn Fn(&[u8]) -> bool,
 ) -> Option<&'a [u8]> {
-    // Only user keys are listed, and a refresh does not count as a change.
+    // Only user keys are listed, and a refresh (which only renews a TTL) is not a change.
     let key = event.path.strip_prefix(KEYS)?;
     if !key.starts_with('/') || event.refresh {
         return None;
@@ -118,7 +124,8 @@ fn listed_key<'a>(
         return may_read(key).then_some(key);
     }
 
-    // `/app/` also stands for the directory `/app` itself, even if that directory is empty.
+    // A request for `/app/` also lists the removal of the directory `/app` itself, even if that
+    // directory was empty.
     let names_directory = event.removes_directory && request.key.strip_suffix(b"/") == Some(key);
     let listed: &[u8] = match removed {
         _ if names_directory => &request.key,

@@ -15,7 +15,7 @@ use crate::shared::Shared;
 use crate::shared::history::read_error;
 use crate::v2_watch::notice::V2Notice;
 
-/// The rows of some v2 events, as they were at one moment.
+/// A read snapshot of the database rows for a range of v2 events. Later writes do not change it.
 pub(crate) struct EventRows {
     overlay: Overlay,
     view: Arc<dyn View>,
@@ -23,8 +23,9 @@ pub(crate) struct EventRows {
 }
 
 impl EventRows {
-    /// Collects the rows of the events with these indexes. `view` is a view of the database that
-    /// was taken while holding the lock on the overlay.
+    /// Takes a snapshot of the rows of the events with these indexes. `overlay` holds the writes
+    /// that are not committed to the database yet, and `view` shows the database. The caller must
+    /// have taken `view` while holding the lock on the overlay, so that the two are consistent.
     #[must_use]
     pub(crate) fn pin(overlay: &Overlay, view: Arc<dyn View>, indexes: Range<u64>) -> Self {
         let start = row_key(indexes.start);
@@ -32,8 +33,9 @@ impl EventRows {
         Self { overlay: overlay.part(Bucket::V2Events, &start..&end), view, indexes }
     }
 
-    /// Collects the rows of those events in `indexes` that the history still has. New writes push
-    /// the oldest events out at any time, so the bounds are read under the same lock as the rows.
+    /// Takes a snapshot of the rows of those events in `indexes` that the history still has. A new
+    /// write can drop the oldest events from the history at any time, so the oldest available index
+    /// is read under the same lock as the rows.
     pub(crate) fn pin_kept(shared: &Shared, indexes: Range<u64>) -> Self {
         let published = shared.state.blocking_read();
         let oldest = published.machine.v2_events().bounds().start;
@@ -41,7 +43,8 @@ impl EventRows {
         Self::pin(&published.overlay, shared.state.view(), start..indexes.end)
     }
 
-    /// The index of the oldest of these events.
+    /// The first index of the range. After [`EventRows::pin_kept`], it is higher than the requested
+    /// start if the history no longer has the older events.
     pub(crate) fn start(&self) -> u64 {
         self.indexes.start
     }
@@ -50,7 +53,7 @@ impl EventRows {
     /// has no row and returns it, or returns the end of the range.
     ///
     /// # Errors
-    /// The database cannot be read, or `visit` reports a malformed row.
+    /// The database cannot be read, or `visit` returns `None`, which means that a row is malformed.
     pub(crate) fn visit(
         &self,
         mut visit: impl FnMut(u64, &[u8]) -> Option<()>,
@@ -70,8 +73,8 @@ impl EventRows {
         let mut malformed = None;
         let reader = Reader::new(&self.overlay, &self.view);
         let scanned = reader.scan(Bucket::V2Events, &row_key(start), &mut |key, row| {
-            // The scan goes on to the next row that exists. Stop at a gap, so that no caller skips
-            // an event without noticing.
+            // If an event has no row, the scan would silently continue with the next row that
+            // exists. Stop at the gap instead, so that no caller skips an event without noticing.
             if start >= end || key != row_key(start) {
                 return ControlFlow::Break(());
             }
@@ -93,7 +96,9 @@ impl EventRows {
         }
     }
 
-    /// Passes the events to `searches`. Returns the same as [`EventRows::visit`].
+    /// Matches these events against `searches`, the watchers that look for a past event. A search
+    /// that matches is removed, and `respond` is called with its tag (the caller's value of type
+    /// `T`) and the event. Returns the index at which reading stopped, like [`EventRows::visit`].
     ///
     /// # Errors
     /// As [`EventRows::visit`].
@@ -103,7 +108,8 @@ impl EventRows {
         mut respond: impl FnMut(T, &Arc<V2Notice>),
     ) -> Result<u64, HistoryError> {
         self.visit(|index, row| {
-            // The head of a row decides who wants the event, so most rows are never decoded.
+            // The event's path and flags (`EventHead`) are enough to find the matching searches, so
+            // most rows are never fully decoded.
             let responded = searches.served_by(index, EventHead::parse(row)?);
             if !responded.is_empty() {
                 let event = event_rows::decode(index, row)?;

@@ -22,12 +22,13 @@ pub enum V2Change {
     RemovedIfItExisted,
 }
 
-/// The changes of one key among some events.
+/// The changes of one v2 key that [`changes_of`] has found in one chunk of the history.
 #[derive(Clone, Debug, Default)]
 pub struct V2Changes {
     /// Each change with its index, newest first.
     pub changes: Vec<(u64, V2Change)>,
-    /// The index of the oldest event that was looked at, if the history has older ones.
+    /// The value to pass as `before` to continue the search with older events; `None` if the
+    /// history has no older events.
     pub next: Option<u64>,
 }
 
@@ -64,8 +65,9 @@ fn changes_in(
         } else if removed == Some(&Removed::Unknown) {
             changes.push((index, V2Change::RemovedIfItExisted));
         } else if head.path == path {
-            // A directory can have had the key's name. That concerns the key only if the
-            // directory has replaced it, which even a refresh can do.
+            // At other times, `path` may have named a directory instead of the key. An event of
+            // that directory is a change of the key only if the directory replaced the key, which
+            // even a TTL refresh can do. A refresh of the key itself is not a change.
             let event = event_rows::decode(index, row)?;
             let was_key = event.prev_node.is_some_and(|previous| !previous.dir);
             let is_change = if event.node.dir { was_key } else { !head.refresh };

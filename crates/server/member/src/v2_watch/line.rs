@@ -17,7 +17,7 @@ use crate::v2_watch::notice::V2Notice;
 /// Limit for the unread events of one watcher, even if all of them come from one log entry.
 const EVENTS_MAX: usize = limits::V2_WATCHER_EVENTS_MAX + limits::V2_WATCHER_BURST_MAX;
 
-/// A function that removes a watcher from the registry.
+/// A function that removes a watcher from the registry of all v2 watchers ([`super::V2Watchers`]).
 pub type V2Leave = Arc<dyn Fn(WatcherId) + Send + Sync>;
 
 /// Number and size of the events that were sent to one watcher and not read yet.
@@ -36,9 +36,9 @@ pub(super) struct EventSender {
 
 impl EventSender {
     /// Returns whether one more event may be sent to the watcher. `position` is the number of
-    /// earlier events from the same log entry. The client cannot have read these yet, because a
-    /// [`Batch`] sends them all at the end. So the limits on the number of unread events are raised
-    /// by `position`, up to [`EVENTS_MAX`].
+    /// earlier events from the same log entry. The client cannot have read those events yet,
+    /// because a [`Batch`] sends all events of an entry together, after the last has been added. So
+    /// the limits on the number of unread events are raised by `position`, up to [`EVENTS_MAX`].
     pub(super) fn has_room(&self, position: usize) -> bool {
         let events = self.waiting.events.load(Ordering::Relaxed);
         let bytes = self.waiting.bytes.load(Ordering::Relaxed);
@@ -102,9 +102,11 @@ struct Delivery {
     waiting: Arc<Waiting>,
 }
 
-/// Collects the events of one log entry, and sends them after the last event. No client can read
-/// them before that, so only then do their sizes count as unread bytes. Otherwise one large entry
-/// could disconnect a client that keeps up.
+/// Collects the events of one log entry for their watchers, and sends them all in [`Batch::send`].
+///
+/// A client cannot read an event before it is sent. So the event's size counts towards the
+/// watcher's limit of unread bytes only from `send` on. Otherwise one entry with many large events
+/// could exceed the limit, and disconnect a client that reads promptly.
 #[derive(Default)]
 pub(super) struct Batch(Vec<Delivery>);
 

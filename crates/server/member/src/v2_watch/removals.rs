@@ -1,8 +1,9 @@
 //! Finds out from the v2 history whether the removal of a directory has removed a given key.
 //!
 //! The removal of a directory is a single event, which does not say what the directory contained.
-//! To list that event as the delete of a key, one must know whether the key existed at the time.
-//! The newest earlier event that concerns the key's path tells that.
+//! To list that event as the delete of a key, the caller must know whether the key existed at the
+//! time. This module finds out by searching backwards from the removal, for the newest event that
+//! concerns the key's path.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher as _};
@@ -15,29 +16,32 @@ use v2store::{Action, EventHead, event_rows};
 use crate::shared::Shared;
 use crate::v2_watch::history::EventRows;
 
-/// The nodes whose history is listed.
+/// The v2 nodes whose changes a client has asked for: either the node at one path, or all nodes
+/// whose paths begin with a prefix.
 #[derive(Clone, Copy)]
 pub(crate) struct Subject<'a> {
-    /// The path with its namespace.
+    /// The path or prefix, including the namespace: the user key `/foo` has the path `/1/foo`.
     pub(crate) path: &'a [u8],
     /// Whether all nodes whose paths begin with `path` are meant.
     pub(crate) is_prefix: bool,
 }
 
-/// What the removal of a directory has removed of a [`Subject`].
+/// What existed at the path of a [`Subject`] when a directory above it was removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Removed {
     Key,
     Directory,
-    /// The directory is older than the history, and the events that would tell are gone.
+    /// The subject may or may not have existed. The removed directory was created before the oldest
+    /// event in the history, and no remaining event settles the question.
     Unknown,
 }
 
-/// What an event tells about a [`Subject`].
+/// What one past event shows about whether the nodes of a [`Subject`] existed. A node is identified
+/// by the hash that [`Subject::node_of`] returns.
 enum Evidence {
-    /// The node with this [`Subject::node_of`] existed after the event.
+    /// The node with this hash existed after the event, as a key or as a directory.
     Exists(u64, Removed),
-    /// The node with this [`Subject::node_of`] was removed.
+    /// The event removed the node with this hash.
     Gone(u64),
     /// A directory above all of the subject's nodes was removed.
     AllGone,
@@ -71,14 +75,17 @@ impl Subject<'_> {
         Ok(removals)
     }
 
-    /// Returns what existed of this subject after the events of a directory's lifetime. Nothing is
-    /// older than the directory that holds it, so earlier events do not matter.
+    /// Returns what existed of this subject just before a directory above it was removed, or `None`
+    /// if nothing did. `lifetime` is the range of event indexes from the directory's creation up to
+    /// its removal. A node cannot be older than the directory that contains it, so earlier events
+    /// do not matter.
     fn left_after(
         self,
         shared: &Shared,
         lifetime: Range<u64>,
     ) -> Result<Option<Removed>, HistoryError> {
-        // The search goes backwards, so the first evidence about each node is final.
+        // The search goes backwards, so the first event that it finds for a node is the newest, and
+        // decides whether the node existed. `gone` holds the nodes whose newest event removed them.
         let mut gone = BTreeSet::new();
         let mut end = lifetime.end;
         while end > lifetime.start {
@@ -117,8 +124,9 @@ impl Subject<'_> {
 
             let event = event_rows::decode(index, row)?;
             evidence.push(match event.action {
-                // A write creates the missing directories above its key, without events of their
-                // own.
+                // An event below the node shows that the node existed as a directory. The directory
+                // may have no event of its own, because a write creates the missing directories
+                // above its key implicitly.
                 _ if is_below => Evidence::Exists(node, Removed::Directory),
                 Action::Delete | Action::CompareAndDelete | Action::Expire => Evidence::Gone(node),
                 _ if event.node.dir => Evidence::Exists(node, Removed::Directory),
@@ -135,9 +143,12 @@ impl Subject<'_> {
         event.removes_directory && rest.is_some_and(|rest| rest.starts_with(b"/"))
     }
 
-    /// Returns the topmost node of this subject on the way to `path`, and whether `path` lies below
-    /// that node. For the prefix `/app/d` and the path `/app/db/host`, the node is `/app/db`. It is
-    /// identified by a hash, because a search may have to remember many paths of up to 32 kB.
+    /// Finds the topmost node that belongs to this subject and is `path` or an ancestor of `path`.
+    /// For the prefix `/app/d` and the path `/app/db/host`, that node is `/app/db`.
+    ///
+    /// Returns a hash that identifies the node, and whether `path` lies below the node; `None` if
+    /// there is no such node. A hash is used instead of the node's path, because a search may have
+    /// to remember many nodes, and a path can be up to 32 kB long.
     fn node_of(self, path: &str) -> Option<(u64, bool)> {
         let rest = path.as_bytes().strip_prefix(self.path)?;
         let rest_of_name = rest.split(|byte| *byte == b'/').next()?;

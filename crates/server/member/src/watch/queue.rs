@@ -1,4 +1,8 @@
 //! The queue of responses that wait to be sent on one watch stream.
+//!
+//! The queue's *reader* is the task that takes the responses out and sends them to the client. A
+//! full queue *refuses* further events. The affected watchers then fall behind, and read the events
+//! from the history once the queue has room again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
@@ -13,12 +17,18 @@ use types::{Revision, limits};
 use super::{LargeEvents, SharedEvents, WatchHub, WatchItem};
 use crate::options::tuning::Tuning;
 
-/// Size in bytes of the responses that are taken from the queue together and sent in one write. The
-/// transport buffers about as much without counting it. With a larger value, the server would
-/// notice too late that a client does not read.
+/// Maximum size in bytes of the responses that are taken from the queue together and sent in one
+/// write. A single response above this size needs a memory reservation.
+///
+/// The transport buffers about this many bytes without charging them to a memory budget. With a
+/// larger value, the server would notice too late that a client does not read.
 const TAKEN_BYTES: usize = limits::RESPONSE_SMALL_BYTES;
-/// Go's etcd queues this many responses for a stream, whatever their size, and a compaction cannot
-/// cancel what is queued. To match that, the fixed size limit applies only from this length on.
+/// The number of responses that Go's etcd queues for a stream, whatever their size.
+///
+/// Queued events survive a compaction. But a watcher whose events the queue has refused must read
+/// them from the history later, and is canceled if they were compacted meanwhile. To avoid
+/// canceling watchers that Go would keep, [`Items::fixed_limit`] applies only once the queue has
+/// this many responses.
 const GO_RESPONSES: usize = 128;
 
 #[derive(Default)]
@@ -31,11 +41,17 @@ struct Items {
     /// Size of the largest response offered since the queue was last empty. It is added to the
     /// queue's size limit, so that one large delete does not make a watcher fall behind.
     largest_bytes: usize,
-    /// Set if the queue has refused events: the size in bytes at which it has room again.
+    /// Set if the queue has refused events. The affected watchers resume once the queue has shrunk
+    /// to this many bytes, and to half of its maximum number of responses.
+    ///
+    /// `usize::MAX` means that there is no condition on the bytes. It is used if the queue has
+    /// refused events only because it had too many responses.
     resume_bytes: Option<usize>,
-    /// Size of the previous pairs in `items` that are still in the database.
+    /// Size in bytes of the previous key-value pairs (`prev_kv`) that the responses in `items`
+    /// refer to, and that must still be read from the database.
     bytes_on_disk: usize,
-    /// A response that was refused because it alone exceeds the limit.
+    /// Describes a response that was refused because it alone exceeds the queue's size limit. The
+    /// task that reads the queue must reserve memory before that response can be accepted.
     oversize: Option<LargeEvents>,
     /// Whether the reader has reserved memory for one large response.
     is_reserved: bool,
@@ -45,6 +61,8 @@ struct Items {
 
 impl Items {
     /// The size in bytes that the queue must not exceed, even if there is plenty of free memory.
+    /// Returns `usize::MAX`, which means "no fixed limit", while the queue has fewer than
+    /// [`GO_RESPONSES`] responses. The limit that depends on free memory still applies then.
     fn fixed_limit(&self) -> usize {
         if self.items.len() < GO_RESPONSES {
             return usize::MAX;
@@ -60,8 +78,9 @@ impl Items {
         self.items.push_back(item);
     }
 
-    /// Forgets the oversize response if `item` ends its watcher. The watcher needs no memory any
-    /// more, and the client may reuse its ID for a new watcher.
+    /// Clears [`Items::oversize`] if `item` ends the watcher that the oversize response was for. No
+    /// memory must be reserved for that watcher any more, and the client may reuse its ID for a new
+    /// watcher.
     #[inline]
     fn forget_oversize_of(&mut self, item: &WatchItem) {
         if self.oversize.as_ref().is_some_and(|large| item.ended_watcher() == Some(large.id)) {
@@ -71,11 +90,13 @@ impl Items {
 
     fn remove(&mut self, position: usize) -> Option<WatchItem> {
         let item = self.items.remove(position)?;
+        // At position 0, the subtraction wraps around to `usize::MAX`, so `before` is `None`.
         let before = self.items.get(position.wrapping_sub(1));
         let after = self.items.get(position);
 
-        // Events that neighbours share count once. The next response gets a new neighbour, so its
-        // part of the size is computed again.
+        // Adjacent responses can share one copy of their events, which `bytes` counts only once.
+        // The response `after` now follows `before` instead of `item`, so what it adds to the size
+        // is computed again.
         if let Some(after) = after {
             self.bytes = self.bytes + after.bytes_beside(before) - after.bytes_beside(Some(&item));
         }
@@ -86,9 +107,9 @@ impl Items {
         Some(item)
     }
 
-    /// Removes the queued events and progress responses of a watcher. Returns `false` if the queue
-    /// has a response that ends the watcher. The responses after that one stay, because they belong
-    /// to a new watcher with the same ID.
+    /// Removes the queued events and progress responses of a watcher. Returns `false` if the
+    /// watcher has already ended, which shows as a queued response such as `Canceled`. Responses
+    /// after that final response stay, because they belong to a new watcher with the same ID.
     fn drop_watcher(&mut self, watcher: i64) -> bool {
         let mut position = 0;
         while let Some(item) = self.items.get(position) {
@@ -112,8 +133,11 @@ pub(crate) struct Queue {
     /// Signals that there is a new response.
     changed: Notify,
     responses_max: usize,
-    /// The size that the queue may have without free memory.
+    /// The queue's *guaranteed size*: the bytes that it may hold even if the member has no free
+    /// memory.
     min_bytes: usize,
+    /// Called when watchers fall behind because the queue has refused their events for lack of
+    /// memory.
     pub(crate) on_held_back: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
@@ -145,21 +169,26 @@ impl Queue {
         self.changed.notify_one();
     }
 
-    /// Adds the response to a client's request. This response is never refused, because further
-    /// requests are read only while the queue has room.
+    /// Adds a response without events, such as the response to a client's request, even if the
+    /// queue is full. Requests cannot make the queue grow without limit, because the server reads
+    /// further requests only while the queue has room.
     pub(crate) fn push(&self, item: WatchItem) {
         self.lock().push(item);
         self.changed.notify_one();
     }
 
-    /// Adds a response with events if the queue has room. If the reader has reserved memory and the
-    /// queue is within its guaranteed size, the response may have any size. `bytes_max` is called
-    /// only if the queue would exceed its guaranteed size.
+    /// Adds a response with events if the queue has room.
+    ///
+    /// The queue may always grow to its guaranteed size, `min_bytes`. Beyond that size, the limit
+    /// depends on free memory, and `bytes_max` is called to compute it. If the task that reads the
+    /// queue has reserved memory, and the queue is within its guaranteed size, the response may
+    /// have any size.
     fn offer(&self, item: WatchItem, bytes_max: impl FnOnce() -> usize) -> Offered {
         let mut items = self.lock();
 
-        // The queue is full by its number of responses, not by its size. `usize::MAX` lets the
-        // watchers resume at any size, as soon as half of the responses are taken.
+        // The queue has too many responses; their size is not the problem. So `resume_bytes` is set
+        // to `usize::MAX`, which means "any size": the watchers resume as soon as the queue is down
+        // to half of `responses_max`. A threshold that an earlier refusal has set is kept.
         if items.items.len() >= self.responses_max {
             items.resume_bytes.get_or_insert(usize::MAX);
             return Offered::Refused;
@@ -168,8 +197,9 @@ impl Queue {
         let more = item.bytes_beside(items.items.back());
         items.largest_bytes = if items.bytes == 0 { more } else { more.max(items.largest_bytes) };
 
-        // Free memory does not matter if the response shares its events with the previous one, if
-        // the reader has reserved memory for it, or if the queue stays within its guaranteed size.
+        // The size limit is not checked in three cases: the response adds no bytes, because it
+        // shares its events with the previous response; the reader has reserved memory for it; or
+        // the queue stays within its guaranteed size.
         let is_reserved = items.is_reserved && items.bytes <= self.min_bytes;
         if more > 0 && !is_reserved && items.bytes + more > self.min_bytes {
             let bytes_max = bytes_max().min(items.fixed_limit());
@@ -183,9 +213,12 @@ impl Queue {
         if std::mem::replace(&mut items.is_woken, true) { Offered::Taken } else { Offered::Tell }
     }
 
-    /// Frees memory by dropping the newest events, until the queue has its guaranteed size or the
-    /// size of the first response, if the reader has reserved memory for that. Calls `rewind` with
-    /// the watcher and the first event of each dropped response.
+    /// Frees memory by dropping the newest queued events, until the queue is down to its guaranteed
+    /// size, `min_bytes`. If the reader has reserved memory for the first response, and that
+    /// response is larger than `min_bytes`, the queue shrinks only to the size of that response.
+    ///
+    /// Calls `rewind` with the watcher ID and the first event of each dropped response, so that the
+    /// watcher reads the dropped events from the history later.
     pub(super) fn take_back(&self, mut rewind: impl FnMut(i64, &Event)) {
         let mut items = self.lock();
         let reserved_bytes = match items.items.front() {
@@ -194,8 +227,9 @@ impl Queue {
         };
         let kept_bytes = self.min_bytes.max(reserved_bytes);
 
-        // A watcher that has ended cannot read its events again, so they must stay. The walk goes
-        // from the newest response to the oldest, and so meets a watcher's end before its events.
+        // A watcher that has ended cannot read dropped events from the history, so its events must
+        // stay queued. The loop goes from the newest response to the oldest, so it sees the
+        // response that ends a watcher before it sees that watcher's events.
         let mut ended = BTreeSet::new();
         for position in (0..items.items.len()).rev() {
             match &items.items[position] {
@@ -203,7 +237,8 @@ impl Queue {
                 WatchItem::Events { id, events, .. } if !ended.contains(id) => {
                     rewind(*id, &events[0])
                 }
-                // Dropped too: it would tell the client that it has received the earlier events.
+                // A progress response is dropped too. Otherwise it would tell the client that all
+                // earlier events were delivered, although some of them may be dropped here.
                 WatchItem::Progress { .. } => {}
                 other => {
                     ended.extend(other.ended_watcher());
@@ -217,7 +252,9 @@ impl Queue {
         }
     }
 
-    /// Records that there was no room for `item`, which would have added `bytes`.
+    /// Records that `item` was refused or dropped for lack of room, and sets the size at which the
+    /// watchers resume. `bytes` is what `item` would add to the queue's size, and `bytes_max` is
+    /// the queue's current limit.
     fn hold_back(&self, items: &mut Items, item: &WatchItem, bytes: usize, bytes_max: usize) {
         // Even an empty queue would refuse this response. The reader must reserve memory for it.
         if bytes > bytes_max {
@@ -225,13 +262,18 @@ impl Queue {
             self.changed.notify_one();
         }
 
-        // The watchers resume when the queue has drained to half, so that they are not refused
-        // again immediately.
+        // The watchers resume only when the queue has drained to half of its present size (or of
+        // its limit, if that is smaller), so that their events are not refused again immediately.
         let before = items.resume_bytes.replace(items.bytes.min(bytes_max) / 2);
 
-        // A limit at the guaranteed size means that memory is short. That is reported only when the
-        // queue first runs into this limit. An empty queue reports nothing, because its reader asks
-        // the memory pool for a reservation, and the pool reports any wait itself.
+        // The limit depends on free memory, but never falls below `min_bytes`. So a limit equal to
+        // `min_bytes` means that memory is short, which is reported through `on_held_back`.
+        //
+        // The shortage is reported only when the queue first runs into this limit. That is the case
+        // if no watcher was waiting to resume, or if an earlier refusal set a threshold above this
+        // limit, such as `usize::MAX` for a queue that had too many responses. An empty queue
+        // reports nothing, because its reader asks the memory pool for a reservation, and the pool
+        // itself reports any wait.
         let lacks_memory = bytes_max == self.min_bytes;
         let is_new_limit = before.is_none_or(|resume_bytes| resume_bytes > bytes_max);
         if lacks_memory && items.bytes > 0 && is_new_limit {
@@ -250,8 +292,9 @@ impl Queue {
         }
     }
 
-    /// Replaces a response for which there can never be enough memory with a notice. Calls `end`
-    /// unless its watcher has ended already.
+    /// Handles a response that can never fit into memory: the client gets [`WatchItem::TooLarge`]
+    /// instead, which ends the response's watcher. Calls `end` to stop that watcher, unless a
+    /// queued response has already ended it.
     pub(crate) fn give_up(&self, response: LargeEvents, end: impl FnOnce()) {
         let LargeEvents { id, revision, bytes } = response;
         let notice = WatchItem::TooLarge { id, revision, bytes };
@@ -264,19 +307,23 @@ impl Queue {
                 end();
             }
 
-            // The notice comes before any progress response that would cover the dropped events.
+            // The notice goes to the front. Otherwise a queued progress response for the whole
+            // stream could reach the client first, and claim that the dropped events were
+            // delivered.
             items.forget_oversize_of(&notice);
             items.bytes += notice.bytes();
             items.items.push_front(notice);
         } else if items.items.iter().all(|item| item.ended_watcher() != Some(id)) {
-            // The queue has refused the response or taken it back, so all queued responses precede
-            // it and stay valid.
+            // The large response is not in the queue: it was refused, or dropped by `take_back`.
+            // The queued responses of its watcher have earlier events and stay valid, so the notice
+            // goes to the back.
             end();
             items.push(notice);
         }
     }
 
-    /// Whether a queued response needs a previous pair that a compaction at `at` may delete.
+    /// Whether a queued response refers to a previous key-value pair (`prev_kv`) that must still be
+    /// read from the database, and that a compaction at `at` may delete.
     pub(crate) fn needs_rows_before(&self, at: Revision) -> bool {
         let items = self.lock();
         let needs_rows = |item: &WatchItem| match item {
@@ -309,9 +356,11 @@ impl Queue {
         let is_short = items.items.len() <= self.responses_max / 2;
         items.is_reserved = is_reserved;
 
-        // The queue has refused events, and has drained far enough to accept them again.
+        // The queue has refused events, and has drained far enough to accept them again. If it had
+        // only too many responses, `resume_bytes` is `usize::MAX`, so `is_short` alone decides.
         if items.resume_bytes.is_some_and(|bytes| is_short && items.bytes <= bytes) {
-            // Without a reservation, an oversize response would only be refused again.
+            // A refused response that alone exceeds the queue's limit would only be refused again.
+            // So the reader must reserve memory for it before the watchers resume.
             if let Some(large) = items.oversize.take()
                 && !is_reserved
             {
@@ -321,7 +370,8 @@ impl Queue {
             return Some(Taken::Room);
         }
 
-        // A large response needs a reservation, and uses it up.
+        // The reader may take a response above `TAKEN_BYTES` only if it has reserved memory. A
+        // reservation covers one response, so the flag is reset here.
         let first = items.items.front()?;
         let mut bytes = first.response_bytes();
         if bytes > TAKEN_BYTES && !std::mem::take(&mut items.is_reserved) {
@@ -338,7 +388,8 @@ impl Queue {
         }
         let taken: Vec<WatchItem> = items.items.drain(..count).collect();
 
-        // Events that a response shares with the next one count until that response is taken too.
+        // Adjacent responses can share one copy of their events. The copy stays in memory until the
+        // last of these responses is taken, so only that response subtracts the copy's size.
         let neighbours = taken.iter().skip(1).map(Some).chain([items.items.front()]);
         for (item, next) in taken.iter().zip(neighbours) {
             items.bytes -= item.bytes_beside(next);
@@ -369,13 +420,16 @@ pub(crate) struct Queues<'a> {
     queues: &'a BTreeMap<u64, Arc<Queue>>,
     hub: &'a WatchHub,
     free: &'a dyn Fn() -> usize,
-    /// The limit of each queue, once one has needed it.
+    /// The size limit in bytes for each queue. It depends on free memory, so it is computed only
+    /// when a queue first needs it, and then reused for all queues.
     bytes_max: Option<usize>,
     told: Vec<Arc<Queue>>,
-    /// The events of the last response without and with previous pairs. The next watcher often gets
-    /// the same ones.
+    /// The events of the most recent response, kept because the next watcher often gets the same
+    /// events and can share the copy. Index 0 is for watchers without `prev_kv`, and index 1 for
+    /// watchers with it.
     last: [Option<SharedEvents>; 2],
-    /// Number of events added to queues, and not yet to `events_sent`.
+    /// Number of events that the queues have accepted. It is added to the hub's `events_sent` when
+    /// this value is dropped.
     taken: u64,
     /// Number of responses offered to queues through this sink, including refused ones.
     pub(crate) deliveries: u64,

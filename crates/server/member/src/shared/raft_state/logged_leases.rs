@@ -4,8 +4,8 @@
 //! applied it. If the client then renews its new lease, the leader must not respond "not found".
 //! Likewise, it must not renew a lease whose revocation a client has seen succeed.
 //!
-//! Invariants: an entry is recorded before it can be committed. Entries of earlier terms are not
-//!             needed, because a leader renews nothing until it has applied them.
+//! Invariants: an entry is recorded here before it can be committed. Entries of earlier terms need
+//!             not be recorded, because a leader renews no lease until it has applied them.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,9 @@ impl LeaseChange {
     }
 }
 
-/// The index of the last entry with each change. Raft limits the number of unapplied entries.
+/// The lease grants and revocations that this leader has appended to its log, but may not have
+/// applied yet. Each is mapped to the index of the last entry that contains it. The map needs no
+/// size limit, because raft limits the number of unapplied entries.
 #[derive(Default)]
 pub(crate) struct LoggedLeases(Mutex<BTreeMap<LeaseChange, LogIndex>>);
 
@@ -59,7 +61,7 @@ impl LoggedLeases {
         self.0.lock().clear();
     }
 
-    /// Whether an entry after `applied` makes this change.
+    /// Whether the log has this grant or revocation at an index above `applied`.
     pub(crate) fn is_pending(&self, change: LeaseChange, applied: LogIndex) -> bool {
         self.0.lock().get(&change).is_some_and(|logged_at| *logged_at > applied)
     }

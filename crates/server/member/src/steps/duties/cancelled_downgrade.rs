@@ -1,8 +1,9 @@
 //! Restores the cluster version after a downgrade was cancelled through a member of Go's etcd.
 //!
-//! Go's etcd expects its leader to raise the cluster version again, to the lowest version that any
-//! member announces. But an etch member follows the cluster version, and so announces the lowered
-//! version. The version would stay low, so etch proposes the earlier version itself.
+//! A downgrade lowers the cluster version, for example from 3.6 to 3.5. After a cancellation, Go's
+//! etcd expects its leader to raise the cluster version again, to the lowest version that any
+//! member announces. But the version that an etch member announces follows the cluster version, so
+//! it has dropped to 3.5 too. The cluster version would stay at 3.5, so etch proposes 3.6 itself.
 
 use membership::ClusterVersion;
 use proto::etcdserverpb::InternalRaftRequest;
@@ -13,13 +14,16 @@ use crate::steps::handles::DutiesHandles;
 
 #[derive(Default)]
 pub(super) struct CancelledDowngrade {
-    /// The target of the downgrade that was in progress at the last run.
+    /// The target version of the downgrade that was in progress during the last call of `run`.
     target: Option<ClusterVersion>,
     proposal: Option<Pending>,
 }
 
 impl CancelledDowngrade {
-    /// Call this only once the member has caught up with the log.
+    /// Proposes to restore the cluster version if a downgrade was cancelled since the last call.
+    ///
+    /// Call this only once the member has replayed its log after startup. The replay passes through
+    /// downgrades that ended long ago, which must not be acted on.
     pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) {
         if let Some(Err(error)) = take_result(&mut self.proposal) {
             tracing::warn!(%error, "failed to restore the cluster version; run `etcdctl upgrade`");
@@ -33,8 +37,9 @@ impl CancelledDowngrade {
         }
         let Some(ended) = previous else { return };
 
-        // A downgrade ends by itself only when all members have reached its target. If the Go
-        // members are all still newer, it was cancelled.
+        // The state does not say whether the downgrade was completed or cancelled. But it completes
+        // only when all members run the target version. So if there are Go members, and all of them
+        // still run a newer version, the downgrade was cancelled.
         let versions = shared.releases.versions(&shared.summary.membership());
         if versions.cluster == Some(ended) && versions.oldest_go > Some(ended) {
             let cluster_version_set =

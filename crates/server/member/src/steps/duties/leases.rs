@@ -1,4 +1,5 @@
-//! Revokes expired leases. `Leasing` selects the leases and limits their number.
+//! Revokes expired leases. `Leasing` selects the leases, and limits how many revocations are in
+//! progress at once.
 //!
 //! Source:     etcd's v3 API; docs/decisions/0010-lease-expiry.md.
 
@@ -22,7 +23,9 @@ impl LeaseExpiry {
         Self { check_at: now, revokes: Vec::new() }
     }
 
-    /// Returns the time of the next check, if a lease has a deadline.
+    /// Collects the results of earlier revocations, and proposes revocations for expired leases.
+    /// Returns when to look for expired leases next; `None` if this member does not lead or there
+    /// are no leases.
     pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         self.revokes.retain_mut(|(id, pending)| {
             let Some(result) = pending.result() else { return true };
@@ -36,8 +39,9 @@ impl LeaseExpiry {
             shared.leasing.check();
         }
 
-        // A revocation is valid only in the term in which the lease expired, and is never
-        // forwarded: a later leader may have renewed the lease.
+        // If this member loses the leadership, the next leader may renew the lease. So a revocation
+        // is proposed only for the term in which the lease expired, and is never forwarded to
+        // another leader.
         while let Some((term, lease)) = shared.leasing.next_revoke() {
             let lease_revoke = Some(LeaseRevokeRequest { id: lease.0 });
             let request = InternalRaftRequest { lease_revoke, ..InternalRaftRequest::default() };

@@ -1,5 +1,13 @@
-//! Warns when the database approaches its quota, and disarms this member's alarm when there is
-//! space again. The alarm is raised by the write that does not fit.
+//! Warns when the database approaches its quota, and disarms this member's NOSPACE alarm when there
+//! is space again. The alarm is raised elsewhere, when a write does not fit into the quota.
+//!
+//! Only an alarm that the quota has caused is disarmed, not an alarm that an operator has raised.
+//! [`Quota::refused_bytes`] tells the two apart. It holds the size of the write that raised the
+//! alarm, or one of two special values:
+//!
+//! - 0: no write was refused, so there is no alarm for this module to disarm.
+//! - 1: the alarm counts as caused by the quota, but the size of the write is unknown, for example
+//!   because the alarm was raised before this member started.
 //!
 //! Source:     etcd's v3 API; docs/guides/maintenance.md.
 
@@ -14,22 +22,26 @@ use crate::steps::handles::DutiesHandles;
 
 /// The share of the quota, in percent, at which the member warns.
 const WARN_PERCENT: i64 = 80;
-/// The share of the quota, in percent, below which the alarm is disarmed. The distance from 100
-/// keeps the next few writes from raising it again.
+/// The share of the quota, in percent, below which the alarm is disarmed. It is well below 100, so
+/// that the next few writes do not raise the alarm again.
 pub(super) const DISARM_PERCENT: i64 = 90;
 /// How often the size of the database is compared with the quota while the alarm is raised.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct QuotaAlarm {
-    /// Starts with the first run, when the member knows the alarms from before it started.
+    /// Times the checks for free space. It is `None` until the first call of `run`, which comes
+    /// after the member has replayed its log, and so knows whether it had an alarm before startup.
     timer: Option<Timer>,
-    /// The entry that disarms the alarm, and the size of the write that had raised it.
+    /// The pending proposal that disarms the alarm, and the size in bytes of the write that had
+    /// raised the alarm (1 if that size is unknown).
     disarming: Option<(Pending, i64)>,
 }
 
 impl QuotaAlarm {
-    /// Returns the time of the next check, if there is an alarm to disarm.
+    /// Logs a warning if the database is close to its quota, and proposes to disarm this member's
+    /// NOSPACE alarm if there is space again. Returns the time of the next check, if there is an
+    /// alarm to disarm.
     pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         let space = &shared.quota;
         let now = shared.clock.now();
@@ -37,9 +49,13 @@ impl QuotaAlarm {
         let quota = shared.options.quota_bytes;
 
         let timer = self.timer.get_or_insert_with(|| {
-            // Assume that an alarm from before startup was raised by the quota, so that it is
-            // disarmed if the quota has been increased. A refused size of 0 means that no write was
-            // refused, and 1 stands for a write of unknown size.
+            // This is the first run. If the member already has an alarm, it cannot know what raised
+            // the alarm. It assumes that the quota did, so that the alarm is disarmed if the
+            // operator has restarted the member with a larger quota.
+            //
+            // So if there is an alarm, the recorded size of the refused write changes from 0 ("no
+            // write was refused") to 1 ("a write of unknown size was refused"). A real size that
+            // was recorded since startup is kept.
             space.replace_refused(0, i64::from(space.has_alarm(&shared.state.read().machine)));
             Timer::start(CHECK_INTERVAL, now)
         });
@@ -49,6 +65,8 @@ impl QuotaAlarm {
         {
             if result.is_ok() {
                 tracing::info!(size, quota, "alarm disarmed: the database has space again");
+                // Reset the size of the refused write to 0, which means "no write was refused". If
+                // a write of another size has been refused meanwhile, its size is kept.
                 space.replace_refused(*cost, 0);
             }
             self.disarming = None;
@@ -56,7 +74,9 @@ impl QuotaAlarm {
 
         warn_if_near(shared);
 
-        // Without a refused write, any alarm was raised by an operator, and must stay.
+        // `cost` is the size in bytes of the write that raised the alarm, 1 if that size is
+        // unknown, or 0 if no write was refused. In the last case, any alarm was raised by an
+        // operator, and must stay.
         let cost = space.refused_bytes();
         if !shared.options.policies.clears_quota_alarm || cost <= 0 {
             timer.restart(now);
@@ -71,7 +91,9 @@ impl QuotaAlarm {
     }
 }
 
-/// Whether the alarm can be disarmed, after a write of `cost` bytes has raised it.
+/// Whether the database has enough space to disarm the alarm. `cost` is the size in bytes of the
+/// write that raised the alarm. If that size is unknown, `cost` is 1, so that in effect only the
+/// size of the database counts.
 fn has_space(shared: &DutiesHandles, cost: i64) -> bool {
     let published = shared.state.read();
     let store = published.machine.store();
@@ -80,9 +102,10 @@ fn has_space(shared: &DutiesHandles, cost: i64) -> bool {
         return true;
     }
 
-    // The tombstones of the last delete can be compacted only after another write, but the alarm
-    // blocks puts. So with `--compact-before-quota`, once all other history is compacted, the alarm
-    // is disarmed as soon as the database is below the quota at all.
+    // The database could be stuck above `DISARM_PERCENT`: the tombstones of the last delete can be
+    // compacted only after another write, but the alarm blocks puts. So with
+    // `--compact-before-quota`, once all other history is compacted, the alarm is disarmed as soon
+    // as the database is below 100 % of the quota.
     shared.options.policies.compacts_before_quota
         && !has_history
         && shared.quota.is_below(Quota::WHOLE_PERCENT, 0)
@@ -92,7 +115,8 @@ fn warn_if_near(shared: &DutiesHandles) {
     let is_near = !shared.quota.is_below(WARN_PERCENT, 0);
     let warning = &shared.stats.quota_warning;
 
-    // The gauge holds the previous result, so the warning is logged once per crossing.
+    // The metric `quota_warning` still holds `is_near` from the previous call (0 for false, 1 for
+    // true). So the warning is logged only once each time the database grows past `WARN_PERCENT`.
     if is_near && warning.value() == 0 {
         tracing::warn!(
             size = shared.quota.used_bytes(),
