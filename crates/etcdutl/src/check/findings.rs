@@ -164,10 +164,16 @@ impl Findings {
                 self.effects
                     .push(format!("etcd {name} serves the v2 keys only with --enable-v2=true"));
             }
-            (Some(true), false) => self.obstacles.push(format!(
-                "etcd {name} cannot keep v2 keys, users or roles; copy the keys with etcdutl \
-                 v2-to-v3, then delete all of them"
-            )),
+            (Some(true), false) => {
+                let mut text = format!(
+                    "etcd {name} cannot keep v2 keys, users or roles; copy the keys with etcdutl \
+                     v2-to-v3, then delete all of them"
+                );
+                if facts.cluster_version.is_some_and(|version| !version.has_v2()) {
+                    text.push_str(", which needs a downgrade to cluster version 3.5 first");
+                }
+                self.obstacles.push(text);
+            }
             (None, false) if facts.cluster_version.is_none_or(ClusterVersion::has_v2) => {
                 self.effects
                     .push("no member serves v2, so the check may have missed v2 keys".to_owned());

@@ -18,9 +18,6 @@ use crate::error::{Error, Result};
 /// How long a request waits for the leader to lower the version, and how often it looks.
 const LOWERING_TIMEOUT: Duration = Duration::from_secs(2);
 const LOWERING_POLL: Duration = Duration::from_millis(50);
-/// How long the other members get to learn that the new version rejects v2 writes, and to commit
-/// the v2 writes that they accepted before.
-const LATE_V2_WRITES: Duration = Duration::from_millis(500);
 
 /// Validates, starts or cancels a downgrade. Once it has started, the leader lowers the cluster
 /// version, and ends the downgrade when all members announce that version.
@@ -92,8 +89,7 @@ async fn cancel(call: &mut Call, running: Option<ClusterVersion>) -> Result<Clus
     let explain =
         |it: Error| Error::new(it.code, format!("{it}. The downgrade has ended at {current}"));
     check_raise(call.handle(), former).await.map_err(explain)?;
-    raise_from(call, current, former).await.map_err(explain)?;
-    Ok(former)
+    set(call, former).await.map(|()| former)
 }
 
 /// Waits until the leader has lowered the version to `target`, or for [`LOWERING_TIMEOUT`].
@@ -122,10 +118,12 @@ pub(crate) async fn raise(
     if running.is_some() {
         return Err(refusal(target, "a downgrade is in progress; run `etcdctl downgrade cancel`"));
     }
+    check_stranded_v2_data(call.handle()).await?;
     if previous < target {
         check_raise(call.handle(), target).await?;
         if !request.dry_run {
-            raise_from(call, previous, target).await?;
+            set(call, target).await?;
+            check_stranded_v2_data(call.handle()).await?;
         }
     }
     let (name, mut consequences) = (format!("{}.{}", target.major, target.minor), Vec::new());
@@ -143,40 +141,32 @@ pub(crate) async fn raise(
     })
 }
 
-/// Raises the version, after [`check_raise`] has passed.
+/// Fails if v2 data exists at a cluster version that rejects v2 writes, and so also v2 deletes.
 ///
-/// A v2 write that began before the new version was applied may create a key after that check. At
-/// a version without v2, nobody could delete the key, and Go's etcd would refuse the data. So the
-/// check is repeated once such writes have arrived, and the raise is undone if it fails.
-async fn raise_from(
-    call: &mut Call,
-    previous: ClusterVersion,
-    target: ClusterVersion,
-) -> Result<()> {
-    set(call, target).await?;
-    if target.has_v2() || !previous.has_v2() {
-        return Ok(());
-    }
-
-    tokio::time::sleep(LATE_V2_WRITES).await;
-    call.handle().linearize().await?;
-    if let Err(error) = check_v2_data(call.handle(), target).await {
-        set(call, previous).await?;
-        return Err(error);
+/// A v2 write that races with a raise can leave such data: its member has accepted the write under
+/// the old version, and the write is applied after [`check_raise`] has looked.
+async fn check_stranded_v2_data(handle: &Handle) -> Result<()> {
+    let (current, _) = versions(handle).await?;
+    if !current.has_v2() && has_v2_data(handle).await {
+        let text = format!(
+            "etch: the cluster version is {current}, but v2 keys, users or roles exist, so Go's etcd \
+             would refuse the data; to delete them, first lower the version to 3.5 with `etcdctl \
+             downgrade enable`"
+        );
+        return Err(Error::new(GrpcCode::FailedPrecondition, text));
     }
     Ok(())
 }
 
-async fn check_v2_data(handle: &Handle, target: ClusterVersion) -> Result<()> {
-    if !target.has_v2() && handle.with_machine(|it| apply::has_v2_data(it.v2())).await {
-        let reason = "v2 keys, users or roles exist; copy the keys with `etcdutl v2-to-v3`, then delete all of them";
-        return Err(refusal(target, reason));
-    }
-    Ok(())
+async fn has_v2_data(handle: &Handle) -> bool {
+    handle.with_machine(|machine| apply::has_v2_data(machine.v2())).await
 }
 
 async fn check_raise(handle: &Handle, target: ClusterVersion) -> Result<()> {
-    check_v2_data(handle, target).await?;
+    if !target.has_v2() && has_v2_data(handle).await {
+        let reason = "v2 keys, users or roles exist; copy the keys with `etcdutl v2-to-v3`, then delete all of them";
+        return Err(refusal(target, reason));
+    }
 
     let connected = handle.transport().connected_peers();
     for member in handle.membership().members.values().filter(|it| it.id != handle.local()) {

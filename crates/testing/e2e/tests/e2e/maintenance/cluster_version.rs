@@ -84,25 +84,31 @@ fn alarm_and_auth_reads_bypass_the_log_and_downgrade_lowers_the_version() {
 }
 
 #[test]
-fn upgrade_leaves_no_v2_key_behind_that_was_written_meanwhile() {
+fn upgrade_reports_a_v2_key_that_was_written_meanwhile_and_its_advice_works() {
     let cluster = Cluster::with_options("raise-race", &[Program::Ours; 3], &[]);
-    let (client, address) = (cluster.connect(0), cluster.member(1).client());
-    let v2 = |method, form| http::form(address, method, "/v2/keys/lock", form).expect("a response");
+    let (client, member) = (cluster.connect(0), cluster.member(1));
+    let v2 = |method, form| {
+        http::form(member.client(), method, "/v2/keys/lock", form).expect("a response").status
+    };
+    let raise = || client.call("etch/raise-version", r#"{"version":"3.6"}"#);
 
-    // A client takes and releases a lock, until the new version rejects one of its writes.
-    let raise = || client.call("etch/raise-version", r#"{"version":"3.6"}"#)["version"].is_string();
-    let is_raised = std::thread::scope(|scope| {
-        let locking = scope
-            .spawn(|| while v2("PUT", "value=1").status < 400 && v2("DELETE", "").status < 400 {});
+    // A client takes and releases a lock, until the new version rejects one of its writes. In most
+    // runs, the rejected write is a release.
+    std::thread::scope(|scope| {
+        let locking = scope.spawn(|| while v2("PUT", "value=1") < 400 && v2("DELETE", "") < 400 {});
         eventually("a raise", TIMEOUT, || {
-            let is_raised = raise();
-            (is_raised || locking.is_finished()).then_some(is_raised)
-        })
+            raise();
+            locking.is_finished().then_some(())
+        });
     });
 
-    // Either the lock is gone, or it can still be released.
-    let member = cluster.member(1);
-    wait_for(member, "/version", if is_raised { r#""3.6.0""# } else { r#""3.4.0""# });
-    let (method, status) = if is_raised { ("GET", 404) } else { ("DELETE", 200) };
-    assert_eq!(v2(method, "").status, status);
+    if v2("GET", "") == 200 {
+        let response = raise();
+        assert!(response["message"].to_string().contains("lower the version to 3.5"), "{response}");
+
+        client.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.5"}"#);
+        wait_for(member, "/version", r#""etcdcluster":"3.5.0""#);
+        assert_eq!(v2("DELETE", ""), 200);
+    }
+    eventually("a clean raise", TIMEOUT, || (raise()["version"] == "3.6.0").then_some(()));
 }
