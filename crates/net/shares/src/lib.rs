@@ -27,7 +27,7 @@ use std::time::Duration;
 
 pub use client::{Client, Rejection};
 pub use grant::Grant;
-pub use memory::{Memory, set_trim};
+pub use memory::{Memory, set_trim, trim};
 pub use report::{Counts, HeldBack, Outcome, Recording};
 pub use stalls::Transfer;
 

@@ -43,6 +43,14 @@ pub fn set_trim(trim: fn()) {
     TRIM.get_or_init(|| trim);
 }
 
+/// Makes the allocator return freed memory, including what it keeps for the calling thread. Does
+/// nothing unless [`set_trim`] was called.
+pub fn trim() {
+    if let Some(trim) = TRIM.get() {
+        trim();
+    }
+}
+
 /// The budget that all uses of memory share. Sizes are in bytes.
 pub struct Memory {
     limit: AtomicUsize,

@@ -6,13 +6,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::task::{Poll, Wake, Waker};
 use std::thread::{Builder, JoinHandle, Thread};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use member::steps::{FatalError, Next, Step};
 
 use crate::threads;
 use crate::threads::queues::{Queue, Queues};
 use crate::threads::router::Router;
+
+/// A thread that has had no work for this long returns its freed memory.
+const TRIM_DELAY: Duration = Duration::from_secs(1);
 
 /// Starts the thread of a step. It ends when the member stops.
 pub(crate) fn spawn<S: Step + Send + 'static>(
@@ -62,23 +65,41 @@ impl Wake for Unpark {
 fn run<S: Step>(mut step: S, queue: &Queue<S::Message>, router: &Router) -> Result<(), FatalError> {
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
     let (mut next, mut messages) = (Next::Again, VecDeque::new());
+    let mut trim_at = None;
     loop {
         let is_due = match next {
             Next::Again | Next::Yield => true,
             Next::At(time) => time <= Instant::now(),
             Next::Idle => false,
         };
-        match (queue.poll_take(&waker, is_due, &mut messages), next) {
-            (Poll::Pending, Next::At(time)) => std::thread::park_timeout(time - Instant::now()),
-            (Poll::Pending, _) => std::thread::park(),
-            (Poll::Ready(false), _) => return step.finish(router),
-            (Poll::Ready(true), _) => {
+        match queue.poll_take(&waker, is_due, &mut messages) {
+            Poll::Pending => sleep(next, &mut trim_at),
+            Poll::Ready(false) => return step.finish(router),
+            Poll::Ready(true) => {
                 messages.drain(..).for_each(|message| step.receive(message));
                 next = step.run(router)?;
+                trim_at = Some(Instant::now() + TRIM_DELAY);
                 if next == Next::Yield {
                     std::thread::yield_now();
                 }
             }
         }
+    }
+}
+
+/// Parks the thread until a message may have arrived, or until the step or a trim is due.
+///
+/// The allocator keeps freed memory separately for each thread, and only that thread can release
+/// it. Without the trim, a thread that works rarely would keep the memory of its largest job.
+fn sleep(next: Next, trim_at: &mut Option<Instant>) {
+    if trim_at.is_some_and(|time| time <= Instant::now()) {
+        shares::trim();
+        *trim_at = None;
+    }
+
+    let step_at = if let Next::At(time) = next { Some(time) } else { None };
+    match step_at.into_iter().chain(*trim_at).min() {
+        Some(time) => std::thread::park_timeout(time - Instant::now()),
+        None => std::thread::park(),
     }
 }
