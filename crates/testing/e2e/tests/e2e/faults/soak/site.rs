@@ -123,12 +123,14 @@ impl Site {
                 metrics::value(etcd.client(), "etcd_mvcc_db_total_size_in_bytes");
             let files = count_entries(&data.join("snap")) + count_entries(&data.join("wal"));
 
+            // A method gets 17 lines for its failures when it first fails, which can be hours into
+            // the run. The number of methods bounds those lines, so they are no leak.
+            let page = metrics::page(etcd.client());
+            let is_counted = |line: &&str| !line.contains(r#"success="false""#);
+            let metrics_lines = page.lines().filter(is_counted).count() as u64;
+
             sample.extend(measure_process(name, etcd.id(), |label| etcd.process_status(label)));
-            sample.push((
-                name,
-                Quantity::MetricsLines,
-                metrics::page(etcd.client()).lines().count() as u64,
-            ));
+            sample.push((name, Quantity::MetricsLines, metrics_lines));
             sample.push((name, Quantity::DatabaseKib, database_bytes / 1024));
             sample.push((name, Quantity::DataFiles, files));
         }
