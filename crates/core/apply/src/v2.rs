@@ -45,7 +45,8 @@ impl Machine {
         applied: &mut Applied,
     ) -> Result<(), FatalError> {
         // etcd 3.4 has no v3 requests for publishing a member or setting the cluster version. It
-        // writes both as v2 PUTs to reserved paths, which must change the membership too.
+        // writes both as v2 PUTs to reserved paths, which must change the membership too. etch uses
+        // this form as well, as long as etcd 3.4 may have to read the log.
         if is_plain_put(request) {
             if let Some(id) = v2_tree::attributes_owner(&request.path) {
                 let (name, client_urls) = json::attributes_from_json(request.val.as_bytes())

@@ -42,8 +42,9 @@ impl AutoCompaction {
         Self { retention, samples: VecDeque::new(), compacted_at: Duration::ZERO }
     }
 
-    /// Records the current revision. Returns the revision to compact to if a compaction is due; it
-    /// stays due until [`AutoCompaction::compacted`] is called.
+    /// Returns the revision to compact to if a compaction is due; it stays due until
+    /// [`AutoCompaction::compacted`] is called. With [`Retention::Period`], this also records the
+    /// current `revision` if a sample is due.
     pub fn due(&mut self, now: Duration, revision: Revision) -> Option<Revision> {
         let (interval, target) = match self.retention {
             Retention::Revisions(kept) => {

@@ -360,7 +360,8 @@ fn start_of(snapshot: Option<&Snapshot>) -> WalSnapshot {
 }
 
 /// Finishes the installation of the snapshot with this index, if a crash interrupted it: replaces
-/// the file `db` with the received database.
+/// the file `db` with the received database. Fails if the database is older than the snapshot and
+/// no received database exists.
 fn catch_up_database(
     options: &Options,
     snaps: &SnapStore,

@@ -141,18 +141,19 @@ impl Defragmenter {
         if matches!(self.stage, Stage::Pack(_) | Stage::Slide(_)) {
             // These stages write to the pages that their earlier steps have freed. While a view of
             // an earlier commit still needs those pages, they cannot be reused, and the file would
-            // grow by a copy of the database. So the step waits. With `only_packs`, the growth is
-            // accepted, because writes may be waiting for the packing to finish.
+            // grow by a copy of the database. So the step waits if views hold more freed pages than
+            // one step rewrites. With `only_packs`, the growth is accepted, because writes may be
+            // waiting for the packing to finish.
             bolt.begin()?;
             if !self.only_packs && bolt.space.pinned_pages(&bolt.store.pins()) > pages {
                 return Ok(Progress::Blocked);
             }
 
             // Freed pages also cannot be reused while the older of the two meta pages refers to
-            // them. A commit without changes overwrites that meta page, so this step may do only
-            // that. But if other commits keep freeing pages, every step would be an empty commit,
-            // and the stage would never advance. So two steps in a row are never both empty
-            // commits.
+            // them. A commit without changes overwrites that meta page, so this step makes such a
+            // commit instead of moving pages. But if other commits keep freeing pages, every step
+            // would be an empty commit, and the stage would never advance. So two steps in a row
+            // are never both empty commits.
             self.made_empty_commit =
                 !self.made_empty_commit && bolt.space.waits_for_commit(bolt.older_txid);
             if self.made_empty_commit {

@@ -167,7 +167,8 @@ impl Bolt {
     }
 
     /// Moves the pages of `tail` to free positions before its range, in one commit. Returns the
-    /// number of pages rewritten, or 0 without writing anything if they do not fit there.
+    /// number of pages rewritten, or 0 without writing anything if they do not fit there, or if
+    /// fewer than [`FREE_PAGES_PER_MOVED_PAGE`] times as many pages are free there.
     fn rewrite(&mut self, tail: &Region) -> Result<u64, BoltError> {
         // Moving a page also rewrites its ancestors. If there are only a few free pages, the move
         // would only make pages trade places, and would not shorten the file.

@@ -161,9 +161,9 @@ impl StagedDirectory {
         self.contents(dir).is_ok_and(|names| names.is_empty())
     }
 
-    /// Returns the names in a directory that may hold existing data. Ignores `lost+found`,
-    /// leftovers of an interrupted command, and empty directories that the member needs, such as
-    /// mount points.
+    /// Returns those entries of a directory that may be existing data, or none if the directory is
+    /// missing. Ignores `lost+found`, leftovers of an interrupted command, and empty directories
+    /// that the member needs, such as mount points.
     pub(crate) fn contents(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = match self.disk.list(dir) {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),

@@ -64,8 +64,9 @@ impl Driver {
         let log_check = &self.log_check;
 
         // Two cases are safe even after a loss of data. If this member has already voted for the
-        // candidate in this term, the same vote again changes nothing. If this member leads, its
-        // log has every committed entry, so raft's own comparison of the logs is enough.
+        // candidate in this term, the same vote again changes nothing. If this member leads, it was
+        // elected after its start, and has every entry that was committed up to its term. So raft's
+        // own comparison of the logs is enough.
         let is_repeated = self.node.term() == term && self.node.vote() == candidate;
         if is_repeated || self.node.leads() {
             return Verdict::LetRaftDecide;
@@ -78,7 +79,8 @@ impl Driver {
         }
 
         // The candidate may lack committed entries that this member has lost. The member that
-        // reported the loss is exempt, because it has those entries.
+        // reported the loss has those entries. It needs an exemption, because the term in
+        // `missing.end` may be only an upper bound, which even its log does not reach.
         if let Some(missing) = &log_check.missing
             && missing.from != candidate
             && end < missing.end
