@@ -91,7 +91,9 @@ impl Store {
     }
 
     /// The bytes of memory that the index uses for the latest key-value pairs of all keys. While
-    /// this number exceeds [`Limits::memory_bytes`], new values are kept only in the database.
+    /// this number exceeds [`Limits::memory_bytes`], new values are kept only in the database,
+    /// unless they are so short that dropping them would save no memory. Large values are dropped
+    /// earlier, from [`Limits::bulk_bytes`] on.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         self.held_bytes
@@ -182,6 +184,7 @@ impl Store {
     }
 
     /// The index entries of those keys in `range` that come after the key `after`, in key order.
+    /// `wanted` only lets the search skip subtrees, so the caller must still filter the entries.
     pub(crate) fn entries<'a>(
         &'a self,
         range: &'a KeyRange,
@@ -209,6 +212,7 @@ impl Store {
         let mut keys = 0;
         let mut bytes = 0;
         for entry in self.entries(&range, None, Wanted::LIVE).take(SAMPLE_KEYS) {
+            // `Wanted::LIVE` skips only whole subtrees, so entries of deleted keys still come up.
             let Some(latest) = entry.latest() else { continue };
             keys += 1;
             bytes += entry.key().len() + if request.keys_only { 0 } else { latest.value().size() };
@@ -223,6 +227,7 @@ impl Store {
     #[must_use]
     pub fn estimate_pairs(&self, request: &RangeRequest) -> usize {
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
+        // A limit of zero or below means that the request has no limit.
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
         if request.count_only {
             0

@@ -43,6 +43,7 @@ pub(crate) trait Entry {
     fn key(&self) -> &[u8];
 
     /// Whether the entry counts as live. In the key index, these are the keys that are not deleted.
+    /// A key that a large delete has removed stays live here until its tombstone is written.
     fn is_live(&self) -> bool;
 
     /// The revision of the entry's last change.
@@ -168,6 +169,8 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         while let Node::Inner(children) = &mut self.root
             && children.len() <= 1
         {
+            // `pop` always finds a child. The root had at least two children, `tidy` leaves at
+            // least one of them, and no node below the root is empty.
             let only = children.children_mut().pop();
             self.root = only.map_or(Node::Leaf(Leaf::new(Vec::new())), |only| only.node);
         }
@@ -238,6 +241,7 @@ fn insert_entry<E: Entry, const MAX: usize>(
         insert_exact::<E, MAX>(entries, at, entry);
     }
 
+    // Neither `?` can return, because both halves have at least one entry.
     let low = separator(entries.last()?.key(), right.first()?.key());
     Some(Child { low, counts: count(&right), node: Node::Leaf(Leaf::new(right)) })
 }
@@ -267,6 +271,7 @@ fn insert_child<E: Entry, const MAX: usize>(
 
     // A search ignores the lower bound of a node's first child. So the bound is taken from that
     // child, and becomes the lower bound of the new node as a whole.
+    // The `?` cannot return, because the cut always leaves at least one child in `right`.
     let low = std::mem::take(&mut right.first_mut()?.low);
     Some(Child { low, counts: sum(&right), node: Node::Inner(Inner::new(right)) })
 }
@@ -336,6 +341,7 @@ fn tidy<E, const MAX: usize>(children: &mut Inner<E>, at: usize) {
 }
 
 fn is_small_pair<E, const MAX: usize>(children: &[Child<E>], left: usize) -> bool {
+    // The last child has no right neighbour.
     let Some([left, right]) = children.get(left..left + 2) else { return false };
     left.node.len() + right.node.len() <= MAX / 2
 }
@@ -370,6 +376,8 @@ fn join<E>(children: &mut Vec<Child<E>>, left: usize) {
 
 /// The shortest key that is greater than `left` and not greater than `right`.
 fn separator(left: &[u8], right: &[u8]) -> Box<[u8]> {
+    // The fallback is never used. `left` is less than `right`, so `right` has at least one byte
+    // after the common prefix.
     right.get(..=common_len(left, right)).unwrap_or(right).into()
 }
 

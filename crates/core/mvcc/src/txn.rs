@@ -31,7 +31,8 @@ pub struct Outcome<R> {
     pub reply: R,
     /// The cursors for the key-value pairs that the reply still lacks; see [`Unread`].
     pub unread: Option<Box<Unread>>,
-    /// The changed rows of the `key` bucket, in order of their revisions.
+    /// The changed rows of the `key` bucket, in order of their revisions. The tombstones of a large
+    /// delete are not included; later calls of [`Store::delete_step`] return them.
     pub ops: Vec<Op>,
     /// One event for each change, in the same order.
     pub events: Vec<Event>,
@@ -128,7 +129,8 @@ pub enum OpReply {
 }
 
 impl Store {
-    /// Applies a put.
+    /// Applies a put. If [`Store::is_being_deleted`] is true for the key, the caller must first
+    /// pass the key to [`Store::delete_step`].
     ///
     /// # Errors
     ///
@@ -181,7 +183,7 @@ impl Store {
         writer.commit(reply)
     }
 
-    /// Applies a transaction.
+    /// Applies a transaction. Each key that it puts must be prepared as for [`Store::put`].
     ///
     /// # Errors
     ///
@@ -302,6 +304,7 @@ impl Store {
             0 => Ok(()),
             revision if revision > self.current_revision.0 => Err(EtcdError::FutureRev),
             revision if revision < self.compacted_revision.0 => Err(EtcdError::Compacted),
+            // The revision is readable, or it is -1 in a store that was never compacted.
             _ => Ok(()),
         }
     }
@@ -344,6 +347,7 @@ fn execute(
                 OpReply::DeleteRange(writer.delete_range(delete, &|range| root.puts_into(range)))
             }
             Some(Request::RequestTxn(_)) => {
+                // `choose` has added a path for each nested transaction, so none is ever skipped.
                 let Some(path) = nested.next() else { continue };
                 let responses = execute(writer, path, root, history)?;
                 OpReply::Txn(TxnReply {

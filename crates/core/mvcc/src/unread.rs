@@ -101,6 +101,7 @@ impl UnreadReply {
         history: &dyn History,
     ) -> Result<Result<OpReply, EtcdError>, HistoryError> {
         match self.step(store, usize::MAX) {
+            // A step without a limit on keys always finishes all cursors.
             Ok(_) => self.into_reply(history, &Unlimited),
             Err(error) => Ok(Err(error)),
         }

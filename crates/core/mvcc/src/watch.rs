@@ -299,6 +299,7 @@ impl Watchers {
     /// Removes up to `watchers_max` watchers of a stream, and the stream after its last one.
     /// Returns whether the stream was removed.
     pub fn remove_some(&mut self, stream: u64, watchers_max: usize) -> bool {
+        // A stream gets its entry with its first watcher, so it may never have had an entry.
         let Some(of_stream) = self.streams.get(&stream) else { return true };
         let ids: Vec<i64> = of_stream.ids.iter().take(watchers_max).copied().collect();
         let is_last = ids.len() == of_stream.ids.len();
@@ -336,6 +337,8 @@ impl Watchers {
         } else if !matched.is_empty() {
             let list = EventList::new(events.iter().map(|event| (revision, event)).collect());
             for key in matched {
+                // The lookup cannot fail: a watcher leaves the index before it is removed, and
+                // `deliver` removes no watcher.
                 let Some(watcher) = self.watchers.get(&key) else { continue };
                 self.deliver(key, revision, &list.select(&watcher.spec, revision), sink);
             }
@@ -352,6 +355,7 @@ impl Watchers {
     /// watchers become unsynced, and read the skipped events from the database. Used after the
     /// installation of a snapshot, and when too many events are waiting to be published.
     pub fn skip_to(&mut self, revision: Revision) {
+        // For example, an installed snapshot may contain no new change of a v3 key.
         if revision <= self.published {
             return;
         }
@@ -400,6 +404,8 @@ impl Watchers {
     /// queued events from `first` on to free memory. `first` must be the first event of a response,
     /// so that no revision is delivered in part. The watcher gets nothing until
     /// [`Watchers::unblock`] is called, and then gets the discarded events again.
+    ///
+    /// The caller must not rewind a watcher that has ended, because that would revive the watcher.
     ///
     /// # Panics
     /// If `first` is not an event that a [`Sink`] has received.
@@ -497,6 +503,7 @@ impl Watchers {
         }
         // `publish` applies the watcher's filters only if the revision has several events. For a
         // revision with a single event, they are applied here.
+        // `events` is empty if the filters have removed all events of a revision with several.
         let is_wanted = events.first().is_some_and(|event| watcher.spec.wants(event.kind));
         if !is_wanted {
             return;
@@ -589,6 +596,7 @@ impl Watchers {
         let wanted_bytes = if self.behind() == 0 { RECENT_AT_REST_BYTES } else { usize::MAX };
         let bytes_max = self.recent_bytes_max.min(wanted_bytes);
         while self.recent.len() > limits::WATCH_RECENT_REVISIONS || self.recent_bytes > bytes_max {
+            // An empty `recent` exceeds no limit, so there always is a revision to drop.
             let Some(oldest) = self.recent.pop_front() else { break };
             self.recent_bytes -= oldest.bytes;
         }

@@ -148,6 +148,7 @@ impl<'a> Writer<'a> {
         *held_bytes -= replaced.map(Latest::bytes).sum::<usize>();
 
         for event in puts() {
+            // `drop_value` lowers `held_bytes`, so a later put of this request may fit again.
             if !limits.keeps(event.kv.len(), *held_bytes) {
                 let drop_value =
                     |entry: &mut KeyEntry| entry.drop_value(held_bytes, limits.memory_bytes);
@@ -217,6 +218,7 @@ impl<'a> Writer<'a> {
         let needs_old = request.ignore_value || request.prev_kv;
         let latest = if needs_old { self.store.latest(&request.key) } else { None };
         let (old, unread) = match latest {
+            // Either the request does not need the old pair, or the key does not exist.
             None => (None, None),
             // The old value is taken now if it is in memory anyway. With `ignore_value` it is taken
             // now even from the database, because it becomes the value of the new pair.
@@ -230,7 +232,11 @@ impl<'a> Writer<'a> {
         self.end_operation(unread);
 
         let value = match &old {
+            // Parsing fails only if the pair was read from a corrupt row of the database. The new
+            // value is then empty.
             Some(old) if request.ignore_value => KvView::parse(old).unwrap_or_default().value,
+            // This is an ordinary put, or a put with `ignore_value` of a key that does not exist.
+            // `replace` refuses the latter.
             _ => &request.value,
         };
         let write = |slot: Option<&mut KeyEntry>| match replace(slot, request, value, revision) {
@@ -242,6 +248,7 @@ impl<'a> Writer<'a> {
         let row = Bytes::from_owner(pair.clone());
         // The encoded pair contains a copy of the key, so share those bytes instead of copying the
         // key again.
+        // `leading_key` finds nothing only for the empty key, which the encoding omits.
         let key = leading_key(&row).map(|key| row.slice_ref(key)).unwrap_or_default();
         self.ops.push(Op::put(Bucket::Key, revision.to_live().to_vec(), row));
         self.record(EventKind::Put, key, pair, previous, leases);
@@ -285,6 +292,7 @@ impl<'a> Writer<'a> {
             keys = self.store.live_keys(&range, usize::MAX);
         }
 
+        // `self.delete` writes the tombstones. All of `keys` are live, so none is filtered out.
         let pairs: Vec<Latest> = keys.iter().filter_map(|key| self.delete(key)).collect();
         let deleted = i64::try_from(pairs.len()).unwrap_or(i64::MAX);
 
@@ -328,6 +336,9 @@ impl<'a> Writer<'a> {
     /// Deletes a key and returns its pair, if it had one.
     pub(crate) fn delete(&mut self, key: &Bytes) -> Option<Latest> {
         let revision = self.next_revision();
+        // Nothing is written if the key is not in the index or already has its tombstone. This
+        // happens when `Store::delete_step` is called for a key that is about to be put, and that
+        // lies in the range of a large delete but did not exist.
         let previous = self.store.index.upsert(key, |slot| {
             let previous = slot.and_then(|entry| {
                 let previous = entry.latest().cloned()?;

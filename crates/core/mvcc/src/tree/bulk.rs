@@ -15,6 +15,8 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
                 Some(Node::Leaf(before)) => {
                     before.last().map(|last| separator(last.key(), first.key())).unwrap_or_default()
                 }
+                // `None` means that this is the first leaf, which needs no lower bound. An inner
+                // node cannot occur, because `leaves` holds only leaves.
                 Some(Node::Inner(_)) | None => Box::default(),
             };
 
@@ -47,6 +49,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
             }
         }
 
+        // `level` is empty only if there were no entries at all.
         level.pop().map_or_else(Self::default, |root| Self { root: root.node, counts: root.counts })
     }
 }

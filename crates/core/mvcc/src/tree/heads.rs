@@ -39,6 +39,8 @@ impl Heads {
         key_of: impl KeyOf<T>,
         key: &[u8],
     ) -> Result<usize, usize> {
+        // There are no items in the root leaf of an empty tree, or in an inner node with a single
+        // child, because the search of an inner node leaves out the first child.
         let Some(last) = items.len().checked_sub(1) else { return Err(0) };
 
         // `near` is the key of the first item whose head is not below the head of `key`, or else
@@ -99,6 +101,8 @@ impl Heads {
 /// keys with equal heads can be in any order.
 #[inline]
 fn head_of(key: &[u8], prefix_len: usize) -> u32 {
+    // A key that is being searched for may be shorter than the node's prefix. Its head is then
+    // meaningless, which `Heads::position` detects by comparing the prefix.
     u32::from_be_bytes(match *key.get(prefix_len..).unwrap_or_default() {
         [] => [0; 4],
         [a] => [a, 0, 0, 0],

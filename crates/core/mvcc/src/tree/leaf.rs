@@ -52,7 +52,9 @@ impl<E: Entry> Leaf<E> {
     pub(super) fn insert<const MAX: usize>(&mut self, at: usize, entry: E) {
         // `heads` caches the bytes after the prefix that all keys of the leaf share. If the new key
         // lacks that prefix, the whole cache is stale. It is then dropped, and the next search
-        // rebuilds it.
+        // rebuilds it. The cache is also dropped if the leaf is empty, because there is no key to
+        // read the prefix from. In all other cases, `heads.insert` adds the new key's head to the
+        // cache, if a search has built one.
         let neighbour = self.entries.get(at).or(self.entries.last()).map(Entry::key);
         let known = self.heads.get_mut().zip(neighbour);
         let heads_are_updated =

@@ -80,6 +80,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
 
     /// Counts the live entries in `from..until` without visiting them.
     pub(crate) fn count(&self, from: &[u8], until: Option<&[u8]>) -> usize {
+        // The subtraction saturates because `from` may be after `until`, which is an empty range.
         self.rank(until).saturating_sub(self.rank(Some(from)))
     }
 
@@ -146,6 +147,8 @@ impl<'a, E: Entry> Iter<'a, E> {
             Bound::Excluded(key) => entry.key() < key,
         };
 
+        // `entries` is empty if the tree is empty, or if the lower bound lies after the last entry
+        // of the first leaf. The range may then still continue in the next leaf.
         if entries.last().is_none_or(inside) {
             self.leaf = entries.iter();
             return;

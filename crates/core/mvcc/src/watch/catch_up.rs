@@ -110,6 +110,8 @@ impl Watchers {
 
         // The revisions before `oldest` are compacted, so the chunk lacks them. A watcher that
         // needs one of these revisions is ended, because it would otherwise silently miss events.
+        // If the watcher has changed since the read was planned, it may no longer need them. It is
+        // then not ended, and only leaves this backlog.
         backlog.watchers.retain(|lagging| {
             if lagging.next < oldest && self.is_unchanged(lagging, has_kept_up) {
                 self.end(lagging.key);

@@ -93,6 +93,7 @@ impl Chunk {
         // Watchers whose history is compacted are left out here; `catch_up` ends them.
         let oldest = horizon.oldest(backlog.has_kept_up);
         let mut index = Index::new();
+        // If all watchers are left out, `first` stays beyond `backlog.to`, and no event is read.
         let mut first = backlog.to + 1;
         for (position, watcher) in backlog.watchers.iter().enumerate() {
             if watcher.next >= oldest {
@@ -207,6 +208,8 @@ impl Chunk {
                 continue;
             }
 
+            // `visible_at` finds nothing if the key did not exist before the event. The event then
+            // has no previous pair.
             let entry = store.index.get(&event.key);
             let row =
                 entry.and_then(|entry| Some(entry.change(entry.visible_at(before)?).revision()));
@@ -238,6 +241,8 @@ impl Chunk {
             last = Some(*revision);
 
             if let Some(PairRef::OnDisk { revision: row, .. }) = event.prev {
+                // The row is missing if a compaction has deleted it since `look_up`. The event is
+                // then sent without its previous pair.
                 event.prev = history.value(row)?.map(|pair| match bytes < bytes_max {
                     true => PairRef::InMemory(Pair::from(&pair[..])),
                     false => PairRef::on_disk(row, pair.len()),

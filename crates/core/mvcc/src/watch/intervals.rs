@@ -99,6 +99,7 @@ impl<W: Copy + Ord> Node<W> {
 
         let below = [&self.left, &self.right].into_iter().flatten().map(|node| &node.reach);
         let reach = below.chain([&self.end]).max().cloned();
+        // The fallback is never used, because the node's own end is always a candidate.
         self.reach = reach.unwrap_or(End::Never);
     }
 }
@@ -194,6 +195,7 @@ fn balance<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
 
 /// Rotates right: the left child replaces its parent.
 fn lift_left<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
+    // The child always exists, because `balance` lifts only the higher of two subtrees.
     let Some(mut child) = node.left.take() else { return node };
     node.left = child.right.take();
 
@@ -206,6 +208,7 @@ fn lift_left<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
 
 /// Rotates left: the right child replaces its parent.
 fn lift_right<W: Copy + Ord>(mut node: Box<Node<W>>) -> Box<Node<W>> {
+    // The child always exists, because `balance` lifts only the higher of two subtrees.
     let Some(mut child) = node.right.take() else { return node };
     node.right = child.left.take();
 
