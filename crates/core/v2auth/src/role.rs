@@ -87,6 +87,7 @@ impl Role {
             "permissions" => value.read_permissions(&mut role.permissions),
             "grant" => value.read_optional(&mut role.grant),
             "revoke" => value.read_optional(&mut role.revoke),
+            // Unknown fields are ignored.
             _ => Ok(()),
         })?;
         Ok(role)
@@ -95,7 +96,8 @@ impl Role {
     /// Parses the body of a request for the role `name`.
     ///
     /// # Errors
-    /// The first error in the body; existing roles are not checked.
+    /// The first error in the body, or [`AuthError::RootRole`] if the body is valid but `name` is
+    /// [`ROOT`]. Existing roles are not checked.
     pub fn parse_request(body: &str, name: &str) -> Result<Self, AuthError> {
         let request = Self::parse(body).map_err(|_| AuthError::InvalidJson)?;
 
@@ -147,7 +149,8 @@ impl Role {
         Ok(RoleChange { role, is_new: false })
     }
 
-    /// Whether the role permits this access.
+    /// Whether the role permits this access. The role [`ROOT`] permits every access, whatever its
+    /// patterns are.
     #[must_use]
     pub fn allows(&self, access: KeyAccess<'_>) -> bool {
         let permissions = &self.permissions;

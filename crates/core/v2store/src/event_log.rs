@@ -267,6 +267,7 @@ impl EventLog {
         }
 
         let (front, _) = store.history().ring();
+        // `front` is a slot of a ring buffer with 1000 slots, so the conversion cannot fail.
         row.extend(u16::try_from(front).unwrap_or(0).to_be_bytes());
         for (_, counter) in store.stats().fields() {
             row.extend(counter.to_be_bytes());
@@ -276,9 +277,10 @@ impl EventLog {
     }
 
     /// Restores the event log of a store at `index` from `state`, the row that
-    /// [`EventLog::state_op`] wrote. Returns `None` if `state` does not match the store or the
-    /// event rows. `total_at` reads the row of the event with a given index, and returns its
-    /// [running total](event_rows::total_of), or `None` if there is no valid row.
+    /// [`EventLog::state_op`] wrote. Returns `None` if `state` is malformed, has an unknown format,
+    /// or does not match the store or the event rows. `total_at` reads the row of the event with a
+    /// given index, and returns its [running total](event_rows::total_of), or `None` if there is no
+    /// valid row.
     ///
     /// # Errors
     /// Errors of `total_at`.
@@ -305,6 +307,7 @@ impl EventLog {
             let Some(total) = total_at(log.first)? else { return Ok(None) };
             let oldest = Mark { index: log.first, total };
             let end = Mark { index: log.next, total: log.total };
+            // This call fills `log.marks`, and checks the rows that it reads on the way.
             if !log.restore_marks(oldest, end, &mut total_at)? {
                 return Ok(None);
             }

@@ -133,6 +133,7 @@ pub fn decode(index: u64, row: &[u8]) -> Option<Event> {
     let kind = reader.byte()?;
     let _total = reader.fixed()?;
     let key: Arc<str> = reader.text()?.into();
+    // The action codes are 1 to 7. A row with any other code is malformed.
     let action = *ACTIONS.get(usize::from(kind & ACTION_MASK).checked_sub(1)?)?;
 
     // The modified index of the new node is the row key, so the row does not repeat it.

@@ -29,6 +29,7 @@ impl FlatKeys<'_> {
     /// Calls `visit` for each node whose key is at or after `from`, in byte order. Stops early when
     /// `visit` returns `None`.
     pub fn visit_from(&self, from: &[u8], visit: &mut Visit<'_>) {
+        // The directory `/1` exists in every store, so this lookup cannot fail.
         if let Some(children) = self.store.root.find(path::KEYS).ok().and_then(Node::children) {
             self.visit_children("/", children, from, visit);
         }

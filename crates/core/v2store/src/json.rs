@@ -176,6 +176,7 @@ fn push_node(out: &mut String, node: &NodeView, keys: Keys, now: Option<i64>) {
 #[inline]
 fn push_head(object: &mut Object<'_>, node: &NodeView, keys: Keys, now: Option<i64>) {
     let key = if keys == Keys::Stripped { strip(&node.key) } else { &node.key };
+    // The key is empty for the directory `/1`, which clients see as the root.
     if !key.is_empty() {
         object.string("key", key);
     }
@@ -199,6 +200,7 @@ fn push_head(object: &mut Object<'_>, node: &NodeView, keys: Keys, now: Option<i
 
 #[inline]
 fn push_indexes(object: &mut Object<'_>, node: &NodeView) {
+    // The indexes are 0 for the directories that a store has from the start, such as `/1`.
     if node.modified_index != 0 {
         object.number("modifiedIndex", node.modified_index);
     }

@@ -117,7 +117,7 @@ impl Node {
 
     /// Inserts `child` at `target` and creates missing parent directories, which get `index` as
     /// their created and modified index. Returns the paths of the created directories, or `None` if
-    /// a file is in the way.
+    /// a file is in the way or `target` is the root.
     pub(crate) fn insert(
         root: &mut Arc<Self>,
         target: &str,

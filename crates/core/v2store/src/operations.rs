@@ -70,8 +70,9 @@ impl Store {
             Ok(_) if action != Action::Set => return Err(self.error(V2Code::KeyExists, path)),
             Ok(node) if node.is_directory() => return Err(self.error(V2Code::NotFile, path)),
             Ok(node) => Some(self.view(node, &key)),
-            // If the parent directories are missing, they are created.
+            // The node does not exist. If its parent directories are missing too, they are created.
             Err((V2Code::KeyNotFound, _)) => None,
+            // One of the parents is a file. `find` has no other error.
             Err(blocked) => return Err(self.refuse(blocked)),
         };
 

@@ -45,7 +45,8 @@ impl Store {
     /// keys. The history starts empty, so watchers that ask for past events get an error.
     ///
     /// # Errors
-    /// If a row is malformed, has no parent, or is newer than `index`.
+    /// If a row is malformed, is out of order, has no parent, or is newer than `index`. Also if a
+    /// row makes `/0` or `/1` a file or lets it expire, and if `index` is above `u64::MAX / 2`.
     pub fn from_rows(
         rows: impl IntoIterator<Item = (impl AsRef<[u8]>, impl AsRef<[u8]>)>,
         index: u64,
@@ -147,6 +148,7 @@ fn decode(row: &[u8]) -> Option<Node> {
     let content = match head & !HAS_EXPIRATION {
         FILE => Content::File(std::str::from_utf8(rest).ok()?.into()),
         DIRECTORY if rest.is_empty() => Content::Directory(Default::default()),
+        // The kind is unknown, or the row of a directory has bytes left over.
         _ => return None,
     };
 

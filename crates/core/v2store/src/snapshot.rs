@@ -181,6 +181,7 @@ fn check_nesting(text: &[u8]) -> Result<(), SnapshotError> {
                     return Err(SnapshotError::TooDeep);
                 }
             }
+            // Malformed text may close more brackets than it opens. The parser reports that later.
             b'}' | b']' if !in_string => depth = depth.saturating_sub(1),
             _ => {}
         }
@@ -303,6 +304,7 @@ impl HistoryJson {
 
         // Read the ring buffer from its oldest event. It may have any number of slots.
         let mut events = Vec::new();
+        // The loop does not run for a ring without slots, so `% capacity` cannot divide by zero.
         for position in 0..queue.size.min(capacity) {
             let slot = slots[(queue.front % capacity + position) % capacity].take();
             let event = slot.ok_or_else(|| corrupt("EventHistory", "as many events as Size"))?;

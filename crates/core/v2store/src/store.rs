@@ -180,7 +180,7 @@ impl Store {
     }
 
     /// Returns the time to put into the next SYNC request, which removes all nodes that have
-    /// expired by that time. Returns `None` if no node has an expiration.
+    /// expired by that time. Returns `None` if no node has an expiration, or if `max` is 0.
     ///
     /// The result is normally `now_unix_ns`. If more than `max` nodes have expired, it is the
     /// expiration of the `max`-th earliest node, so that applying the request does not take long.
@@ -285,7 +285,9 @@ impl Store {
     fn apply_put(&mut self, request: &V2Request, lifetime: Lifetime) -> Applied {
         let V2Request { path, val, dir, prev_value, prev_index, .. } = request;
         match request.prev_exist {
+            // `prevExist=false` asks for a new node, so `prev_value` and `prev_index` are ignored.
             Some(false) => self.create(path, *dir, val, lifetime),
+            // `prevExist` is true or absent. Either way, the comparison requires an existing node.
             _ if is_conditional(request) => {
                 self.compare_and_swap(path, prev_value, *prev_index, val, lifetime)
             }
@@ -516,6 +518,8 @@ pub(crate) fn listing(node: &Node, key: Arc<str>, depth: Depth) -> NodeView {
     }
 }
 
+/// The remaining seconds until `expiration`. Returns `None` if the node does not expire, or if the
+/// store has no time yet because [`Store::observe_time`] has not been called.
 pub(crate) fn ttl_at(expiration: Option<i64>, now: Option<i64>) -> Option<i64> {
     expiration.zip(now).map(|(expiration, now)| time::ttl_seconds(expiration, now))
 }

@@ -21,6 +21,7 @@ pub struct Subtree {
 impl Store {
     /// Like [`Store::get`], but returns `None` if the response needs more than `bytes_max` of
     /// memory.
+    /// The size that is compared includes hidden nodes, although the response omits them.
     ///
     /// # Errors
     /// As [`Store::get`].
@@ -65,7 +66,8 @@ impl Store {
 }
 
 impl Subtree {
-    /// The memory that the response needs, including its values.
+    /// The memory that the response needs, including its values. The result can be too high,
+    /// because it includes hidden nodes, which the response omits.
     #[must_use]
     pub fn response_bytes(&self) -> usize {
         // `bytes_left` subtracts the size of the response from a budget. Give it the largest
@@ -91,6 +93,7 @@ pub(crate) fn event(node: &Node, path: &str, depth: Depth, index: u64) -> Event 
 }
 
 /// Returns `budget` minus the size of a listing, or `None` as soon as the listing exceeds `budget`.
+/// Hidden nodes are counted too, although a listing omits them.
 fn bytes_left(node: &Node, path_bytes: usize, depth: Depth, budget: usize) -> Option<usize> {
     let left = budget.checked_sub(size_of::<NodeView>() + path_bytes + node.value().len())?;
     if depth == Depth::Nothing {

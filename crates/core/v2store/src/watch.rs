@@ -135,7 +135,8 @@ impl Hub {
             return Err(cleared(oldest, since, index));
         }
 
-        // All requested events are in memory, or have not happened yet.
+        // All requested events are in memory, or have not happened yet. `scan` cannot fail, because
+        // the two checks above have handled every `since` before the oldest event in memory.
         if let Some(event) = store.history().scan(&key, watch.recursive, since, index)? {
             return Ok(Registered::Past(Arc::clone(event)));
         }
@@ -249,6 +250,7 @@ pub(crate) fn prefixes(key: &str) -> impl Iterator<Item = &str> {
 /// hidden from a watcher of `/a`, but not from a watcher of `/a/_b`. The removal of a directory is
 /// never hidden from the watchers of the nodes under it.
 fn is_hidden_from(watched: &str, event_key: &str) -> bool {
+    // The watched path is longer than the key if it lies under a directory that the event removed.
     let Some(below) = event_key.get(watched.len()..) else { return false };
     path::elements(below).any(path::is_hidden)
 }
