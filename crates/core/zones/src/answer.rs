@@ -135,6 +135,8 @@ impl SetBuilder {
 
     /// Returns the set, unless it is empty.
     pub(crate) fn finish(self, owner: &Name) -> Option<Set> {
+        // `ttl` is `None` if nothing was added. It is never set while `data` stays empty: the only
+        // outside caller of `limit_ttl` goes on to add the record, unless the set has a duplicate.
         Some(Set { ttl: self.ttl?, owner: owner.clone(), data: self.data.into_iter().collect() })
     }
 }

@@ -19,7 +19,8 @@ pub struct Counts {
     pub broken: usize,
     /// The estimated memory that all stored records take.
     pub bytes: usize,
-    /// Whether further keys were left out for lack of memory.
+    /// Whether further keys were left out for lack of memory. This stays true until the zones are
+    /// [cleared](crate::Zones::clear), even if those keys have been deleted since.
     pub is_incomplete: bool,
 }
 
@@ -89,11 +90,14 @@ impl Index {
 
     pub(crate) fn delete(&mut self, path: &[u8]) {
         let key = index_key(path);
+        // There is no record if the key is new (`put` calls this first), or was left out for lack
+        // of memory.
         let Some(parsed) = self.records.remove(&*key) else { return };
 
         for tag in &parsed.tags {
             match self.tags.get_mut(tag) {
                 Some(count) if *count > 1 => *count -= 1,
+                // This was the last use of the tag. The tag cannot be missing, as `put` counted it.
                 _ => drop(self.tags.remove(tag)),
             }
         }

@@ -49,6 +49,7 @@ impl<'a> Lookup<'a> {
             // name server `ns.dns.ZONE` and its parents `dns.ZONE` and `ZONE`. The parents must
             // exist because resolvers apply NXDOMAIN for a name to all names under it (RFC 8020).
             None if !zone.server.is_within(name) => Code::NoSuchName,
+            // Either the name exists but has no data of this type, or it is one of the exceptions.
             _ => Code::NoError,
         };
 

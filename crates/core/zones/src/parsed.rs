@@ -186,6 +186,7 @@ impl Target {
 /// Returns the DNS name of a key without its first `strip` labels. If the shortened name would be
 /// outside the zone, no label is stripped. As in CoreDNS, a dot in a key separates labels too.
 fn name_of_key(path: &[u8], zone_labels: usize, strip: i64) -> Option<Name> {
+    // A query for a name with a zero byte finds no key, so this name would never resolve.
     if path.contains(&0) {
         return None;
     }
@@ -194,6 +195,7 @@ fn name_of_key(path: &[u8], zone_labels: usize, strip: i64) -> Option<Name> {
     let labels =
         path.rsplit(|byte| *byte == b'/').flat_map(|part| part.split(|byte| *byte == b'.'));
 
+    // A negative `strip` is ignored too. `max(1)` keeps at least one label in the root zone.
     let strip = usize::try_from(strip)
         .ok()
         .filter(|strip| strip.saturating_add(zone_labels.max(1)) <= labels.clone().count());

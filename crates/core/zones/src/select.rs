@@ -64,6 +64,7 @@ impl<'a> Selector<'a> {
     /// covered by a wildcard key, which ends in `/*`.
     fn substitutes(&mut self, path: &[u8], zone: &Name) -> Option<Vec<Found<'a>>> {
         let zone_bytes = zone.as_bytes().len() - 1;
+        // The zone's own name has no parent inside the zone, so no other key can answer for it.
         let (parent, label) = split_last(path).filter(|(parent, _)| parent.len() >= zone_bytes)?;
         let is_in_service = parent.len() > zone_bytes;
 
@@ -86,6 +87,8 @@ impl<'a> Selector<'a> {
                 found.retain(|(_, record)| record.tags.iter().any(|tag| **tag == *label));
                 found
             }),
+            // The name is not `_SERVICE._tcp` or `_SERVICE._udp`, and no record has its first label
+            // as a tag. Only a wildcard key can still answer for it.
             _ => None,
         };
 
@@ -95,7 +98,8 @@ impl<'a> Selector<'a> {
         })
     }
 
-    /// Returns the records at and under a path; `None` if there are none.
+    /// Returns the records at and under a path, but only as many as [`VISITS_MAX`] still allows for
+    /// this query. So `None` means either that there are no records, or that the limit is used up.
     pub(crate) fn within(&mut self, path: &[u8]) -> Option<Vec<Found<'a>>> {
         self.note(path);
         let allowed = VISITS_MAX.saturating_sub(self.visits);
@@ -153,6 +157,7 @@ pub(crate) fn keep_one_group(found: &mut Vec<Found<'_>>) {
     // Find the record with the shortest key. The loop may stop early, and only the `searched`
     // records before the stop are later checked for an equally short key of another group.
     let depth = |(path, _): &Found<'_>| labels(path).count();
+    // `found` is not empty, because the check above returns for an empty list.
     let mut shortest = found[0];
     let mut searched = 0;
     for next in found.iter() {

@@ -67,6 +67,7 @@ impl Zones {
         settings.prefix.truncate(settings.prefix.trim_end_matches('/').len());
 
         let zone = |name: &Name| {
+            // If the zone's name is too long for further labels, the zone's own name is used.
             let below = |labels| name.below(labels).unwrap_or_else(|| name.clone());
             let server = below("ns.dns");
             let mailbox = below("hostmaster");
@@ -141,6 +142,8 @@ impl Zones {
         let answer = Arc::new(lookup.answer(name, kind));
 
         let Selector { scope, visits, .. } = lookup.selector;
+        // `scope` is `None` only if no path was looked up, as for a refused query. Such an answer
+        // has no visits, so it is not cached.
         self.cache.offer(question, &answer, scope.unwrap_or_default(), visits);
         answer
     }

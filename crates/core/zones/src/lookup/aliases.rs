@@ -41,6 +41,9 @@ impl<'a> Lookup<'a> {
                     own.add(Data::Txt(text.clone()), self.ttl(record));
                     is_alias = false;
                 }
+                // The record has nothing for this query: its address is of the other family, its
+                // host is a DNS name (handled below), or it has no text. The text of a record whose
+                // host is an address is ignored too.
                 _ => {}
             }
         }
@@ -85,6 +88,9 @@ impl<'a> Lookup<'a> {
                     Data::Cname(end) if is_alias && self.zone_of(end).is_none() => {
                         last_resort = Some(sets)
                     }
+                    // The host adds nothing. Either the chain ends in a text, which is never
+                    // copied. Or it ends in a CNAME: to a name without data in a zone of this
+                    // server, or to an outside name although `name` may not be an alias.
                     _ => {}
                 }
             }
@@ -126,6 +132,7 @@ impl<'a> Lookup<'a> {
         }
         let mut named: Vec<_> = targets.into_iter().map(|target| (target, ttls[target])).collect();
 
+        // `checked_rem` fails if no record has a DNS name as its host.
         let first = (self.now.choice as usize).checked_rem(named.len()).unwrap_or(0);
         named.rotate_left(first);
         named
@@ -145,6 +152,7 @@ impl<'a> Lookup<'a> {
         // A name resolves to all records under it, so a target under `from` would only repeat
         // records that the answer already has. Treat it as a loop. The zone's own name is exempt,
         // because it does not normally resolve to the records under it.
+        // The `?` cannot return, because `follow` has just added its own name to `chain`.
         let from = chain.last()?;
         let is_loop = chain.contains(target) || (target.is_within(from) && *from != zone.name);
         if is_loop || chain.len() > CNAMES_MAX {

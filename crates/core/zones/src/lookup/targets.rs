@@ -54,6 +54,8 @@ impl Lookup<'_> {
         let mut endpoints = BTreeSet::new();
         let mut resolves = BTreeMap::new();
         for (_, record) in found {
+            // `records` has left out the records without a host. But a record has no `target` if
+            // its key, port, priority or weight is invalid.
             let (Some(host), Some(target)) = (&record.host, &record.target) else { continue };
             let Target { port, priority, .. } = *target;
 
@@ -67,6 +69,8 @@ impl Lookup<'_> {
                 }
                 // Only a record whose host is an IP address counts as a name server.
                 (Kind::Ns, Host::Address(_), name) => Data::Ns(name),
+                // An MX query skips a record that takes no mail, and an NS query skips a record
+                // whose host is a DNS name.
                 _ => continue,
             };
 
