@@ -166,6 +166,9 @@ pub async fn yield_now() {
 /// other tasks at once. Set `is_brief` if `work` is expected to be short: an otherwise idle
 /// executor then saves the cost of waking a thread, and its watchdog wakes one only if `work` takes
 /// too long.
+///
+/// No thread is woken if another worker is active already. On a thread that belongs to no executor,
+/// this only calls `work`.
 pub async fn block<R>(is_brief: bool, work: impl FnOnce() -> R) -> R {
     let Some(pool) = Pool::current() else { return work() };
 

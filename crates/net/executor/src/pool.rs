@@ -106,6 +106,7 @@ impl Pool {
 
     /// Returns the pool for which this thread works.
     pub(crate) fn current() -> Option<Arc<Self>> {
+        // `try_with` fails while an exiting thread destroys its thread-local variables.
         WORKER.try_with(|worker| worker.get().map(|(pool, _)| Arc::clone(pool))).ok()?
     }
 
@@ -134,6 +135,7 @@ impl Pool {
 
     /// Tells the scheduler that the calling worker is about to block, so that another worker can
     /// take over. The worker must drop the returned guard when it has finished blocking.
+    /// Returns `None` and does nothing if the calling thread is not a worker.
     pub(crate) fn step_away(self: &Arc<Self>, is_brief: bool) -> Option<Away<'_>> {
         let worker = WORKER.with(|worker| worker.get().map(|(_, number)| *number))?;
         self.change(|scheduler| scheduler.step_away(worker, is_brief));
@@ -169,6 +171,8 @@ impl Pool {
     fn change(self: &Arc<Self>, change: impl FnOnce(&mut Scheduler<Runnable>) -> Option<Call>) {
         let mut state = self.lock();
         let call = change(&mut state.scheduler);
+        // Tasks can still be woken after a stop, but must not wake or start a worker. The watchdog
+        // drops them from the queues.
         let call = if state.is_stopped { None } else { call };
         self.unlock(state);
         self.call(call);
@@ -185,6 +189,8 @@ impl Pool {
             state.scheduler.check_workers();
         }
 
+        // After a stop, the timer must stay on: the watchdog uses it to notice the stop, and to
+        // wait for the workers to exit.
         if state.is_watched != state.scheduler.needs_checks() && !state.is_stopped {
             state.is_watched = !state.is_watched;
             self.set_watchdog(state.is_watched);
@@ -210,6 +216,7 @@ impl Pool {
 
     fn rouse(&self) {
         self.is_roused.store(true, Ordering::Release);
+        // The waker is missing until the first worker has started. `stop` can get here before that.
         if let Some(reactor) = self.reactor.get() {
             reactor.wake_by_ref();
         }
@@ -218,6 +225,8 @@ impl Pool {
     #[cold]
     fn start_worker(self: &Arc<Self>, worker: usize) {
         let pool = Arc::clone(self);
+        // The runtime is gone if the pool has stopped, and the watchdog has cleaned up, since the
+        // scheduler asked for this worker.
         let Some(runtime) = self.runtime.upgrade() else { return };
 
         let thread = std::thread::Builder::new().name(format!("worker-{worker}"));
@@ -271,6 +280,8 @@ impl Pool {
                     CAUSE.set(Cause::Event);
                     runtime.block_on(poll_fn(|_| self.poll_roused()));
                 }
+                // The thread sleeps inside `park`. If the sleep times out, `park` removes the
+                // worker from the scheduler and returns false, and the next arm ends the thread.
                 Order::Park if self.park(worker) => {}
                 Order::Park => return,
             }
@@ -298,6 +309,7 @@ impl Pool {
 
     /// Runs the watchdog thread, which also cleans up after the pool has stopped.
     fn watch(self: Arc<Self>, runtime: Arc<Runtime>) {
+        // An operating system error of the timer ends this loop just as a stop does.
         while self.watchdog.wait().is_ok() && !self.lock().is_stopped {
             self.change(Scheduler::check);
         }

@@ -237,6 +237,8 @@ impl<T> Scheduler<T> {
         // Waking another thread is not worth it for brief work that nothing waits for. The worker
         // then stays active, and the watchdog replaces it if the work takes longer.
         let is_missed = !is_brief || self.is_busy || self.has_task();
+        // The worker may already be `Held`, if the watchdog has found it stuck in the same task. It
+        // must then not be subtracted from `active` a second time.
         if is_missed && matches!(self.workers[worker].state, State::Working { .. }) {
             self.workers[worker].state = State::Held;
             self.active -= 1;
@@ -326,6 +328,7 @@ impl<T> Scheduler<T> {
         let has_normal = self.has_normal_task();
         if has_normal && (self.ahead.is_empty() || self.overtaken >= OVERTAKING_MAX) {
             self.overtaken = 0;
+            // The `?` cannot return, because `has_normal` implies that the queue is not empty.
             return Some((self.normal.pop_front()?, Priority::Normal));
         }
 
@@ -344,6 +347,8 @@ impl<T> Scheduler<T> {
     /// Activates the worker that sleeps waiting for sockets and timers. Returns `None` if no worker
     /// sleeps there.
     fn rouse(&mut self) -> Option<Call> {
+        // The owner of the reactor is not `Polling` if it only peeks, or if it has been roused
+        // already, for example for an earlier event of the same poll.
         let worker = self.reactor.filter(|owner| self.workers[*owner].state == State::Polling)?;
         self.workers[worker].state = State::Called;
         self.active += 1;
