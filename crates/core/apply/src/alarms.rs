@@ -62,10 +62,13 @@ impl Alarms {
 
         match request.action {
             ACTION_GET => (self.of_kind(request.alarm), Vec::new()),
+            // `None` is not a kind of alarm, so there is nothing to raise.
             ACTION_ACTIVATE if request.alarm == AlarmType::None as i32 => (Vec::new(), Vec::new()),
+            // `insert` raises the alarm, and returns whether the alarm was inactive before.
             ACTION_ACTIVATE if self.raised.insert(entry) => (vec![member], vec![put_row(&member)]),
             // The alarm is already active. The response lists it, but no row changes.
             ACTION_ACTIVATE => (vec![member], Vec::new()),
+            // `remove` disarms the alarm, and returns whether the alarm was active before.
             ACTION_DEACTIVATE if self.raised.remove(&entry) => {
                 (vec![member], vec![Op::delete(Bucket::Alarm, row_key(&member))])
             }
@@ -96,8 +99,8 @@ impl Alarms {
 
         self.check_corrupt()?;
 
-        // A transaction that only reads or deletes has a cost of 0. A NOSPACE alarm must not block
-        // it, so that clients can free space.
+        // A transaction without a put in either branch has a cost of 0. A NOSPACE alarm must not
+        // block it, so that clients can free space.
         if self.is_raised(AlarmType::Nospace) && cost() > 0 {
             return Err(EtcdError::NoSpace);
         }

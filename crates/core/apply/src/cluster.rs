@@ -175,6 +175,7 @@ impl Cluster {
             ops.push(Op::delete(Bucket::Meta, STORAGE_VERSION));
         }
 
+        // If the entry is replayed and the member rows are trusted, `effect` drops these actions.
         let mut local = vec![Local::ClusterVersionSet(version)];
         // Up to cluster version 3.5, the log can receive v2 requests. Go etcd 3.6 stops when it
         // applies a v2 write, and 3.7 at any v2 request. If one of those releases is started on
@@ -226,9 +227,11 @@ impl Cluster {
     /// could not be trusted, the membership computed by the replay becomes the current membership.
     /// Returns the writes that correct the stored rows.
     pub(crate) fn finish_replay(&mut self) -> Vec<Op> {
+        // There is no separate membership if the rows are trusted and no entry had to be replayed.
         let Some(Replay { members, distrusted_rows }) = self.replay.take() else {
             return Vec::new();
         };
+        // If the rows are trusted, `self.members` is already correct, and the copy is discarded.
         let Some(rows) = distrusted_rows else { return Vec::new() };
 
         // The row with the cluster version is up to date even if the member rows are wrong. So the
@@ -298,6 +301,7 @@ fn change_locals(change: &Change, members: &Membership, local: NodeId) -> Vec<Lo
         Change::Promote(id)
         | Change::UpdatePeerUrls(id, _)
         | Change::OverwriteRaftAttributes { id, .. } => {
+            // The member always exists, because validation refuses these changes for an unknown ID.
             members.members.get(id).cloned().map(Local::MemberUpdated).into_iter().collect()
         }
         Change::Remove(id) if *id == local => {

@@ -49,6 +49,8 @@ impl Machine {
         // After a restart, changes that are already in the database are replayed, and each must get
         // the same decision as the first time. So a change is validated against the members at its
         // position in the log, not against the possibly newer members in the database.
+        // The exception is a raft snapshot without a v2 tree. The members at the snapshot are then
+        // unknown, and the replay starts with those in the database; see `restore_cluster`.
         let outcome = self.cluster.at(stage).validate(&change);
         if outcome == Err(MembershipError::BadContext) {
             // A malformed change stops this member instead of being refused. Go etcd stops here
@@ -57,6 +59,8 @@ impl Machine {
         }
 
         let request_id = RequestId(change.id);
+        // `Change::None` results from a change for the member ID 0. Raft does not get that change,
+        // but the reply reports success.
         let accepted = outcome.as_ref().is_ok_and(|change| *change != membership::Change::None);
         Ok(ConfDecision { change: accepted.then_some(change), request_id, outcome })
     }

@@ -46,6 +46,8 @@ impl Machine {
     #[must_use]
     pub fn blocking_keys(&self, entry: &Entry) -> Vec<Bytes> {
         let mut keys = Vec::new();
+        // Empty entries and v2 requests put no v3 key. A malformed entry is not blocked either, so
+        // that `Machine::apply` reports it.
         if let Ok(EntryPayload::V3(fields)) = decode_payload(&entry.data) {
             let (request, _) = Request::of(&fields);
             match request {

@@ -69,8 +69,9 @@ impl Machine {
     /// [`Machine::can_apply`] must allow.
     ///
     /// # Errors
-    /// This member cannot continue: the entry has the wrong index or is malformed, or the database
-    /// failed. The state machine must not be used again.
+    /// This member cannot continue: the entry has the wrong index, is malformed, or sets a cluster
+    /// version that this server does not support, or the database failed. The state machine must
+    /// not be used again.
     pub fn apply(&mut self, entry: &Entry, history: &dyn History) -> Result<Applied, FatalError> {
         let stage = self.begin(entry)?;
         if entry.entry_type != EntryType::Normal {
@@ -88,6 +89,7 @@ impl Machine {
                 self.leases.write().term_began();
                 applied.local.push(Local::FirstEntryOfTerm);
             }
+            // A replayed empty entry began its term before the restart, so it starts nothing.
             EntryPayload::Empty => {}
 
             EntryPayload::V2(request) => {
@@ -217,7 +219,8 @@ impl Machine {
         membership::json::downgrade_target(self.cluster.downgrade()?)
     }
 
-    /// Returns the cluster version before the last downgrade that this member has applied.
+    /// Returns the cluster version before the last downgrade that this member has applied. The
+    /// record is lost if Go etcd applies entries to this database afterwards.
     #[must_use]
     pub fn lowered_from(&self) -> Option<membership::ClusterVersion> {
         self.cluster.lowered_from
@@ -388,6 +391,7 @@ impl Machine {
         if stage == Stage::Replay {
             applied.reply = None;
         }
+        // `self.applied` was advanced above, so this is true only for the last replayed entry.
         if stage == Stage::Replay && !self.is_replaying() {
             applied.ops.append(&mut self.cluster.finish_replay());
         }
@@ -411,6 +415,8 @@ impl Machine {
         if self.wants_v2() {
             for write in &v2 {
                 let outcome = v2::write_to(&mut self.v2, write);
+                // The result is ignored: a write fails only if the tree's copy of the membership is
+                // damaged, and then leaves the tree unchanged.
                 let _ = v2::add_results(outcome, &mut self.v2_events, applied);
             }
         }

@@ -82,6 +82,8 @@ pub fn may_hold_write(entry: &Entry) -> bool {
             !matches!(RequestKind::of_v2(&request), RequestKind::V2Get | RequestKind::V2Sync)
                 && !request.path.starts_with("/0/")
         }
+        // Empty entries were handled above, so this entry cannot be decoded. Its content is
+        // unknown, and it counts as a write.
         _ => true,
     }
 }
@@ -97,6 +99,7 @@ pub fn summarize_requests(entries: &[Entry]) -> Option<String> {
                 let (_, kind) = Request::of(&fields);
                 format!("{kind:?}")
             }
+            // An entry that cannot be decoded is counted as "v2" too.
             (EntryType::Normal, _) => "v2".to_owned(),
             (EntryType::ConfChange | EntryType::ConfChangeV2, _) => "ConfChange".to_owned(),
         };
@@ -118,6 +121,7 @@ impl<'a> Request<'a> {
                     $(pb::InternalRaftRequest { $field: Some($it), .. } => {
                         ($request, RequestKind::$kind)
                     })*
+                    // No field that this server knows is set.
                     _ => (Self::Unknown, RequestKind::Other),
                 }
             };

@@ -83,10 +83,12 @@ impl Machine {
 
         // After a downgrade, a lease's row can still hold a checkpoint. Go's etcd 3.5 may have
         // renewed the lease since then without updating the row.
+        // The comparison is also true if no cluster version is set yet.
         if cluster.version() < Some(CHECKPOINT_PERSISTED_FROM) {
             leases.drop_checkpoints();
         }
 
+        // A missing or outdated row is read as empty text, which parses to `None`.
         let lowered_from = read_pinned(source, LOWERED_FROM, consistent)?;
         cluster.lowered_from =
             membership::ClusterVersion::parse(&String::from_utf8_lossy(&lowered_from));
@@ -152,7 +154,8 @@ impl Machine {
             let has_snapshot = self.consistent.index > LogIndex(0);
             if !matches_snapshot && has_snapshot {
                 // When Go etcd restores a backup as a new cluster, it leaves the old voters in this
-                // row. The raft snapshot has the correct configuration.
+                // row. A row that cannot be parsed leads here too. In both cases, the raft snapshot
+                // has the correct configuration.
                 restored.notes.push(
                     "meta/confState differs from the raft snapshot; using the snapshot".to_owned(),
                 );
@@ -189,6 +192,7 @@ pub fn read_term_jumps(source: &dyn Source) -> Result<types::TermJumps, FatalErr
 }
 
 fn restore_position(source: &dyn Source) -> Result<Position, FatalError> {
+    // A new database has neither row, and Go etcd 3.4 stores the index without the term.
     let index = read_number(source, Bucket::Meta, CONSISTENT_INDEX)?.unwrap_or(0);
     let term = read_number(source, Bucket::Meta, TERM)?.unwrap_or(0);
     Ok(Position { index: LogIndex(index), term: Term(term) })
@@ -366,6 +370,7 @@ fn members_at(base: &SnapshotBase, settings: &Settings) -> Result<Option<Members
             none.max_learners = settings.max_learners;
             Ok(Some(none))
         }
+        // The snapshot has no v2 tree, as when etcd 3.8 wrote it.
         None => Ok(None),
     }
 }

@@ -56,12 +56,14 @@ impl Machine {
         let stamp = if request.method == "SYNC" {
             Author::EXPIRY.encode(&mut author);
             Some(Stamp {
+                // A time before 1970 becomes 0, which stands for an unknown time.
                 unix_ms: u64::try_from(request.time / NANOS_PER_MILLI).unwrap_or(0),
                 author: &author,
             })
         } else {
             Stamp::of(&entry.data)
         };
+        // The proposer added no stamp, for example because it runs Go etcd.
         let Some(stamp) = stamp else { return };
 
         for event in &applied.v2_events {

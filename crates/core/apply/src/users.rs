@@ -73,6 +73,8 @@ impl Passwords {
                 _ => self.auth_revision.min(before.auth_revision + 1),
             };
 
+            // An estimate only ever raises the revision that the snapshot has recorded. `stored` is
+            // 0 if the snapshot has no row for this user.
             (since > *stored).then(|| row(name, since))
         });
         rows.collect()
@@ -126,6 +128,7 @@ impl Machine {
             Change::UserChangePassword(request) => Some(request.name.clone()),
             _ => None,
         };
+        // The hash is `None` if the change concerns no password, or if the user does not exist.
         let hash = |store: &auth::Store| Some(store.user(user.as_ref()?).ok()?.password.clone());
         let old_hash = hash(&self.auth);
 

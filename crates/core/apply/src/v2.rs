@@ -70,6 +70,8 @@ impl Machine {
             }
         }
 
+        // A replayed request is skipped if the tree that was read from the database already has its
+        // changes.
         if self.wants_v2() {
             let outcome = self.v2.apply(request);
             let result = add_results(outcome, &mut self.v2_events, applied);
@@ -80,7 +82,8 @@ impl Machine {
 
     /// Sets the reply to a v2 PUT that publishes a member's attributes or sets the cluster version.
     /// The reply is the event that the PUT produced in the v2 tree. Publishing the attributes of a
-    /// removed member produces no event, so the reply is then a "key not found" error.
+    /// removed member produces no event, so the reply is then a "key not found" error. A replayed
+    /// entry may produce no event either, but [`Machine::finish`] discards the reply to it.
     fn reply_mirrored(&self, request: &V2Request, applied: &mut Applied) {
         let missing = || V2Error::new(V2Code::KeyNotFound, request.path.as_str(), self.v2.index());
         let result = applied.v2_events.last().map(|event| event.as_ref().clone());
@@ -222,7 +225,8 @@ fn restore_tree(source: &dyn Source, position: V2Position) -> Result<Store, Fata
 type StoredHistory = (EventLog, SavedHistory, Vec<Arc<Event>>);
 
 /// Reads the v2 event history from the database. Returns `None` if it does not end at `index`, the
-/// current index of the v2 tree, or if the server that wrote the database kept no history.
+/// current index of the v2 tree, if a row that is needed is missing or malformed, or if the server
+/// that wrote the database kept no history.
 fn restore_history(
     source: &dyn Source,
     settings: &Settings,
@@ -293,6 +297,8 @@ fn start_history(
     // Find the range of indexes that the rows of the earlier history cover.
     let mut stale = 0..0;
     visit_rows(source, Bucket::V2Events, |key, _| {
+        // A key that is not eight bytes long belongs to no event. The index `u64::MAX` is left out
+        // because `index + 1` would overflow.
         if let Some(index) = event_rows::index_of(key).filter(|index| *index < u64::MAX) {
             stale = if stale.is_empty() { index..index + 1 } else { stale.start..index + 1 };
         }

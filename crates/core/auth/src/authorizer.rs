@@ -120,6 +120,8 @@ impl<'a> Authorizer<'a> {
     pub fn read_leases(&self) -> Verdict {
         let leases = self.leases.read();
         let mut keys = leases.ids().flat_map(|id| leases.keys(id));
+        // Whatever the reason why `root` fails, the keys decide. So if no lease has a key, the
+        // check succeeds even for a client that has not logged in.
         self.root().or_else(|_| keys.try_for_each(|key| self.read(key, &[])))
     }
 
@@ -155,6 +157,7 @@ impl<'a> Authorizer<'a> {
             return Err(EtcdError::AuthOldRevision);
         }
 
+        // No user has this name. That can happen if the name comes from a client certificate.
         let account = self.account.ok_or(EtcdError::PermissionDenied)?;
         Ok((!account.has_role(ROOT)).then_some(account))
     }

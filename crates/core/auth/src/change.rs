@@ -102,10 +102,13 @@ impl Store {
             let hash = bcrypt::hash_with_salt(clear, CLEAR_PASSWORD_COST, salt).ok();
             hash.map(|hash| hash.format_for_version(bcrypt::Version::TwoA).into_bytes())
         } else {
-            // Later releases hash the password before they propose the change.
+            // Later releases hash the password before they propose the change. A request with
+            // neither a password nor a hash leads here too, and stores an empty hash.
             STANDARD.decode(hashed).ok()
         };
 
+        // `hash` is `None` if `hashed` is not valid base64, or if bcrypt failed. Both cases are
+        // reported as `NoPasswordUser`, although the user may have a password.
         let password = hash.ok_or(EtcdError::NoPasswordUser)?.into();
         Ok(vec![self.put_user(User { password, ..user })])
     }

@@ -58,6 +58,7 @@ impl Store {
             (Bucket::AuthUsers, _) => {
                 self.put_user(User::decode(value).ok().filter(|user| user.name == key)?);
             }
+            // Any other row is ignored, such as an unknown key in the bucket `auth`.
             _ => {}
         }
         Some(())
@@ -143,6 +144,7 @@ impl Store {
     pub(crate) fn put_user(&mut self, user: User) -> Op {
         // The permissions of all roles are merged here, so that checking a request needs only one
         // set of keys.
+        // A role can be missing here, because `root` can be granted without having been added.
         let roles = user.roles.iter().filter_map(|name| self.role(name).ok());
         let permissions = roles.flat_map(|role| &role.key_permission);
         let [readable, writable] = [Type::Read, Type::Write].map(|wanted| {

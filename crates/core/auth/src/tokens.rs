@@ -38,6 +38,8 @@ impl Tokens {
         // since it checks more tokens than it adds, expired tokens cannot pile up.
         for _ in 0..CHECKS_PER_LOGIN {
             let Some(next) = self.to_check.pop_front() else { break };
+            // A token is missing from `logins` if `remove_user` has removed it, because that method
+            // leaves `to_check` as it is.
             let is_valid = self.logins.get(&next).is_some_and(|login| now_ms < login.expires_ms);
             // At `TOKENS_MAX`, a checked token is removed even if it is still valid, to make room
             // for the new token.

@@ -100,6 +100,7 @@ impl Block {
 
         // An author's bytes are stored only once per row. Later stamps refer to them by the slot.
         if known.is_none() {
+            // The length fits into a byte: an author has at most `proto::stamp::AUTHOR_MAX_BYTES`.
             self.bytes.push(author.len().to_le_bytes()[0]);
             self.authors.push(self.bytes.len()..self.bytes.len() + author.len());
             self.bytes.extend_from_slice(author);
@@ -130,6 +131,7 @@ impl Block {
 /// Decodes a row that starts at the revision or v2 index `first`. Yields each revision or index
 /// with its time and author, in ascending order, and stops at the first malformed byte.
 pub(crate) fn stamps(first: u64, row: &[u8]) -> impl Iterator<Item = (u64, Stamp<'_>)> {
+    // An empty row, or a row in an unknown format, yields no stamps.
     let mut rest = row.strip_prefix(&[FORMAT]).unwrap_or_default();
     let mut authors = Vec::new();
     let mut unix_ms = 0_u64;

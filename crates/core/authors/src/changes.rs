@@ -75,6 +75,7 @@ impl Selection {
 
         let end = RevKey::new(current + 1, 0);
         let before = request.before.map(|place| RevKey::new(Revision(place.revision), place.sub));
+        // A request without a positive limit gets the maximum.
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
 
         Self {
@@ -95,6 +96,7 @@ impl Selection {
     /// Examines a limited number of further keys, and skips those for which `may_read` returns
     /// false. Returns whether the caller must call `step` again before [`Selection::finish`].
     pub fn step(&mut self, store: &Store, may_read: &dyn Fn(&[u8]) -> bool) -> bool {
+        // The store reports -1 if it was never compacted. The response says 0 in that case.
         self.compacted = store.compacted_revision().max(Revision::ZERO);
 
         let range = self.range.clone();
@@ -168,8 +170,10 @@ impl Selection {
         let oldest = self.newest.peek().map(|Reverse((at, ..))| *at);
 
         for Reverse((at, key, is_delete)) in self.newest.into_sorted_vec() {
+            // A delete has no value to read. Its empty row parses as a pair with default fields.
             let row = if is_delete { Some(Bytes::new()) } else { values.value(at)? };
-            // A compaction may have removed the change since it was selected.
+            // A compaction may have removed the change since it was selected. A row that cannot be
+            // parsed is left out as well, without an error.
             let Some(Ok(pair)) = row.as_deref().map(KvView::parse) else { continue };
 
             let is_created = pair.version == 1;

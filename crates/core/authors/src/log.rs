@@ -48,6 +48,7 @@ impl Log {
         // If the v2 tree is being rebuilt, this scan deletes every v2 row. Otherwise it only finds
         // the oldest v2 row, at which `push_v2` will start to delete expired rows.
         rows.scan(&Series::V2.row_key(0), &mut |key, _| {
+            // The v3 rows follow the v2 rows in the same bucket, so another key ends the scan.
             let Some(first) = Series::V2.first_in(key) else { return ControlFlow::Break(()) };
             if v2_index.is_some() {
                 log.v2_oldest = Some(first);
@@ -79,6 +80,7 @@ impl Log {
         // A stamp is no longer needed once its event has left the v2 event history. Whenever a row
         // is started, a few rows of unneeded stamps are deleted. So rows can be deleted faster than
         // they are added, while the work for one event stays bounded.
+        // `v2_oldest` is `None` if no v2 row existed before, so the current row becomes the oldest.
         let oldest_row = self.v2_oldest.get_or_insert(first_of(index));
         let sweeps = if is_new_row { SWEPT_ROWS_MAX } else { 0 };
         for _ in 0..sweeps {

@@ -28,6 +28,7 @@ pub fn find_moment(
     };
 
     rows.scan(&series.row_key(*readable.start()), &mut |key, row| {
+        // Both series share the bucket, so a key of the other series ends the scan.
         let Some(first) = series.first_in(key) else { return ControlFlow::Break(()) };
         for (revision, stamp) in stamps(first, row) {
             // The time 0 means that the time is unknown.

@@ -60,6 +60,8 @@ impl<'a> Reader<'a> {
         let first = first_of(number);
         let row = match self.last.take() {
             Some((known, row)) if known == first => row,
+            // No row is cached, or a different row is. A row that does not exist is cached as an
+            // empty row, which has no stamps.
             _ => self.rows.get(&self.series.row_key(number))?.unwrap_or_default(),
         };
         let (_, row) = self.last.insert((first, row));

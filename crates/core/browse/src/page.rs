@@ -141,8 +141,10 @@ impl<S: Source> View<'_, S> {
                 *is_partial = next.is_some();
             }
 
-            // Time ran out before all keys of this folder were visited. The v3 store can count keys
-            // without visiting them, so there only the size in bytes stays incomplete.
+            // Time ran out before all keys of this folder were visited. This includes a folder that
+            // was not visited at all, because `children` creates every folder as partial. The v3
+            // store can count keys without visiting them, so there only the size in bytes stays
+            // incomplete.
             if *is_partial {
                 totals.keys = self.count(&span).unwrap_or(totals.keys);
             }
@@ -176,7 +178,8 @@ impl<S: Source> View<'_, S> {
             for row in rows.drain(..) {
                 let row = if needs_values { row.with_value(self.source) } else { Some(row) };
                 // A value that is not in memory is read from the database, which may have removed
-                // it since the scan. The row is then skipped.
+                // it since the scan. The row is then skipped. It is also skipped if the read fails;
+                // see `Source::load`.
                 let Some(row) = row else { continue };
                 let fields = row.fields();
 
@@ -203,6 +206,7 @@ impl<S: Source> View<'_, S> {
 
             match next {
                 Some(next) if has_time() => rest.from = next,
+                // Either the span is finished and `next` is `None`, or the time is up.
                 next => return Page { next, ..page },
             }
         }

@@ -97,6 +97,7 @@ impl Pattern {
         if !self.searches_values {
             return None;
         }
+        // `value` is `None` if the caller has not loaded it, which counts as no match.
         let found = self.regex.find(value?)?;
         Some(Some(found.range()))
     }
@@ -115,6 +116,8 @@ fn positions(tree: &Hir) -> usize {
             let copies = repetition.max.unwrap_or(repetition.min).max(1);
             inner.saturating_mul(copies as usize)
         }
+        // A group, a sequence or an alternation costs the sum of its parts. A class, an assertion
+        // or an empty expression has no parts, and counts as 1.
         _ => inner.max(1),
     }
 }

@@ -18,9 +18,11 @@ pub trait Source {
     /// Returns the number of keys in a span, if the store knows it without visiting them.
     fn count(&self, span: &Span) -> Option<u64>;
 
-    /// Reads a v3 key-value pair from the database, because its value is not in memory. Returns
-    /// `None` if the database no longer has the pair. The default implementation suits stores that
-    /// keep all values in memory.
+    /// Reads a v3 key-value pair from the database, because its value is not in memory. If a
+    /// compaction has removed that pair, the result may be a newer pair of the same key. Returns
+    /// `None` if no pair was found, or if the database cannot be read; the server's implementation
+    /// stops the member after such a read error. The default implementation suits stores that keep
+    /// all values in memory.
     fn load(&self, _: &Latest) -> Option<Pair> {
         None
     }
@@ -74,6 +76,8 @@ impl Row<'_> {
         match self {
             Self::V3(pair) => of_pair(pair.without_value(), pair.value()),
             Self::Loaded(pair) => {
+                // `Source::load` may return a row that it has not parsed. If that row is corrupt,
+                // it appears with an empty key and value.
                 let view = KvView::parse(pair).unwrap_or_default();
                 of_pair(view, Value::InMemory(view.value))
             }
@@ -97,10 +101,11 @@ impl Row<'_> {
         }
     }
 
-    /// Returns this row with its value loaded, or `None` if the value no longer exists.
+    /// Returns this row with its value loaded, or `None` if [`Source::load`] could not load it.
     pub(crate) fn with_value(self, source: &impl Source) -> Option<Self> {
         match &self {
             Self::V3(pair) if pair.whole().is_none() => source.load(pair).map(Self::Loaded),
+            // The value is already in memory: in the v3 index, in a loaded pair, or in a v2 node.
             _ => Some(self),
         }
     }

@@ -42,6 +42,7 @@ impl<S: Source> View<'_, S> {
 
             match next {
                 Some(next) if has_time() => rest.from = next,
+                // Either the span is finished and `next` is `None`, or the time is up.
                 next => return (totals, next),
             }
         }

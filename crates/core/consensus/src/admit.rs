@@ -105,6 +105,7 @@ fn entries_follow(message: &Message) -> bool {
 /// end of its own log as replicated.
 fn acknowledges_known(local: &Local, message: &Message) -> bool {
     let is_for_this_leader = Term(message.term) == local.term && local.leads;
+    // Raft counts no entries for a rejection, or for a response to another term or leader.
     !is_for_this_leader || message.reject || LogIndex(message.index) <= local.last_index
 }
 

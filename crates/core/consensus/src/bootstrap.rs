@@ -33,7 +33,9 @@ pub struct ForcedCluster {
     pub kept: Vec<Entry>,
     /// Entries to append after `kept`; they remove every other member from the cluster.
     pub appended: Vec<Entry>,
-    /// The hard state to write together with `appended`; it marks all entries as committed.
+    /// The hard state to write together with `appended`; it marks all entries as committed. If the
+    /// log ends too far before the commit index, the hard state is unchanged and `appended` is
+    /// empty.
     pub hard_state: HardState,
 }
 
@@ -44,7 +46,7 @@ pub struct ForcedCluster {
 ///
 /// Everything that the backend has applied counts as committed, even if the log ends earlier:
 /// `etcdctl backup` of etcd 3.4 renumbers the entries in the log but not the applied index in the
-/// database. Such a gap is filled with empty entries.
+/// database. Such a gap is filled with empty entries, unless it exceeds 100,000 entries.
 ///
 /// The commit index is written late, so a killed member may have confirmed writes to clients whose
 /// entries lie after the recorded commit index. Therefore normal entries after that index count as
@@ -80,6 +82,7 @@ pub fn force_new_cluster(
         // The log stays as it is, and the driver refuses to start from it.
         return ForcedCluster { kept: entries, appended: Vec::new(), hard_state };
     }
+    // `last` exceeds `commit` only if no entry is kept and the snapshot is beyond `commit`.
     let mut log = Log { last: LogIndex(last.min(commit)), term: Term(term), entries: Vec::new() };
     log.fill_to(LogIndex(commit));
 
@@ -140,6 +143,8 @@ impl Effective {
             learners: conf_state.learners.iter().copied().collect(),
         };
         for entry in entries.iter().filter(|entry| entry.entry_type == EntryType::ConfChange) {
+            // A malformed change is skipped here. The state machine stops when it reaches that
+            // entry.
             if let Ok(change) = ConfChange::decode(entry.data.clone()) {
                 effective.apply(&change);
             }
@@ -155,6 +160,7 @@ impl Effective {
                 self.voters.insert(id);
             }
             ConfChangeType::AddLearnerNode => {
+                // The membership rules refuse to add an existing member, so a voter stays a voter.
                 if !self.voters.contains(&id) {
                     self.learners.insert(id);
                 }

@@ -109,7 +109,8 @@ pub enum StartError {
     /// raft-rs refuses the settings; the text is its error message.
     #[error("invalid raft options: {0}")]
     Options(String),
-    /// The recorded configuration is not one that raft can run.
+    /// The recorded configuration is not one that raft can run, or the index or term of the
+    /// snapshot record is implausible.
     #[error("invalid configuration in the snapshot record: {0}")]
     ConfState(String),
 }
@@ -291,7 +292,8 @@ pub enum Effect {
         /// Index of the last entry known to be missing.
         last: LogIndex,
     },
-    /// The entries reported by the last [`Effect::LostEntries`] have been received again.
+    /// The entries reported by the last [`Effect::LostEntries`] have been received again, or the
+    /// log has reached the position given to [`crate::Driver::recall_log`].
     RegainedEntries {
         /// Index of the last entry that was received again.
         last: LogIndex,
@@ -339,9 +341,11 @@ pub enum RejectReason {
     Dropped,
     /// This member has been removed from the configuration.
     Removed,
-    /// The queue of proposals is full.
+    /// The queue of proposals or of configuration changes is full, or the entries that are not
+    /// applied yet exceed [`ByteLimits::backlog_bytes`].
     TooMany,
-    /// etcd does not allow this configuration change.
+    /// The configuration change is malformed: its member ID is 0. The membership rules are checked
+    /// only later, when a change is applied.
     Invalid,
 }
 

@@ -104,7 +104,7 @@ impl Driver {
     ///
     /// # Errors
     ///
-    /// When the recovered log is not usable; see [`StartError`].
+    /// When the recovered state is not usable, or raft refuses the options; see [`StartError`].
     pub fn new(options: Options, recovered: Recovered) -> Result<Self, StartError> {
         start::start(&options, recovered)
     }
@@ -271,6 +271,7 @@ impl Driver {
     }
 
     fn campaign(&mut self) {
+        // raft-rs itself would start the election even on a learner or a removed member.
         if self.node.is_voter() && self.may_campaign() {
             self.node.campaign();
         }

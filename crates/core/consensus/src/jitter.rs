@@ -28,6 +28,7 @@ impl Jitter {
     pub(crate) fn draw(&mut self) -> usize {
         self.state = self.state.wrapping_add(SPLITMIX_INCREMENT);
         let spread = self.election_ticks as u64;
+        // `spread` is never 0, because `Node::new` has validated the options before the first draw.
         let extra = mix(self.state) % spread.max(1);
         self.election_ticks + usize::try_from(extra).unwrap_or(0)
     }

@@ -109,6 +109,7 @@ impl MemoryLog {
         if index < self.last_evicted {
             return self.evicted.offset(index.next());
         }
+        // No entry follows `index` if it is at or beyond the end of this log.
         self.offsets.get(self.position(index.next())).copied().unwrap_or(self.end_offset)
     }
 
@@ -148,6 +149,7 @@ impl MemoryLog {
 
     fn pop_back(&mut self) {
         self.entries.pop_back();
+        // `offsets` is never empty here, because `append` overwrites only entries in memory.
         self.end_offset = self.offsets.pop_back().unwrap_or(self.end_offset);
     }
 
@@ -195,7 +197,9 @@ impl MemoryLog {
     pub(crate) fn index_leaving(&self, bytes: u64) -> LogIndex {
         match self.evicted.index_from(self.end_offset.saturating_sub(bytes)) {
             Some(first_kept) => previous(first_kept),
-            // The remaining entries are all in memory.
+            // No evicted entry is known to begin within the last `bytes` bytes, so only entries in
+            // memory remain. The offsets of evicted entries are only sampled, so this may also drop
+            // a few evicted entries that would have fitted.
             None => self.index_leaving_before(self.last(), bytes),
         }
     }
@@ -214,6 +218,7 @@ impl MemoryLog {
     /// `bytes` bytes.
     pub(crate) fn end_of_chunk(&self, first: LogIndex, bytes: u64) -> LogIndex {
         let next = self.evicted.index_from(self.evicted.offset(first) + bytes.max(1));
+        // If no later offset is recorded, the chunk extends to the last evicted entry.
         next.map_or(self.last_evicted, previous)
     }
 

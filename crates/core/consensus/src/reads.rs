@@ -103,11 +103,14 @@ impl ReadRounds {
         if let Some(context) = self.start() {
             return Some(context);
         }
+        // `start` fails if no read is queued, or if too many rounds are pending. Queued reads then
+        // keep waiting, and the new request covers only the existing rounds.
         if self.rounds.is_empty() { None } else { Some(self.issue()) }
     }
 
     /// Returns the reads that are completed by raft's response with this context.
     pub(crate) fn respond(&mut self, context: &[u8]) -> Vec<RequestId> {
+        // Every context issued here has eight bytes, so any other length belongs to no round.
         let Ok(context) = context.try_into().map(u64::from_be_bytes) else { return Vec::new() };
         let number = context.wrapping_sub(self.base);
 

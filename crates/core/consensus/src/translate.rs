@@ -177,6 +177,7 @@ pub(crate) fn conf_change_in(change: &raftpb::ConfChange) -> Option<eraftpb::Con
         raftpb::ConfChangeType::UpdateNode => return None,
     });
     c.node_id = change.node_id;
+    // The ID 0 stands for "no member", so the change has no effect.
     (c.node_id != 0).then_some(c)
 }
 

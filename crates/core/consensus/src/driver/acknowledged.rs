@@ -54,6 +54,7 @@ impl Driver {
         run_id: RunId,
         index: LogIndex,
     ) -> LogEnd {
+        // The asking member was removed, or this member has not applied its addition yet.
         if !self.node.has_member(id) {
             return LogEnd::default();
         }
@@ -65,6 +66,7 @@ impl Driver {
         // restart resets the progress, because another reset would discard acknowledgements from
         // after the restart.
         let known = self.acknowledged.entry(id).or_default();
+        // `replace` stores the ID of this run, so the next query of the same run is not new.
         let is_new_run = known.run_id.replace(run_id) != Some(run_id);
         if is_new_run && self.node.leads() {
             self.node.reset_progress(id, index);

@@ -40,6 +40,7 @@ impl Driver {
     pub(super) fn queue_as_leader(&mut self, term: Term, mut requests: Vec<(RequestId, Bytes)>) {
         let leader = match &mut self.role {
             RoleState::Leader(leader) if term == self.seen.term => leader,
+            // This member does not lead, or it leads in another term than the caller assumed.
             _ => return self.reject_proposals(requests, RejectReason::NotLeading),
         };
 
@@ -50,6 +51,7 @@ impl Driver {
     }
 
     pub(super) fn queue_conf_change(&mut self, request: RequestId, change: ConfChange) {
+        // The ID 0 stands for "no member", so such a change could not change anything.
         if change.node_id == 0 {
             self.reject(vec![request], RejectReason::Invalid);
         } else if self.conf_changes.len() >= CONF_CHANGES_MAX {
@@ -104,6 +106,7 @@ impl Driver {
                 self.pass_on(message);
             }
         } else if self.conf_changes.len() < CONF_CHANGES_MAX {
+            // If the queue is full, the change is dropped without a response too.
             self.conf_changes.push_back(Change::Forwarded(Box::new(message)));
         }
     }
@@ -118,6 +121,7 @@ impl Driver {
                 Some(Change::Own(request, change)) => {
                     match translate::conf_change_entry(change.encode()) {
                         Some(entry) => self.propose(vec![request], vec![entry]),
+                        // `None` means that the bytes do not decode, but they were just encoded.
                         None => self.reject(vec![request], RejectReason::Invalid),
                     }
                 }

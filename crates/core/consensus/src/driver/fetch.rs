@@ -70,6 +70,7 @@ impl Driver {
 
         // Each follower has at most one fetch pending, which reads about `tail_bytes` of entries.
         for (to, first) in behind {
+            // `insert` marks the fetch as pending, and returns false if one was pending already.
             if leader.fetching.insert(to) {
                 let last = log.end_of_chunk(first, self.limits.tail_bytes);
                 let settled = self.node.term_at(self.apply.applied());
@@ -80,6 +81,7 @@ impl Driver {
 
     /// Sends a follower the entries that the caller has read from the WAL.
     pub(super) fn fetched(&mut self, fetch: Fetch, entries: Vec<Entry>) {
+        // This member may have lost its leadership during the read. The entries are then dropped.
         let Fetch { to, first, last, .. } = fetch;
         let RoleState::Leader(leader) = &mut self.role else { return };
         leader.fetching.remove(&to);
@@ -93,6 +95,8 @@ impl Driver {
         // same index as its replacement, so it can be recognised only by its term.
         let has_right_term = |entry: &Entry| {
             let index = LogIndex(entry.index);
+            // An entry that was compacted during the read has no term to compare. It is harmless,
+            // because raft sends no entry from before the start of its log.
             let is_compacted = index < self.node.first_index();
             is_compacted || self.node.term_at(index) == Term(entry.term)
         };

@@ -117,6 +117,7 @@ impl Driver {
             if self.node.unstable_snapshot().is_none() { Some(self.conf_state()) } else { None };
 
         self.deliver(message);
+        // Raft holds no snapshot if it ignored this one, for example because it is outdated.
         if let Some(index) = self.node.unstable_snapshot() {
             self.snapshots.floor = index;
             if let Some(before) = before {
@@ -203,6 +204,8 @@ impl Driver {
         let asked = self.apply.responded(index);
         assert!(asked, "the change at {index} was decided, but never passed to the caller");
 
+        // Raft's configuration stays the same if the caller refused the change, or if the change
+        // only updates a member's URLs or has the member ID 0.
         let change = change.as_ref().and_then(translate::conf_change_in);
         let conf_state = if index > self.snapshots.floor {
             if let Some(change) = change {

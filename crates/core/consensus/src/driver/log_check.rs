@@ -255,6 +255,8 @@ impl Driver {
     /// All known voters except this member; `None` while the configuration is unknown.
     fn other_voters(&self) -> Option<BTreeSet<NodeId>> {
         let voters = self.node.voters();
+        // A joining member has no configuration until it applies one from the leader. A restarted
+        // member may have an outdated one until it has applied its last committed change again.
         let knows_none = voters.is_empty() && self.log_check.reported_voters.is_empty();
         if knows_none || self.apply.applied() < self.log_check.members_from {
             return None;

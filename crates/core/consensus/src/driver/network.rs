@@ -47,6 +47,7 @@ impl Driver {
             }
         }
 
+        // A proposal is dropped if it holds a malformed configuration change or a `ConfChangeV2`.
         let Some(mut message) = translate::message_in(message) else { return };
         match message.get_msg_type() {
             // These requests belong to no term, and raft-rs panics if it forwards a proposal that
@@ -115,7 +116,9 @@ impl Driver {
         let mark = self.node.mark_outbox();
         self.deliver(message);
 
+        // A leader or a removed leader has no leader of its own, and tracks no acknowledgements.
         let RoleState::Follower { acknowledged } = &mut self.role else { return };
+        // Raft rejected the append or did not respond. A rejection must always reach the leader.
         let Some(index) = self.node.acknowledged_since(mark) else { return };
         // Only a response that acknowledges nothing new may be dropped.
         if index > *acknowledged {
@@ -206,9 +209,12 @@ impl Driver {
 
         // The leader's request is valid only in the term in which it was made. The original
         // `MsgTimeoutNow` was not kept, so build the same message again for raft.
+        // `take` clears the request even if it is outdated, so it is tried at most once.
         if self.asked_to_lead.take() == Some(self.node.term()) && self.node.follows() {
             let mut message = eraftpb::Message::default();
             message.set_msg_type(MessageType::MsgTimeoutNow);
+            // This member may have forgotten its leader within the term. The sender is then 0,
+            // which does no harm, because raft-rs starts the election whoever the sender is.
             message.from = self.node.leader().unwrap_or_default().0;
             message.to = self.id.0;
             message.term = self.node.term().0;

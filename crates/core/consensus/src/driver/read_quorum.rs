@@ -65,6 +65,7 @@ impl Driver {
         // before this leader's first entry. So the read index is at least the index of that first
         // entry.
         let index = committed.max(leader.first_index);
+        // The entry exists: `admit` requires it of other members, and `send_read` always adds it.
         let context = message.entries[0].data.clone();
         let request = Request { from, context, index, round: leader.reads.last_round + 1 };
 
@@ -76,7 +77,8 @@ impl Driver {
         if can_respond_at_once {
             self.respond_to_read(request);
         } else if leader.reads.requests.len() < REQUESTS_MAX {
-            // The request waits for the next round of heartbeats, and for its index to commit.
+            // The request waits for the next round of heartbeats, and for its index to commit. If
+            // the queue is full, the request is dropped instead, and its sender repeats it.
             leader.reads.requests.push_back(request);
         }
     }
@@ -113,6 +115,9 @@ impl Driver {
             let responded = reads.responded.entry(from).or_default();
             *responded = round.max(*responded);
         } else {
+            // Besides responses to ordinary heartbeats, these cases confirm no read: this member no
+            // longer leads, the response is from another term or from a removed member, or its
+            // round was never sent.
             self.deliver(response);
         }
     }

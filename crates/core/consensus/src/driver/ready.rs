@@ -93,6 +93,8 @@ impl Writes {
             // waited for entries to be written, slow disks would make every leader step down. So
             // these responses wait only until the term and vote are durable.
             MessageType::HeartbeatResp => self.is_ballot_durable(),
+            // Votes and acknowledgements must wait. So must the messages of a leader whose term is
+            // not durable yet; `send_early` handles a leader whose term is durable.
             _ => false,
         }
     }
@@ -406,6 +408,7 @@ impl Driver {
     }
 
     pub(super) fn applied(&mut self, index: LogIndex) {
+        // A repeated or older report is ignored. raft-rs panics if its applied index falls.
         if index > self.apply.applied() {
             self.apply.advance(index);
             self.node.report_applied(index);

@@ -76,6 +76,7 @@ impl RemovedLeader {
     /// Returns a message that asks a voter to start an election at once. The recipient rotates
     /// through `successors`, every [`TURN_TICKS`] ticks.
     fn timeout_now(&self, from: NodeId) -> Option<Message> {
+        // `successors` is never empty, because raft refuses to remove the last voter.
         let turn = (self.ticks / TURN_TICKS).checked_rem(self.successors.len())?;
         let to = self.successors.get(turn)?;
         Some(self.message(MessageType::TimeoutNow, from, *to))

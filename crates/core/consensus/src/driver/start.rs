@@ -108,6 +108,7 @@ fn effective_hard_state(recovered: &Recovered) -> Result<HardState, StartError> 
     // change only after the previous change is committed, so the second to last change in the log
     // is certainly committed.
     let mut changes = entries.iter().filter(|entry| entry.entry_type != raftpb::EntryType::Normal);
+    // With fewer than two changes, the snapshot's index is used, which is committed too.
     let second_last_change = changes.nth_back(1).map_or(snapshot.index, |entry| entry.index);
     let commit = hard_state.commit.max(consistent_index.0).max(second_last_change);
     if last < commit {

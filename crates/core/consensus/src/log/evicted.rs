@@ -36,6 +36,7 @@ impl Evicted {
     }
 
     pub(super) fn term(&self, index: LogIndex) -> Term {
+        // The list is never empty here, because the log asks only about evicted entries.
         self.terms.get(position(&self.terms, index)).map_or(Term(0), |&(_, term)| term)
     }
 

@@ -86,6 +86,8 @@ impl Node {
 
     /// Begins a leadership transfer, during which raft-rs drops proposals.
     pub(crate) fn transfer_leader(&mut self, to: NodeId) {
+        // raft-rs puts the target into the request's `from` field. When a follower forwards the
+        // request, it replaces a `from` of 0 with its own ID, and would become the target itself.
         if to.0 != raft::INVALID_ID {
             self.raw.transfer_leader(to.0);
         }

@@ -87,6 +87,7 @@ impl Node {
         self.log_mut().lend(fetched.into_iter().map(translate::entry_in).collect());
 
         // raft-rs sends one append per call. It has no more to send when the next index stays put.
+        // If `to` is not a member, `next` is `None` and the loop ends before the first call.
         let mut before = None;
         loop {
             let next = self.progress(to).map(|progress| progress.next);

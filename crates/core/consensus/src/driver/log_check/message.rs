@@ -90,6 +90,8 @@ impl LogMessage {
         let kind = match tag {
             QUERY => Kind::Query,
             REPLY => Kind::Reply {
+                // `encode` always writes the term. If a reply lacks it, term 0 is used, which ranks
+                // below every log that has an entry.
                 acknowledged: LogEnd::new(numbers.next().unwrap_or(0), message.commit),
                 voters: numbers.filter(|&id| id != 0).take(MEMBERS_MAX).map(NodeId).collect(),
             },

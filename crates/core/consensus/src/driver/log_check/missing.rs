@@ -42,6 +42,8 @@ impl Driver {
             Some(missing) if shown_in.is_some() && end.index <= known => {
                 Missing { shown_in, ..missing }
             }
+            // This is the first evidence, a heartbeat that shows a greater loss, or a reply. A
+            // reply always replaces the stored position, even if the stored position is later.
             _ => Missing { from, end, shown_in, ticks },
         });
 
@@ -55,6 +57,8 @@ impl Driver {
     /// Reports the missing entries as received again once the log contains them.
     pub(super) fn report_regained(&mut self) {
         let own = self.node.log_end();
+        // `take_if` clears each position that the log has reached. From then on, that position no
+        // longer restricts this member's votes or keeps it from campaigning.
         let missing = self.log_check.missing.take_if(|missing| missing.end <= own);
         let given_up = self.log_check.given_up.take_if(|end| *end <= own);
         if let Some(end) = given_up.or(missing.map(|missing| missing.end)) {
@@ -74,10 +78,12 @@ impl Driver {
         // A leader that has handled this member's query knows of the loss, and sends no commit
         // index beyond this member's log. In that case `shown_in` is `None`, and the leader is not
         // deposed, however long it takes to resend the entries.
+        // `take` clears the evidence at every tick, so only a heartbeat since the last tick counts.
         let Some(leads_in) = missing.shown_in.take() else { return };
 
         // The leader may understand the query and just not have received it yet, so wait for an
         // election timeout before deposing the leader.
+        // If this member is already in a later term than that leader, it need not raise its term.
         if missing.ticks > self.log_check.timeout && self.node.term() <= leads_in {
             missing.ticks = 0;
             self.node.become_follower(Term(leads_in.0 + 1));
